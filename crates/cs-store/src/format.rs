@@ -51,7 +51,7 @@ pub(crate) struct Place {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct SegmentHeader {
     pub(crate) number: u32,
-    /// How often salvage has rewritten the segment.
+    /// How often the segment was rewritten.
     pub(crate) generation: u32,
     pub(crate) first_batch: u64,
     pub(crate) salt: [u8; 32],
@@ -241,7 +241,7 @@ fn field<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
     bytes.get(at..)?.first_chunk::<N>().copied()
 }
 
-fn first_bytes<const N: usize>(hash: &blake3::Hash) -> [u8; N] {
+pub(crate) fn first_bytes<const N: usize>(hash: &blake3::Hash) -> [u8; N] {
     *hash.as_bytes().first_chunk::<N>().expect("a hash has 32 bytes, and no check is longer")
 }
 

@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 mod catalog;
+mod compact;
 mod disk;
 mod fault;
 mod format;

@@ -156,6 +156,11 @@ impl<D: Disk> Log<D> {
         AppendFault::Failed(error.kind())
     }
 
+    /// Accepts no further batch, since the files are being replaced.
+    pub(crate) fn retire(&mut self) {
+        self.failed = Some(io::ErrorKind::Interrupted);
+    }
+
     /// Reads the bytes at a place of a durable batch, without a check.
     pub(crate) fn read(&self, place: Place) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; place.length as usize];

@@ -78,6 +78,11 @@ impl Kept {
     }
 }
 
+/// The name of the file that will replace a segment.
+pub(crate) fn copy_name(number: u32) -> String {
+    format!("{NEW_PREFIX}{number:08}")
+}
+
 /// Completes the replacement of a segment that a crash interrupted. Removes files of earlier steps.
 pub(crate) fn finish_rewrites<D: Disk>(disk: &D) -> io::Result<()> {
     let names = disk.names()?;
@@ -114,7 +119,7 @@ pub(crate) fn set_aside<D: Disk>(disk: &D, damage: Damage, salt: [u8; 32]) -> Re
         Log::create_segment(disk, &header)?;
         return Ok(Salvaged { damage: vec![damage], ..Salvaged::default() });
     }
-    let new_name = format!("{NEW_PREFIX}{number:08}");
+    let new_name = copy_name(number);
     let salvaged = copy_intact(disk, &new_name, header, damage)?;
     let kept_as = (0..)
         .map(|count: u32| format!("damaged-{number:08}-{count}"))

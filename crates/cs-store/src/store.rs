@@ -1,6 +1,7 @@
 //! The store: stages records, commits them, and reads them.
 
 use crate::catalog::{Catalog, LocalFact, Staged};
+use crate::compact::{self, Sieve};
 use crate::disk::Disk;
 use crate::fault::{OpenError, Refused, StoreError};
 use crate::format::{BATCH_HEADER, Batch, Kind, Place, records};
@@ -10,6 +11,7 @@ use crate::log::Log;
 use crate::operation::{DocumentId, Filing, Operation};
 use crate::options::{OpenOptions, Recovery};
 use crate::recovery;
+use crate::salvage;
 use cs_identity::control::Statement;
 use cs_identity::{BlindPath, OpId, Signed, SpaceId};
 
@@ -195,6 +197,39 @@ impl<D: Disk> Store<D> {
         self.log = opened.log;
         self.catalog = opened.catalog;
         Ok(opened.recovery)
+    }
+
+    /// Commits, and returns about how long the log would be after [`Store::compact`]. Reads the whole
+    /// log.
+    ///
+    /// # Errors
+    /// [`StoreError`].
+    pub fn live_bytes(&mut self) -> Result<u64, StoreError> {
+        self.commit()?;
+        Sieve::new(self.log.disk(), &self.catalog).measure()
+    }
+
+    /// Commits, and rewrites the log without the local facts that were replaced or removed. Signed
+    /// records stay. Takes about as long as [`Store::rebuild_index`], and needs free room of
+    /// [`Store::live_bytes`]. A crash at any point loses nothing.
+    ///
+    /// # Errors
+    /// After [`StoreError::Failed`], open the store again. After other errors it can be used.
+    pub fn compact(&mut self) -> Result<(), StoreError> {
+        self.commit()?;
+        let disk = self.log.disk().clone();
+        if let Err(error) = Sieve::new(&disk, &self.catalog).copy() {
+            // If this fails too, the next start removes the copies.
+            let _ = salvage::finish_rewrites(&disk);
+            return Err(error);
+        }
+        self.log.retire();
+        compact::replace(&disk).map_err(|error| StoreError::Failed(error.kind()))?;
+        self.rebuild_index().map_err(|error| match error {
+            OpenError::Io(kind) => StoreError::Failed(kind),
+            _ => StoreError::Failed(std::io::ErrorKind::InvalidData),
+        })?;
+        self.write_index()
     }
 
     /// The signed bytes of an operation.

@@ -1,5 +1,6 @@
 //! Tests of the public interface: typical uses, properties and simulated power cuts.
 
+mod compaction;
 mod crashes;
 mod damage;
 mod make;

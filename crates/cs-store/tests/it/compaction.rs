@@ -1,0 +1,88 @@
+//! Compaction frees room and changes no content, whatever interrupts it (STORE-13).
+
+use cs_store::{Disk, LocalFact, MemDisk, Store, StoreError};
+use proptest::prelude::*;
+
+use crate::make::{open, operation, space};
+
+/// Sets the fact with this number to a value, or removes it.
+type Step = (u8, Option<u8>);
+
+fn disk_after(steps: &[Step]) -> MemDisk {
+    let disk = MemDisk::new();
+    let (mut store, _) = open(&disk);
+    for (clock, (key, value)) in (0..).zip(steps) {
+        match value {
+            Some(value) => store.put_local(&[*key], &[*value; 300]).unwrap(),
+            None => store.remove_local(&[*key]).unwrap(),
+        }
+        if clock % 20 == 0 {
+            store.stage_operation(&operation(1, &[1], 1, clock)).unwrap();
+        }
+        store.commit().unwrap();
+    }
+    store.close().unwrap();
+    disk
+}
+
+/// Returns a disk on which facts change often. Fact 9 is set in the first segment and removed in the
+/// last one.
+fn worn_disk() -> MemDisk {
+    let changes = (0..60).map(|n| (n % 2, Some(n % 3)));
+    disk_after(&[(9, Some(9))].into_iter().chain(changes).chain([(9, None)]).collect::<Vec<_>>())
+}
+
+fn content(store: &Store<MemDisk>) -> (Vec<LocalFact>, Vec<Vec<u8>>) {
+    let operations = store.document_operations(&space(1), &[1; 16]).unwrap();
+    (store.local_prefix(&[]).unwrap(), operations.map(|record| record.unwrap().1).collect())
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+
+    #[test]
+    fn compaction_keeps_the_content_and_little_else(
+        steps in proptest::collection::vec((0..6u8, proptest::option::of(0..3u8)), 0..120),
+    ) {
+        let disk = disk_after(&steps);
+        let (mut store, _) = open(&disk);
+        let (before, live) = (content(&store), store.live_bytes().unwrap());
+        store.compact().unwrap();
+        prop_assert_eq!(content(&store), before);
+        prop_assert!(live <= 6 * 310 + 6 * 250 && store.log_bytes() <= live + 1_200);
+        store.put_local(b"later", b"value").unwrap();
+        store.commit().unwrap();
+        prop_assert_eq!(content(&open(&disk.crash(1)).0), content(&store));
+    }
+}
+
+#[test]
+fn a_power_cut_at_any_step_of_a_compaction_changes_no_content() {
+    let worn = worn_disk();
+    for calls in 0.. {
+        let disk = worn.crash(0);
+        let (mut store, _) = open(&disk);
+        let before = content(&store);
+        disk.cut_power_after(calls);
+        let result = store.compact();
+        for seed in 0..4 {
+            assert_eq!(content(&open(&disk.crash(seed)).0), before, "after {calls} calls");
+        }
+        if result.is_ok() {
+            return assert!(calls > 20, "there are several segments");
+        }
+    }
+}
+
+#[test]
+fn a_compaction_that_meets_a_full_disk_or_damage_leaves_nothing_behind() {
+    let disk = worn_disk();
+    let (mut store, _) = open(&disk);
+    let (before, names) = (content(&store), disk.names().unwrap());
+    disk.set_capacity(Some(0));
+    assert_eq!(store.compact(), Err(StoreError::DiskFull));
+    disk.set_capacity(None);
+    assert!(disk.flip_bit("log-00000001", 70 * 8));
+    assert_eq!(store.compact(), Err(StoreError::Corrupt { segment: 1, offset: 64 }));
+    assert_eq!((content(&store), disk.names().unwrap()), (before, names));
+}
