@@ -387,6 +387,12 @@ impl Dht {
         entries.iter().map(|entry| contact(&entry.node())).collect()
     }
 
+    /// Whether [`Dht::contacts`] would return any. It sorts and copies nothing.
+    #[must_use]
+    pub fn has_contacts(&self) -> bool {
+        self.table.entries().any(|entry| entry.failures() == 0)
+    }
+
     /// The number of peers in the routing table.
     #[must_use]
     pub const fn table_len(&self) -> usize {

@@ -390,7 +390,7 @@ impl Discovery {
     /// Searches the DHT for the addresses of a peer.
     pub(crate) fn look_up(&mut self, cx: &mut Context, peer: NodeId) {
         let known = self.known.entry(peer).or_default();
-        if known.lookup || self.dht.contacts().is_empty() {
+        if known.lookup || !self.dht.has_contacts() {
             return;
         }
         known.look_wait = (known.look_wait * 2).clamp(FIRST_WAIT, LONGEST_WAIT);
@@ -403,7 +403,7 @@ impl Discovery {
 
     /// Returns the next time at which something is due.
     pub(crate) fn timeout(&self) -> Option<Duration> {
-        let has_dht = !self.dht.contacts().is_empty();
+        let has_dht = self.dht.has_contacts();
         let dials = self.sought().map(|peer| match self.known.get(&peer) {
             Some(known) if known.lookup => Duration::MAX,
             Some(known) if known.dialling && has_dht => known.look_at,
@@ -438,7 +438,7 @@ impl Discovery {
             if !sought.is_empty() {
                 cx.push(Output::SearchLan);
             }
-            if wanted && !self.dht.contacts().is_empty() {
+            if wanted && self.dht.has_contacts() {
                 self.meet(cx, offered, sought);
             }
         }
