@@ -367,6 +367,12 @@ impl Roles {
         self.leaf_count
     }
 
+    /// The number of leaves that another hub had when it last answered.
+    #[must_use]
+    pub fn leaves_of(&self, hub: &NodeId) -> Option<usize> {
+        self.hubs.find(hub).filter(|known| known.rtt.is_some()).map(|known| known.leaves.into())
+    }
+
     /// How fit this node is to be a hub, from 0 to 1,000.
     #[must_use]
     pub fn score(&self) -> u16 {
