@@ -144,6 +144,8 @@ pub(crate) struct Drafts {
     /// Whether this device knows all operations that it has signed here.
     knows_past: bool,
     waiting: BTreeMap<OpId, Draft>,
+    /// The drafts of each path, with their times.
+    by_path: BTreeMap<RelPath, BTreeSet<(u64, OpId)>>,
     /// The operations that drafts became. The folder may still name the drafts.
     signed: BTreeMap<OpId, Vec<OpId>>,
 }
@@ -163,7 +165,14 @@ impl Drafts {
 
     /// Returns the drafts of a path, oldest first.
     pub(crate) fn of(&self, path: &RelPath) -> Vec<(&OpId, &Draft)> {
-        let mut drafts: Vec<_> = self.waiting.iter().filter(|(_, draft)| draft.path() == path).collect();
+        let ids = self.by_path.get(path).into_iter().flatten();
+        ids.filter_map(|(_, id)| self.waiting.get_key_value(id)).collect()
+    }
+
+    /// Removes all drafts, and returns them oldest first.
+    fn take(&mut self) -> Vec<(OpId, Draft)> {
+        self.by_path.clear();
+        let mut drafts: Vec<(OpId, Draft)> = std::mem::take(&mut self.waiting).into_iter().collect();
         drafts.sort_by_key(|(_, draft)| draft.clock);
         drafts
     }
@@ -288,6 +297,7 @@ impl Space {
                 self.documents.show_draft(path, self.me, draft.clock, value.is_none());
             }
         }
+        self.drafts.by_path.entry(draft.path().clone()).or_default().insert((draft.clock, id));
         self.drafts.waiting.insert(id, draft);
         id
     }
@@ -308,9 +318,7 @@ impl Space {
 
     /// Applies the drafts again after the tree was built again.
     pub(crate) fn show_drafts(&mut self) {
-        let mut drafts: Vec<Draft> = std::mem::take(&mut self.drafts.waiting).into_values().collect();
-        drafts.sort_by_key(|draft| draft.clock);
-        for draft in drafts {
+        for (_, draft) in self.drafts.take() {
             self.show_draft(draft);
         }
     }
@@ -330,8 +338,7 @@ impl Space {
         if !self.knows_past(cx) || self.drafts.waiting.is_empty() || !may_write || cx.is_ahead {
             return;
         }
-        let mut drafts: Vec<(OpId, Draft)> = std::mem::take(&mut self.drafts.waiting).into_iter().collect();
-        drafts.sort_by_key(|(_, draft)| draft.clock);
+        let drafts = self.drafts.take();
         let paths: BTreeSet<RelPath> = drafts.iter().map(|(_, draft)| draft.path().clone()).collect();
         paths.iter().for_each(|path| self.without_drafts(cx, path));
         let mut drafts = drafts.into_iter();
