@@ -383,3 +383,23 @@ fn a_new_file_can_be_read_while_the_only_other_device_still_receives_it() {
         assert_eq!(content.bytes().unwrap(), large);
     }
 }
+
+#[test]
+fn a_merge_by_hand_does_not_replace_a_version_that_came_while_the_editor_was_open() {
+    let mut world = world_with(70, 1, "plan.md", PLAN);
+    world.partition(|node| node == 0);
+    change(&mut world, 0, "plan.md", "milk", "oat milk");
+    change(&mut world, 1, "plan.md", "milk", "soy milk");
+    world.run_for(2 * SECOND).unwrap();
+    world.converge(LIMIT).unwrap();
+    let seen = conflicts(&mut world, 0)[0].versions.iter().map(|version| version.id.clone()).collect();
+    change(&mut world, 1, "plan.md", "anna", "berta");
+    world.run_for(5 * SECOND).unwrap();
+    let later = conflicts(&mut world, 0)[0].versions[0].id.clone();
+    // The merged text is "tea".
+    let settle =
+        Request::Settle { space: None, path: "plan.md".into(), base64: "dGVh".into(), seen: Some(seen) };
+    world.ask(0, settle).unwrap().unwrap();
+    world.converge(LIMIT).unwrap();
+    assert!(conflicts(&mut world, 1).iter().flat_map(|it| &it.versions).any(|version| version.id == later));
+}

@@ -348,3 +348,33 @@ fn a_place_that_two_devices_changed_offline_is_a_conflict() {
         assert_eq!(conflicts(&mut world, node), []);
     }
 }
+
+#[test]
+fn a_text_ends_the_conflicts_of_a_document_unless_it_has_changed_since() {
+    let (mut world, _) = world_of(130, &[Access::Write]);
+    write(&mut world, 0, TODO, json!({"a": 0, "b": 0}));
+    world.partition(|node| node == 0);
+    (0..2).for_each(|node| write(&mut world, node, TODO, json!({"a": node + 1, "b": node + 1})));
+    settled(&mut world);
+    let settle = |world: &mut World| {
+        let Ok(Reply::Version { at, .. }) =
+            command(world, 0, Request::Read { space: None, path: TODO.into() })
+        else {
+            panic!("no version")
+        };
+        // The text is {"a":1,"b":2}.
+        Request::Settle {
+            space: None,
+            path: TODO.into(),
+            base64: "eyJhIjoxLCJiIjoyfQ==".into(),
+            seen: Some(vec![at]),
+        }
+    };
+    let outdated = settle(&mut world);
+    set(&mut world, 1, TODO, "c", json!(3));
+    assert_eq!(command(&mut world, 0, outdated), Err(ProblemCode::Usage));
+    let present = settle(&mut world);
+    command(&mut world, 0, present).unwrap();
+    assert_eq!(get(&mut world, 1, TODO), Ok(json!({"a": 1, "b": 2})));
+    assert_eq!(world.spaces(1)[0].conflicts, 0);
+}

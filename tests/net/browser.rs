@@ -29,11 +29,11 @@ fn go(page: &mut Page, link: &str, heading: &str) {
 }
 
 /// Puts a file into conflict, and waits until both nodes know.
-fn disagree(pair: &Pair, file: &str) {
+fn disagree(pair: &Pair, file: &str, texts: [&str; 2]) {
     for node in &pair.nodes {
         node.ask(&Request::Pause { space: None }).unwrap();
     }
-    for (folder, text) in pair.folders.iter().zip(["from a", "from b"]) {
+    for (folder, text) in pair.folders.iter().zip(texts) {
         fs::write(folder.join(file), text).unwrap();
     }
     for node in &pair.nodes {
@@ -49,7 +49,7 @@ fn disagree(pair: &Pair, file: &str) {
 fn a_click_settles_a_conflict_on_both_devices() {
     let lab = Lab::new();
     let pair = Pair::in_sync(&lab, &[("plan.txt", "before")]);
-    disagree(&pair, "plan.txt");
+    disagree(&pair, "plan.txt", ["from a", "from b"]);
     let Some(mut page) = open(&lab, &pair.setups[0]) else { return };
     go(&mut page, "//nav//a[.='Decide']", "What needs you");
     // The version of the other device.
@@ -60,6 +60,27 @@ fn a_click_settles_a_conflict_on_both_devices() {
     }
     let settled = until(LIMIT, || pair.nodes[1].space().filter(|space| space.conflicts == 0));
     assert!(settled.is_some(), "{:?}", pair.nodes[1].space());
+}
+
+#[test]
+fn clicks_choose_a_side_for_each_part_of_a_conflict() {
+    let lab = Lab::new();
+    let plan = |[day, food, place]: [&str; 3]| {
+        format!("{day}\nwe\nwill\nall\neat\n{food}\nand\nthen\ngo\nto\n{place}\n")
+    };
+    let pair = Pair::in_sync(&lab, &[("plan.txt", &plan(["Monday", "soup", "town"]))]);
+    disagree(&pair, "plan.txt", [&plan(["Friday", "rice", "town"]), &plan(["Sunday", "fish", "bed"])]);
+    let Some(mut page) = open(&lab, &pair.setups[0]) else { return };
+    go(&mut page, "//nav//a[.='Decide']", "What needs you");
+    page.click("//summary[.='Choose for each part']");
+    for word in ["Friday", "fish"] {
+        page.click(&format!("//fieldset//pre[contains(., '{word}')]/preceding-sibling::label"));
+    }
+    page.click("//button[.='Merge']");
+    page.shows("Nothing needs you");
+    for folder in &pair.folders {
+        arrives(&folder.join("plan.txt"), &plan(["Friday", "fish", "bed"]));
+    }
 }
 
 #[test]
@@ -98,7 +119,7 @@ fn every_page_fits_a_phone_asks_no_other_host_and_shows_names_as_text() {
     const WIDTH: u64 = 360;
     let lab = Lab::new();
     let pair = Pair::in_sync(&lab, &[(SCRIPT, "before")]);
-    disagree(&pair, SCRIPT);
+    disagree(&pair, SCRIPT, ["from a", SCRIPT]);
     let Some(mut page) = open(&lab, &pair.setups[0]) else { return };
     let screen = json!({ "width": WIDTH, "height": 740, "deviceScaleFactor": 1, "mobile": true });
     page.call("Emulation.setDeviceMetricsOverride", screen);
@@ -110,6 +131,7 @@ fn every_page_fits_a_phone_asks_no_other_host_and_shows_names_as_text() {
         ("//main//a[.='folder-a']", "folder-a", SCRIPT),
         (&file, &versions, SCRIPT),
         ("//nav//a[.='Decide']", "What needs you", SCRIPT),
+        ("//summary", "What needs you", "Both"),
         ("//nav//a[.='Health']", "Health", "Logs"),
         ("//nav//a[.='Network']", "Network", "Addresses of this device"),
         ("//nav//a[.='Devices']", "Devices", "Invite a keeper"),

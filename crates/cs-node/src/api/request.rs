@@ -308,7 +308,7 @@ pub enum Request {
         /// The IDs of the versions that the user has seen.
         seen: Vec<String>,
     },
-    /// Ends the conflict of a file with content that the user wrote. It replaces all versions.
+    /// Ends the conflict of a file or document with content that the user wrote.
     Settle {
         /// The space, by its name or ID.
         space: Option<String>,
@@ -316,6 +316,9 @@ pub enum Request {
         path: String,
         /// The bytes in Base64 (RFC 4648, section 4), at most 4 MiB.
         base64: String,
+        /// The IDs of the versions that the user has seen, or `at` of a document. `None` means all.
+        #[serde(default)]
+        seen: Option<Vec<String>>,
     },
     /// Returns the content of a file, at most 4 MiB.
     Content {

@@ -41,6 +41,7 @@ mod restore;
 mod service;
 mod settings;
 pub(crate) mod show;
+pub(crate) mod sides;
 mod start;
 mod text;
 mod trace;

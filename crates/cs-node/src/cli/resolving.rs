@@ -3,12 +3,11 @@
 use std::path::Path;
 use std::process::Command;
 
-use cs_crdt::three_way;
-use cs_node::api::{COMMON_VERSION, Conflict, FileContent, Problem, ProblemCode, Reply, Request};
-use data_encoding::BASE64;
+use cs_node::api::{Conflict, Problem, ProblemCode, Reply, Request};
 use ignore::gitignore::GitignoreBuilder;
 
 use crate::cli::client::Client;
+use crate::cli::sides::Sides;
 use crate::cli::words::{count, safe};
 
 /// The names that a tool's command line uses for the files, as with `git mergetool`.
@@ -114,25 +113,13 @@ async fn edited(client: &Client, space: &Option<String>, path: &str) -> Result<R
         };
         return Err(Problem::new(ProblemCode::Usage, format!("`{}` {what}.", safe(path)), hint));
     };
-    let content = async |version: &str| {
-        let ask = Request::Content {
-            space: space.clone(),
-            path: path.to_owned(),
-            version: Some(version.to_owned()),
-        };
-        let reply = client.ask(ask).await?;
-        let bytes = if let Reply::Content(content) = &reply { FileContent::bytes(content) } else { None };
-        Ok::<_, Problem>(bytes.unwrap_or_default())
-    };
-    let (local, remote) = (content(&here.id).await?, content(&other.id).await?);
-    // Without a common version, everything differs.
-    let base = content(COMMON_VERSION).await.unwrap_or_default();
-    let merged = three_way::text(&base, &local, &remote).map(|merged| merged.with_markers("here", "there"));
-    let merged = merged.unwrap_or_else(|_| local.clone());
+    let sides = Sides::read(&client.home.socket(), space.clone(), path, [here, other]).await?;
+    let [base, local, remote] = &sides.texts;
+    let merged = sides.merged().map_or_else(|| local.clone(), |merged| merged.with_markers("here", "there"));
     let dir = client.home.path().join(format!("merge-{}", std::process::id()));
-    let result = run_tool(&dir, path, [&base, &local, &remote, &merged]);
+    let result = run_tool(&dir, path, [base, local, remote, &merged]);
     let _ = std::fs::remove_dir_all(&dir);
-    Ok(Request::Settle { space: space.clone(), path: path.to_owned(), base64: BASE64.encode(&result?) })
+    Ok(sides.settle(&result?))
 }
 
 /// Writes the files, runs the tool, and returns what it left in the last one.

@@ -11,13 +11,13 @@ use serde_json::json;
 use crate::cli::show;
 use crate::cli::words::{count, now_ms, safe, size, when};
 use crate::web::pages::{button, careful, status};
-use crate::web::{Shared, lock};
+use crate::web::{Shared, lock, merging};
 
 /// Most conflicts whose contents are compared. The others only have a list of their versions.
-const COMPARED: usize = 20;
+pub(crate) const COMPARED: usize = 20;
 
 /// Most lines of a version.
-const LINES: usize = 200;
+pub(crate) const LINES: usize = 200;
 
 /// Differences between two versions, by their IDs. They never change, so that they are asked for
 /// only once.
@@ -34,7 +34,9 @@ pub(crate) async fn page(node: &Shared) -> Result<Markup, Problem> {
             for (at, conflict) in conflicts.iter().enumerate() {
                 let differences =
                     if at < COMPARED { differences(node, space, conflict).await } else { Vec::new() };
-                parts.push(self::conflict(space, conflict, &differences));
+                let is_read = matches!(differences[..], [Some(_)]);
+                let form = if is_read { merging::form(node, space, conflict).await } else { None };
+                parts.push(self::conflict(space, conflict, &differences, form));
             }
         }
         if let Ok(Reply::Deletions { deletions }) = node.ask(Request::HeldDeletions { space: named() }).await
@@ -83,13 +85,15 @@ async fn differences(node: &Shared, space: &Space, conflict: &Conflict) -> Vec<O
     found
 }
 
-fn conflict(space: &Space, conflict: &Conflict, differences: &[Option<Arc<Difference>>]) -> Markup {
+fn conflict(
+    space: &Space,
+    conflict: &Conflict,
+    differences: &[Option<Arc<Difference>>],
+    form: Option<Markup>,
+) -> Markup {
     let seen: Vec<&str> = conflict.versions.iter().map(|version| version.id.as_str()).collect();
     let keep = |keep: &str| json!({ "request": "decide", "space": space.id, "path": conflict.path, "keep": keep, "seen": seen });
-    let who = |version: &Version| match version.mine {
-        true => "This device".to_owned(),
-        false => show::called(version.by.as_deref(), &version.author),
-    };
+
     // The first version is shown as it differs from the second one.
     let sides = differences.first().map(|first| (first, '-')).into_iter();
     let mut sides = sides.chain(differences.iter().map(|difference| (difference, '+')));
@@ -105,7 +109,15 @@ fn conflict(space: &Space, conflict: &Conflict, differences: &[Option<Arc<Differ
                 }
             } }
             (button("Keep both", &keep("both")))
+            @if let Some(form) = form { (form) }
         }
+    }
+}
+
+pub(crate) fn who(version: &Version) -> String {
+    match version.mine {
+        true => "This device".to_owned(),
+        false => show::called(version.by.as_deref(), &version.author),
     }
 }
 
@@ -137,7 +149,7 @@ fn side(difference: &Difference, own: char) -> Markup {
 }
 
 /// Escapes control characters except tabs.
-fn plain(line: &str) -> String {
+pub(crate) fn plain(line: &str) -> String {
     line.split('\t').map(safe).collect::<Vec<_>>().join("\t")
 }
 

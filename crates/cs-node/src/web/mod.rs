@@ -14,6 +14,7 @@
 mod actions;
 mod charts;
 mod decisions;
+mod merging;
 mod pages;
 mod rates;
 
@@ -73,6 +74,7 @@ struct Shared {
     visited_at: Mutex<Instant>,
     rates: Mutex<Rates>,
     differences: Mutex<Differences>,
+    merges: Mutex<merging::Merges>,
 }
 
 impl Server {
@@ -91,6 +93,7 @@ impl Server {
             visited_at: Mutex::new(Instant::now()),
             rates: Mutex::default(),
             differences: Mutex::default(),
+            merges: Mutex::default(),
         };
         Ok(Self { listener, shared: Arc::new(shared) })
     }
@@ -195,7 +198,8 @@ async fn carry_out(State(shared): State<Arc<Shared>>, headers: HeaderMap, body: 
         return no_key();
     }
     *lock(&shared.visited_at) = Instant::now();
-    let (status, outcome) = match actions::request(&body) {
+    let request = merging::request(&shared, &body).unwrap_or_else(|| actions::request(&body));
+    let (status, outcome) = match request {
         Ok(request) => {
             let is_for_keeper = matches!(request, Request::InviteKeeper { .. });
             match shared.ask(request).await {

@@ -5,10 +5,11 @@ use cs_identity::{OpId, SpaceId};
 use data_encoding::BASE64;
 
 use crate::api::{Problem, ProblemCode};
-use crate::core::commands::{Answer, done, not_found, rel_path, show};
+use crate::core::commands::{Answer, done, not_found, rel_path, show, written};
 use crate::core::merging::Rule;
 use crate::core::node::Node;
 use crate::core::ports::CommandId;
+use crate::core::space::files::tree::Head;
 use crate::folder::{Content, FileVersion, RelPath};
 
 impl Node {
@@ -43,13 +44,14 @@ impl Node {
     }
 
     /// Ends a conflict with content that the user wrote, for `conflicts resolve --edit`. `None`
-    /// means that the answer follows.
+    /// means that the answer follows. Versions of a file that are not in `seen` stay in conflict.
     pub(crate) fn settle_conflict(
         &mut self,
         command: CommandId,
         named: Option<&str>,
         path: String,
         base64: &str,
+        seen: Option<&[String]>,
     ) -> Option<Answer> {
         let begun = self.locate(named, path).and_then(|(id, path)| {
             let Ok(bytes) = BASE64.decode(base64.as_bytes()) else {
@@ -60,15 +62,19 @@ impl Node {
                 ));
             };
             let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
+            if space.documents.in_conflict.contains(&path) {
+                space.settle_document(&mut self.cx, &path, &bytes, seen)?;
+                return written(&show(&path), true).map(Some);
+            }
             let node = space.tree.node(&path).filter(|node| node.in_conflict());
             let Some((node, winner)) = node.and_then(|node| Some((node, node.winner()?))) else {
                 return Err(not_in_conflict(&path));
             };
             let exec = matches!(winner.content, Content::File { exec: true, .. });
-            let deps = node.heads().iter().map(|head| head.id).collect();
-            space.write_text(&mut self.cx, command, path, deps, (&bytes, exec))
+            let deps = decided(node.heads(), seen);
+            space.write_text(&mut self.cx, command, path, deps, (&bytes, exec)).map(|()| None)
         });
-        begun.err().map(Err)
+        begun.transpose()
     }
 
     pub(crate) fn locate(&self, named: Option<&str>, path: String) -> Result<(SpaceId, RelPath), Problem> {
@@ -154,8 +160,10 @@ impl Node {
             )
         })?;
         let (content, kept) = (chosen.content.clone(), chosen.id);
-        let is_seen = |id: &OpId| *id == kept || seen.is_none_or(|seen| seen.contains(&id.to_string()));
-        let deps: Vec<OpId> = node.heads().iter().map(|h| h.id).filter(is_seen).collect();
+        let mut deps = decided(node.heads(), seen);
+        if !deps.contains(&kept) {
+            deps.push(kept);
+        }
         let others =
             if keep == "both" { space.keep_others(&mut self.cx, &path, &content)? } else { Vec::new() };
         space.write(&mut self.cx, FileVersion::new(path.clone(), content), deps)?;
@@ -206,4 +214,13 @@ impl Node {
 
 fn not_in_conflict(path: &RelPath) -> Problem {
     not_found(format!("`{}` is not in conflict.", show(path)), "`cosync conflicts` lists the files that are.")
+}
+
+/// Returns the versions that a decision replaces: deletions, and those whose content the user has seen.
+fn decided(heads: &[Head], seen: Option<&[String]>) -> Vec<OpId> {
+    let shown = || heads.iter().filter(|head| seen.is_none_or(|seen| seen.contains(&head.id.to_string())));
+    let is_decided = |head: &&Head| {
+        head.content == Content::Deleted || shown().any(|one| one.content.same_data(&head.content))
+    };
+    heads.iter().filter(is_decided).map(|head| head.id).collect()
 }

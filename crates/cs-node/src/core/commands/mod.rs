@@ -63,8 +63,8 @@ impl Node {
             Request::Logs { all, device, since_s, level } => {
                 self.logs(id, (since_s, level.as_deref()), (all, device))
             }
-            Request::Settle { space, path, base64 } => {
-                self.settle_conflict(id, space.as_deref(), path, &base64)
+            Request::Settle { space, path, base64, seen } => {
+                self.settle_conflict(id, space.as_deref(), path, &base64, seen.as_deref())
             }
             Request::Content { space, path, version } => {
                 self.content(id, space.as_deref(), path, version.as_deref())

@@ -9,7 +9,7 @@ use cs_identity::{NodeId, OpId, Signed};
 use cs_store::Operation;
 use serde_json::Value;
 
-use crate::api::{Problem, ProblemCode, Version};
+use crate::api::{COMMON_VERSION, Problem, ProblemCode, Version};
 use crate::core::commands::not_found;
 use crate::core::context::Context;
 use crate::core::rendering::text;
@@ -126,17 +126,47 @@ impl Space {
                 "Choose `mine`, `theirs`, `newest` or an ID that `cosync conflicts show` lists.",
             )
         })?;
-        if !self.may_sign(cx) {
-            return Err(Problem::new(
-                ProblemCode::Unreachable,
-                "This device has not met another one since its start, so it cannot decide this yet.",
-                "Try again when another device is connected: `cosync who` lists them.",
-            ));
-        }
+        self.may_decide(cx)?;
         self.edit(cx, path, "", |tx, _| {
             side.chosen.iter().try_for_each(|(place, chosen)| tx.resolve(place.clone(), chosen))
         })?;
         Ok(side.version.id.clone())
+    }
+
+    /// Ends all conflicts of a document with a text that the user wrote for the version in `seen`.
+    pub(crate) fn settle_document(
+        &mut self,
+        cx: &mut Context,
+        path: &RelPath,
+        text: &[u8],
+        seen: Option<&[String]>,
+    ) -> Result<(), Problem> {
+        let refused = |why: &str| {
+            let message = format!("`{}` stays in conflict: {why}.", show(path));
+            Problem::new(ProblemCode::Usage, message, "Decide it again.")
+        };
+        let value = text::read(text).map_err(|why| refused(&why))?;
+        if seen.is_some_and(|seen| seen != [self.version_now(path).to_string()]) {
+            return Err(refused("it has changed in the meantime"));
+        }
+        self.may_decide(cx)?;
+        let shown = self.sides(cx, path).into_iter().next().map(|side| side.chosen).unwrap_or_default();
+        self.edit(cx, path, "", |tx, root| {
+            shown.iter().try_for_each(|(place, chosen)| tx.resolve(place.clone(), chosen))?;
+            tx.merge(root, &value)
+        })?;
+        self.settle(cx);
+        Ok(())
+    }
+
+    fn may_decide(&mut self, cx: &Context) -> Result<(), Problem> {
+        self.may_sign(cx).then_some(()).ok_or_else(|| {
+            Problem::new(
+                ProblemCode::Unreachable,
+                "This device has not met another one since its start, so it cannot decide this yet.",
+                "Try again when another device is connected: `cosync who` lists them.",
+            )
+        })
     }
 
     /// Returns a version of a document with its text: the present one, a side of a conflict, or an
@@ -147,6 +177,18 @@ impl Space {
         path: &RelPath,
         named: Option<&str>,
     ) -> Result<(Version, Vec<u8>), Problem> {
+        if named == Some(COMMON_VERSION)
+            && let Some(mut side) = self.sides(cx, path).pop()
+        {
+            // The sides have everything in common but the places in conflict.
+            for (place, _) in &side.chosen {
+                side.value
+                    .pointer_mut(&place.to_string())
+                    .into_iter()
+                    .for_each(|it| *it = "(in conflict)".into());
+            }
+            return Ok((side.version.clone(), side.text()));
+        }
         let is_named =
             |side: &Side| named.is_some_and(|id| !id.is_empty() && side.version.id.starts_with(id));
         if named.is_some()

@@ -1,0 +1,89 @@
+//! The form with a choice for each part of a conflict, and the request that follows from it.
+
+use std::collections::BTreeMap;
+
+use cs_crdt::three_way::{Keep, Merged, Place};
+use cs_node::api::{Conflict, Problem, ProblemCode, Request, Space};
+use maud::{Markup, html};
+use serde_json::json;
+
+use crate::cli::sides::Sides;
+use crate::cli::words::safe;
+use crate::web::decisions::{COMPARED, LINES, plain, who};
+use crate::web::{Shared, lock};
+
+/// The name of the form's request, which the server handles itself.
+const REQUEST: &str = "merge-parts";
+
+/// A conflict with more parts gets no form.
+const PARTS: usize = 100;
+
+/// The conflicts that have a form, by the IDs of their versions. `None` if they are not text.
+pub(crate) type Merges = BTreeMap<String, Option<(Sides, Merged)>>;
+
+/// Returns the form for a conflict of two texts. `None` for other conflicts.
+pub(crate) async fn form(node: &Shared, space: &Space, conflict: &Conflict) -> Option<Markup> {
+    let [here, other] = conflict.versions.as_slice() else { return None };
+    let ids = format!("{} {}", here.id, other.id);
+    if !lock(&node.merges).contains_key(&ids) {
+        let sides =
+            Sides::read(&node.socket, Some(space.id.clone()), &conflict.path, [here, other]).await.ok()?;
+        let mut merges = lock(&node.merges);
+        if merges.len() >= 2 * COMPARED {
+            merges.clear();
+        }
+        merges.insert(ids.clone(), sides.merged().map(|merged| (sides, merged)));
+    }
+    let merges = lock(&node.merges);
+    let (_, merged) = merges.get(&ids)?.as_ref().filter(|(_, merged)| merged.conflicts().count() <= PARTS)?;
+    Some(html! {
+        details {
+            summary { "Choose for each part" }
+            form data-request=(json!({ "request": REQUEST, "ids": ids })) {
+                p.faint { "Everything that only one device changed is taken as it is." }
+                @for (number, part) in merged.conflicts().enumerate() {
+                    fieldset {
+                        legend.sentence { (safe(&part.place.to_string())) }
+                        div.versions {
+                            div { (choice(number, "left", &who(here))) (text(&part.left)) }
+                            div { (choice(number, "right", &who(other))) (text(&part.right)) }
+                        }
+                        @if matches!(part.place, Place::Lines { .. }) { (choice(number, "both", "Both")) }
+                    }
+                }
+                button { "Merge" }
+            }
+        }
+    })
+}
+
+fn choice(part: usize, value: &str, label: &str) -> Markup {
+    html! { label.choice { input type="radio" name=(part) value=(value) required; " " (label) } }
+}
+
+fn text(text: &str) -> Markup {
+    html! {
+        @if text.is_empty() { p.faint { "Nothing" } }
+        @else { pre { @for line in text.lines().take(LINES) { (plain(line)) "\n" } } }
+    }
+}
+
+/// Returns the request that ends a conflict as a form says. `None` if the body is of another form.
+pub(crate) fn request(node: &Shared, body: &str) -> Option<Result<Request, Problem>> {
+    let fields: BTreeMap<String, String> = serde_json::from_str(body).ok()?;
+    fields.get("request").filter(|request| *request == REQUEST)?;
+    let keep = |part: usize| match fields.get(&part.to_string())?.as_str() {
+        "left" => Some(Keep::Left),
+        "right" => Some(Keep::Right),
+        "both" => Some(Keep::Both),
+        _ => None,
+    };
+    let settle = || {
+        let (sides, merged) = lock(&node.merges).remove(fields.get("ids")?)??;
+        let mut kept: Vec<Keep> = (0..merged.conflicts().count()).rev().map(keep).collect::<Option<_>>()?;
+        Some(sides.settle(&merged.settle(|_| kept.pop().unwrap_or(Keep::Left)).ok()?))
+    };
+    Some(
+        settle().ok_or_else(|| Problem::new(ProblemCode::Usage, "The form is out of date.", "Choose again.")),
+    )
+}
