@@ -13,7 +13,7 @@ use crate::input::json;
 
 /// Largest JSON text read from standard input, in bytes. It is larger than the limit of the API,
 /// since white space does not count there.
-const MAX_INPUT: u64 = 8 << 20;
+const MAX_INPUT: u64 = 64 << 20;
 
 /// The state directory and the output of a command.
 #[derive(Debug)]
@@ -84,8 +84,8 @@ pub(crate) fn read_json(typed: &str) -> Result<serde_json::Value, Problem> {
     }
     if input.len() as u64 > MAX_INPUT {
         return refuse(
-            "The value on standard input is longer than 8 MiB.".to_owned(),
-            "A document holds about 1 MB. Put larger data into files of the folder.",
+            "The value on standard input is longer than 64 MiB.".to_owned(),
+            "A document holds at most 16 MiB. Put larger data into files of the folder.",
         );
     }
     let text = match text::decode(&input) {

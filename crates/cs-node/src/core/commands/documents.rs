@@ -87,6 +87,10 @@ impl Node {
         let space = self.spaces.get_mut(&id).expect("it was located");
         let changed = match change {
             Change::Put(value) => space.put(&mut self.cx, rel, &document(value)?)?,
+            // Nothing has changed since that version, so the past need not be read.
+            Change::Merge(base, value) if space.is_at_version(rel, base) => {
+                space.put(&mut self.cx, rel, &document(value)?)?
+            }
             Change::Merge(base, value) => {
                 let value = document(value)?;
                 let base = space.document_version(&self.cx, rel, base).ok_or_else(|| {

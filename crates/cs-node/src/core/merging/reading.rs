@@ -8,7 +8,8 @@ use cs_identity::OpId;
 
 use crate::core::context::Context;
 use crate::core::space::Space;
-use crate::folder::{ChunkId, ChunkRef, Content, FolderCommand};
+use crate::folder::wire::decode_list;
+use crate::folder::{ChunkId, ChunkList, ChunkRef, Content, FolderCommand};
 
 /// The longest time that contents are waited for.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -94,6 +95,16 @@ impl Reading {
 
     pub(crate) fn is_complete(&self) -> bool {
         self.chunks.values().all(|chunk| matches!(chunk, Chunk::Here(_)))
+    }
+
+    /// Returns a large file with all its chunks, if only its list of chunks was read.
+    pub(crate) fn listed(&self) -> Option<Content> {
+        let [(_, Content::File { size, exec, mtime_ns, chunks: ChunkList::Indirect(_) })] = self.versions[..]
+        else {
+            return None;
+        };
+        let chunks = ChunkList::Inline(decode_list(&self.contents().concat(), size).ok()?);
+        Some(Content::File { size, exec, mtime_ns, chunks })
     }
 
     /// Whether a chunk that is already here cannot belong to a text.

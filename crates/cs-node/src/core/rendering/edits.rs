@@ -17,7 +17,7 @@ use crate::core::rendering::shown::Shown;
 use crate::core::rendering::{Job, Left, text};
 use crate::core::space::version::Version;
 use crate::core::space::{Fault, Space};
-use crate::folder::{ChunkList, Content, FolderCommand, LocalChange, RelPath};
+use crate::folder::{Content, FolderCommand, LocalChange, RelPath};
 
 /// The wait before a file is read again that changed while it was read.
 const READ_AGAIN: Duration = Duration::from_secs(1);
@@ -32,6 +32,9 @@ const MOVE_LIMIT: Duration = Duration::from_secs(30);
 /// Shown for an edit that no document can hold.
 const TOO_LARGE: &str = "this edit stays here: a document has at most 16 MiB, and each text in it 248 KiB. Under another name \
                          it is a file, and may be larger";
+
+/// The longest file that is read as a document, in bytes. Most of such a file is indentation.
+const MAX_TEXT: u64 = 64 << 20;
 
 /// The most deleted files that are remembered, in case they were renamed.
 const MAX_LEFT: usize = 1_000;
@@ -72,7 +75,7 @@ impl Space {
             self.files.take_back(path);
             self.files.unwritten.remove(path);
             match &change.content {
-                Content::File { chunks: ChunkList::Inline(_), .. } => {
+                Content::File { size: ..=MAX_TEXT, .. } => {
                     let (path, content) = (path.clone(), change.content.clone());
                     self.read_text(cx, &path, content, Some(change));
                 }
@@ -154,6 +157,9 @@ impl Space {
     /// Continues after a text was read, or could not be read.
     pub(crate) fn finish_reading(&mut self, cx: &mut Context, path: &RelPath) {
         let Some(Job::Reading { reading, edit }) = self.rendering.jobs.remove(path) else { return };
+        if let Some(content) = reading.listed() {
+            return self.read_text(cx, path, content, edit);
+        }
         let text = reading.is_complete().then(|| reading.contents().concat());
         match (edit, text) {
             (None, text) => self.place_text(cx, path, text.as_deref()),

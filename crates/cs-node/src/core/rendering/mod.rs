@@ -53,7 +53,14 @@ use crate::json;
 
 /// The most files that are read and written for documents at once. It bounds the memory for many
 /// documents.
-const MAX_JOBS: usize = 64;
+const MAX_JOBS: usize = 256;
+
+/// The shortest time between two rounds of writing files. So one sync of the disk serves all documents
+/// that a program changes in that time.
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// A round ends after files of this many bytes.
+const ROUND_BYTES: u64 = 16 << 20;
 
 /// If the folder has not answered after this time, the step is tried again.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -68,6 +75,9 @@ pub(crate) struct Rendering {
     /// Documents whose value may have changed although no new change came.
     doubted: BTreeSet<RelPath>,
     jobs: BTreeMap<RelPath, Job>,
+    /// The earliest time of the next round, and whether documents wait for it.
+    round_at: Duration,
+    is_round_due: bool,
     /// New files with the same content as a document's file. If that file goes, the document was
     /// renamed.
     moved: Vec<LocalChange>,
@@ -110,7 +120,12 @@ impl Job {
 
 impl Rendering {
     pub(crate) fn timeout(&self) -> Option<Duration> {
-        self.jobs.values().map(Job::until).chain(self.moved_until).min()
+        self.jobs
+            .values()
+            .map(Job::until)
+            .chain(self.moved_until)
+            .chain(self.is_round_due.then_some(self.round_at))
+            .min()
     }
 
     /// Whether the folder must leave a path as it is for now.
@@ -145,18 +160,35 @@ impl Space {
             self.rendering.due.insert(path);
         }
         self.end_late_jobs(cx);
-        if self.files.state != FolderState::Ready || self.files.joining.is_asking() {
-            return;
+        let rendering = &mut self.rendering;
+        let is_ready = self.files.state == FolderState::Ready && !self.files.joining.is_asking();
+        let is_full = rendering.jobs.is_empty() && rendering.due.len() >= MAX_JOBS;
+        rendering.is_round_due =
+            is_ready && !rendering.due.is_empty() && cx.now < rendering.round_at && !is_full;
+        if is_ready && !rendering.is_round_due {
+            self.render_round(cx);
         }
-        let mut left = Vec::new();
+    }
+
+    fn render_round(&mut self, cx: &mut Context) {
+        let (mut left, mut bytes) = (Vec::new(), 0);
         while self.rendering.jobs.len() < MAX_JOBS
+            && bytes < ROUND_BYTES
             && let Some(path) = self.rendering.due.pop_first()
         {
             if self.rendering.jobs.contains_key(&path) || self.files.is_stuck(&path) {
                 left.push(path);
-            } else {
-                self.render(cx, &path);
+                continue;
             }
+            self.render(cx, &path);
+            let Some(job) = self.rendering.jobs.get(&path) else { continue };
+            let shown = if let Job::Placing { shown, .. } = job {
+                Some(shown)
+            } else {
+                self.rendering.shown.get(&path)
+            };
+            bytes += shown.map_or(0, |shown| shown.content.size());
+            self.rendering.round_at = cx.now + PAUSE;
         }
         self.rendering.due.extend(left);
     }

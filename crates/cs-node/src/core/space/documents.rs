@@ -2,7 +2,8 @@
 //!
 //! [`Documents`] lists all documents of a space, and keeps the last 64 open in memory. Any other
 //! one is put together from its changes when it is needed. The cost then grows with the number of
-//! its changes.
+//! its changes. The node does not call [`Document::compact`]: a compacted document refuses the edits of
+//! a device that was away, and those must never be lost.
 //!
 //! An edit is made on the open document, which returns the change to sign. If this device may not
 //! sign yet, the new value and the old one become a draft.
@@ -246,6 +247,13 @@ impl Space {
         let heads = self.documents.entry_ever(path).map(|entry| entry.heads.iter().copied().collect());
         let hidden = self.hidden_changes(path);
         Version { heads: heads.unwrap_or_default(), hidden: hidden.unwrap_or_default() }
+    }
+
+    /// Whether this is the name of a document's present version, and no draft has changed it since.
+    pub(crate) fn is_at_version(&self, path: &RelPath, name: &str) -> bool {
+        self.documents.entry(path).is_some()
+            && self.drafts.of(path).is_empty()
+            && self.version_now(path).to_string() == name
     }
 
     /// Returns the version of a document with this name. See [`Version::read`].

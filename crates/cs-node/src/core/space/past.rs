@@ -47,7 +47,7 @@ impl Space {
     pub(crate) fn arrival(&self, path: &RelPath) -> api::Arrival {
         let has_source = self.links.values().any(|link| link.rights.contains(Rights::READ));
         let mut arrival = api::Arrival::default();
-        for (below, node) in self.tree.iter().filter(|(below, _)| path.holds(below)) {
+        for (below, node) in self.tree.below(path) {
             let Some(Content::File { size, mtime_ns, .. }) = node.winner().map(|winner| &winner.content)
             else {
                 continue;
