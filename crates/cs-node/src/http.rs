@@ -34,8 +34,11 @@ use crate::events::stream::{MEDIA_TYPE, Stream};
 use crate::json::rounded;
 use crate::metrics;
 
-/// Largest request body in bytes: the largest JSON document, and some more.
-pub const MAX_BODY: usize = 17 << 20;
+/// Largest request body in bytes that nodes of every version accept.
+pub const MAX_BODY: usize = 1 << 20;
+
+/// Largest request body in bytes that this version accepts: the largest JSON document, and some more.
+pub const BODY_LIMIT: usize = 17 << 20;
 
 /// Listens on the socket. Replaces a socket that exists already: the node holds the lock of its
 /// state directory, so no other node uses it.
@@ -82,7 +85,7 @@ pub async fn serve(listener: UnixListener, node: Handle) {
             .route("/v1", post(answer))
             .route("/metrics", get(metrics))
             .route("/events", get(follow))
-            .layer(axum::extract::DefaultBodyLimit::max(MAX_BODY))
+            .layer(axum::extract::DefaultBodyLimit::max(BODY_LIMIT))
             .with_state(caller);
         let service = TowerToHyperService::new(router);
         let connection =
@@ -238,7 +241,7 @@ fn status_of(code: ProblemCode) -> StatusCode {
 pub async fn ask(socket: &Path, request: &Request) -> Result<Reply, Problem> {
     let stream = connect(socket).await?;
     let body = serde_json::to_vec(request).map_err(|_| too_large())?;
-    if body.len() > MAX_BODY {
+    if body.len() > BODY_LIMIT {
         return Err(too_large());
     }
     let (good, body) = exchange(stream, body).await.map_err(|_| ended())?;
@@ -283,7 +286,7 @@ async fn exchange(stream: UnixStream, body: Vec<u8>) -> Result<(bool, Bytes), hy
 fn too_large() -> Problem {
     Problem::new(
         ProblemCode::Usage,
-        format!("The request is larger than {} MiB.", MAX_BODY >> 20),
+        format!("The request is larger than {} MiB.", BODY_LIMIT >> 20),
         "Split the document into several, or keep it as a file in the folder.",
     )
 }
