@@ -8,22 +8,26 @@ use cs_tests::real::{Setup, Usage, fill, until_every};
 use tempfile::TempDir;
 
 use crate::cosync::Cosync;
-use crate::keepers::{Upload, restic, upload};
+use crate::keepers::{Group, Upload, restic};
 use crate::pair::{Cost, System, first_sync};
 use crate::rows::{Failure, Metric};
 use crate::syncthing::Syncthing;
+use crate::{documents, sources};
 
 /// A case.
 type Case = fn(&Bench) -> Result<(), Failure>;
 
 /// All cases by name.
-pub(crate) const CASES: [(&str, Case); 6] = [
+pub(crate) const CASES: [(&str, Case); 9] = [
     ("first-sync", begin),
     ("large", large),
     ("small", small),
     ("crates", crates),
     ("live", live),
     ("keepers", keepers),
+    ("repair", repair),
+    ("sources", sources::slow_and_fast),
+    ("documents", documents::beside_files),
 ];
 
 /// Number of commands until the first sync: `cosync share` and `cosync join`.
@@ -64,7 +68,7 @@ impl Bench {
         Ok(Self { temp, is_quick, is_alone, peer })
     }
 
-    fn pick(&self, full: u64, quick: u64) -> u64 {
+    pub(crate) fn pick(&self, full: u64, quick: u64) -> u64 {
         if self.is_quick { quick } else { full }
     }
 
@@ -73,7 +77,7 @@ impl Bench {
         (!self.is_quick).then_some(goal)
     }
 
-    fn fresh(&self, name: &str) -> Result<PathBuf, Failure> {
+    pub(crate) fn fresh(&self, name: &str) -> Result<PathBuf, Failure> {
         let dir = self.temp.path().join(name);
         if dir.exists() {
             fs::remove_dir_all(&dir)?;
@@ -120,19 +124,26 @@ impl Bench {
 const STORED: [(usize, f64); 2] = [(1, 1.0), (6, 1.5)];
 
 impl Bench {
-    /// Uploads `from` to one and to six keepers, and prints the results beside those of restic.
-    fn store(&self, from: &Path, files: u64, rows: [&'static str; 2]) -> Result<(), Failure> {
-        let theirs = if self.is_alone { None } else { restic(&self.fresh("work")?, from)? };
+    /// Uploads a folder to one and to six keepers, and prints the results beside those of restic.
+    fn store(
+        &self,
+        make: impl Fn() -> Result<(PathBuf, u64), Failure>,
+        rows: [&'static str; 2],
+    ) -> Result<(), Failure> {
+        let theirs = if self.is_alone { None } else { restic(&self.fresh("work")?, &make()?.0)? };
         for ((keepers, share), row) in STORED.into_iter().zip(rows) {
-            let ours = upload(&self.fresh("work")?, from, files, keepers)?;
-            fs::remove_dir_all(from.join(".cosync"))?;
+            let (from, files) = make()?;
+            let ours = Group::start(self.fresh("work")?, keepers)?.upload(&from, files)?;
             let print = |metric, unit, goal, of: fn(&Upload) -> f64| {
                 let peer = theirs.as_ref().map(|theirs| ("restic", of(theirs)));
                 Metric { row, metric, unit, goal }.print(of(&ours), peer);
             };
             print("CPU of all", "s", theirs.map(|theirs| theirs.cpu), |upload| upload.cpu);
             print("time", "s", None, |upload| upload.elapsed);
-            print("stored for each byte", "", self.goal(1.02 * share), |upload| upload.stored);
+            let most = theirs.map(|theirs| 1.02 * share * theirs.stored);
+            print("stored for each byte", "", most, |upload| upload.stored);
+            let sent = Metric { row, metric: "sent for each byte", unit: "", goal: None };
+            sent.print(ours.sent.unwrap_or_default(), None);
         }
         Ok(())
     }
@@ -222,9 +233,25 @@ fn many_files(bench: &Bench) -> Result<(PathBuf, u64), Failure> {
 
 /// The first upload of the same folders to one and to six keepers.
 fn keepers(bench: &Bench) -> Result<(), Failure> {
-    bench.store(&one_file(bench)?, 1, ["one large file, 1 keeper", "one large file, 6 keepers"])?;
-    let (from, files) = many_files(bench)?;
-    bench.store(&from, files, ["small files, 1 keeper", "small files, 6 keepers"])
+    bench.store(|| Ok((one_file(bench)?, 1)), ["one large file, 1 keeper", "one large file, 6 keepers"])?;
+    bench.store(|| many_files(bench), ["small files, 1 keeper", "small files, 6 keepers"])
+}
+
+/// Six keepers hold 10 GiB, and one of them is replaced.
+fn repair(bench: &Bench) -> Result<(), Failure> {
+    let (from, files) = (bench.fresh("from")?, bench.pick(40, 1));
+    (0..files).try_for_each(|number| fill(&from.join(format!("{number}.bin")), 1 << 28, number))?;
+    let group = Group::start(bench.fresh("work")?, 6)?;
+    group.upload(&from, files)?;
+    let print =
+        |metric, unit, goal, value| Metric { row: "one keeper of 6", metric, unit, goal }.print(value, None);
+    let (state, memory) = group.cost_of_keeper()?;
+    print("state for each TB", "GB", None, state);
+    print("peak RSS", "MB", Some(100.0), memory);
+    let (elapsed, read) = group.repair()?;
+    print("time to rebuild it", "s", None, elapsed);
+    print("read for each byte rebuilt", "", None, read);
+    Ok(())
 }
 
 /// The unpacked sources of the crates in the local registry.

@@ -1,4 +1,5 @@
-//! The first upload of a folder to keepers, beside `restic backup` without compression.
+//! The first upload of a folder to keepers, beside `restic backup` without compression, and the repair
+//! after a keeper is lost.
 //!
 //! Restic writes through Debian's SFTP server, which it starts itself. So its bytes are not
 //! encrypted for the way, and need no CPU for that. Ours are.
@@ -8,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use cs_node::api::{Reply, Request};
+use cs_node::api::{Access, Reply, Request};
 use cs_tests::real::{Node, Setup, until_every};
 
 use crate::rows::Failure;
@@ -30,36 +31,107 @@ pub(crate) struct Upload {
     pub(crate) cpu: f64,
     /// Bytes on the disks of the other side, for each byte of the folder.
     pub(crate) stored: f64,
+    /// Bytes on the loopback interface, for each byte of the folder. Restic uses a pipe.
+    pub(crate) sent: Option<f64>,
 }
 
-/// Shares a folder, and measures until this many new keepers have all of its files.
-pub(crate) fn upload(work: &Path, from: &Path, files: u64, keepers: usize) -> Result<Upload, Failure> {
-    let begun = Instant::now();
-    let (owner, _) = Setup::new(work.join("owner")).start(&["--json", "share", &from.to_string_lossy()])?;
-    let mut nodes = Vec::new();
-    let vault = |number: usize| work.join(format!("vault-{number}"));
-    for number in 0..keepers {
-        let Reply::Invited(invited) = owner.ask(&Request::InviteKeeper { space: None, expires_s: 600 })?
+/// A device and its keepers.
+pub(crate) struct Group {
+    work: PathBuf,
+    owner: Node,
+    keepers: Vec<Node>,
+}
+
+impl Group {
+    /// Starts a device with an empty folder, and this many keepers.
+    pub(crate) fn start(work: PathBuf, keepers: usize) -> Result<Self, Failure> {
+        let owner = Setup::new(work.join("owner")).with(&["--role", "bootstrap"]).up()?;
+        fs::create_dir_all(work.join("folder"))?;
+        owner.share(&work.join("folder"), Access::Write)?;
+        let mut group = Self { work, owner, keepers: Vec::new() };
+        (0..keepers).try_for_each(|_| group.add_keeper())?;
+        Ok(group)
+    }
+
+    fn add_keeper(&mut self) -> Result<(), Failure> {
+        let Reply::Invited(invited) =
+            self.owner.ask(&Request::InviteKeeper { space: None, expires_s: 600 })?
         else {
             return Err(Failure::new("no invitation for a keeper"));
         };
-        let (dir, place) = (vault(number).to_string_lossy().into_owned(), format!("place {number}"));
-        let keep =
-            ["--json", "keep", &invited.invitation, "--room", "20GB", "--dir", &dir, "--place", &place];
-        nodes.push(Setup::new(work.join(format!("keeper-{number}"))).start(&keep)?.0);
+        let number = self.keepers.len();
+        let dir = self.dir("vault", number).to_string_lossy().into_owned();
+        let keep = ["--json", "keep", &invited.invitation, "--room", "20GB", "--dir", &dir];
+        self.keepers.push(Setup::new(self.dir("keeper", number)).start(&keep)?.0);
+        Ok(())
     }
-    let has_all = || match owner.ask(&Request::Safe { space: None, path: None }) {
-        Ok(Reply::Safe(safety)) => (safety.files_kept == files && safety.files == files).then_some(()),
-        _ => None,
-    };
-    until_every(ASK_INTERVAL, LIMIT, has_all)
-        .ok_or_else(|| Failure::new("the keepers do not get everything"))?;
-    let elapsed = begun.elapsed().as_secs_f64();
-    nodes.push(owner);
-    let used = nodes.iter().map(|node: &Node| Some(node.usage()?.cpu.as_secs_f64())).sum::<Option<f64>>();
-    let cpu = used.ok_or_else(|| Failure::new("a node has ended"))?;
-    let stored = (0..keepers).map(|number| size(&vault(number))).sum::<Result<u64, _>>()?;
-    Ok(told("cosync", Upload { elapsed, cpu, stored: stored as f64 / size(from)? as f64 }))
+
+    fn dir(&self, kind: &str, keeper: usize) -> PathBuf {
+        self.work.join(format!("{kind}-{keeper}"))
+    }
+
+    /// Moves `from` into the folder, and measures until the keepers have confirmed all of its files.
+    pub(crate) fn upload(&self, from: &Path, files: u64) -> Result<Upload, Failure> {
+        let bytes = size(from)? as f64;
+        let all = || self.keepers.iter().chain([&self.owner]);
+        let (begun, cpu_before, sent_before) = (Instant::now(), cpu(all())?, loopback_bytes()?);
+        fs::rename(from, self.work.join("folder/content"))?;
+        let has_all = || match self.owner.ask(&Request::Safe { space: None, path: None }) {
+            Ok(Reply::Safe(safety)) => (safety.files_kept == files).then_some(()),
+            _ => None,
+        };
+        until_every(ASK_INTERVAL, LIMIT, has_all)
+            .ok_or_else(|| Failure::new("the keepers do not get everything"))?;
+        let (elapsed, cpu) = (begun.elapsed().as_secs_f64(), cpu(all())? - cpu_before);
+        let sent = Some((loopback_bytes()? - sent_before) / bytes);
+        let vaults = (0..self.keepers.len()).map(|number| size(&self.dir("vault", number)));
+        let stored = vaults.sum::<Result<u64, _>>()? as f64 / bytes;
+        Ok(told("cosync", Upload { elapsed, cpu, stored, sent }))
+    }
+
+    /// Returns the GB in a keeper's state directory for each TB in its vault, and its peak memory in MB.
+    pub(crate) fn cost_of_keeper(&self) -> Result<(f64, f64), Failure> {
+        let share = size(&self.dir("keeper", 0))? as f64 / size(&self.dir("vault", 0))? as f64;
+        let usage = self.keepers[0].usage().ok_or_else(|| Failure::new("a keeper has ended"))?;
+        Ok((share * 1e3, usage.peak as f64 / 1e6))
+    }
+
+    /// Replaces the first keeper by a new one. Returns the seconds until that has as much, and the
+    /// bytes that keepers read from their disks for each byte of it.
+    pub(crate) fn repair(mut self) -> Result<(f64, f64), Failure> {
+        let (lost, new) = (size(&self.dir("vault", 0))?, self.dir("vault", self.keepers.len()));
+        self.add_keeper()?;
+        let node = self.keepers.remove(0).status()?.node;
+        let read = || -> Result<f64, Failure> {
+            self.keepers
+                .iter()
+                .map(|keeper| number_after(&format!("/proc/{}/io", keeper.pid()), "rchar:"))
+                .sum()
+        };
+        let (begun, before) = (Instant::now(), read()?);
+        self.owner.ask(&Request::Revoke { space: None, node })?;
+        until_every(5 * ASK_INTERVAL, LIMIT, || size(&new).ok().filter(|bytes| *bytes >= lost))
+            .ok_or_else(|| Failure::new("the lost shards are not rebuilt"))?;
+        Ok((begun.elapsed().as_secs_f64(), (read()? - before) / lost as f64))
+    }
+}
+
+/// Returns the seconds of processor time that these nodes have used.
+pub(crate) fn cpu<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Result<f64, Failure> {
+    let each = nodes.into_iter().map(|node| Some(node.usage()?.cpu.as_secs_f64()));
+    each.sum::<Option<f64>>().ok_or_else(|| Failure::new("a node has ended"))
+}
+
+fn loopback_bytes() -> Result<f64, Failure> {
+    number_after("/proc/net/dev", "lo:")
+}
+
+fn number_after(file: &str, label: &str) -> Result<f64, Failure> {
+    let text = fs::read_to_string(file)?;
+    let number = text.split_whitespace().skip_while(|word| *word != label).nth(1);
+    number
+        .and_then(|number| number.parse().ok())
+        .ok_or_else(|| Failure::new(format!("{file} has no `{label}`")))
 }
 
 /// Backs the folder up with restic. `None` if restic or the SFTP server is not installed.
@@ -84,11 +156,11 @@ pub(crate) fn restic(work: &Path, from: &Path) -> Result<Option<Upload>, Failure
     run(&["backup", "--compression", "off", &from.to_string_lossy()])?;
     let (elapsed, cpu) = (begun.elapsed().as_secs_f64(), ended_children()? - before);
     let stored = size(&repository)? as f64 / size(from)? as f64;
-    Ok(Some(told("restic", Upload { elapsed, cpu, stored })))
+    Ok(Some(told("restic", Upload { elapsed, cpu, stored, sent: None })))
 }
 
 fn told(name: &str, upload: Upload) -> Upload {
-    let Upload { elapsed, cpu, stored } = upload;
+    let Upload { elapsed, cpu, stored, .. } = upload;
     eprintln!("  {name}: {elapsed:.1} s, {cpu:.1} s of processor time, {stored:.3} bytes stored a byte");
     upload
 }
@@ -104,7 +176,7 @@ fn ended_children() -> Result<f64, Failure> {
 }
 
 /// Returns the sizes of all files below a directory together, except those of cosync.
-fn size(dir: &Path) -> Result<u64, std::io::Error> {
+pub(crate) fn size(dir: &Path) -> Result<u64, std::io::Error> {
     let mut dirs: Vec<PathBuf> = vec![dir.to_owned()];
     let mut bytes = 0;
     while let Some(dir) = dirs.pop() {

@@ -5,9 +5,11 @@
 
 mod cases;
 mod cosync;
+mod documents;
 mod keepers;
 mod pair;
 mod rows;
+mod sources;
 mod syncthing;
 
 use std::process::ExitCode;
