@@ -42,6 +42,16 @@ impl Pair {
         self.nodes.iter_mut().for_each(|node| node.meet(self.now, together));
     }
 
+    /// Returns two connected nodes with a common space.
+    fn sharing() -> Self {
+        let mut pair = Self::new();
+        pair.meet(true);
+        pair.talk(Duration::from_secs(1));
+        pair.nodes[0].command(pair.now, 0, [0; 32]);
+        pair.talk(Duration::from_secs(20));
+        pair
+    }
+
     /// Edits documents of one node, with one operation each.
     fn edit(&mut self, node: usize, times: u32) {
         for time in 0..times {
@@ -110,11 +120,7 @@ fn two_nodes_catch_up_for_little_more_than_reconciliation_and_the_operations() {
     let in_common = in_common();
     // One operation in a thousand differs, but enough of them for a stable result.
     let apart = (in_common / 2_000).max(60);
-    let mut pair = Pair::new();
-    pair.meet(true);
-    pair.talk(Duration::from_secs(1));
-    pair.nodes[0].command(pair.now, 0, [0; 32]);
-    pair.talk(Duration::from_secs(20));
+    let mut pair = Pair::sharing();
     for batch in 0..in_common.div_ceil(BATCH) {
         pair.edit(0, BATCH.min(in_common - batch * BATCH));
         pair.talk(Duration::from_secs(10));
@@ -130,4 +136,13 @@ fn two_nodes_catch_up_for_little_more_than_reconciliation_and_the_operations() {
     assert!(spoken.whole * 10 <= least * 11, "{spoken}");
     // The benchmark measures the reconciliation itself. This only limits the overhead.
     assert!(spoken.reconciling < 20 * 2 * apart as usize + 100, "{spoken}");
+}
+
+#[test]
+fn an_edit_that_gossip_carries_causes_no_reconciliation() {
+    let mut pair = Pair::sharing();
+    for node in [0, 1] {
+        pair.edit(node, 1);
+        assert_eq!(pair.talk(Duration::from_secs(10)).whole, 0);
+    }
 }

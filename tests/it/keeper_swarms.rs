@@ -134,7 +134,7 @@ impl Swarm {
 }
 
 /// Returns the files of a disk.
-fn objects(disk: &MemDisk) -> Vec<(MemDisk, String)> {
+pub(crate) fn objects(disk: &MemDisk) -> Vec<(MemDisk, String)> {
     disk.names().unwrap().into_iter().map(|name| (disk.clone(), name)).collect()
 }
 

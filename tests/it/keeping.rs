@@ -14,16 +14,19 @@ const HOUR: Duration = Duration::from_secs(60 * 60);
 
 /// Makes a machine a keeper of the space of device 0.
 pub(crate) fn keep(world: &mut World, node: usize) {
+    keep_up_to(world, node, 1 << 30);
+}
+
+pub(crate) fn keep_up_to(world: &mut World, node: usize, room: u64) {
     let invite = Request::InviteKeeper { space: None, expires_s: 3_600 };
     let Reply::Invited(invited) = world.ask(0, invite).unwrap().unwrap() else { panic!("no invitation") };
     let place = Some(format!("place {node}"));
-    let request =
-        Request::Keep { ticket: invited.invitation, room: 1 << 30, dir: None, place, limit_s: None };
+    let request = Request::Keep { ticket: invited.invitation, room, dir: None, place, limit_s: None };
     assert!(matches!(world.ask(node, request).unwrap(), Ok(Reply::Joined { .. })));
 }
 
 /// Returns devices 0 and 1 with a folder, and their keepers.
-fn world_with(seed: u64, keepers: usize) -> World {
+pub(crate) fn world_with(seed: u64, keepers: usize) -> World {
     let (mut world, _) = world_of(seed, &[Access::Write]);
     for _ in 0..keepers {
         let node = world.add_machine();
@@ -33,7 +36,7 @@ fn world_with(seed: u64, keepers: usize) -> World {
     world
 }
 
-fn safety(world: &mut World, path: Option<&str>) -> Safety {
+pub(crate) fn safety(world: &mut World, path: Option<&str>) -> Safety {
     match world.ask_now(0, Request::Safe { space: None, path: path.map(str::to_owned) }) {
         Some(Ok(Reply::Safe(safety))) => safety,
         answer => panic!("{answer:?}"),
@@ -231,7 +234,7 @@ fn a_recovery_key_brings_everything_back_from_keepers_alone() {
 }
 
 /// Returns the bytes on the disks of a keeper.
-fn used(world: &World, keeper: usize) -> u64 {
+pub(crate) fn used(world: &World, keeper: usize) -> u64 {
     let disks = world.vaults(keeper);
     let size = |disk: &cs_store::MemDisk| {
         let names = cs_store::Disk::names(disk).unwrap();

@@ -1,4 +1,4 @@
-//! Decodes text files of all usual encodings and systems.
+//! Decodes text files of all usual encodings and systems, and writes sizes for people.
 
 use std::fmt;
 
@@ -66,6 +66,24 @@ pub fn place(text: &str, at: usize) -> (usize, usize) {
 
 /// Typographic quotes, which word processors and phones put in place of straight ones.
 pub const CURLY_QUOTES: [char; 8] = ['“', '”', '„', '‟', '‘', '’', '«', '»'];
+
+/// Formats a number of bytes: `0 B`, `999 B`, `1.2 kB`, `34 MB`. Units are powers of 1000, with at
+/// most three digits.
+#[must_use]
+pub fn size(bytes: u64) -> String {
+    let mut value = bytes as f64;
+    let mut units = ["kB", "MB", "GB", "TB", "PB", "EB"].into_iter();
+    if bytes < 1000 {
+        return format!("{bytes} B");
+    }
+    let mut unit = "B";
+    // 999.5 would be shown as 1000.
+    while value >= 999.5 {
+        let Some(next) = units.next() else { break };
+        (value, unit) = (value / 1000.0, next);
+    }
+    if value < 9.95 { format!("{value:.1} {unit}") } else { format!("{value:.0} {unit}") }
+}
 
 #[cfg(test)]
 mod tests {

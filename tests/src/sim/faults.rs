@@ -4,6 +4,7 @@ use crate::sim::folders::Place;
 use crate::sim::happening::Happening;
 use crate::sim::node::address;
 use crate::sim::world::World;
+use cs_identity::SpaceId;
 use cs_node::core::Input;
 use cs_store::MemDisk;
 use std::collections::BTreeMap;
@@ -14,6 +15,7 @@ use std::time::Duration;
 #[derive(Debug)]
 pub struct Backup {
     disk: MemDisk,
+    vaults: BTreeMap<SpaceId, MemDisk>,
     places: BTreeMap<PathBuf, Place>,
 }
 
@@ -23,7 +25,8 @@ impl World {
     pub fn back_up(&self, node: usize) -> Backup {
         let machine = &self.machines[node];
         let places = machine.places.iter().map(|(dir, place)| (dir.clone(), place.copy()));
-        Backup { disk: machine.disk.crash(0), places: places.collect() }
+        let vaults = copies(&machine.vaults.lock().expect("nothing panics while it is held"));
+        Backup { disk: machine.disk.crash(0), vaults, places: places.collect() }
     }
 
     /// Kills a machine's process and restores its state directory from a backup, and its folders
@@ -32,6 +35,9 @@ impl World {
         self.kill(node);
         let machine = &mut self.machines[node];
         machine.disk = backup.disk.crash(0);
+        if is_whole {
+            *machine.vaults.lock().expect("nothing panics while it is held") = copies(&backup.vaults);
+        }
         for (dir, place) in &mut machine.places {
             match backup.places.get(dir) {
                 Some(backup) => place.set_back(backup, is_whole),
@@ -165,6 +171,11 @@ impl World {
         self.network.set_slow(node, times);
     }
 
+    /// Lets a process take no more messages, as when its disk hangs. Its sessions stay open.
+    pub fn hang(&mut self, node: usize) {
+        self.machines[node].is_hung = true;
+    }
+
     /// Ends all cuts.
     pub fn heal(&mut self) {
         self.network.heal();
@@ -215,4 +226,8 @@ impl World {
         let addrs = vec![self.machines[node].addr];
         self.input(node, Input::NetworkChanged { addrs });
     }
+}
+
+fn copies(vaults: &BTreeMap<SpaceId, MemDisk>) -> BTreeMap<SpaceId, MemDisk> {
+    vaults.iter().map(|(space, disk)| (*space, disk.crash(0))).collect()
 }

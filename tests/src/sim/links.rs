@@ -131,6 +131,9 @@ impl World {
             return;
         }
         session.queued[end] -= bytes.len();
+        if self.machines[node].is_hung {
+            return;
+        }
         let peer = self.machines[from].id;
         let bytes = if self.machines[from].is_first_version { without_abilities(bytes) } else { bytes };
         if self.machines[node].is_first_version && is_new(&bytes) {

@@ -47,6 +47,8 @@ pub(crate) struct Machine {
     pub(crate) is_hub: bool,
     /// Whether it assumes that strangers cannot reach it.
     pub(crate) is_hidden: bool,
+    /// Whether its core takes no messages, while its sessions stay open.
+    pub(crate) is_hung: bool,
 }
 
 /// The disks of a keeper. The process opens them when it needs them.
@@ -94,6 +96,7 @@ impl Machine {
             is_first_version: false,
             is_hub: false,
             is_hidden: false,
+            is_hung: false,
         }
     }
 

@@ -1,5 +1,7 @@
 //! Measures of how well sync works: the replies to `health`.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// Indicators, and their values in the last week.
@@ -32,15 +34,15 @@ pub struct Indicator {
     pub is_met: bool,
 }
 
-/// How well sync works on the devices of a space.
+/// How well sync works on the devices of a space, or of a person.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct SpaceHealth {
-    /// The ID of the space.
+    /// The ID of the space or person.
     pub space: String,
     /// Its name on this device.
     pub name: String,
-    /// All devices of the space.
+    /// All of its devices.
     pub devices: u64,
     /// The devices that the indicators cover. The others are not connected, or have an older
     /// version.
@@ -52,7 +54,7 @@ pub struct SpaceHealth {
 }
 
 /// The values of one hour.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct HealthHour {
     /// Unix time in milliseconds at which the hour began.
@@ -61,12 +63,6 @@ pub struct HealthHour {
     pub devices: u64,
     /// Connected devices at its end.
     pub connected: u64,
-    /// Files that had not arrived yet.
-    pub files_wanted: u64,
-    /// Median time in milliseconds until an edit was on all connected devices.
-    pub delay_ms: Option<u64>,
-    /// Unresolved conflicts.
-    pub conflicts: u64,
-    /// Messages of other devices in this hour that broke the protocol.
-    pub faults: u64,
+    /// The values of the indicators at its end, by their names.
+    pub indicators: BTreeMap<String, u64>,
 }

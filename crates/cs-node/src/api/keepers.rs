@@ -9,7 +9,7 @@ use crate::api::DeviceHolding;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Safety {
-    /// Number of files that the request is about.
+    /// Number of files and documents that the request is about.
     pub files: u64,
     /// Size of these files in bytes.
     pub bytes: u64,
@@ -17,9 +17,11 @@ pub struct Safety {
     pub files_kept: u64,
     /// Size of these files in bytes.
     pub bytes_kept: u64,
-    /// How many keepers may be lost, in any combination, before one of these files is lost. This is
-    /// the state when they were stored.
+    /// How many keepers may be lost, in any combination, before one of these files is lost.
     pub may_be_lost: Option<u64>,
+    /// The oldest time at which keepers confirmed one of these files, as Unix time in milliseconds.
+    #[serde(default)]
+    pub confirmed_unix_ms: Option<u64>,
     /// Other devices that had everything when they were last seen.
     pub devices: u64,
     /// What each other device has, as it last reported.
@@ -44,6 +46,14 @@ impl Safety {
     pub fn is_safe(&self) -> bool {
         self.only_here == 0
     }
+
+    /// Counts a file that keepers have confirmed.
+    pub(crate) fn add_kept(&mut self, bytes: u64, spare: u64, unix_ms: u64) {
+        self.files_kept += 1;
+        self.bytes_kept += bytes;
+        self.may_be_lost = Some(self.may_be_lost.unwrap_or(spare).min(spare));
+        self.confirmed_unix_ms = Some(self.confirmed_unix_ms.unwrap_or(unix_ms).min(unix_ms));
+    }
 }
 
 /// A keeper of the space.
@@ -60,16 +70,7 @@ pub struct Keeper {
     pub room: Option<u64>,
     /// Free bytes among these.
     pub free: Option<u64>,
-}
-
-impl Keeper {
-    pub(crate) fn new(node: String, room: Option<(u64, u64)>, connected: bool) -> Self {
-        Self {
-            node,
-            name: None,
-            connected,
-            room: room.map(|(room, _)| room),
-            free: room.map(|(_, free)| free),
-        }
-    }
+    /// When it was last connected, as Unix time in milliseconds.
+    #[serde(default)]
+    pub seen_unix_ms: Option<u64>,
 }

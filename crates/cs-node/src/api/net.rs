@@ -87,6 +87,9 @@ pub struct NetHub {
     /// (by the user, an invitation or the network).
     #[serde(default)]
     pub why: String,
+    /// How many devices use it, if it serves strangers.
+    #[serde(default)]
+    pub devices: Option<u64>,
     /// Round-trip time in microseconds.
     #[serde(default)]
     pub rtt_us: Option<u64>,

@@ -147,7 +147,7 @@ pub enum Reply {
     Health(Health),
     /// To `health --all`.
     HealthOfAll {
-        /// One for each space that is not paused.
+        /// One for each space that is not paused. Then one for the user's own devices, if there are several.
         spaces: Vec<SpaceHealth>,
     },
     /// To `net`.

@@ -92,6 +92,15 @@ pub(crate) fn text(safety: &Safety) -> String {
             count(safety.files, "file", "files"),
             size(safety.bytes_kept)
         ));
+        if let Some(unix_ms) = safety.confirmed_unix_ms {
+            text.push_str(&format!("They confirmed this {}.\n", when(unix_ms, words::now_ms())));
+        }
+        if safety.bytes_kept < safety.bytes {
+            text.push_str(&format!(
+                "They have not confirmed the other {} yet.\n",
+                size(safety.bytes - safety.bytes_kept)
+            ));
+        }
         if let Some(lost) = safety.may_be_lost.filter(|lost| *lost > 0) {
             text.push_str(&format!("Any {} may be lost without harm.\n", count(lost, "keeper", "keepers")));
         }
@@ -99,7 +108,11 @@ pub(crate) fn text(safety: &Safety) -> String {
         let rows = safety.keepers.iter().map(|keeper| {
             vec![
                 show::called(keeper.name.as_deref(), &keeper.node),
-                if keeper.connected { "connected" } else { "away" }.to_owned(),
+                match keeper.seen_unix_ms {
+                    _ if keeper.connected => "connected".to_owned(),
+                    Some(seen) => format!("seen {}", when(seen, words::now_ms())),
+                    None => "away".to_owned(),
+                },
                 keeper.free.map(size).unwrap_or_default(),
                 keeper.room.map(size).unwrap_or_default(),
             ]

@@ -71,7 +71,8 @@ fn hub(hub: &NetHub) -> String {
     };
     let state = if hub.connected { "connected" } else { "away" };
     let time = hub.rtt_us.map_or_else(String::new, |rtt| format!(", {}", ms(rtt)));
-    format!("{} ({state}{time}, {why})", called(hub.name.as_deref(), &hub.node))
+    let load = hub.devices.map_or_else(String::new, |devices| format!(", used by {devices}"));
+    format!("{} ({state}{time}{load}, {why})", called(hub.name.as_deref(), &hub.node))
 }
 
 /// Describes the NAT.

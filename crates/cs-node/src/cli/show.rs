@@ -411,6 +411,8 @@ pub(crate) fn indicated(indicator: &Indicator, value: u64) -> String {
     match indicator.name.rsplit('-').next() {
         Some("ms") => format!("{} ms", number(value)),
         Some("s") => format!("{} s", number(value)),
+        Some("percent") => format!("{value} %"),
+        Some("bytes") => size(value),
         _ => number(value),
     }
 }

@@ -2,27 +2,12 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+pub(crate) use cs_node::text::size;
+
 /// Unix time in milliseconds.
 pub(crate) fn now_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
-}
-
-/// Formats a number of bytes: `0 B`, `999 B`, `1.2 kB`, `34 MB`. Units are powers of 1000, with at
-/// most three digits.
-pub(crate) fn size(bytes: u64) -> String {
-    let mut value = bytes as f64;
-    let mut units = ["kB", "MB", "GB", "TB", "PB", "EB"].into_iter();
-    if bytes < 1000 {
-        return format!("{bytes} B");
-    }
-    let mut unit = "B";
-    // 999.5 would be shown as 1000.
-    while value >= 999.5 {
-        let Some(next) = units.next() else { break };
-        (value, unit) = (value / 1000.0, next);
-    }
-    if value < 9.95 { format!("{value:.1} {unit}") } else { format!("{value:.0} {unit}") }
 }
 
 /// Formats a duration in its largest unit: `5 s`, `3 min`, `2 h`, `4 days`.

@@ -11,7 +11,7 @@
 use std::cell::{Cell, RefCell};
 
 use cs_identity::control::Statement;
-use cs_identity::{OpId, Signed, SpaceId, Unverified};
+use cs_identity::{BlindPath, OpId, Signed, SpaceId, Unverified};
 use cs_store::{Disk, DocumentId, OpenError, Operation, Refused, Store, StoreError};
 
 /// The bytes of a record. They decode, because the store has checked their checksum.
@@ -26,6 +26,9 @@ const MAX_REPAIRS: u32 = 3;
 pub(crate) trait AnyStore: Send {
     fn commit(&mut self) -> Result<(), StoreError>;
     fn checkpoint(&mut self) -> Result<(), StoreError>;
+    fn compact(&mut self) -> Result<(), StoreError>;
+    fn live_bytes(&mut self) -> Result<u64, StoreError>;
+    fn log_bytes(&self) -> u64;
     fn repair_index(&mut self) -> Result<(), OpenError>;
     fn stage_operation(&mut self, operation: &Signed<Operation>) -> Result<(), Refused>;
     fn stage_statement(&mut self, statement: &Signed<Statement>) -> Result<(), Refused>;
@@ -33,7 +36,7 @@ pub(crate) trait AnyStore: Send {
     fn remove_local(&mut self, key: &[u8]) -> Result<(), Refused>;
     fn contains(&self, id: &OpId) -> Result<bool, StoreError>;
     fn operation(&self, id: &OpId) -> Result<Option<Bytes>, StoreError>;
-    fn operations(&self, space: &SpaceId) -> Result<Vec<OpId>, StoreError>;
+    fn operations(&self, space: &SpaceId, prefix: &BlindPath) -> Result<Vec<OpId>, StoreError>;
     fn document(&self, space: &SpaceId, document: &DocumentId) -> Result<Vec<Bytes>, StoreError>;
     fn statements(&self, space: &SpaceId) -> Result<Vec<Bytes>, StoreError>;
     fn local(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
@@ -47,6 +50,18 @@ impl<D: Disk> AnyStore for Store<D> {
 
     fn checkpoint(&mut self) -> Result<(), StoreError> {
         Self::checkpoint(self)
+    }
+
+    fn compact(&mut self) -> Result<(), StoreError> {
+        Self::compact(self)
+    }
+
+    fn live_bytes(&mut self) -> Result<u64, StoreError> {
+        Self::live_bytes(self)
+    }
+
+    fn log_bytes(&self) -> u64 {
+        Self::log_bytes(self)
     }
 
     fn repair_index(&mut self) -> Result<(), OpenError> {
@@ -77,8 +92,8 @@ impl<D: Disk> AnyStore for Store<D> {
         Self::operation(self, id)
     }
 
-    fn operations(&self, space: &SpaceId) -> Result<Vec<OpId>, StoreError> {
-        Self::operations(self, space)?.collect()
+    fn operations(&self, space: &SpaceId, prefix: &BlindPath) -> Result<Vec<OpId>, StoreError> {
+        self.operations_under(space, prefix)?.collect()
     }
 
     fn document(&self, space: &SpaceId, document: &DocumentId) -> Result<Vec<Bytes>, StoreError> {
@@ -164,6 +179,24 @@ impl Archive {
         self.store.get_mut().checkpoint()
     }
 
+    pub(crate) fn log_bytes(&self) -> u64 {
+        self.store.borrow().log_bytes()
+    }
+
+    /// Returns the length that a compaction would leave. `None` if the log cannot be read.
+    pub(crate) fn live_bytes(&mut self) -> Option<u64> {
+        self.store.get_mut().live_bytes().ok()
+    }
+
+    /// Rewrites the log without outdated local facts. Returns whether that succeeded.
+    pub(crate) fn compact(&mut self) -> bool {
+        let result = self.store.get_mut().compact();
+        if let Err(error @ StoreError::Failed(_)) = result {
+            self.broken.set(Some(error));
+        }
+        result.is_ok()
+    }
+
     /// Returns an operation, if it is here. Its signature was checked before it was stored.
     pub(crate) fn operation(&self, id: &OpId) -> Option<Signed<Operation>> {
         decode(&self.read(|store| store.operation(id))??)
@@ -176,7 +209,12 @@ impl Archive {
     /// Returns all operations of a space, each after those that it names. Sorting by clock does
     /// that, since an operation's clock is above the clocks of all that it names.
     pub(crate) fn operations(&self, space: &SpaceId) -> Vec<Signed<Operation>> {
-        let ids = self.read(|store| store.operations(space));
+        self.operations_under(space, &BlindPath::root())
+    }
+
+    /// Returns the operations at and below a path, in the same order.
+    pub(crate) fn operations_under(&self, space: &SpaceId, prefix: &BlindPath) -> Vec<Signed<Operation>> {
+        let ids = self.read(|store| store.operations(space, prefix));
         let mut all: Vec<_> = ids.into_iter().flatten().filter_map(|id| self.operation(&id)).collect();
         all.sort_by_key(|operation| (operation.clock, operation.id()));
         all
@@ -221,6 +259,11 @@ impl Archive {
     /// Returns a local fact: a small value that never leaves this device.
     pub(crate) fn local(&self, key: &[u8]) -> Option<Vec<u8>> {
         self.read(|store| store.local(key))?
+    }
+
+    /// Returns a local fact that is a number of 8 bytes, or 0 if there is none.
+    pub(crate) fn count(&self, key: &[u8]) -> u64 {
+        self.local(key).and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_le_bytes)
     }
 
     /// Returns all local facts whose key has this prefix, with their keys.

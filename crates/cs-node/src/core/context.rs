@@ -14,6 +14,7 @@ use cs_transport::wire::Lane;
 use crate::core::archive::Archive;
 use crate::core::changes::Changes;
 use crate::core::health::healing::Troubles;
+use crate::core::health::upkeep::Improvements;
 use crate::core::keepers::OpenVault;
 use crate::core::logs::Journal;
 use crate::core::ports::{Event, Output, SessionId};
@@ -67,6 +68,7 @@ pub(crate) struct Context {
     pub(crate) journal: Journal,
     pub(crate) changes: Changes,
     pub(crate) troubles: Troubles,
+    pub(crate) improvements: Improvements,
     pub(crate) outbox: VecDeque<Output>,
 }
 
@@ -78,7 +80,7 @@ impl Context {
         unix_ms: u64,
         entropy: Entropy,
     ) -> Self {
-        let agreed = store.local(AGREED).and_then(|bytes| bytes.try_into().ok());
+        let agreed_ms = store.count(AGREED);
         let mut cx = Self {
             me: secret.node_id(),
             secret,
@@ -94,11 +96,12 @@ impl Context {
             clock: 0,
             edited_ms: 0,
             latest_of_others: 0,
-            agreed_ms: agreed.map_or(0, u64::from_le_bytes),
+            agreed_ms,
             is_ahead: false,
             journal: Journal::default(),
             changes: Changes::default(),
             troubles: Troubles::default(),
+            improvements: Improvements::new(),
             outbox: VecDeque::new(),
         };
         cx.set_wall_clock(unix_ms);

@@ -37,15 +37,11 @@ use crate::core::network::serving::Serving;
 use crate::core::peers::Peer;
 use crate::core::people::claims::Claims;
 use crate::core::ports::{CommandId, Event, Input, Output};
-use crate::core::space::keys::Keyring;
-use crate::core::space::{Fault, Settings, Space};
+use crate::core::space::{Fault, Space};
 use crate::core::{Config, PeerFault};
 use crate::folder::{Access, FolderCommand, FolderEvent, RelPath};
 use crate::names::Moved;
 use crate::wire::MAX_NAME;
-
-/// The key prefix of the settings of spaces in the store.
-pub(crate) const SPACE: &[u8] = b"space/";
 
 /// The wait before a commit that failed is tried again.
 pub(crate) const COMMIT_RETRY: Duration = Duration::from_secs(1);
@@ -245,6 +241,7 @@ impl Node {
             Input::Network(network) => {
                 self.discovery.on_network(&mut self.cx, &network);
                 self.network = *network;
+                self.count_received();
                 relays::note_silent(&mut self.cx, &self.network.nat.relays);
                 self.mind_role();
             }
@@ -263,6 +260,7 @@ impl Node {
             }
             Input::WallClock { unix_ms } => {
                 self.set_wall_clock(unix_ms);
+                self.keep_store_small();
                 self.renew_limits();
             }
         }
@@ -287,10 +285,7 @@ impl Node {
             space.mend_spare_keys(&mut self.cx);
             space.on_files_timeout(&mut self.cx);
             space.on_gossip_timeout(&mut self.cx);
-            space.on_storing_timeout(&mut self.cx);
-            space.on_shelf_timeout(&mut self.cx);
-            space.on_mending_timeout(&mut self.cx);
-            space.on_scrubbing_timeout(&mut self.cx);
+            space.on_keepers_timeout(&mut self.cx);
             space.on_moved_timeout(&mut self.cx);
             space.on_purging_timeout(&mut self.cx);
             space.on_clearing_timeout(&mut self.cx);
@@ -403,6 +398,7 @@ impl Node {
         let statements = self.spaces.values().map(|s| s.graph.len()).sum::<usize>() + self.spaces.len();
         if statements != self.statements_seen {
             self.statements_seen = statements;
+            self.together.place_soon(self.cx.now);
             let me = self.cx.me;
             let circle = |space: &Space| -> BTreeSet<NodeId> {
                 space.members_without_spare_keys().map(|(who, _)| who).filter(|who| *who != me).collect()
@@ -501,47 +497,6 @@ impl Node {
         let _ = space.on_folder(&mut self.cx, event);
         if opened || failed.is_some() {
             self.answer_join(id, failed);
-        }
-    }
-
-    /// Reads the spaces from the store when the node starts, and opens their folders.
-    fn load_spaces(&mut self) {
-        let kept = self.cx.store.local_prefix(SPACE);
-        for (key, bytes) in kept {
-            let Some(id) = key.get(SPACE.len()..).and_then(|id| <[u8; 32]>::try_from(id).ok()) else {
-                continue;
-            };
-            let id = SpaceId::from_bytes(id);
-            let Ok(settings) = minicbor::decode::<Settings>(&bytes) else {
-                self.cx.event(Event::SpaceUnreadable { space: id });
-                continue;
-            };
-            let dir = settings.folder_path();
-            let mut space = Space::new(&mut self.cx, id, settings.name, dir, Keyring::default());
-            space.paused = settings.paused;
-            space.paused_until = settings.paused_until;
-            space.keeps = settings.keeps;
-            space.tree.keep_parts(settings.parts.unwrap_or_default());
-            space.load(&mut self.cx);
-            space.load_joining(&self.cx);
-            space.load_deletions(&self.cx);
-            space.load_kept(&self.cx);
-            space.load_promises(&mut self.cx);
-            space.load_purging(&self.cx);
-            space.seen.load(&id, &self.cx);
-            space.open_folder(&mut self.cx, false);
-            self.spaces.insert(id, space);
-        }
-    }
-
-    pub(crate) fn forget_settings(&mut self, id: SpaceId) {
-        self.cx.store.remove_local(&[SPACE, id.as_bytes()].concat());
-    }
-
-    /// Stores the settings of a space.
-    pub(crate) fn keep_settings(&mut self, id: SpaceId) {
-        if let Some(space) = self.spaces.get(&id) {
-            space.keep_settings(&mut self.cx);
         }
     }
 

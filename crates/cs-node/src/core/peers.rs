@@ -40,6 +40,8 @@ pub(crate) struct Peer {
     abilities: u64,
     /// The clock of a member. `None` for peers that share no space with this device.
     pub(crate) clock: Option<TheirClock>,
+    /// The bytes that it has sent since they were last counted for `health`.
+    pub(crate) received: u64,
 }
 
 impl Node {
@@ -53,8 +55,10 @@ impl Node {
         if self.peers.contains_key(&peer) {
             self.forget_links(peer);
         }
-        self.peers
-            .insert(peer, Peer { session, addr, exporter, tags: Vec::new(), abilities: 0, clock: None });
+        self.peers.insert(
+            peer,
+            Peer { session, addr, exporter, tags: Vec::new(), abilities: 0, clock: None, received: 0 },
+        );
         self.discovery.connected(&mut self.cx, peer, addr);
         self.cx.event(Event::PeerUp(peer));
         self.say_hello(peer);
@@ -165,9 +169,8 @@ impl Node {
         peer: NodeId,
         bytes: &[u8],
     ) -> Result<(), PeerFault> {
-        if self.peers.get(&peer).is_none_or(|p| p.session != session) {
-            return Ok(());
-        }
+        let Some(known) = self.peers.get_mut(&peer).filter(|p| p.session == session) else { return Ok(()) };
+        known.received += bytes.len() as u64;
         if self.is_overfull() {
             self.cx.push(Output::Close { session });
             return Ok(());

@@ -310,6 +310,7 @@ impl Driver {
                 wall_clock_at = Instant::now() + WALL_CLOCK_INTERVAL;
                 self.core.set_utc_offset(utc_offset_s());
                 self.ask_if_metered();
+                self.look_at_network();
                 self.input(Input::WallClock { unix_ms: unix_ms() });
             }
             self.tell_time();
@@ -402,7 +403,7 @@ impl Driver {
             return;
         }
         let id = self.number();
-        if matches!(request, Request::Net | Request::Doctor { .. }) {
+        if matches!(request, Request::Net | Request::Health | Request::Doctor { .. }) {
             self.look_at_network();
         }
         self.answers.insert(id, answer);

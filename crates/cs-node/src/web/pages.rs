@@ -378,7 +378,8 @@ async fn health(node: &Shared) -> Result<Markup, Problem> {
     };
     let most = |values: &[Option<u64>]| values.iter().flatten().copied().max().unwrap_or(0);
     let reached: Vec<Option<u64>> = hours.iter().map(|hour| Some(hour.connected)).collect();
-    let delays: Vec<Option<u64>> = hours.iter().map(|hour| hour.delay_ms).collect();
+    let past =
+        |name: &str| -> Vec<_> { hours.iter().map(|hour| hour.indicators.get(name).copied()).collect() };
     let span = hours.first().map(|hour| when(hour.unix_ms, now_ms())).unwrap_or_default();
     Ok(html! {
         h1 { "Health" }
@@ -395,8 +396,13 @@ async fn health(node: &Shared) -> Result<Markup, Problem> {
         }
         h2 { "Devices that were connected, since " (span) }
         (charts::line("Connected devices by the hour", &reached, devices.max(most(&reached))))
-        h2 { "Time until half of the edits were on all connected devices, up to " (number(most(&delays))) " ms" }
-        (charts::line("Milliseconds by the hour", &delays, most(&delays)))
+        @for one in &indicators {
+            @let values = past(&one.name);
+            @if most(&values) > 0 {
+                h2 { (one.text) " " span.faint { "(up to " (show::indicated(one, most(&values))) ")" } }
+                (charts::line(&one.text, &values, most(&values)))
+            }
+        }
         (logs(node).await?)
     })
 }

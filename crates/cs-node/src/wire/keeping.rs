@@ -38,6 +38,10 @@ pub enum Keeping {
         /// members check whether it still has what they sent.
         #[n(3)]
         losses: u64,
+        /// How many offers it has made to this member. A keeper that was restored from a backup repeats
+        /// a number (NODE-38).
+        #[n(4)]
+        number: Option<u64>,
     },
     /// Asks which segments have these sealed chunks.
     #[n(1)]
@@ -147,7 +151,7 @@ pub struct FoundChunk {
     /// One bit for each shard of the segment that the keeper has. The lowest bit is shard 0.
     #[n(2)]
     pub shards: u64,
-    /// Number of shards that are needed to read the segment.
+    /// Number of shards that are always enough to read the segment.
     #[n(3)]
     pub enough: u8,
 }

@@ -10,11 +10,8 @@ fn keeping() -> impl Strategy<Value = Keeping> {
     let found =
         found.prop_map(|(name, segment, (shards, enough))| FoundChunk { name, segment, shards, enough });
     prop_oneof![
-        any::<(u64, u64, u64, u64)>().prop_map(|(room, free, place, losses)| Keeping::Offer {
-            room,
-            free,
-            place,
-            losses
+        any::<(u64, u64, u64, u64, Option<u64>)>().prop_map(|(room, free, place, losses, number)| {
+            Keeping::Offer { number, room, free, place, losses }
         }),
         (any::<u32>(), 0..4usize)
             .prop_map(|(number, n)| Keeping::Find { number, names: vec![7; 32 * n].into() }),

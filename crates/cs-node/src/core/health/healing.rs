@@ -18,7 +18,7 @@ use crate::core::context::Context;
 use crate::core::node::Node;
 
 /// `doctor` shows a trouble for this long after its end.
-const SHOWN_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
+pub(crate) const SHOWN_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// A kind of trouble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,6 +33,8 @@ pub(crate) enum Trouble {
     Table,
     Answers,
     Shards,
+    Copies,
+    Garbage,
 }
 
 /// How a trouble is healed.
@@ -46,7 +48,7 @@ struct Healing {
     limit: &'static str,
 }
 
-const LIST: [Healing; 10] = [
+const LIST: [Healing; 12] = [
     // driver/lookout.rs
     Healing {
         trouble: Trouble::Watcher,
@@ -137,6 +139,24 @@ const LIST: [Healing; 10] = [
         check: "a keeper has stored it",
         limit: "8 MB/s",
     },
+    // core/keepers/confirmed.rs, NODE-38
+    Healing {
+        trouble: Trouble::Copies,
+        found: "A keeper may have lost files",
+        detector: "it reports a loss, was restored from a backup, was revoked, or stays away",
+        remedy: "keepers are asked about every file, and get what they lack",
+        check: "they confirm every file",
+        limit: "every minute",
+    },
+    // core/health/upkeep.rs
+    Healing {
+        trouble: Trouble::Garbage,
+        found: "Most of the store was outdated",
+        detector: "its log is read when it has doubled, and no folder is busy",
+        remedy: "the log is written again with what still counts",
+        check: "the index is made from the new log",
+        limit: "once for each doubling",
+    },
 ];
 
 /// What is in trouble.
@@ -175,6 +195,10 @@ impl Context {
         if case.times == 0 || case.healed_at.is_some() {
             *case = Case { times: case.times.saturating_add(1), ..new };
         }
+    }
+
+    pub(crate) fn is_troubled(&self, trouble: Trouble, of: Of) -> bool {
+        self.troubles.0.get(&(trouble, of)).is_some_and(|case| case.healed_at.is_none())
     }
 
     /// Notes that a check found no such trouble.
@@ -217,7 +241,14 @@ impl Node {
             }
             Some(Finding { level, subject, finding: text, advice: None })
         };
-        self.cx.troubles.0.iter().filter(|(_, case)| is_shown(case)).filter_map(finding).collect()
+        self.cx
+            .troubles
+            .0
+            .iter()
+            .filter(|(_, case)| is_shown(case))
+            .filter_map(finding)
+            .chain(self.upkeep_findings())
+            .collect()
     }
 }
 
@@ -234,7 +265,7 @@ pub(crate) fn list() -> impl Iterator<Item = Finding> {
 }
 
 /// Formats a duration in its largest unit.
-fn span(time: Duration) -> String {
+pub(crate) fn span(time: Duration) -> String {
     match time.as_secs() {
         0 => format!("{} ms", time.as_millis()),
         seconds @ 1..60 => format!("{seconds} s"),

@@ -4,14 +4,17 @@
 //! week.
 
 pub(crate) mod healing;
+mod indicators;
 pub(crate) mod together;
+pub(crate) mod upkeep;
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use cs_transport::net::PathKind;
 use minicbor::{Decode, Encode};
 
-use crate::api::{Health as Report, HealthHour, Indicator, Reply};
+use crate::api::{Health as Report, HealthHour, Reply};
 use crate::core::commands::Answer;
 use crate::core::context::Context;
 use crate::core::node::Node;
@@ -51,11 +54,6 @@ impl Delays {
         }
     }
 
-    /// Returns the median delay of the last edits in milliseconds.
-    fn median(&self) -> Option<u32> {
-        quantile(self.ms.iter().copied().collect(), 50)
-    }
-
     /// Forgets the edit under way, since its delay cannot be measured any more.
     pub(crate) fn forget(&mut self) {
         self.since = None;
@@ -63,7 +61,7 @@ impl Delays {
 }
 
 /// The numbers of one hour, as the store has them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Encode, Decode)]
 struct Hour {
     /// Hours since 1970.
     #[n(0)]
@@ -72,14 +70,9 @@ struct Hour {
     members: u64,
     #[n(2)]
     connected: u64,
-    #[n(3)]
-    files_wanted: u64,
-    #[n(4)]
-    delay_ms: Option<u32>,
-    #[n(5)]
-    conflicts: u64,
-    #[n(6)]
-    faults: u64,
+    /// The values in the order of [`indicators::LIST`].
+    #[n(7)]
+    values: Vec<Option<u64>>,
 }
 
 /// The state of the health measurement.
@@ -89,6 +82,23 @@ pub(crate) struct Health {
     pub(crate) keep_at: Option<Duration>,
     /// The faults of peers since they were last stored.
     pub(crate) faults: u64,
+    received: Received,
+}
+
+/// The bytes that peers sent in this hour.
+#[derive(Debug, Default)]
+struct Received {
+    all: u64,
+    relayed: u64,
+}
+
+impl Received {
+    /// With fewer bytes than this, their path does not matter.
+    const LEAST: u64 = 1 << 20;
+
+    fn relayed_percent(&self) -> Option<u64> {
+        (self.all >= Self::LEAST).then(|| self.relayed * 100 / self.all)
+    }
 }
 
 impl Node {
@@ -98,102 +108,69 @@ impl Node {
         }
         self.health.keep_at = Some(self.cx.now + Duration::from_millis(HOUR_MS));
         let hour = self.present_hour();
-        self.health.faults = 0;
-        let bytes = minicbor::to_vec(hour).expect("writing to a vector cannot fail");
+        (self.health.faults, self.health.received) = (0, Received::default());
+        let bytes = minicbor::to_vec(&hour).expect("writing to a vector cannot fail");
         self.cx.store.put_local(&[HOUR, &[(hour.number % HOURS) as u8]].concat(), &bytes);
     }
 
-    fn present_hour(&self) -> Hour {
-        let spaces = || self.spaces.values().filter(|space| space.is_measured());
-        Hour {
-            number: self.cx.unix_ms() / HOUR_MS,
-            members: spaces().map(|space| space.other_devices().count() as u64).sum(),
-            connected: spaces().map(|space| space.connected_devices() as u64).sum(),
-            files_wanted: spaces().map(|space| space.tree.lacking().files - space.tree.absent().files).sum(),
-            delay_ms: self.delay(50),
-            conflicts: spaces().map(|space| space.count_conflicts()).sum(),
-            faults: self.health.faults,
+    /// Counts the bytes since the last report of the transport, by the path that each session uses now.
+    pub(crate) fn count_received(&mut self) {
+        for peer in self.peers.values_mut() {
+            let mut paths = self.network.paths.get(&peer.session).into_iter().flatten();
+            let is_relayed = paths.any(|path| path.in_use && path.kind != PathKind::Direct);
+            let bytes = std::mem::take(&mut peer.received);
+            self.health.received.all += bytes;
+            self.health.received.relayed += if is_relayed { bytes } else { 0 };
         }
     }
 
-    /// Returns this percentile of the delays of the last edits, in milliseconds.
-    fn delay(&self, percent: usize) -> Option<u32> {
-        quantile(self.spaces.values().flat_map(|space| &space.delays.ms).copied().collect(), percent)
+    /// Returns the spaces of which this device is not a keeper.
+    fn own_spaces(&self) -> Vec<&Space> {
+        self.spaces.values().filter(|space| space.keeps.is_none()).collect()
+    }
+
+    fn present_hour(&self) -> Hour {
+        let spaces = self.own_spaces();
+        let running = || spaces.iter().filter(|space| !space.paused);
+        Hour {
+            number: self.cx.unix_ms() / HOUR_MS,
+            members: running().map(|space| space.other_devices().count() as u64).sum(),
+            connected: running().map(|space| space.connected_devices() as u64).sum(),
+            values: indicators::LIST.iter().map(|indicator| (indicator.measure)(self, &spaces)).collect(),
+        }
     }
 
     /// Returns the indicators and the last week, for `health`.
     pub(crate) fn health(&self) -> Answer {
         let now = self.present_hour();
-        let spaces = || self.spaces.values().filter(|space| space.keeps.is_none());
-        let alone: u64 = spaces().map(|space| space.safety(None).only_here).sum();
-        let indicators = vec![
-            indicator(
-                "edit-p50-ms",
-                "Half of the edits are on all connected devices within",
-                now.delay_ms,
-                500,
-            ),
-            indicator(
-                "edit-p99-ms",
-                "99 of 100 edits are on all connected devices within",
-                self.delay(99),
-                5_000,
-            ),
-            indicator("files-only-here", "Files that are only on this device", Some(alone), 0),
-            indicator("files-wanted", "Files that have not arrived yet", Some(now.files_wanted), 0),
-            indicator("conflicts", "Conflicts that wait for a person", Some(now.conflicts), 0),
-            indicator("clock-difference-s", "Clocks differ by at most", self.clock_difference_s(), 2),
-            indicator("faults", "Faults of other devices in this hour", Some(now.faults), 0),
-        ];
+        let indicators =
+            indicators::LIST.iter().zip(&now.values).map(|(one, value)| one.with(*value)).collect();
+        let (connected, devices) = (now.connected, now.members);
         let kept = self.cx.store.local_prefix(HOUR).into_iter();
         let mut hours: Vec<Hour> = kept.filter_map(|(_, bytes)| minicbor::decode(&bytes).ok()).collect();
         hours.retain(|hour| now.number.abs_diff(hour.number) < HOURS && hour.number != now.number);
         hours.push(now);
         hours.sort_by_key(|hour| hour.number);
         Ok(Reply::Health(Report {
-            connected: now.connected,
-            devices: now.members,
+            connected,
+            devices,
             indicators,
             hours: hours.into_iter().map(HealthHour::from).collect(),
         }))
     }
 }
 
-/// Returns this percentile of the values.
-fn quantile(mut values: Vec<u32>, percent: usize) -> Option<u32> {
-    values.sort_unstable();
-    values.get((values.len() * percent / 100).min(values.len().saturating_sub(1))).copied()
-}
-
-fn indicator(name: &str, text: &str, value: Option<impl Into<u64>>, target: u64) -> Indicator {
-    let value = value.map(Into::into);
-    let is_met = value.is_none_or(|value| value <= target);
-    Indicator { name: name.to_owned(), text: text.to_owned(), value, target, is_met }
-}
-
 impl From<Hour> for HealthHour {
-    fn from(hour: Hour) -> Self {
-        let Hour { number, members, connected, files_wanted, delay_ms, conflicts, faults } = hour;
-        let delay_ms = delay_ms.map(u64::from);
-        Self {
-            unix_ms: number * HOUR_MS,
-            devices: members,
-            connected,
-            files_wanted,
-            delay_ms,
-            conflicts,
-            faults,
-        }
+    fn from(Hour { number, members, connected, values }: Hour) -> Self {
+        let named = indicators::LIST
+            .iter()
+            .zip(values)
+            .filter_map(|(one, value)| Some((one.name.to_owned(), value?)));
+        Self { unix_ms: number * HOUR_MS, devices: members, connected, indicators: named.collect() }
     }
 }
 
 impl Space {
-    /// Whether the numbers of this space count: it is not paused, and this device is not its
-    /// keeper.
-    fn is_measured(&self) -> bool {
-        !self.paused && self.keeps.is_none()
-    }
-
     /// Ends the delay of the last edits if all connected devices have everything.
     pub(crate) fn note_delay(&mut self, cx: &Context) {
         match self.all_have_everything() {

@@ -3,6 +3,7 @@
 //! The connected devices of a space form a tree ([`cs_shard::Tree`]). Once a minute, each device
 //! reports its numbers to its parent, together with those of the devices below it. The root sends
 //! the totals back. So a device sends one small message a minute, however many devices there are.
+//! The devices of one person form another tree, with the numbers of all their spaces.
 //!
 //! [`Place`] decides who reports to whom. Hubs come first, since the others reach them.
 
@@ -10,16 +11,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_identity::{NodeId, SpaceId};
-use cs_shard::{
-    Digest, Limits, Metric, Quantiles, Summary, Tree, TreeConfig, TreeFault, TreeInput, TreeOutput,
-};
+use cs_shard::{Digest, Limits, Metric, Summary, Tree, TreeConfig, TreeFault, TreeInput, TreeOutput};
 use cs_transport::wire::Lane;
 
 use crate::api::{Indicator, Reply, SpaceHealth};
 use crate::core::commands::Answer;
-use crate::core::health::indicator;
+use crate::core::health::indicators::{LIST, Total};
 use crate::core::node::Node;
-use crate::core::space::report::{FOLDER_FAILED, FULL_DISK};
 use crate::core::space::{Fault, Space};
 use crate::wire::{ABILITY_HEALTH, Message};
 
@@ -31,19 +29,19 @@ const LIFETIME: Duration = Duration::from_secs(150);
 /// Several changes of the connected devices within this time change the tree once.
 const SETTLE: Duration = Duration::from_secs(1);
 
-/// Devices that have everything.
-const COMPLETE: Metric = 1;
-/// Files that have not arrived yet, of all devices.
-const WANTED: Metric = 2;
-/// Devices whose folder or disk needs a person.
-const TROUBLED: Metric = 3;
-/// The delay of each device's last edits in milliseconds, as a distribution.
-const DELAY: Metric = 1;
+/// The metric of the first indicator.
+const FIRST: Metric = 4;
 
-/// The trees of all spaces.
+/// The most that one device adds to a sum.
+const MOST: u64 = u32::MAX as u64;
+
+/// The trees of all spaces, and that of this device's person.
 #[derive(Debug, Default)]
 pub(crate) struct Together {
+    /// By the ID of the space or person.
     trees: BTreeMap<SpaceId, Tree>,
+    /// The ID of this device's person, and the number of that person's devices if there are several.
+    person: Option<(SpaceId, u64)>,
     /// When the trees next follow the changes of connected devices.
     place_at: Option<Duration>,
 }
@@ -98,9 +96,9 @@ impl Node {
         let due = |(_, tree): &(&SpaceId, &Tree)| tree.poll_timeout().is_some_and(|at| at <= now);
         let due: Vec<SpaceId> = self.together.trees.iter().filter(due).map(|(id, _)| *id).collect();
         for id in due {
-            let local = self.spaces.get(&id).map(Space::own_health);
+            let local = self.own_health(&id);
             if let Some(tree) = self.together.trees.get_mut(&id) {
-                tree.set_local(now, local.unwrap_or_default());
+                tree.set_local(now, local);
                 tree.handle_timeout(now);
             }
             self.send_reports(id);
@@ -125,9 +123,15 @@ impl Node {
         if self.role_name() != "member" {
             hubs.insert(me);
         }
-        let spaces = self.spaces.values().filter(|space| space.is_measured());
-        let peers = spaces.map(|space| (space.id, space.reporting_devices()));
-        let peers: BTreeMap<SpaceId, _> = peers.filter(|(_, peers)| !peers.is_empty()).collect();
+        let spaces = self.own_spaces().into_iter();
+        let mut peers: BTreeMap<SpaceId, _> =
+            spaces.map(|space| (space.id, space.reporting_devices())).collect();
+        let (person, mut own) = self.own_devices();
+        let person = SpaceId::from_bytes(*person.as_bytes());
+        self.together.person = (own.len() > 1).then_some((person, own.len() as u64));
+        own.retain(|device| peers.values().any(|reporting| reporting.contains(device)));
+        peers.insert(person, own);
+        peers.retain(|_, peers| !peers.is_empty());
         self.together.trees.retain(|id, _| peers.contains_key(id));
         for (id, peers) in peers {
             let place = Place::of(me, &peers, &hubs);
@@ -143,37 +147,56 @@ impl Node {
     }
 
     fn send_reports(&mut self, id: SpaceId) {
-        let (Some(tree), Some(space)) = (self.together.trees.get_mut(&id), self.spaces.get(&id)) else {
-            return;
-        };
+        let Some(tree) = self.together.trees.get_mut(&id) else { return };
         while let Some(output) = tree.poll_output() {
-            if let TreeOutput::Send { to, bytes } = output {
+            if let TreeOutput::Send { to, bytes } = output
+                && let Some(peer) = self.peers.get(&to)
+            {
                 let message = Message::Health { space: id.into(), report: bytes.into() };
-                space.send(&mut self.cx, to, Lane::Normal, &message);
+                self.cx.send(peer.session, Lane::Normal, &message);
             }
         }
     }
 
-    /// Returns the totals of each space, for `health --all`.
+    /// Returns the totals of each space and of the user's own devices, for `health --all`.
     pub(crate) fn health_of_all(&mut self) -> Answer {
-        let (now, me) = (self.cx.now, self.cx.me);
-        let of = |space: &Space| {
-            let mut alone = new_tree(0, me, now, [0; 32]);
-            let tree = self.together.trees.get_mut(&space.id).unwrap_or(&mut alone);
-            tree.set_local(now, space.own_health());
-            describe(space, &tree.view(now))
+        let running = self.own_spaces().into_iter().filter(|space| !space.paused);
+        let spaces =
+            running.map(|space| (space.id, space.name.clone(), space.other_devices().count() as u64 + 1));
+        let person = self.together.person.map(|(id, devices)| (id, "Your own devices".to_owned(), devices));
+        let groups: Vec<(SpaceId, String, u64)> = spaces.chain(person).collect();
+        let totals = |(id, name, devices)| {
+            let (now, local) = (self.cx.now, self.own_health(&id));
+            let mut alone = new_tree(0, self.cx.me, now, [0; 32]);
+            let tree = self.together.trees.get_mut(&id).unwrap_or(&mut alone);
+            tree.set_local(now, local);
+            let digest = tree.view(now);
+            let (covered, age_s) = (digest.nodes, digest.age_ms / 1000);
+            SpaceHealth { space: id.to_string(), name, devices, covered, age_s, indicators: totals(&digest) }
         };
-        let spaces = self.spaces.values().filter(|space| space.is_measured());
-        Ok(Reply::HealthOfAll { spaces: spaces.map(of).collect() })
+        Ok(Reply::HealthOfAll { spaces: groups.into_iter().map(totals).collect() })
+    }
+
+    /// Returns the numbers of this device alone, for the tree of a space or person.
+    fn own_health(&self, id: &SpaceId) -> Summary {
+        let is_person = self.together.person.is_some_and(|(person, _)| person == *id);
+        let mut spaces = self.own_spaces();
+        spaces.retain(|space| is_person || space.id == *id);
+        let mut summary = Summary::of_one();
+        for (metric, indicator) in (FIRST..).zip(&LIST) {
+            match ((indicator.measure)(self, &spaces), indicator.total) {
+                (Some(value), Total::Sum | Total::Mean) => _ = summary.sums.insert(metric, value.min(MOST)),
+                (Some(value), Total::Worst) => summary.quantiles.entry(metric).or_default().insert(value),
+                (None, _) => {}
+            }
+        }
+        summary
     }
 }
 
 fn new_tree(epoch: u64, me: NodeId, now: Duration, seed: [u8; 32]) -> Tree {
-    let limits = Limits {
-        sums: BTreeMap::from([(COMPLETE, 1), (WANTED, u64::from(u32::MAX)), (TROUBLED, 1)]),
-        quantiles: BTreeMap::from([(DELAY, 1)]),
-        ..Limits::default()
-    };
+    let each = |most| (FIRST..).take(LIST.len()).map(|metric| (metric, most)).collect();
+    let limits = Limits { sums: each(MOST), quantiles: each(1), ..Limits::default() };
     tree_of(limits, epoch, me, now, seed)
 }
 
@@ -189,44 +212,13 @@ pub(crate) fn tree_of(limits: Limits, epoch: u64, me: NodeId, now: Duration, see
     Tree::new(config, me, now, seed).expect("the configuration is constant and valid")
 }
 
-fn describe(space: &Space, digest: &Digest) -> SpaceHealth {
-    let sum = |metric| digest.sums.get(&metric).copied().unwrap_or(0);
-    let delay = digest.quantiles.get(&DELAY);
-    let indicators: Vec<Indicator> = vec![
-        indicator(
-            "devices-incomplete",
-            "Devices that lack something",
-            Some(digest.nodes - sum(COMPLETE).min(digest.nodes)),
-            0,
-        ),
-        indicator("files-wanted", "Files that have not arrived yet, on all devices", Some(sum(WANTED)), 0),
-        indicator(
-            "devices-in-trouble",
-            "Devices with a full disk or a folder that cannot be used",
-            Some(sum(TROUBLED)),
-            0,
-        ),
-        indicator(
-            "edit-p50-ms",
-            "On half of the devices, edits are on the others within",
-            delay.map(|delay| delay.p50),
-            500,
-        ),
-        indicator(
-            "edit-max-ms",
-            "On the slowest device, edits are on the others within",
-            delay.map(|delay| delay.max),
-            5_000,
-        ),
-    ];
-    SpaceHealth {
-        space: space.id.to_string(),
-        name: space.name.clone(),
-        devices: space.other_devices().count() as u64 + 1,
-        covered: digest.nodes,
-        age_s: digest.age_ms / 1000,
-        indicators,
-    }
+fn totals(digest: &Digest) -> Vec<Indicator> {
+    let total = |metric, total| match total {
+        Total::Sum => digest.sums.get(&metric).copied(),
+        Total::Mean => digest.sums.get(&metric).map(|sum| sum.div_ceil(digest.nodes.max(1))),
+        Total::Worst => digest.quantiles.get(&metric).map(|spread| spread.max),
+    };
+    (FIRST..).zip(&LIST).map(|(metric, indicator)| indicator.with(total(metric, indicator.total))).collect()
 }
 
 impl Space {
@@ -235,21 +227,6 @@ impl Space {
         let devices: BTreeSet<NodeId> = self.other_devices().collect();
         let links = self.links.iter().filter(|(_, link)| link.can(ABILITY_HEALTH));
         links.map(|(peer, _)| *peer).filter(|peer| devices.contains(peer)).collect()
-    }
-
-    /// Returns the numbers of this device alone.
-    fn own_health(&self) -> Summary {
-        let mut summary = Summary::of_one();
-        let wanted = self.files_wanted();
-        summary.sums.insert(WANTED, wanted.min(u64::from(u32::MAX)));
-        summary.sums.insert(COMPLETE, u64::from(wanted == 0 && !self.files.is_scanning()));
-        summary.sums.insert(TROUBLED, u64::from(matches!(self.holding().trouble, FULL_DISK | FOLDER_FAILED)));
-        if let Some(delay) = self.delays.median() {
-            let mut delays = Quantiles::default();
-            delays.insert(delay.into());
-            summary.quantiles.insert(DELAY, delays);
-        }
-        summary
     }
 }
 

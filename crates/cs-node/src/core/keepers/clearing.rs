@@ -74,8 +74,7 @@ impl Space {
     /// Returns the chunks of all versions at and below a path.
     pub(crate) fn chunks_to_purge(&self, cx: &Context, path: &BlindPath) -> Chunks {
         let mut chunks = Chunks::default();
-        let operations = cx.store.operations(&self.id).into_iter();
-        for operation in operations.filter(|operation| path.is_prefix_of(&operation.path)) {
+        for operation in cx.store.operations_under(&self.id, path) {
             let Some(Body::File(file)) = self.open_body(&operation) else { continue };
             chunks.ids.extend(file.content.refs().iter().map(|chunk| chunk.id));
             if let Content::File { size, chunks: ChunkList::Indirect(refs), .. } = &file.content {
@@ -178,8 +177,7 @@ impl Space {
             Some(Asked { order, keepers: keepers.clone(), unanswered, found: BTreeSet::new() });
         for keeper in keepers {
             for names in &pages {
-                let names = names.clone().into();
-                self.ask_keeper(cx, keeper, Question::ToPurge, |number| Keeping::Find { number, names });
+                self.find_at(cx, keeper, names, Question::ToPurge);
             }
         }
         if unanswered == 0 {

@@ -18,14 +18,13 @@ use cs_erasure::Repair;
 use cs_identity::{NodeId, Signed};
 use cs_store::segment::{Piece, SegmentInfo};
 use cs_transport::wire::Lane;
-use minicbor::bytes::ByteVec;
 
 use crate::core::context::Context;
 use crate::core::health::healing::{Of, Trouble};
 use crate::core::keepers::shelf::Row;
 use crate::core::keepers::{Question, Segment, code_of, info_name, shard_name, shards_in};
 use crate::core::space::Space;
-use crate::wire::{FoundChunk, Keeping, MAX_PART, Outcome};
+use crate::wire::{FoundChunk, MAX_PART, Outcome};
 
 /// The time between two comparisons.
 const INTERVAL: Duration = Duration::from_secs(60 * 60);
@@ -37,10 +36,6 @@ const PAGE: usize = 512;
 
 /// How many shards of its own, and of each other keeper, a keeper checks at a time.
 const AUDITS: usize = 8;
-
-/// A keeper counts as lost after twice its usual absence, but within these limits.
-const LEAST_PATIENCE_MS: u64 = 60 * 60 * 1000;
-const MOST_PATIENCE_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
 /// The most bytes a second that repairs send.
 const RATE: u64 = 8_000_000;
@@ -141,8 +136,7 @@ impl Space {
         mending.at = Some(cx.now + PATIENCE);
         let names: Vec<u8> = page.into_iter().flatten().collect();
         for keeper in &keepers {
-            let names = ByteVec::from(names.clone());
-            self.ask_keeper(cx, *keeper, Question::Compare, |number| Keeping::Find { number, names });
+            self.find_at(cx, *keeper, &names, Question::Compare);
         }
         if keepers.is_empty() {
             self.end_page(cx);
@@ -228,22 +222,9 @@ impl Space {
         }
     }
 
-    /// Returns how many keepers are away and expected back.
-    fn expected_back(&self, cx: &Context) -> usize {
-        let away = self.all_keepers().into_iter().filter(|id| *id != cx.me && !self.links.contains_key(id));
-        let is_expected = |id: &NodeId| {
-            self.seen.of(id).is_some_and(|seen| {
-                let usual = seen.usual_absence_ms();
-                let patience = usual.saturating_mul(2).clamp(LEAST_PATIENCE_MS, MOST_PATIENCE_MS);
-                cx.unix_ms().saturating_sub(seen.unix_ms) < patience
-            })
-        };
-        away.filter(is_expected).count()
-    }
-
     /// Notes the segments that lack more shards than the absent keepers could hold.
     fn look_for_losses(&mut self, cx: &mut Context) {
-        let expected = self.expected_back(cx);
+        let expected = self.expected_back(cx).len();
         let held = std::mem::take(&mut self.keepers.mending.held);
         for (segment, mut holders) in held {
             for (keeper, shards) in &mut holders {
@@ -252,19 +233,21 @@ impl Space {
             let Some(Row { shards: own, enough, total, .. }) = self.shards_here(cx, &segment) else {
                 continue;
             };
-            let all = holders.values().fold(own, |all, shards| all | shards).count_ones() as usize;
+            let shards = holders.values().fold(own, |all, shards| all | shards);
+            let all = shards.count_ones() as usize;
             let (enough, total) = (usize::from(enough), usize::from(total));
             // A keeper gets one shard of a segment, so there cannot be more shards than keepers.
-            let possible = total.min(self.keepers.offers.len() + 1);
+            let possible = total.min(self.offers().count() + 1);
+            let is_readable = all >= enough || self.can_rebuild(&segment, shards);
             let hopeless = &mut self.keepers.mending.hopeless;
-            if all >= enough {
+            if is_readable {
                 hopeless.remove(&segment);
             } else if expected == 0 && hopeless.insert(segment) {
                 // Nobody can rebuild it. Devices that have the files send them again. What is left
                 // stays, since a keeper that seems to have lost a shard may still have it.
                 self.report_loss(cx);
             }
-            if all + expected >= possible || all < enough {
+            if all + expected >= possible || !is_readable {
                 continue;
             }
             // One of the keepers with a shard of the segment rebuilds it. The hash spreads the
@@ -273,9 +256,18 @@ impl Space {
             let others = holders.iter().filter(|(_, shards)| **shards != 0).map(|(id, _)| *id);
             let rebuilds = others.chain((own != 0).then_some(cx.me)).min_by_key(draw);
             if rebuilds == Some(cx.me) {
-                self.keepers.mending.lost.insert((all - enough, segment), holders);
+                self.keepers.mending.lost.insert((all.saturating_sub(enough), segment), holders);
             }
         }
+    }
+
+    /// Whether a segment can be computed from these shards. A local code often needs fewer than the
+    /// number that is always enough.
+    fn can_rebuild(&self, segment: &Segment, shards: u64) -> bool {
+        let Some(code) = self.info_here(segment).and_then(|info| code_of(info.coding)) else { return false };
+        let (have, lack): (Vec<usize>, Vec<usize>) =
+            (0..code.total_shards()).partition(|shard| shards & 1 << shard != 0);
+        code.repair(&have, &lack).is_ok()
     }
 
     /// Begins to repair the segment that can lose the fewest further shards.

@@ -18,20 +18,27 @@
 //! | `renewal` | a device | reports weekly what is in use, so that keepers can remove the rest |
 //! | `packing` | a device | finds what is in use, and packs half-empty segments again |
 //! | `clearing` | a device | removes the chunks of a purged path from keepers |
-//! | `storing` | a device | seals and packs file contents, and sends them to keepers |
+//! | `storing` | a device | finds the contents that keepers lack |
+//! | `sending` | a device | packs them into segments, and sends their shards |
+//! | `confirmed` | a device | knows which versions the keepers have confirmed |
 //! | `reading` | a device | fetches chunks from keepers, and computes missing shards from others |
 //! | `report` | a device | finds what would be lost with this device |
+//! | `questions` | both | matches answers with questions, and gives up silent keepers |
 
 mod clearing;
+mod confirmed;
 mod mending;
 mod packing;
+mod questions;
 mod reading;
 mod renewal;
 mod report;
 mod scrubbing;
+mod sending;
 mod shelf;
 mod storing;
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -39,7 +46,7 @@ use std::time::Duration;
 use cs_erasure::AnyCode;
 use cs_identity::{NodeId, Rights, SpaceId};
 use cs_shard::{Config, Member, PartitionMap, Subnet, Weight, Zone};
-use cs_store::segment::{Coding, Piece, SegmentInfo};
+use cs_store::segment::{Coding, SegmentInfo};
 use cs_store::vault::{Vault, VaultError};
 use cs_store::{Disk, vault};
 use cs_transport::wire::Lane;
@@ -50,13 +57,22 @@ pub(crate) use shelf::Shelf;
 
 use crate::core::context::Context;
 use crate::core::space::{Fault, Space};
-use crate::folder::ChunkId;
-use crate::wire::{ABILITY_KEEPING, FoundChunk, Keeping, MAX_PART, Message};
+use crate::wire::{Keeping, MAX_PART, Message};
 use clearing::Clearing;
+use confirmed::Confirmed;
 use mending::Mending;
+use questions::{Question, Questions};
 use reading::Reading;
 use scrubbing::Scrubbing;
+use sending::Sending;
 use storing::Storing;
+
+/// How long a device that has just reached a keeper waits for the others, before it sends content.
+const OTHERS_LIMIT: Duration = Duration::from_secs(5);
+
+/// A keeper counts as lost after twice its usual absence, but within these limits.
+const LEAST_PATIENCE_MS: u64 = 60 * 60 * 1000;
+const MOST_PATIENCE_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
 /// What a keeper offers to a space.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -130,28 +146,6 @@ pub(crate) struct Offer {
     losses: u64,
 }
 
-/// A question to a keeper.
-enum Question {
-    /// Which chunks of a file it has. The others are sent to it.
-    ToStore,
-    /// Which of these chunks it has. They are fetched from it.
-    ToRead(Vec<ChunkId>),
-    /// The info of a segment from which a chunk is fetched.
-    Info(Segment),
-    /// A source of one piece of a chunk.
-    Source { chunk: ChunkId, piece: usize, source: usize },
-    /// Which chunks of a purged path it has.
-    ToPurge,
-    /// The info of a segment, to compare its size with what is in use.
-    Weigh(Segment),
-    /// Which shards of some segments it has.
-    Compare,
-    /// A block of a shard, as a proof that the keeper still has it.
-    Audit { segment: Segment, piece: Piece },
-    /// A part of a shard, to rebuild another one.
-    Rebuild { source: usize, offset: u32 },
-}
-
 /// The name of a segment. It equals the name of its first shard.
 type Segment = [u8; 32];
 
@@ -175,9 +169,13 @@ fn shard_name(segment: &Segment, shard: usize) -> [u8; 32] {
 #[derive(Default)]
 pub(crate) struct Keepers {
     offers: BTreeMap<NodeId, Offer>,
-    /// Questions without an answer, by their number, with the keeper that was asked.
-    questions: BTreeMap<u32, (NodeId, Question)>,
-    last: u32,
+    questions: Questions,
+    confirmed: Confirmed,
+    sending: Sending,
+    /// The last result of [`Space::risk`].
+    risk: Cell<Option<(report::State, report::Risk)>>,
+    /// When this device next checks whether a keeper is lost, or a renewal is due.
+    renew_at: Option<Duration>,
     storing: Storing,
     reading: Reading,
     mending: Mending,
@@ -187,72 +185,68 @@ pub(crate) struct Keepers {
 
 impl Keepers {
     pub(crate) fn timeout(&self) -> Option<Duration> {
-        let Self { storing, mending, scrubbing, clearing, .. } = self;
-        [storing.timeout(), mending.timeout(), scrubbing.at, clearing.at].into_iter().flatten().min()
+        let Self { questions, storing, sending, mending, .. } = self;
+        let waits = [questions.timeout(), storing.timeout(), sending.timeout(), mending.timeout()];
+        let plans = [self.confirmed.doubt_at, self.renew_at, self.scrubbing.at, self.clearing.at];
+        waits.into_iter().chain(plans).flatten().min()
     }
 }
 
 impl Space {
-    /// Returns the connected members that store the space.
+    /// Runs what is due for the work with keepers, or as one.
+    pub(crate) fn on_keepers_timeout(&mut self, cx: &mut Context) {
+        self.on_questions_timeout(cx);
+        self.on_confirmed_timeout(cx);
+        self.on_renewal_timeout(cx);
+        self.store_more(cx);
+        self.on_shelf_timeout(cx);
+        self.on_mending_timeout(cx);
+        self.on_scrubbing_timeout(cx);
+    }
+
+    /// Returns the offers of the connected members that store the space.
+    fn offers(&self) -> impl Iterator<Item = (NodeId, Offer)> {
+        let offers = self.keepers.offers.iter().map(|(peer, offer)| (*peer, *offer));
+        offers.filter(|(peer, _)| self.links.get(peer).is_some_and(|link| is_keeper(link.rights)))
+    }
+
+    /// Returns the connected members that store the space, and whose vault is open.
     pub(crate) fn connected_keepers(&self) -> Vec<NodeId> {
-        let keeps = |rights: Rights| rights.contains(Rights::RELAY) && !rights.contains(Rights::READ);
-        let links = self.links.iter().filter(|(_, link)| link.can(ABILITY_KEEPING));
-        links.filter(|(_, link)| keeps(link.rights)).map(|(peer, _)| *peer).collect()
+        self.offers().map(|(peer, _)| peer).collect()
     }
 
     /// Returns all members that store the space.
     pub(crate) fn all_keepers(&self) -> Vec<NodeId> {
         let members = self.graph.members().into_iter();
-        let keeps = |rights: &Rights| rights.contains(Rights::RELAY) && !rights.contains(Rights::READ);
-        members.filter(|(_, rights)| keeps(rights)).map(|(who, _)| who).collect()
+        members.filter(|(_, rights)| is_keeper(*rights)).map(|(who, _)| who).collect()
+    }
+
+    /// Returns the keepers that are away and expected back.
+    fn expected_back(&self, cx: &Context) -> Vec<NodeId> {
+        let away = self.all_keepers().into_iter().filter(|id| *id != cx.me && !self.links.contains_key(id));
+        let is_expected = |id: &NodeId| {
+            self.seen.of(id).is_some_and(|seen| {
+                let usual = seen.usual_absence_ms();
+                let patience = usual.saturating_mul(2).clamp(LEAST_PATIENCE_MS, MOST_PATIENCE_MS);
+                cx.unix_ms().saturating_sub(seen.unix_ms) < patience
+            })
+        };
+        away.filter(is_expected).collect()
     }
 
     fn say_keeping(&self, cx: &mut Context, peer: NodeId, lane: Lane, what: Keeping) {
         self.send(cx, peer, lane, &Message::Keeping { space: self.id.into(), what });
     }
 
-    fn ask_keeper(
-        &mut self,
-        cx: &mut Context,
-        keeper: NodeId,
-        question: Question,
-        what: impl FnOnce(u32) -> Keeping,
-    ) {
-        self.keepers.last = self.keepers.last.wrapping_add(1);
-        let number = self.keepers.last;
-        self.keepers.questions.insert(number, (keeper, question));
-        self.say_keeping(cx, keeper, Lane::Normal, what(number));
-    }
-
-    /// Asks a keeper for a part of a shard.
-    fn read_shard(
-        &mut self,
-        cx: &mut Context,
-        keeper: NodeId,
-        segment: &Segment,
-        piece: Piece,
-        question: Question,
-    ) {
-        let object = shard_name(segment, piece.shard).into();
-        let Piece { offset, length, .. } = piece;
-        self.ask_keeper(cx, keeper, question, |number| Keeping::Read { number, object, offset, length });
-    }
-
     pub(crate) fn on_keeping(&mut self, cx: &mut Context, peer: NodeId, what: Keeping) -> Result<(), Fault> {
         match what {
-            Keeping::Offer { room, free, place, losses } => {
-                if self.keepers.offers.insert(peer, Offer { room, free, place, losses }).is_none() {
-                    self.doubt_soon(cx.now);
-                }
-                self.heed_losses(cx, &peer, losses);
-                // The keeper may have chunks that no connected device had.
-                self.fetch_again(cx);
-                self.store_soon(cx.now);
-                self.compare_soon(cx.now);
-                self.keepers.clearing.at.get_or_insert(cx.now);
+            Keeping::Offer { room, free, place, losses, number } => {
+                self.on_offer(cx, peer, Offer { room, free, place, losses }, number);
             }
-            Keeping::Found { number, chunks } => self.on_found(cx, peer, number, &chunks),
-            Keeping::Part { number, data } => self.on_part(cx, peer, number, data.map(Vec::from)),
+            Keeping::Found { number, chunks } => self.on_keeper_answer(cx, peer, number, &chunks, None),
+            Keeping::Part { number, data } => {
+                self.on_keeper_answer(cx, peer, number, &[], data.map(Vec::from))
+            }
             Keeping::Stored { object, outcome } if self.shelf.is_some() => {
                 self.rebuilt_is_stored(cx, peer, object.0, outcome);
             }
@@ -268,59 +262,41 @@ impl Space {
         Ok(())
     }
 
-    fn on_found(&mut self, cx: &mut Context, from: NodeId, number: u32, found: &[FoundChunk]) {
-        match self.keepers.questions.remove(&number) {
-            Some((of, question)) if of == from => match question {
-                Question::ToStore => self.found_to_store(cx, from, found),
-                Question::ToPurge => self.found_to_purge(cx, from, found),
-                Question::ToRead(chunks) => self.found_to_read(cx, from, chunks, found),
-                Question::Compare => self.hear_shards(cx, from, found),
-                _ => {}
-            },
-            _ => {}
-        }
-    }
-
-    fn on_part(&mut self, cx: &mut Context, from: NodeId, number: u32, data: Option<Vec<u8>>) {
-        match self.keepers.questions.remove(&number) {
-            Some((of, question)) if of == from => match question {
-                Question::Info(segment) => self.take_info(cx, from, segment, data),
-                Question::Weigh(segment) => self.weighed(cx, segment, data),
-                Question::Source { chunk, piece, source } => {
-                    self.take_source(cx, from, chunk, (piece, source), data)
-                }
-                Question::Audit { segment, piece } => self.audited(cx, from, segment, piece, data),
-                Question::Rebuild { source, offset } => self.take_range(cx, from, source, offset, data),
-                _ => {}
-            },
-            _ => {}
-        }
-    }
-
-    /// Handles the end of a connection with a keeper. Open questions to it are answered as if it
-    /// had nothing.
-    pub(crate) fn keeper_gone(&mut self, cx: &mut Context, peer: NodeId) {
-        if self.keepers.offers.remove(&peer).is_none() {
+    fn on_offer(&mut self, cx: &mut Context, peer: NodeId, offer: Offer, number: Option<u64>) {
+        if !self.links.get(&peer).is_some_and(|link| is_keeper(link.rights)) {
             return;
         }
+        let is_new = self.keepers.offers.insert(peer, offer).is_none();
+        self.compare_soon(cx.now);
+        if self.keeps.is_some() {
+            return;
+        }
+        if is_new {
+            let are_all_here = self.keepers.offers.len() >= self.all_keepers().len();
+            self.keepers.storing.rest(if are_all_here { cx.now } else { cx.now + OTHERS_LIMIT });
+            self.keepers.confirmed.doubt_soon(cx.now);
+            self.renew_later(cx.now);
+        }
+        self.heed_offer(cx, &peer, offer.losses, number);
+        // The keeper may have chunks that no connected device had.
+        self.fetch_again(cx);
+        self.store_soon(cx.now);
+        self.keepers.clearing.at.get_or_insert(cx.now);
+    }
+
+    /// Handles the end of a connection with a member, which may be a keeper.
+    pub(crate) fn keeper_gone(&mut self, cx: &mut Context, peer: NodeId) {
         if let Some(shelf) = &mut self.shelf {
             shelf.peer_gone(&peer);
         }
-        self.forget_holder(&peer);
-        let of_peer = self.keepers.questions.iter().filter(|(_, (of, _))| *of == peer);
-        let numbers: Vec<u32> = of_peer.map(|(number, _)| *number).collect();
-        for number in numbers {
-            match self.keepers.questions.get(&number) {
-                Some((
-                    _,
-                    Question::ToStore | Question::ToRead(_) | Question::ToPurge | Question::Compare,
-                )) => {
-                    self.on_found(cx, peer, number, &[]);
-                }
-                _ => self.on_part(cx, peer, number, None),
-            }
+        if self.keepers.offers.remove(&peer).is_none() {
+            return;
         }
-        self.give_up_storing_at(cx, peer);
+        // Without this keeper, a sweep would miss segments.
+        self.keepers.storing.sweep = None;
+        self.forget_holder(&peer);
+        self.end_questions(cx, peer);
+        self.stop_sending_to(cx, &peer);
         self.compare_soon(cx.now);
     }
 
@@ -334,7 +310,7 @@ impl Space {
         segment: &Segment,
         held: &[Vec<NodeId>],
     ) -> Vec<(usize, NodeId)> {
-        let mut offers: BTreeMap<NodeId, Offer> = self.keepers.offers.clone();
+        let mut offers: BTreeMap<NodeId, Offer> = self.offers().collect();
         offers.extend(self.shelf.as_ref().map(|shelf| (cx.me, shelf.own_offer())));
         let member = |(id, offer): (&NodeId, &Offer)| {
             // The weight is the room in GB, within the range of weights.
@@ -367,4 +343,8 @@ impl Space {
 /// Returns the erasure code that an info names. `None` for a code that cs-erasure does not know.
 fn code_of(coding: Coding) -> Option<AnyCode> {
     AnyCode::new(coding.data(), coding.locals(), coding.globals()).ok()
+}
+
+fn is_keeper(rights: Rights) -> bool {
+    rights.contains(Rights::RELAY) && !rights.contains(Rights::READ)
 }

@@ -11,10 +11,10 @@ use cs_identity::{NodeId, OpId, Signed};
 use cs_store::segment::{MAX_SEGMENT, SegmentInfo};
 
 use crate::core::context::Context;
-use crate::core::keepers::{Question, Segment, info_name};
+use crate::core::health::upkeep::Improved;
+use crate::core::keepers::{Question, Segment};
 use crate::core::space::Space;
 use crate::folder::{ChunkId, ChunkRef};
-use crate::wire::Keeping;
 
 /// A search through all files.
 #[derive(Debug, Default)]
@@ -27,6 +27,8 @@ pub(crate) struct Sweep {
     pub(crate) emptied: BTreeSet<Segment>,
     /// Segments whose size was asked for.
     unweighed: usize,
+    /// The bytes of each half-empty segment, and those in use.
+    weights: BTreeMap<Segment, (u64, u64)>,
     step: Step,
     /// The order that a purge follows, and the chunks of the purged path. Those that other files
     /// have too are noted in `shared`.
@@ -50,17 +52,13 @@ pub(crate) enum Swept {
     /// A renewal: the segments in use.
     InUse(Vec<Segment>),
     /// A purge: nothing in these segments is in use any more.
-    Emptied(OpId, Sweep),
+    Emptied(OpId, Box<Sweep>),
 }
 
 impl Sweep {
     /// Begins to repack these segments, without the chunks that only a purged path had.
     pub(crate) fn purge(order: OpId, emptied: BTreeSet<Segment>, purged: BTreeSet<ChunkId>) -> Self {
         Self { emptied, purge: Some((order, purged)), step: Step::Packing, ..Self::default() }
-    }
-
-    pub(crate) fn is_renewal(&self) -> bool {
-        self.purge.is_none()
     }
 
     /// Notes a chunk of a file, and the segment that has it.
@@ -100,9 +98,7 @@ impl Space {
                 let is_weighed = asked.is_empty();
                 self.keepers.storing.sweep = Some(sweep);
                 for (segment, keeper) in asked {
-                    let object = info_name(&segment).into();
-                    let what = |number| Keeping::Read { number, object, offset: 0, length: 0 };
-                    self.ask_keeper(cx, keeper, Question::Weigh(segment), what);
+                    self.read_info(cx, keeper, &segment, Question::Weigh(segment));
                 }
                 if is_weighed { self.sweep_on(cx) } else { None }
             }
@@ -114,19 +110,34 @@ impl Space {
                 None
             }
             Step::Weighing | Step::Packing => Some(match &sweep.purge {
-                Some((order, _)) => Swept::Emptied(*order, sweep),
-                None => Swept::InUse(sweep.in_use.into_keys().collect()),
+                Some((order, _)) => {
+                    sweep.emptied.retain(|segment| !sweep.in_use.contains_key(segment));
+                    Swept::Emptied(*order, Box::new(sweep))
+                }
+                None => {
+                    sweep.weights.retain(|segment, _| !sweep.in_use.contains_key(segment));
+                    let weights = || sweep.weights.values();
+                    cx.improved(
+                        Improved::Segments,
+                        weights().map(|it| it.0).sum(),
+                        weights().map(|it| it.1).sum(),
+                    );
+                    Swept::InUse(sweep.in_use.into_keys().collect())
+                }
             }),
         }
     }
 
     /// Takes the info of a segment. If less than half of the segment is in use, repacks it.
     pub(crate) fn weighed(&mut self, cx: &mut Context, segment: Segment, info: Option<Vec<u8>>) {
-        let Some(sweep) = &mut self.keepers.storing.sweep else { return };
-        sweep.unweighed = sweep.unweighed.saturating_sub(1);
+        let Some(sweep) = self.keepers.storing.sweep.as_mut().filter(|sweep| sweep.unweighed > 0) else {
+            return;
+        };
+        sweep.unweighed -= 1;
         if let Some(info) = info.and_then(|bytes| Signed::<SegmentInfo>::from_bytes(&bytes).ok()) {
             let all: u64 = info.chunks.iter().map(|chunk| u64::from(chunk.length)).sum();
-            if sweep.in_use.get(&segment).is_some_and(|used| used * 2 < all) {
+            if let Some(used) = sweep.in_use.get(&segment).filter(|used| **used * 2 < all) {
+                sweep.weights.insert(segment, (all, *used));
                 sweep.emptied.insert(segment);
             }
         }

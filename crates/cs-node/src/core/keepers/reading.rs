@@ -6,26 +6,32 @@
 //! may be missing, or only a slow keeper may have it. Then its bytes are computed from the same
 //! range of other shards. The chunk is then checked and decrypted, and goes to the folder like any
 //! other.
+//!
+//! If a chunk does not decrypt, it is read again in whole blocks. Their signed hashes show which
+//! keeper sent wrong bytes, and the others are read instead.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use cs_crypto::sealed::StorageSecret;
 use cs_erasure::Repair;
 use cs_identity::{NodeId, OpId, SecretKey, Signed};
-use cs_store::segment::{Piece, SegmentInfo, object_name, parse_name};
-use minicbor::bytes::ByteVec;
+use cs_store::segment::{BLOCK, Piece, SegmentInfo, object_name, parse_name};
 
 use crate::core::context::Context;
-use crate::core::keepers::{Question, Segment, code_of, info_name, shards_in};
+use crate::core::keepers::{Question, Segment, code_of, shards_in};
 use crate::core::space::Space;
 use crate::core::space::holders::Need;
 use crate::folder::ChunkId;
-use crate::wire::{FoundChunk, Keeping, MAX_NAMES};
+use crate::wire::{FoundChunk, MAX_NAMES};
 
 /// The most infos that are remembered. Neighbouring chunks are mostly in the same segment.
 const INFOS: usize = 64;
+
+/// The most segments that are tried for a chunk. A keeper could name thousands.
+const PLACES: usize = 64;
 
 /// If reading a shard takes this many times longer than reading other shards, its bytes are
 /// computed from those.
@@ -49,6 +55,7 @@ pub(crate) struct Reading {
     holders: BTreeMap<[u8; 32], BTreeMap<NodeId, u64>>,
 }
 
+#[derive(Default)]
 struct Sought {
     /// The secrets that may have sealed the chunk, by the name that it has under each of them.
     secrets: BTreeMap<[u8; 32], StorageSecret>,
@@ -59,12 +66,17 @@ struct Sought {
     /// The sealed name and the segment that the chunk is read from.
     place: Option<([u8; 32], Segment)>,
     pieces: Vec<Part>,
+    /// The info of that segment, once the chunk is read in whole blocks.
+    checked_by: Option<Arc<SegmentInfo>>,
+    /// Whether a read has given wrong bytes.
+    is_suspect: bool,
 }
 
 /// One piece of a chunk. It is read directly from one source, or computed from several: the same
 /// range of other shards.
 struct Part {
-    length: usize,
+    /// Where the piece is among the bytes that are read.
+    range: Range<usize>,
     repair: Option<Repair>,
     sources: Vec<Source>,
 }
@@ -78,9 +90,10 @@ struct Source {
 
 impl Part {
     fn bytes(&self) -> Option<Vec<u8>> {
-        let sources: Vec<&Vec<u8>> = self.sources.iter().filter_map(|source| source.bytes.as_ref()).collect();
-        let Some(repair) = &self.repair else { return sources.first().map(|bytes| (*bytes).clone()) };
-        let mut rebuilt = [vec![0; self.length]];
+        let sources = self.sources.iter().map(|source| source.bytes.as_ref()?.get(self.range.clone()));
+        let sources: Vec<&[u8]> = sources.collect::<Option<_>>()?;
+        let Some(repair) = &self.repair else { return sources.first().map(|bytes| bytes.to_vec()) };
+        let mut rebuilt = [vec![0; self.range.len()]];
         repair.run(&sources, &mut rebuilt).ok()?;
         let [bytes] = rebuilt;
         Some(bytes)
@@ -90,19 +103,17 @@ impl Part {
 impl Reading {
     fn forget(&mut self, chunk: &ChunkId) {
         if let Some(sought) = self.chunks.remove(chunk) {
-            self.names.retain(|name, _| !sought.secrets.contains_key(name));
+            sought.secrets.keys().for_each(|name| _ = self.names.remove(name));
         }
     }
 
-    /// Chooses the segment that a chunk is read from. Connected keepers must have enough of its
-    /// shards.
+    /// Chooses the segment that a chunk is read from: the one with the most shards to spare.
     fn best_place(&mut self, chunk: &ChunkId) -> Option<([u8; 32], Segment)> {
         let places = &self.chunks.get(chunk)?.places;
-        let is_readable = |(segment, (_, enough)): &(&Segment, &([u8; 32], u8))| {
-            let shards = self.shards(segment).len();
-            shards > 0 && shards >= usize::from(*enough)
+        let spare = |(segment, (_, enough)): &(&Segment, &([u8; 32], u8))| {
+            self.shards(segment).len() as i64 - i64::from(*enough)
         };
-        let place = places.iter().find(is_readable).map(|(segment, (name, _))| (*name, *segment));
+        let place = places.iter().max_by_key(spare).map(|(segment, (name, _))| (*name, *segment));
         self.chunks.get_mut(chunk)?.place = place;
         place
     }
@@ -140,8 +151,7 @@ impl Space {
             let reading = &mut self.keepers.reading;
             // A chunk that is asked for again was given up before.
             reading.forget(chunk);
-            let sought =
-                Sought { secrets, unanswered: 0, places: BTreeMap::new(), place: None, pieces: Vec::new() };
+            let sought = Sought { secrets, ..Sought::default() };
             reading.names.extend(sought.secrets.keys().map(|name| (*name, *chunk)));
             wanted.extend(sought.secrets.keys().map(|name| (*name, *chunk)));
             reading.chunks.insert(*chunk, sought);
@@ -155,8 +165,7 @@ impl Space {
                         sought.unanswered += 1;
                     }
                 }
-                let what = |number| Keeping::Find { number, names: ByteVec::from(names.clone()) };
-                self.ask_keeper(cx, keeper, Question::ToRead(chunks.iter().copied().collect()), what);
+                self.find_at(cx, keeper, &names, Question::ToRead(chunks.iter().copied().collect()));
             }
         }
     }
@@ -175,7 +184,9 @@ impl Space {
             let Some(sought) = reading.names.get(&name).and_then(|id| reading.chunks.get_mut(id)) else {
                 continue;
             };
-            sought.places.insert(segment, (name, found.enough));
+            if sought.places.len() < PLACES {
+                sought.places.insert(segment, (name, found.enough));
+            }
             reading.holders.entry(segment).or_default().insert(from, found.shards);
         }
         for chunk in chunks {
@@ -195,20 +206,25 @@ impl Space {
             return self.not_at_keepers(cx, chunk);
         };
         let Some(info) = reading.infos.get(&segment).cloned() else {
-            let is_asked = |(_, question): &(NodeId, Question)| matches!(question, Question::Info(asked) if *asked == segment);
-            if self.keepers.questions.values().any(is_asked) {
+            if self.keepers.questions.any(|question| matches!(question, Question::Info(of) if *of == segment))
+            {
                 return;
             }
             let holder = reading.holders.get(&segment).and_then(|holders| holders.keys().next().copied());
-            let Some(holder) = holder else { return self.not_at_keepers(cx, chunk) };
-            let object = info_name(&segment).into();
-            let what = |number| Keeping::Read { number, object, offset: 0, length: 0 };
-            return self.ask_keeper(cx, holder, Question::Info(segment), what);
+            let Some(holder) = holder else { return self.try_other_segment(cx, chunk) };
+            return self.read_info(cx, holder, &segment, Question::Info(segment));
         };
-        let parts = info.pieces(&name).and_then(|pieces| {
-            pieces.iter().map(|piece| self.part(cx.now, &info, &segment, piece)).collect::<Option<Vec<_>>>()
-        });
-        let Some(parts) = parts else { return self.not_at_keepers(cx, chunk) };
+        let is_suspect = reading.chunks.get(&chunk).is_some_and(|sought| sought.is_suspect);
+        let part = |piece: &Piece| {
+            let read = if is_suspect { whole_blocks(&info, piece) } else { *piece };
+            let start = (piece.offset - read.offset) as usize;
+            Some(Part {
+                range: start..start + piece.length as usize,
+                ..self.part(cx.now, &info, &segment, &read)?
+            })
+        };
+        let parts = info.pieces(&name).and_then(|pieces| pieces.iter().map(part).collect::<Option<Vec<_>>>());
+        let Some(parts) = parts else { return self.try_other_segment(cx, chunk) };
         let mut asked = Vec::new();
         for (piece, part) in parts.iter().enumerate() {
             for (source, Source { places, .. }) in part.sources.iter().enumerate() {
@@ -219,7 +235,7 @@ impl Space {
             }
         }
         if let Some(sought) = self.keepers.reading.chunks.get_mut(&chunk) {
-            sought.pieces = parts;
+            (sought.pieces, sought.checked_by) = (parts, is_suspect.then_some(info));
         }
         asked.into_iter().for_each(|(source, keeper)| self.ask_source(cx, chunk, source, keeper));
     }
@@ -237,7 +253,7 @@ impl Space {
                 source.places.iter().map(|(keeper, _)| self.files.fetch.holders.expected(now, keeper));
             times.min().unwrap_or_default()
         };
-        let read = |source| Part { length, repair: None, sources: vec![source] };
+        let read = |source| Part { range: 0..length, repair: None, sources: vec![source] };
         let is_fast = |source: &Source| info.coding.is_copies() || time(source) <= FAST;
         if direct.as_ref().is_some_and(is_fast) {
             return direct.map(read);
@@ -247,7 +263,7 @@ impl Space {
             let repair = code_of(info.coding)?.repair(&others, &[piece.shard]).ok()?;
             let source = |shard: &usize| reading.source(segment, &[*shard], piece);
             let sources: Vec<Source> = repair.sources().iter().map(source).collect::<Option<_>>()?;
-            Some(Part { length, repair: Some(repair), sources })
+            Some(Part { range: 0..length, repair: Some(repair), sources })
         };
         match (direct, rebuild()) {
             (Some(direct), Some(rebuilt)) => {
@@ -282,18 +298,23 @@ impl Space {
         (piece, source): (usize, usize),
         data: Option<Vec<u8>>,
     ) {
-        let Some(sought) = self.keepers.reading.chunks.get_mut(&chunk) else { return };
+        let reading = &mut self.keepers.reading;
+        let Some(sought) = reading.chunks.get_mut(&chunk) else { return };
         let need = Need::Source { chunk, piece, source };
-        let Some(data) = data else {
-            if self.files.fetch.holders.refused(cx.now, &need, &from).is_none() {
-                self.not_at_keepers(cx, chunk);
-            }
-            return;
+        let source = sought.pieces.get_mut(piece).and_then(|part| part.sources.get_mut(source));
+        let (Some(source), Some((_, segment))) = (source, sought.place) else { return };
+        let Some((_, asked)) = source.places.iter().find(|(keeper, _)| *keeper == from) else { return };
+        let is_right = |data: &Vec<u8>| {
+            let is_signed = |info: &Arc<SegmentInfo>| info.is_intact(asked.shard, asked.offset, data);
+            data.len() == asked.length as usize && sought.checked_by.as_ref().is_none_or(is_signed)
+        };
+        let Some(data) = data.filter(is_right) else {
+            reading.holders.entry(segment).or_default().remove(&from);
+            self.files.fetch.holders.refused(cx.now, &need, &from);
+            return self.begin_again(cx, chunk);
         };
         self.files.fetch.holders.answered(cx.now, &need, &from);
-        if let Some(place) = sought.pieces.get_mut(piece).and_then(|part| part.sources.get_mut(source)) {
-            place.bytes = Some(data);
-        }
+        source.bytes = Some(data);
         if sought.pieces.iter().all(|part| part.sources.iter().all(|source| source.bytes.is_some())) {
             self.open_chunk(cx, chunk);
         }
@@ -337,17 +358,39 @@ impl Space {
 
     /// Decrypts a chunk whose pieces are all here, and hands it on like a chunk of another device.
     fn open_chunk(&mut self, cx: &mut Context, chunk: ChunkId) {
-        let reading = &self.keepers.reading;
-        let opened = reading.chunks.get(&chunk).and_then(|sought| {
-            let (name, segment) = sought.place?;
+        let Some(sought) = self.keepers.reading.chunks.get_mut(&chunk) else { return };
+        let open = || {
             let sealed = sought.pieces.iter().map(Part::bytes).collect::<Option<Vec<_>>>()?.concat();
-            let is_intact = reading.infos.get(&segment)?.chunk(&name)?.is_intact(&sealed);
-            let (_, chunk_key) = self.keys.storage().filter(|_| is_intact)?;
-            sought.secrets.get(&name)?.open(&chunk_key, &chunk, &sealed).ok()
-        });
-        let Some(data) = opened else { return self.not_at_keepers(cx, chunk) };
-        self.keepers.reading.forget(&chunk);
-        self.on_chunk(cx, *KEEPERS, chunk, Some(data));
+            sought.secrets.get(&sought.place?.0)?.open(&self.keys.storage()?.1, &chunk, &sealed).ok()
+        };
+        if let Some(data) = open() {
+            self.keepers.reading.forget(&chunk);
+            self.on_chunk(cx, *KEEPERS, chunk, Some(data));
+        } else if std::mem::replace(&mut sought.is_suspect, true) {
+            // The keepers sent what the maker of the segment has signed, and that is wrong.
+            self.try_other_segment(cx, chunk);
+        } else {
+            self.begin_again(cx, chunk);
+        }
+    }
+
+    fn try_other_segment(&mut self, cx: &mut Context, chunk: ChunkId) {
+        if let Some(sought) = self.keepers.reading.chunks.get_mut(&chunk)
+            && let Some((_, segment)) = sought.place.take()
+        {
+            sought.places.remove(&segment);
+        }
+        self.begin_again(cx, chunk);
+    }
+
+    /// Drops what was read of a chunk and what was asked for, and chooses its sources again.
+    fn begin_again(&mut self, cx: &mut Context, chunk: ChunkId) {
+        self.keepers.reading.chunks.entry(chunk).and_modify(|sought| sought.pieces.clear());
+        self.keepers
+            .questions
+            .withdraw(|it| matches!(it, Question::Source { chunk: of, .. } if *of == chunk));
+        self.files.fetch.holders.drop_sources(&chunk);
+        self.begin_chunk(cx, chunk);
     }
 
     /// Gives up a chunk that the connected keepers do not have.
@@ -363,4 +406,11 @@ impl Space {
             holders.remove(keeper);
         }
     }
+}
+
+/// Returns the smallest range of whole blocks that holds a piece.
+fn whole_blocks(info: &SegmentInfo, piece: &Piece) -> Piece {
+    let offset = piece.offset - piece.offset % BLOCK as u32;
+    let end = (piece.offset + piece.length).next_multiple_of(BLOCK as u32).min(info.shard_length());
+    Piece { offset, length: end - offset, ..*piece }
 }

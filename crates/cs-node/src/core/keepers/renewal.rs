@@ -25,17 +25,24 @@ const INTERVAL_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 const LOOK_EVERY: Duration = Duration::from_secs(60 * 60);
 
 impl Space {
-    pub(crate) fn begin_renewal(&mut self, cx: &mut Context) {
-        if self.keepers.storing.renew_at.take_if(|at| *at <= cx.now).is_none() {
+    /// Plans the next check after a keeper connected. The others get time to connect too.
+    pub(crate) fn renew_later(&mut self, now: Duration) {
+        if self.keepers.offers.len() == 1 {
+            self.keepers.renew_at = Some(now + LOOK_EVERY / 6);
+        }
+    }
+
+    pub(crate) fn on_renewal_timeout(&mut self, cx: &mut Context) {
+        if self.keepers.renew_at.take_if(|at| *at <= cx.now).is_none() {
             return;
         }
-        self.keepers.storing.renew_at = Some(cx.now + LOOK_EVERY);
-        let last = cx.store.local(&[RENEWED, self.id.as_bytes()].concat());
-        let last = last.and_then(|last| <[u8; 8]>::try_from(last).ok()).map_or(0, u64::from_le_bytes);
+        self.keepers.renew_at = Some(cx.now + LOOK_EVERY);
+        self.heed_lost_keepers(cx);
+        let last = cx.store.count(&[RENEWED, self.id.as_bytes()].concat());
         // The difference counts in both directions. Otherwise a clock that was once far ahead could
         // prevent renewals for ever.
         let is_due = cx.unix_ms().abs_diff(last) >= INTERVAL_MS;
-        let is_free = self.keepers.storing.sweep.as_ref().is_none_or(Sweep::is_renewal);
+        let is_free = self.keepers.storing.sweep.is_none();
         if is_due && is_free && self.has_everything() && !self.connected_keepers().is_empty() {
             self.keepers.storing.sweep = Some(Sweep::default());
             self.look_for_all(cx.now);
@@ -65,6 +72,8 @@ impl Space {
     }
 
     fn renew_segments(&mut self, cx: &mut Context, in_use: &[Segment]) {
+        // These are the records of versions that were replaced.
+        self.forget_doubted(cx);
         cx.store.put_local(&[RENEWED, self.id.as_bytes()].concat(), &cx.unix_ms().to_le_bytes());
         let pages = in_use.len().div_ceil(MAX_NAMES).max(1);
         for keeper in self.connected_keepers() {

@@ -1,64 +1,128 @@
 //! Finds the files that would be lost with this device, for `cosync safe`.
 //!
-//! A file is safe if another device has everything, or if keepers have all its chunks.
+//! A file is safe if another device has everything, or if keepers have confirmed all its chunks.
+//! Documents and empty files are complete in their operations. They are safe if another member has
+//! all operations.
 
 use std::collections::BTreeMap;
 
+use cs_identity::NodeId;
+
 use crate::api::{Keeper, Safety};
-use crate::core::space::Space;
-use crate::core::space::files::tree::Totals;
+use crate::core::context::Context;
+use crate::core::keepers::confirmed::Record;
+use crate::core::space::files::tree::{Node, Totals};
 use crate::core::space::report::show;
-use crate::folder::{Content, RelPath};
+use crate::core::space::{Space, Summary};
+use crate::folder::{Content, RelPath, is_reserved};
+
+const HOUR_MS: u64 = 60 * 60 * 1000;
+
+/// The content of a space that has too few copies.
+#[derive(Clone, Copy)]
+pub(crate) struct Risk {
+    pub(crate) files_only_here: u64,
+    /// The size of the files that are older than an hour, and that keepers lack. With several keepers,
+    /// also of those that would not survive the loss of one.
+    pub(crate) bytes_to_repair: u64,
+}
+
+/// Everything that a [`Risk`] depends on.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) struct State {
+    summary: Summary,
+    others: (bool, Option<u64>),
+    own_changes: usize,
+    answers: u64,
+    hour: u64,
+}
 
 impl Space {
     /// Returns how safe the files at and below a path are, or all files.
     pub(crate) fn safety(&self, only: Option<&RelPath>) -> Safety {
         let is_asked = |path: &RelPath| only.is_none_or(|only| only.holds(path));
         let mut safety = Safety { devices: self.devices_with_everything().len() as u64, ..Safety::default() };
-        let own = self.own_changes();
-        for (_, size) in own.iter().filter(|(path, _)| is_asked(path) && !self.tree.has(path)) {
-            safety.files += 1;
-            safety.bytes += size.bytes;
-        }
-        let mut unkept = Vec::new();
-        for (path, node) in self.tree.iter().filter(|(path, _)| is_asked(path)) {
-            let Some(Content::File { size, .. }) = node.winner().map(|winner| &winner.content) else {
-                continue;
-            };
+        let mut own = self.own_changes();
+        own.retain(|path, _| is_asked(path));
+        (safety.files, safety.bytes) = (own.len() as u64, own.values().map(|size| size.bytes).sum());
+        let (keepers_are_level, lacking) = (self.has_level_keeper(), self.least_lacking());
+        let (mut alone, mut unkept): (Vec<&RelPath>, Vec<&RelPath>) =
+            (own.keys().copied().collect(), Vec::new());
+        for (path, size, record) in
+            self.contents().filter(|(path, ..)| is_asked(path) && !own.contains_key(path))
+        {
             safety.files += 1;
             safety.bytes += size;
-            if own.contains_key(path) {
-                continue;
-            }
-            // The operation of an empty file holds everything about it.
-            let spare = if *size == 0 { Some(u8::MAX) } else { self.spare_of(node) };
-            let Some(spare) = spare.map(u64::from) else {
-                unkept.push(path);
-                continue;
-            };
-            safety.files_kept += 1;
-            safety.bytes_kept += size;
-            if *size > 0 {
-                safety.may_be_lost = Some(safety.may_be_lost.map_or(spare, |least| least.min(spare)));
+            match record {
+                Some(record) => safety.add_kept(size, record.spare.into(), record.unix_ms()),
+                None if size == 0 && keepers_are_level => safety.files_kept += 1,
+                None if lacking.is_none() => alone.push(path),
+                None if size > 0 => unkept.push(path),
+                None => {}
             }
         }
-        let own: Vec<&RelPath> = own.into_keys().filter(|path| is_asked(path)).collect();
-        let lacking = self.least_lacking();
-        let others = lacking.map_or(unkept.len() as u64, |lacking| lacking.min(unkept.len() as u64));
-        safety.only_here = own.len() as u64 + others;
         // If another device has a part of the files, nobody here knows which ones.
-        let alone = unkept.into_iter().filter(|_| lacking.is_none());
-        safety.examples = own.into_iter().chain(alone).take(Safety::EXAMPLES).map(show).collect();
+        safety.only_here = alone.len() as u64 + lacking.unwrap_or(0).min(unkept.len() as u64);
+        safety.examples = alone.into_iter().take(Safety::EXAMPLES).map(show).collect();
         safety.keepers = self.all_keepers().iter().map(|id| self.keeper(id)).collect();
         safety
     }
 
+    /// Returns all files and documents, with the bytes in their chunks and the keepers' answer.
+    fn contents(&self) -> impl Iterator<Item = (&RelPath, u64, Option<Record>)> {
+        let files = self.tree.iter().filter_map(|(path, node)| match node.winner()?.content {
+            Content::File { size, .. } => Some((path, size, self.confirmation(node))),
+            _ => None,
+        });
+        let documents = self.documents.iter().filter(|(path, _)| !is_reserved(path));
+        files.chain(documents.map(|(path, _)| (path, 0, None)))
+    }
+
+    /// Whether a keeper had all operations when it was last seen.
+    fn has_level_keeper(&self) -> bool {
+        let mine = self.summary();
+        let is_level = |id: &NodeId| self.seen.of(id).is_some_and(|seen| seen.summary().is_level_with(&mine));
+        self.all_keepers().iter().any(is_level)
+    }
+
+    /// Returns how much is at risk. Goes through all files only if the result may have changed.
+    pub(crate) fn risk(&self, cx: &Context) -> Risk {
+        let state = State {
+            summary: self.summary(),
+            others: (self.has_level_keeper(), self.least_lacking()),
+            own_changes: self.drafts.len() + self.files.refused.len(),
+            answers: self.keepers.confirmed.changes,
+            hour: cx.unix_ms() / HOUR_MS,
+        };
+        let known = self.keepers.risk.get().filter(|(then, _)| *then == state).map(|(_, risk)| risk);
+        let risk = known.unwrap_or_else(|| Risk {
+            files_only_here: self.safety(None).only_here,
+            bytes_to_repair: self.bytes_to_repair(cx),
+        });
+        self.keepers.risk.set(Some((state, risk)));
+        risk
+    }
+
+    fn bytes_to_repair(&self, cx: &Context) -> u64 {
+        let Some(others) = self.all_keepers().len().checked_sub(1) else { return 0 };
+        let is_weak =
+            |node: &&Node| self.confirmation(node).is_none_or(|record| others > 0 && record.spare == 0);
+        let weak = self.tree.iter().map(|(_, node)| node).filter(is_weak).filter(|node| node.is_settled());
+        let old = weak.filter_map(Node::winner).filter(|head| head.unix_ms() + HOUR_MS < cx.unix_ms());
+        old.map(|head| head.content.size()).sum()
+    }
+
     /// Returns the files that this device changed and has not shared, with their sizes. They wait
-    /// for a signature, or this device has no right to share them.
+    /// for a signature, or this device has no right to share them, or they lost in a conflict. Other
+    /// devices fetch only the side that wins.
     fn own_changes(&self) -> BTreeMap<&RelPath, Totals> {
         let refused = self.files.refused.iter().map(|(path, size)| (path, *size));
         let drafts = self.drafts.iter().map(|(_, draft)| (draft.path(), draft.size()));
-        refused.chain(drafts).filter(|(_, size)| size.files > 0).collect()
+        let lost = self.tree.conflicts().iter().filter_map(|path| {
+            let side = self.tree.node(path)?.losers().find(|side| self.is_own(&side.author))?;
+            Some((path, Totals::of(&side.content)))
+        });
+        refused.chain(drafts).chain(lost).filter(|(_, size)| size.files > 0).collect()
     }
 
     /// Returns how many files the other device with the most content lacks. `None` if no other
@@ -75,8 +139,10 @@ impl Space {
         self.keepers.mending.rebuilt
     }
 
-    fn keeper(&self, id: &cs_identity::NodeId) -> Keeper {
-        let room = self.keepers.offers.get(id).map(|offer| (offer.room, offer.free));
-        Keeper::new(id.to_string(), room, self.links.contains_key(id))
+    fn keeper(&self, id: &NodeId) -> Keeper {
+        let (room, free) = self.keepers.offers.get(id).map(|offer| (offer.room, offer.free)).unzip();
+        let (connected, seen_unix_ms) =
+            (self.links.contains_key(id), self.seen.of(id).map(|seen| seen.unix_ms));
+        Keeper { node: id.to_string(), name: None, connected, room, free, seen_unix_ms }
     }
 }

@@ -15,8 +15,8 @@ use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
 
 use crate::core::context::Context;
-use crate::core::keepers::{AnyVault, Keeps, Offer, Segment, info_name, shard_name, shards_in};
-use crate::core::space::{Fault, Space};
+use crate::core::keepers::{AnyVault, Keeps, Offer, Segment, code_of, info_name, shard_name, shards_in};
+use crate::core::space::{Fault, Link, Space};
 use crate::wire::{ABILITY_KEEPING, FoundChunk, Keeping, MAX_NAMES, Outcome, RETENTION_DAYS, split_ids};
 
 /// The key prefix of the segments that hold a sealed chunk. The space's ID and the chunk's name
@@ -35,6 +35,13 @@ const PURGED: &[u8] = b"shelf/purged/";
 /// The key prefix of the number of segments that were lost for good. The space's ID follows.
 const LOSSES: &[u8] = b"shelf/losses/";
 
+/// The key prefix of the number of offers to a member (NODE-38). The IDs of the space and the member
+/// follow.
+const OFFERS: &[u8] = b"shelf/offers/";
+
+/// The key prefix of the bytes in the vault at the last offer. The space's ID follows.
+const USED: &[u8] = b"shelf/used/";
+
 /// The time from a change of the vault to the message that reports its free room and its losses.
 const TELL_AFTER: Duration = Duration::from_millis(200);
 
@@ -43,7 +50,7 @@ const TELL_AFTER: Duration = Duration::from_millis(200);
 pub(crate) struct Row {
     /// The shards that are here, one bit each.
     pub(crate) shards: u64,
-    /// How many shards are enough to read the segment.
+    /// How many shards are always enough to read the segment.
     pub(crate) enough: u8,
     /// How many shards there are in all.
     pub(crate) total: u8,
@@ -115,7 +122,7 @@ impl Shelf {
         object: [u8; 32],
         offset: u32,
         length: u32,
-        data: &[u8],
+        data: Vec<u8>,
     ) -> Result<Option<Vec<u8>>, Fault> {
         let length = length as usize;
         if length > 2 * MAX_SEGMENT {
@@ -126,7 +133,7 @@ impl Shelf {
         if (arriving.object, arriving.length) != (object, length) {
             *arriving = Arriving { object, length, parts: BTreeMap::new() };
         }
-        arriving.parts.insert(offset, data.to_vec());
+        arriving.parts.insert(offset, data);
         let arrived: usize = arriving.parts.values().map(Vec::len).sum();
         if arrived < length {
             return Ok(None);
@@ -146,8 +153,13 @@ impl Space {
         match open(&self.id, keeps.path().as_deref(), keeps.room) {
             Ok(vault) => {
                 let mut shelf = Shelf::new(vault, keeps, &cx.me);
-                shelf.losses = self.count_of_losses(cx);
+                shelf.losses = cx.store.count(&[LOSSES, self.id.as_bytes()].concat());
+                if shelf.vault.used() < cx.store.count(&[USED, self.id.as_bytes()].concat()) {
+                    // The vault is an older copy, or somebody removed files.
+                    self.scrub(cx);
+                }
                 self.shelf = Some(shelf);
+                self.compare_soon(cx.now);
                 self.files.notice = None;
                 self.offer(cx);
             }
@@ -157,15 +169,10 @@ impl Space {
         }
     }
 
-    fn count_of_losses(&self, cx: &Context) -> u64 {
-        let count = cx.store.local(&[LOSSES, self.id.as_bytes()].concat());
-        count.and_then(|count| <[u8; 8]>::try_from(count).ok()).map_or(0, u64::from_le_bytes)
-    }
-
     /// Notes that nobody can rebuild a segment. Members get the new number of losses, and then look
     /// for missing contents.
     pub(crate) fn report_loss(&mut self, cx: &mut Context) {
-        let losses = self.count_of_losses(cx) + 1;
+        let losses = cx.store.count(&[LOSSES, self.id.as_bytes()].concat()) + 1;
         cx.store.put_local(&[LOSSES, self.id.as_bytes()].concat(), &losses.to_le_bytes());
         if let Some(shelf) = &mut self.shelf {
             shelf.losses = losses;
@@ -181,12 +188,15 @@ impl Space {
 
     /// Tells one member how much room is free here, if it understands the message.
     pub(crate) fn offer_to(&mut self, cx: &mut Context, peer: NodeId) {
-        let Some(shelf) = &self.shelf else { return };
+        let is_member = |link: &Link| link.can(ABILITY_KEEPING) && link.theirs.is_some();
+        let (Some(shelf), true) = (&self.shelf, self.links.get(&peer).is_some_and(is_member)) else { return };
+        let key = [OFFERS, self.id.as_bytes(), peer.as_bytes()].concat();
+        let number = cx.store.count(&key) + 1;
+        cx.store.put_local(&key, &number.to_le_bytes());
+        cx.store.put_local(&[USED, self.id.as_bytes()].concat(), &shelf.vault.used().to_le_bytes());
         let Offer { room, free, place, losses } = shelf.own_offer();
-        let what = Keeping::Offer { room, free, place, losses };
-        if self.links.get(&peer).is_some_and(|link| link.can(ABILITY_KEEPING)) {
-            self.say_keeping(cx, peer, Lane::Control, what);
-        }
+        let what = Keeping::Offer { room, free, place, losses, number: Some(number) };
+        self.say_keeping(cx, peer, Lane::Control, what);
     }
 
     pub(crate) fn on_shelf_timeout(&mut self, cx: &mut Context) {
@@ -209,6 +219,10 @@ impl Space {
         }
         match what {
             Keeping::Find { number, names } => {
+                // The member must have an offer that is newer than everything that the answer confirms.
+                if self.shelf.as_ref().is_some_and(|shelf| shelf.offer_at.is_some()) {
+                    self.offer_to(cx, peer);
+                }
                 let chunks = split_ids(&names).flat_map(|name| self.find(cx, name)).take(MAX_NAMES).collect();
                 self.say_keeping(cx, peer, Lane::Normal, Keeping::Found { number, chunks });
             }
@@ -221,7 +235,7 @@ impl Space {
             }
             Keeping::Store { object, offset, length, data } => {
                 let shelf = self.shelf.as_mut().expect("looked at above");
-                if let Some(bytes) = shelf.take_part(peer, object.0, offset, length, &data)? {
+                if let Some(bytes) = shelf.take_part(peer, object.0, offset, length, data.into())? {
                     let outcome = self.keep_object(cx, object.0, &bytes);
                     self.say_keeping(cx, peer, Lane::Normal, Keeping::Stored { object, outcome });
                 }
@@ -357,7 +371,8 @@ impl Space {
         self.put_object(&object, bytes)?;
         let segment = object_name(&info.id(), Some(0));
         if self.shards_here(cx, &segment).is_none() {
-            let (enough, total) = (info.coding.data() as u8, info.coding.total() as u8);
+            let total = info.coding.total() as u8;
+            let enough = total - code_of(info.coding).map_or(0, |code| code.losses_survived() as u8);
             self.note_shards(cx, &segment, Row { shards: 0, enough, total, day: today(cx) });
         }
         for chunk in &info.chunks {

@@ -94,6 +94,7 @@ impl Node {
             name: self.cx.name_of(&hub.id),
             connected: self.peers.contains_key(&hub.id),
             why: self.discovery.hubs.why(&hub.id).to_owned(),
+            devices: self.discovery.public.load(&hub.id),
             rtt_us: self.round_trip(&hub.id).map(|rtt| rtt.as_micros() as u64),
         });
         let holders = self.peers.keys().filter_map(|peer| {

@@ -25,6 +25,7 @@ use cs_transport::mapping::is_global;
 use crate::api::NetCount;
 use crate::core::context::Context;
 use crate::core::health::together::tree_of;
+use crate::core::health::upkeep::Improved;
 use crate::core::network::discovery::{Discovery, Purpose};
 use crate::core::ports::Output;
 
@@ -39,6 +40,10 @@ const OURS: u64 = 1 << 63;
 /// The first and the longest pause between searches that find no hub. Each pause is twice as long
 /// as the last.
 const RESTS: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(10 * 60)];
+
+/// How often a hub that knows no hub above it searches the DHT for others. So trees that were split
+/// find each other.
+const ROOT_SEARCH: Duration = Duration::from_secs(120);
 
 /// The most hubs whose addresses are searched for at a time.
 const NAMED_MAX: usize = 16;
@@ -58,6 +63,10 @@ pub(crate) struct PublicHubs {
     /// When this node next searches for hubs. Set only while it needs none, or found none.
     rests_until: Option<Duration>,
     next_rest: Duration,
+    /// The nearest hub.
+    home: Option<NodeId>,
+    /// When this hub may next search for other hubs, if it is the root of its tree.
+    search_at: Duration,
     requests: u64,
 }
 
@@ -84,7 +93,17 @@ impl PublicHubs {
         };
         let tree = tree_of(limits, cx.unix_ms(), me, now, cx.random());
         let (children, named) = (BTreeMap::new(), BTreeSet::new());
-        Self { roles, tree, children, named, rests_until: None, next_rest: RESTS[0], requests: 0 }
+        Self {
+            roles,
+            tree,
+            children,
+            named,
+            rests_until: None,
+            next_rest: RESTS[0],
+            home: None,
+            search_at: now,
+            requests: 0,
+        }
     }
 
     fn rest(&mut self, now: Duration) {
@@ -109,6 +128,11 @@ impl PublicHubs {
     /// Returns the round trip to a hub, if this node is attached to it.
     pub(crate) fn round_trip(&self, hub: &NodeId) -> Option<Duration> {
         self.roles.attached().find(|(id, _)| id == hub)?.1
+    }
+
+    /// Returns how many nodes use a hub.
+    pub(crate) fn load(&self, hub: &NodeId) -> Option<u64> {
+        self.roles.leaves_of(hub).map(|leaves| leaves as u64)
     }
 
     fn own_summary(&self) -> Summary {
@@ -181,6 +205,10 @@ impl Discovery {
         if self.public.rests_until.take().is_some() {
             self.public.roles.resume(cx.now);
         }
+        if self.serves && self.public.roles.home().is_none() && self.public.search_at <= cx.now {
+            self.public.search_at = cx.now + ROOT_SEARCH;
+            self.search_hubs(cx);
+        }
         let summary = self.public.own_summary();
         self.public.tree.set_local(cx.now, summary);
         self.public.roles.handle_timeout(cx.now);
@@ -204,9 +232,16 @@ impl Discovery {
         self.pump_hubs(cx, None);
     }
 
+    fn search_hubs(&mut self, cx: &mut Context) {
+        match self.dht.find_providers(cx.now, meeting_point()) {
+            Ok(lookup) => drop(self.lookups.insert(lookup, Purpose::Hubs)),
+            Err(_) => self.found_hubs(cx, Vec::new()),
+        }
+    }
+
     /// Takes hubs that the DHT named.
     pub(crate) fn found_hubs(&mut self, cx: &mut Context, hubs: Vec<(NodeId, Vec<SocketAddr>)>) {
-        if hubs.is_empty() {
+        if hubs.is_empty() && !self.serves {
             return self.public.rest(cx.now);
         }
         hubs.iter().for_each(|(id, addrs)| self.learn(cx, *id, addrs));
@@ -258,7 +293,13 @@ impl Discovery {
     fn on_hub_event(&mut self, cx: &mut Context, event: RolesEvent, asker: Option<&Asker>) {
         let public = &mut self.public;
         match event {
-            RolesEvent::Place { level, parent } => public.tree.set_place(cx.now, level, parent),
+            RolesEvent::Place { level, parent } => {
+                public.tree.set_place(cx.now, level, parent);
+                let homes = [std::mem::replace(&mut public.home, parent), parent];
+                if let [Some(before), Some(after)] = homes.map(|hub| public.round_trip(&hub?)) {
+                    cx.improved(Improved::Hub, before.as_millis() as u64, after.as_millis() as u64);
+                }
+            }
             RolesEvent::Child { id, level } => {
                 public.tree.admit(cx.now, id, level);
                 public.children.extend(asker.filter(|asker| asker.id == id).map(|asker| (id, asker.addr)));
@@ -267,10 +308,7 @@ impl Discovery {
                 public.tree.dismiss(cx.now, id);
                 public.children.remove(&id);
             }
-            RolesEvent::Isolated => match self.dht.find_providers(cx.now, meeting_point()) {
-                Ok(lookup) => drop(self.lookups.insert(lookup, Purpose::Hubs)),
-                Err(_) => public.rest(cx.now),
-            },
+            RolesEvent::Isolated => self.search_hubs(cx),
             // No node changes its role by itself.
             RolesEvent::Role(_) => {}
         }

@@ -164,7 +164,7 @@ impl Space {
     /// Whether a file is safe with a member that can promise nothing. Used when this device leaves.
     pub(crate) fn is_backed(&self, path: &RelPath) -> bool {
         let is_whole = matches!(self.freeing.jobs.0.front().map(|job| &job.goal), Some(Goal::Leave(true)));
-        is_whole || self.tree.node(path).is_some_and(|node| self.spare_of(node).is_some())
+        is_whole || self.tree.node(path).is_some_and(|node| self.confirmation(node).is_some())
     }
 
     /// Answers the first job if it is done.

@@ -5,6 +5,8 @@
 //! lets another device speak for the person. The spaces of the devices carry the log to other
 //! members.
 
+use std::collections::BTreeSet;
+
 use cs_identity::person::{
     Certificate, Commitment, Consent, PersonAction, PersonDraft, PersonLog, PersonState, PersonStatement,
 };
@@ -22,11 +24,24 @@ const PERSON: &[u8] = b"person";
 impl Node {
     /// Returns the devices of the person that this device belongs to, for `device`.
     pub(crate) fn devices(&self) -> Answer {
-        let person = self.web_of_trust().people().speaks_for(&self.cx.me, self.cx.unix_ms());
-        let person = person.unwrap_or(self.cx.me);
-        let state = self.log_of(&person).map(|log| log.state());
+        let (person, state) = self.own_person();
         let is_frozen = state.as_ref().is_some_and(|state| state.is_frozen);
         Ok(Reply::Devices { person: person.to_string(), is_frozen, devices: self.listed(state.as_ref()) })
+    }
+
+    /// Returns the person that this device belongs to, and all devices of that person.
+    pub(crate) fn own_devices(&self) -> (NodeId, BTreeSet<NodeId>) {
+        let (person, state) = self.own_person();
+        let state = state.iter().filter(|state| !state.is_frozen);
+        let devices =
+            state.flat_map(|state| state.certificates().map(|(one, _)| one.device).chain([state.primary]));
+        (person, devices.collect())
+    }
+
+    fn own_person(&self) -> (NodeId, Option<PersonState>) {
+        let person = self.web_of_trust().people().speaks_for(&self.cx.me, self.cx.unix_ms());
+        let person = person.unwrap_or(self.cx.me);
+        (person, self.log_of(&person).map(|log| log.state()))
     }
 
     fn listed(&self, state: Option<&PersonState>) -> Vec<Device> {

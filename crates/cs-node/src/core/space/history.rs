@@ -1,8 +1,8 @@
 //! Lists the changes of a space, newest first, for `cosync log`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use cs_identity::{NodeId, OpId, Signed};
+use cs_identity::{BlindPath, NodeId, OpId, Signed};
 use cs_store::Operation;
 
 use crate::api;
@@ -17,18 +17,27 @@ use crate::folder::{Content, RelPath};
 /// A line and its hybrid clock. For a change of a document, also its position within an edit.
 type Line = (u64, api::LogEntry, Option<Span>);
 
+/// The newest operations of a space, with their clocks.
+#[derive(Default)]
+pub(crate) struct Recent(BTreeSet<(u64, OpId)>);
+
+impl Recent {
+    const MOST: usize = 256;
+
+    pub(crate) fn note(&mut self, operation: &Signed<Operation>) {
+        self.0.insert((operation.clock, operation.id()));
+        if self.0.len() > Self::MOST {
+            self.0.pop_first();
+        }
+    }
+}
+
 impl Space {
     /// Returns the newest edits that can be read here, also those that are not signed yet. `only`
     /// chooses those at and below a path.
     pub(crate) fn history(&self, cx: &Context, only: Option<&RelPath>, limit: usize) -> Vec<api::LogEntry> {
         let is_wanted = |path: &RelPath| only.is_none_or(|only| only.holds(path));
-        let signed = cx.store.operations(&self.id).into_iter().filter_map(|operation| {
-            let body = self.open_body(&operation)?;
-            let author = self.device_of(&operation.author);
-            let line =
-                || (operation.clock, entry(&operation.id(), &author, &body, &operation.deps), body.span());
-            is_wanted(body.path()).then(line)
-        });
+        let signed = self.signed_lines(cx, only, limit).into_iter();
         let drafts = self.drafts.iter().filter(|(_, draft)| is_wanted(draft.path()));
         let drafts = drafts.map(|(id, draft)| (draft.clock, self.draft_entry(id, draft), None));
         let orphans = self.orphans.keys().filter(|path| is_wanted(path));
@@ -39,7 +48,24 @@ impl Space {
         let mut lines: Vec<Line> = signed.chain(drafts).chain(orphans).collect();
         lines.sort_by(|a, b| b.0.cmp(&a.0).then_with(|| a.1.id.cmp(&b.1.id)));
         let dated = |(clock, entry, _)| api::LogEntry { unix_ms: clock >> 16, ..entry };
-        whole_edits(lines).take(limit).map(dated).collect()
+        lines.into_iter().take(limit).map(dated).collect()
+    }
+
+    /// Returns the lines of the newest operations. Reads all operations only if the recent ones are too few.
+    fn signed_lines(&self, cx: &Context, only: Option<&RelPath>, limit: usize) -> Vec<Line> {
+        let line = |operation: Signed<Operation>| {
+            self.operation_entry(&operation, None).map(|(entry, span)| (operation.clock, entry, span))
+        };
+        if only.is_none() {
+            let recent = self.recent.0.iter().rev().filter_map(|(_, id)| cx.store.operation(id));
+            let lines: Vec<Line> = whole_edits(recent.filter_map(line)).take(limit).collect();
+            if lines.len() == limit {
+                return lines;
+            }
+        }
+        let prefix = only.map_or(Some(BlindPath::root()), |path| self.keys.blind(path)?.ok());
+        let all = prefix.map(|prefix| cx.store.operations_under(&self.id, &prefix)).unwrap_or_default();
+        whole_edits(all.into_iter().rev().filter_map(line)).take(limit).collect()
     }
 
     /// Returns the log entry of an operation, without its time, and its position within an edit of
@@ -68,9 +94,9 @@ impl Space {
 }
 
 /// Leaves out all but the last operation of an edit that needed several.
-fn whole_edits(lines: Vec<Line>) -> impl Iterator<Item = Line> {
+fn whole_edits(lines: impl Iterator<Item = Line>) -> impl Iterator<Item = Line> {
     let mut later: BTreeMap<String, Span> = BTreeMap::new();
-    lines.into_iter().filter(move |(_, entry, span)| {
+    lines.filter(move |(_, entry, span)| {
         let Some(span) = span else { return true };
         let next = later.insert(entry.path.clone(), span.clone());
         !next.is_some_and(|next| next.continues(span))

@@ -149,6 +149,20 @@ impl Keyring {
         ids.filter_map(|id| self.roots.get(id)).map(storage_secret).collect()
     }
 
+    /// Whether a revocation has replaced a secret for keepers.
+    pub(crate) fn has_former_storage(&self) -> bool {
+        self.known.generations().len() > 1
+    }
+
+    /// Returns the present secret for keepers, and those that were in use since an epoch. A name under
+    /// an older secret would let a revoked device guess the content, with the help of a keeper.
+    pub(crate) fn storage_secrets_since(&self, epoch: u64) -> Vec<StorageSecret> {
+        let generations = self.known.generations();
+        let former = generations.windows(2).filter(|pair| epoch < pair[1].number);
+        let former = former.filter_map(|pair| self.roots.get(&pair[0])).map(storage_secret);
+        self.storage().map(|(secret, _)| secret).into_iter().chain(former).collect()
+    }
+
     /// Returns the key of chunk IDs.
     pub(crate) fn chunk_key(&self) -> Option<[u8; 32]> {
         self.chunk.as_ref().map(|key| *key.to_bytes())

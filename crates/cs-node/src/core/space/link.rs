@@ -65,6 +65,13 @@ pub(crate) struct Link {
     pub(crate) told_names: Option<u64>,
     /// Since when the summaries of both sides differ.
     pub(crate) differs_since: Option<Duration>,
+    /// Whether gossip will not end the difference, so that this node reconciles without a wait.
+    pub(crate) is_urgent: bool,
+    /// The peer's fingerprint when this node last began to reconcile. While it stays, the peer's summary
+    /// may only be out of date.
+    pub(crate) compared_with: Option<[u8; 16]>,
+    /// Whether this node has the lower ID, and so begins reconciliations before the peer does.
+    pub(crate) begins: bool,
     /// The reconciliations that run, by set. The flag is true if this node began it.
     pub(crate) reconciling: BTreeMap<(Set, bool), Reconciling>,
     /// The number of the peer's last reconciliation that this node answered, by set. A peer's
@@ -102,7 +109,7 @@ impl Reconciling {
 }
 
 impl Link {
-    pub(crate) fn new(session: SessionId, abilities: u64, now: Duration) -> Self {
+    pub(crate) fn new(session: SessionId, abilities: u64, begins: bool, now: Duration) -> Self {
         Self {
             session,
             abilities,
@@ -112,6 +119,9 @@ impl Link {
             told_pending: 0,
             told_names: None,
             differs_since: None,
+            is_urgent: begins,
+            compared_with: None,
+            begins,
             reconciling: BTreeMap::new(),
             answered: BTreeMap::new(),
             missing: BTreeMap::new(),

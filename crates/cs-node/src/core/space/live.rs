@@ -45,27 +45,24 @@ impl Space {
         if self.connected_devices() > 0 {
             self.delays.begin(cx.now);
         }
-        if bytes.len() <= MAX_LIVE {
-            self.publish(cx, GossipLane::Normal, &Live::Operation(bytes.to_vec()));
-        }
-        self.changed(cx.now);
+        self.publish(cx, GossipLane::Normal, Live::Operation, bytes);
     }
 
     /// Sends a new statement of this device to the members.
     pub(crate) fn spread_statement(&mut self, cx: &mut Context, bytes: &[u8]) {
-        if bytes.len() <= MAX_LIVE {
-            self.publish(cx, GossipLane::Control, &Live::Statement(bytes.to_vec()));
-        }
-        self.changed(cx.now);
+        self.publish(cx, GossipLane::Control, Live::Statement, bytes);
     }
 
-    fn publish(&mut self, cx: &mut Context, lane: GossipLane, live: &Live) {
+    fn publish(&mut self, cx: &mut Context, lane: GossipLane, kind: fn(Vec<u8>) -> Live, bytes: &[u8]) {
+        self.changed(cx.now);
         if self.links.is_empty() {
             return;
         }
-        let payload = minicbor::to_vec(live).expect("writing to a vector cannot fail");
-        // If the queue is full, the reconciliation after the next summary brings the change.
-        let _ = self.gossip.publish(cx.now, lane, payload);
+        let payload = || minicbor::to_vec(kind(bytes.to_vec())).expect("writing to a vector cannot fail");
+        if bytes.len() > MAX_LIVE || self.gossip.publish(cx.now, lane, payload()).is_err() {
+            // It is too large, or the queue is full. A reconciliation brings it after the next summary.
+            self.links.values_mut().for_each(|link| (link.is_urgent, link.compared_with) = (true, None));
+        }
         self.pump_gossip(cx);
     }
 

@@ -15,6 +15,7 @@
 //!   against mass deletion, and `past` the old versions. `orphans` are those whose operations are
 //!   lost.
 //! - **What is only on other devices**: `absent` lists and renames it.
+//! - **Local choices**: `settings` has the name, the folder and the parts that this device keeps.
 //! - **Answers to the user**: `report` for `status` and `doctor`, `history` for `log`.
 
 mod absent;
@@ -38,6 +39,7 @@ mod orphans;
 mod past;
 pub(crate) mod report;
 mod seen;
+mod settings;
 mod spare_keys;
 mod statements;
 mod sync;
@@ -53,7 +55,6 @@ use cs_gossip::{Gossip, reconcile};
 use cs_identity::control::ControlGraph;
 use cs_identity::{NodeId, OpId, SpaceId};
 use cs_transport::wire::Lane;
-use minicbor::{Decode, Encode};
 
 pub(crate) use crate::core::space::body::Body;
 pub(crate) use crate::core::space::files::{Files, FolderState};
@@ -64,8 +65,8 @@ use crate::core::context::Context;
 use crate::core::health::Delays;
 use crate::core::keepers::{Keepers, Keeps, Shelf};
 use crate::core::merging::Merging;
-use crate::core::node::SPACE;
-use crate::core::parts::{Freeing, Moved, Parts, Promises};
+
+use crate::core::parts::{Freeing, Moved, Promises};
 use crate::core::ports::CommandId;
 use crate::core::purging::Purging;
 use crate::core::rendering::Rendering;
@@ -114,39 +115,6 @@ pub(crate) enum Fault {
     NoPlace,
 }
 
-/// The settings of a space, which the store holds next to its statements and operations.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Settings {
-    #[n(0)]
-    pub(crate) name: String,
-    /// The bytes of the folder's path. Empty if the space has no folder here.
-    #[n(1)]
-    #[cbor(with = "minicbor::bytes")]
-    pub(crate) folder: Vec<u8>,
-    #[n(2)]
-    pub(crate) paused: bool,
-    /// What this device offers if it stores the space for others.
-    #[n(3)]
-    pub(crate) keeps: Option<Keeps>,
-    /// Which parts of the space this device keeps. `None` for all.
-    #[n(4)]
-    pub(crate) parts: Option<Parts>,
-    /// When the pause ends, as Unix time in milliseconds. `None` if it has no end.
-    #[n(5)]
-    pub(crate) paused_until: Option<u64>,
-}
-
-impl Settings {
-    pub(crate) fn folder_path(&self) -> Option<PathBuf> {
-        // `Space::settings` wrote these bytes on this machine, from an `OsStr`.
-        #[cfg(unix)]
-        let path = <std::ffi::OsString as std::os::unix::ffi::OsStringExt>::from_vec(self.folder.clone());
-        #[cfg(not(unix))]
-        let path: std::ffi::OsString = String::from_utf8_lossy(&self.folder).into_owned().into();
-        (!self.folder.is_empty()).then(|| PathBuf::from(path))
-    }
-}
-
 /// The state of one space.
 pub(crate) struct Space {
     pub(crate) id: SpaceId,
@@ -191,6 +159,7 @@ pub(crate) struct Space {
     operations: reconcile::Index,
     waiting: Waiting,
     logs: Logs,
+    recent: history::Recent,
     /// Operations that no key here opens, or that cannot be judged yet.
     sealed: Vec<OpId>,
     /// Operations that are dated more than a day ahead. They do not count yet.
@@ -254,6 +223,7 @@ impl Space {
             operations: reconcile::Index::default(),
             waiting: Waiting::default(),
             logs: Logs::default(),
+            recent: history::Recent::default(),
             sealed: Vec::new(),
             early: BTreeSet::new(),
             is_unjudged: false,
@@ -262,26 +232,6 @@ impl Space {
             keys_at: None,
             reconciliations: 0,
         }
-    }
-
-    pub(crate) fn settings(&self) -> Settings {
-        let folder =
-            self.files.dir.as_ref().map(|d| d.as_os_str().as_encoded_bytes().to_vec()).unwrap_or_default();
-        let parts = Some(self.tree.parts().clone()).filter(|parts| *parts != Parts::default());
-        Settings {
-            name: self.name.clone(),
-            folder,
-            paused: self.paused,
-            keeps: self.keeps.clone(),
-            parts,
-            paused_until: self.paused_until,
-        }
-    }
-
-    /// Stores the settings of the space.
-    pub(crate) fn keep_settings(&self, cx: &mut Context) {
-        let bytes = minicbor::to_vec(self.settings()).expect("writing to a vector cannot fail");
-        cx.store.put_local(&[SPACE, self.id.as_bytes()].concat(), &bytes);
     }
 
     /// Returns all statements, each after those that it names.

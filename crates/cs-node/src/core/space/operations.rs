@@ -117,8 +117,7 @@ impl Space {
             Verdict::Quarantined(_) | Verdict::Valid => {}
         }
         cx.store.stage_operation(operation)?;
-        self.operations.insert_at(*operation.id().as_bytes(), operation.clock);
-        cx.observe(&self.device_of(&operation.author), operation.clock);
+        self.note_stored(cx, operation);
         if self.logs.note(&self.graph, previous, &facts) {
             // Operations after the fork may have been applied already.
             self.rebuild_soon(cx);
@@ -138,6 +137,12 @@ impl Space {
         }
         self.apply(operation, verdict, body);
         Ok(())
+    }
+
+    fn note_stored(&mut self, cx: &mut Context, operation: &Signed<Operation>) {
+        self.operations.insert_at(*operation.id().as_bytes(), operation.clock);
+        self.recent.note(operation);
+        cx.observe(&self.device_of(&operation.author), operation.clock);
     }
 
     /// Returns the first thing that the operation names and that is not here.
@@ -274,8 +279,7 @@ impl Space {
         self.load_spare_keys(cx);
         let operations = cx.store.operations(&self.id);
         for operation in &operations {
-            self.operations.insert_at(*operation.id().as_bytes(), operation.clock);
-            cx.observe(&self.device_of(&operation.author), operation.clock);
+            self.note_stored(cx, operation);
             self.note_early(cx, operation);
         }
         self.note_logs(&operations);

@@ -99,6 +99,7 @@ impl Space {
         };
         let opens = self.is_unjudged || opens_more && !self.sealed.is_empty();
         if opens || !new.iter().all(|id| plain(id) || endorses(id)) {
+            self.heed_revoked_keepers(cx);
             self.rebuild(cx);
         } else if new.iter().any(endorses) {
             // An endorsement only adds content, so a short delay does no harm.

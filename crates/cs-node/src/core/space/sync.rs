@@ -3,6 +3,8 @@
 //! Peers send each other a summary whenever something changed: a fingerprint of the control
 //! statements, and one of the operations. If the fingerprints differ, one side begins a
 //! reconciliation (cs-gossip). Control statements come first, since operations are judged by them.
+//! It begins at once on a new link, and after a change that gossip does not carry. Any other
+//! difference usually ends by itself, when the gossip and the next summary have arrived.
 //!
 //! At the end, each side knows what the other one lacks. The side that lacks something asks for it
 //! message by message. So the receiver sets the pace, and bounds what is under way.
@@ -34,7 +36,10 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 /// The longest time between summaries. A peer with outdated information is corrected after it.
 const SUMMARY_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The side with the lower ID begins. If it has not done so after this time, the other side does.
+/// The side with the lower ID begins when the summaries have differed for this time.
+const BEGIN_AFTER: Duration = Duration::from_secs(1);
+
+/// If it has not done so after this time, the other side does.
 const BEGIN_ANYWAY_AFTER: Duration = Duration::from_secs(3);
 
 /// A reconciliation that has not ended after this time is given up, and begun again.
@@ -57,6 +62,11 @@ fn short(fingerprint: reconcile::Fingerprint) -> [u8; 16] {
     let mut out = [0; 16];
     out.copy_from_slice(&blake3::derive_key("cosync 2026 summary of a set", &fingerprint.to_bytes())[..16]);
     out
+}
+
+/// Returns how long the summaries of a link may differ before this node reconciles.
+fn patience(link: &Link) -> Duration {
+    if link.begins { BEGIN_AFTER } else { BEGIN_ANYWAY_AFTER }
 }
 
 impl Space {
@@ -88,17 +98,17 @@ impl Space {
 
     /// Sends the summaries that are due, gives up what takes too long, and begins reconciliations.
     pub(crate) fn on_sync_timeout(&mut self, cx: &mut Context) {
-        if self.summary_at <= cx.now {
+        let (mine, is_due) = (self.summary(), self.summary_at <= cx.now);
+        if is_due {
             self.summary_at = cx.now + SUMMARY_INTERVAL;
-            let peers: Vec<NodeId> = self.links.keys().copied().collect();
-            for peer in peers {
-                self.send_summary(cx, peer);
-            }
         }
         let peers: Vec<NodeId> = self.links.keys().copied().collect();
         for peer in peers {
+            if is_due {
+                self.send_summary(cx, peer, mine);
+            }
             self.give_up_what_stalls(cx, peer);
-            self.compare(cx, peer);
+            self.compare(cx, peer, mine);
         }
     }
 
@@ -111,14 +121,13 @@ impl Space {
             // reason goes away.
             let may_begin = !link.is_owed() && link.rights.contains(Rights::RELAY);
             let begins = link.differs_since.filter(|_| may_begin && link.reconciling.is_empty());
-            let begins = begins.map(|at| at + BEGIN_ANYWAY_AFTER);
+            let begins = begins.map(|at| at + patience(link));
             answers.into_iter().chain(ends).chain(begins)
         });
         waits.chain([self.summary_at]).min().unwrap_or(self.summary_at)
     }
 
-    fn send_summary(&mut self, cx: &mut Context, peer: NodeId) {
-        let summary = self.summary();
+    fn send_summary(&mut self, cx: &mut Context, peer: NodeId, summary: Summary) {
         let Some(link) = self.links.get_mut(&peer).filter(|link| !link.rights.is_empty()) else { return };
         link.told_pending = summary.pending;
         let is_new = link.rights.contains(Rights::READ) && link.told_names != Some(cx.names_heard);
@@ -143,7 +152,7 @@ impl Space {
     pub(crate) fn tell_what_is_pending(&mut self, cx: &mut Context, peer: NodeId) {
         let pending = self.summary().pending;
         if self.links.get(&peer).is_some_and(|link| link.told_pending < pending) {
-            self.send_summary(cx, peer);
+            self.send_summary(cx, peer, self.summary());
         }
     }
 
@@ -155,37 +164,44 @@ impl Space {
                 self.seen.note(cx, peer, summary);
             }
             let before = link.theirs.replace(summary);
+            if before.is_none() {
+                // A summary shows that the peer knows this node's rights, so it takes the offer of a keeper.
+                self.offer_to(cx, peer);
+            }
             if before.is_some_and(|before| summary.has_more_than(&before)) {
                 self.fetch_again(cx);
             }
         }
         self.note_delay(cx);
-        self.compare(cx, peer);
+        self.compare(cx, peer, self.summary());
     }
 
     /// Begins a reconciliation if a peer has a different set, no reconciliation runs, and the peer
     /// owes no answer.
-    fn compare(&mut self, cx: &mut Context, peer: NodeId) {
-        let mine = self.summary();
+    fn compare(&mut self, cx: &mut Context, peer: NodeId, mine: Summary) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(theirs) = link.theirs else { return };
         if link.is_level(&mine) {
-            link.differs_since = None;
+            (link.differs_since, link.is_urgent) = (None, false);
             cx.healed(Trouble::Answers, Of::Member(self.id, peer));
             return self.learnt_past(cx);
         }
         let since = *link.differs_since.get_or_insert(cx.now);
         let busy = link.is_owed() || link.reconciling.keys().any(|(_, mine)| *mine);
-        let turn = cx.me < peer || cx.now >= since + BEGIN_ANYWAY_AFTER;
-        if busy || !turn || !link.rights.contains(Rights::RELAY) {
-            if cx.now >= since + BEGIN_ANYWAY_AFTER {
-                link.differs_since = Some(cx.now);
-            }
-            return;
+        let (set, fingerprint) = if theirs.control == mine.control {
+            (Set::Operations, theirs.operations)
+        } else {
+            (Set::Control, theirs.control)
+        };
+        let is_late = cx.now >= since + patience(link);
+        let is_due = is_late || link.is_urgent && link.compared_with != Some(fingerprint);
+        if is_late {
+            link.differs_since = Some(cx.now);
         }
-        link.differs_since = Some(cx.now);
-        let set = if theirs.control == mine.control { Set::Operations } else { Set::Control };
-        self.begin(cx, peer, set);
+        if is_due && !busy && link.rights.contains(Rights::RELAY) {
+            (link.differs_since, link.compared_with) = (Some(cx.now), Some(fingerprint));
+            self.begin(cx, peer, set);
+        }
     }
 
     fn begin(&mut self, cx: &mut Context, peer: NodeId, set: Set) {
@@ -413,7 +429,7 @@ impl Space {
         if !self.graph.wanted().eq(wanted) {
             self.seek_statements(cx, peer);
         }
-        self.compare(cx, peer);
+        self.compare(cx, peer, self.summary());
         self.settle(cx);
         fault
     }
@@ -431,12 +447,10 @@ impl Space {
 
     /// Creates the link to a peer with which the space was just opened.
     pub(crate) fn link_up(&mut self, cx: &mut Context, peer: NodeId, session: u64, abilities: u64) {
-        self.links.insert(peer, Link::new(session, abilities, cx.now));
+        self.links.insert(peer, Link::new(session, abilities, cx.me < peer, cx.now));
         // The peer may lack much. Until it has caught up, no delay of an edit can be measured.
         self.delays.forget();
         self.await_endorsements(cx);
         self.review_link(cx, peer);
-        self.offer_to(cx, peer);
-        self.compare(cx, peer);
     }
 }

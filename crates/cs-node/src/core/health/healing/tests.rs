@@ -157,3 +157,17 @@ fn the_list_names_each_trouble_once() {
     assert_eq!(findings.len(), LIST.len());
     assert!(LIST.windows(2).all(|two| two[0].trouble < two[1].trouble));
 }
+
+#[test]
+fn a_store_that_is_mostly_outdated_is_compacted_and_another_one_is_not() {
+    for (keys, is_compacted) in [(1, true), (50, false)] {
+        let (mut store, _) = Store::open(MemDisk::new(), OpenOptions::default()).expect("the disk is new");
+        (0..50).for_each(|n| store.put_local(&[n % keys], &vec![n; 100_000]).expect("it fits"));
+        store.commit().expect("the disk has room");
+        let mut lab = Lab::with(store);
+        lab.input(Input::WallClock { unix_ms: 1 << 40 });
+        assert_eq!(lab.doctor("Most of the store was outdated").is_some(), is_compacted);
+        let said = lab.doctor("The store was compacted").map(|(_, text)| text);
+        assert_eq!(said.is_some_and(|text| text.contains("5.0 MB before, 10")), is_compacted);
+    }
+}

@@ -165,7 +165,7 @@ impl Files {
     }
 
     /// Returns how many paths are being applied, without the stranded ones.
-    fn under_way(&self) -> usize {
+    pub(crate) fn under_way(&self) -> usize {
         self.applying.len() - self.stranded.len()
     }
 

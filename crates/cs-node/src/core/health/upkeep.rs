@@ -1,0 +1,79 @@
+//! Improvements that a device makes by itself, with the value before and after each, for `doctor`.
+//!
+//! Each is measured before it takes effect, so none has to be undone. A hub replaces another only
+//! after it has answered faster. Segments and the store are rewritten only if more than half of them
+//! is unused.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::api::{Finding, Level};
+use crate::core::context::Context;
+use crate::core::health::healing::{Of, SHOWN_AFTER, Trouble, span};
+use crate::core::node::Node;
+use crate::text::size;
+
+/// The key of the length of the store's log when it was last examined.
+const EXAMINED: &[u8] = b"upkeep/log";
+
+/// A shorter log is not worth a look.
+const LEAST_LOG: u64 = 4 << 20;
+
+/// What was improved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Improved {
+    /// The round trip to the nearest hub, in milliseconds.
+    Hub,
+    /// The bytes of half-empty segments at keepers.
+    Segments,
+    /// The bytes of the store's log.
+    Store,
+}
+
+/// The last improvement of each kind: its time, and the values before and after.
+pub(crate) type Improvements = BTreeMap<Improved, (Duration, [u64; 2])>;
+
+impl Context {
+    pub(crate) fn improved(&mut self, what: Improved, before: u64, after: u64) {
+        if after < before {
+            self.improvements.insert(what, (self.now, [before, after]));
+        }
+    }
+}
+
+impl Node {
+    /// Compacts the store if most of it is unused, and no folder is busy. The log is read only when it
+    /// has doubled since the last look, so the cost follows what is written.
+    pub(crate) fn keep_store_small(&mut self) {
+        let cx = &mut self.cx;
+        let (before, examined) = (cx.store.log_bytes(), cx.store.count(EXAMINED));
+        let is_busy =
+            self.spaces.values().any(|space| space.files.is_scanning() || space.files.under_way() > 0);
+        if before < LEAST_LOG.max(2 * examined) || is_busy || self.is_disk_full {
+            return;
+        }
+        if cx.store.live_bytes().is_some_and(|live| 2 * live < before) {
+            cx.trouble(Trouble::Garbage, Of::Me);
+            if cx.store.compact() {
+                cx.healed(Trouble::Garbage, Of::Me);
+                cx.improved(Improved::Store, before, cx.store.log_bytes());
+            }
+        }
+        cx.store.put_local(EXAMINED, &cx.store.log_bytes().to_le_bytes());
+    }
+
+    /// Returns the improvements of the last day.
+    pub(crate) fn upkeep_findings(&self) -> impl Iterator<Item = Finding> {
+        self.cx.improvements.iter().filter_map(|(what, (at, values))| {
+            let ago = span(Some(self.cx.now - *at).filter(|ago| *ago < SHOWN_AFTER)?);
+            let sizes = values.map(size);
+            let (text, [before, after]) = match what {
+                Improved::Hub => ("A nearer hub was chosen", values.map(|ms| format!("{ms} ms"))),
+                Improved::Segments => ("Content at keepers was packed again", sizes),
+                Improved::Store => ("The store was compacted", sizes),
+            };
+            let finding = format!("{text} {ago} ago: {before} before, {after} after.");
+            Some(Finding { level: Level::Fine, subject: "healing".to_owned(), finding, advice: None })
+        })
+    }
+}

@@ -1,0 +1,192 @@
+//! The versions that keepers have confirmed to have, as far as that still holds (NODE-38).
+//!
+//! `cosync safe` and `leave --delete-files` rely on these records. So a record comes only from the
+//! keepers' answers about every chunk of a version, and never from what this device has sent.
+//!
+//! - All records are **forgotten** when a keeper may have lost something: it says so, was restored
+//!   from a backup, was revoked, or stays away.
+//! - Records are **doubted** when keepers may have more shards than before, and for a renewal. They
+//!   count until the keepers have answered again.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cs_erasure::AnyCode;
+use cs_identity::{NodeId, OpId};
+
+use crate::core::context::Context;
+use crate::core::health::healing::{Of, Trouble};
+use crate::core::space::Space;
+use crate::core::space::files::tree::Node;
+
+/// The key prefix of records, followed by the space's ID and the first 8 bytes of the version's ID.
+const RECORD: &[u8] = b"kept/";
+
+/// The key prefix of the keepers that the records rely on. The IDs of the space and the keeper
+/// follow. The row has the keeper's number of losses, and the number of its last offer.
+const RELIED_ON: &[u8] = b"kept-losses/";
+
+/// The time that keepers have to spread their shards, after a keeper came or was lost.
+const DOUBT_AFTER: Duration = Duration::from_secs(10 * 60);
+
+const MINUTE_MS: u64 = 60_000;
+
+/// The records of a space.
+#[derive(Default)]
+pub(crate) struct Confirmed {
+    records: BTreeMap<u64, Record>,
+    /// How often records have changed since the start.
+    pub(crate) changes: u64,
+    /// When records with little redundancy are doubted.
+    pub(crate) doubt_at: Option<Duration>,
+}
+
+/// The answer of the keepers about one version.
+#[derive(Clone, Copy)]
+pub(crate) struct Record {
+    /// How many keepers may fail without a loss of the version.
+    pub(crate) spare: u8,
+    /// When they answered, in minutes since 1970.
+    minute: u32,
+    is_doubted: bool,
+}
+
+impl Record {
+    pub(crate) fn unix_ms(&self) -> u64 {
+        u64::from(self.minute) * MINUTE_MS
+    }
+}
+
+impl Confirmed {
+    /// Whether the keepers must be asked about a version.
+    pub(crate) fn is_open(&self, version: &OpId) -> bool {
+        self.records.get(&short(version)).is_none_or(|record| record.is_doubted)
+    }
+
+    pub(crate) fn doubt_all(&mut self) {
+        self.records.values_mut().for_each(|record| record.is_doubted = true);
+    }
+
+    pub(crate) fn doubt_soon(&mut self, now: Duration) {
+        self.doubt_at.get_or_insert(now + DOUBT_AFTER);
+    }
+}
+
+fn short(version: &OpId) -> u64 {
+    u64::from_le_bytes(std::array::from_fn(|i| version.as_bytes()[i]))
+}
+
+impl Space {
+    /// Loads the records of earlier runs.
+    pub(crate) fn load_confirmed(&mut self, cx: &Context) {
+        let record = |(key, row): (Vec<u8>, Vec<u8>)| {
+            let (spare, minute) = row.split_first()?;
+            let minute = u32::from_le_bytes(*minute.first_chunk()?);
+            Some((
+                u64::from_le_bytes(*key.last_chunk()?),
+                Record { spare: *spare, minute, is_doubted: false },
+            ))
+        };
+        let rows = cx.store.local_prefix(&[RECORD, self.id.as_bytes()].concat());
+        self.keepers.confirmed.records = rows.into_iter().filter_map(record).collect();
+    }
+
+    /// Returns the record of a file's newest content. `None` if keepers may not have all of it.
+    pub(crate) fn confirmation(&self, node: &Node) -> Option<Record> {
+        self.keepers.confirmed.records.get(&short(&node.winner()?.id)).copied()
+    }
+
+    /// Takes the answer of the keepers about a version. `spare` is `None` if they lack a chunk.
+    pub(crate) fn note_answer(&mut self, cx: &mut Context, version: &OpId, spare: Option<u8>) {
+        let key = self.record_key(short(version));
+        self.keepers.confirmed.changes += 1;
+        let records = &mut self.keepers.confirmed.records;
+        if let Some(spare) = spare {
+            let minute = u32::try_from(cx.unix_ms() / MINUTE_MS).unwrap_or(u32::MAX);
+            records.insert(short(version), Record { spare, minute, is_doubted: false });
+            cx.store.put_local(&key, &[&[spare][..], &minute.to_le_bytes()].concat());
+        } else if records.remove(&short(version)).is_some() {
+            cx.store.remove_local(&key);
+        }
+    }
+
+    fn record_key(&self, version: u64) -> Vec<u8> {
+        [RECORD, self.id.as_bytes(), &version.to_le_bytes()].concat()
+    }
+
+    /// Takes the counts in an offer. A keeper numbers its offers to each member, and makes one after
+    /// it has stored something. So a keeper that was restored from a backup repeats a number.
+    pub(crate) fn heed_offer(&mut self, cx: &mut Context, keeper: &NodeId, losses: u64, number: Option<u64>) {
+        let key = [RELIED_ON, self.id.as_bytes(), keeper.as_bytes()].concat();
+        let row = cx.store.local(&key).unwrap_or_default();
+        if let [known_losses, last] = row.as_chunks::<8>().0 {
+            let is_restored = number.is_some_and(|number| number <= u64::from_le_bytes(*last));
+            if is_restored || losses != u64::from_le_bytes(*known_losses) {
+                self.forget_confirmed(cx);
+            }
+        }
+        cx.store.put_local(&key, &[losses, number.unwrap_or(0)].map(u64::to_le_bytes).concat());
+    }
+
+    /// Forgets all records if they rely on a keeper that was revoked.
+    pub(crate) fn heed_revoked_keepers(&mut self, cx: &mut Context) {
+        self.rely_only_on(cx, &self.all_keepers());
+    }
+
+    /// Forgets all records if they rely on a keeper that stays away. If no keeper is connected, this
+    /// device may be the one that is away.
+    pub(crate) fn heed_lost_keepers(&mut self, cx: &mut Context) {
+        let connected = self.connected_keepers();
+        if !connected.is_empty() {
+            self.rely_only_on(cx, &[connected, self.expected_back(cx)].concat());
+        }
+    }
+
+    fn rely_only_on(&mut self, cx: &mut Context, keepers: &[NodeId]) {
+        for (key, _) in cx.store.local_prefix(&[RELIED_ON, self.id.as_bytes()].concat()) {
+            if !keepers.iter().any(|keeper| key.ends_with(keeper.as_bytes())) {
+                self.forget_confirmed(cx);
+                cx.store.remove_local(&key);
+            }
+        }
+    }
+
+    fn forget_confirmed(&mut self, cx: &mut Context) {
+        if !self.all_keepers().is_empty() {
+            cx.trouble(Trouble::Copies, Of::Space(self.id));
+        }
+        self.keepers.storing.sweep = None;
+        self.look_for_all(cx.now);
+        self.forget_doubted(cx);
+        self.keepers.confirmed.doubt_soon(cx.now);
+    }
+
+    /// Removes the records that the keepers have not confirmed again.
+    pub(crate) fn forget_doubted(&mut self, cx: &mut Context) {
+        let records = std::mem::take(&mut self.keepers.confirmed.records).into_iter();
+        let (doubted, others): (BTreeMap<_, _>, _) = records.partition(|(_, record)| record.is_doubted);
+        self.keepers.confirmed.records = others;
+        self.keepers.confirmed.changes += 1;
+        doubted.into_keys().for_each(|version| cx.store.remove_local(&self.record_key(version)));
+    }
+
+    /// Asks again about the versions that could have more shards with the present keepers.
+    pub(crate) fn on_confirmed_timeout(&mut self, cx: &Context) {
+        let is_due = self.keepers.confirmed.doubt_at.take_if(|at| *at <= cx.now).is_some();
+        // Without the answer of a keeper, its shards would seem to be missing.
+        if !is_due || !self.expected_back(cx).is_empty() {
+            return;
+        }
+        let possible = self.possible_spare();
+        for record in self.keepers.confirmed.records.values_mut() {
+            record.is_doubted |= usize::from(record.spare) < possible;
+        }
+        self.store_soon(cx.now);
+    }
+
+    /// Returns how many keepers may fail without a loss, with the default code.
+    fn possible_spare(&self) -> usize {
+        let keepers = self.all_keepers().len();
+        AnyCode::for_nodes(keepers).losses_survived().min(keepers.saturating_sub(1))
+    }
+}

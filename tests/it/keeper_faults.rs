@@ -1,0 +1,186 @@
+//! Keepers that are full, damaged, silent, restored or gone. What `safe` says stays true (NODE-38).
+
+use std::time::Duration;
+
+use cs_node::api::{Level, Request};
+use cs_store::{Disk, DiskFile};
+use cs_tests::sim::World;
+use serde_json::json;
+
+use crate::healing::finding;
+use crate::keeper_swarms::objects;
+use crate::keeping::{content, keep, keep_up_to, safety, until_kept, used, world_with};
+use crate::stories::{conflicts, file, put};
+
+const SECOND: Duration = Duration::from_secs(1);
+const HOUR: Duration = Duration::from_secs(60 * 60);
+
+/// Returns a world in which only device 0 and the keepers have the file `film`, and its content.
+fn world_with_film(seed: u64, keepers: usize) -> (World, Vec<u8>) {
+    let mut world = world_with(seed, keepers);
+    world.run_for(5 * SECOND).unwrap();
+    world.kill(1);
+    let film = content(1, 1_000_000);
+    put(&mut world, 0, "film", &film);
+    until_kept(&mut world, "film");
+    (world, film)
+}
+
+/// Loses device 0. Returns whether device 1 gets the film from the keepers within this time.
+fn comes_back(world: &mut World, film: &[u8], within: Duration) -> bool {
+    world.kill(0);
+    world.start_after(1, SECOND);
+    world.run_for(within).unwrap();
+    file(world, 1, "film").as_deref() == Some(film)
+}
+
+fn add_machine(world: &mut World) -> usize {
+    let node = world.add_machine();
+    world.run_for(3 * SECOND).unwrap();
+    node
+}
+
+#[test]
+fn a_file_of_which_only_the_end_fits_is_not_called_safe() {
+    let mut world = world_with(1, 0);
+    let keeper = add_machine(&mut world);
+    keep_up_to(&mut world, keeper, 3_000_000);
+    world.kill(1);
+    put(&mut world, 0, "film", &content(1, 9_000_000));
+    put(&mut world, 0, "note", b"a small file still fits");
+    world.run_for(300 * SECOND).unwrap();
+    let film = safety(&mut world, Some("film"));
+    assert_eq!((film.files_kept, film.only_here), (0, 1));
+    assert!(safety(&mut world, Some("note")).is_safe());
+}
+
+#[test]
+fn a_full_keeper_among_others_is_left_out() {
+    let mut world = world_with(2, 3);
+    let full = add_machine(&mut world);
+    keep_up_to(&mut world, full, 100_000);
+    for n in 0..4 {
+        put(&mut world, 0, &format!("f{n}"), &content(n, 500_000));
+        assert_eq!(until_kept(&mut world, &format!("f{n}")).may_be_lost, Some(1));
+    }
+}
+
+#[test]
+fn a_revoked_keeper_does_not_count_and_the_next_one_gets_everything() {
+    let (mut world, film) = world_with_film(3, 1);
+    world.ask(0, Request::Revoke { space: None, node: world.id(2).to_string() }).unwrap().unwrap();
+    assert!(!safety(&mut world, Some("film")).is_safe());
+    let next = add_machine(&mut world);
+    keep(&mut world, next);
+    until_kept(&mut world, "film");
+    assert!(used(&world, next) > film.len() as u64);
+}
+
+#[test]
+fn a_keeper_that_stays_away_no_longer_counts() {
+    let (mut world, _) = world_with_film(4, 3);
+    world.run_for(HOUR).unwrap();
+    assert_eq!(safety(&mut world, Some("film")).may_be_lost, Some(1));
+    world.kill(2);
+    world.run_for(3 * HOUR).unwrap();
+    assert_eq!(until_kept(&mut world, "film").may_be_lost, Some(0));
+    world.start_after(2, SECOND);
+    world.run_for(HOUR).unwrap();
+    assert_eq!(safety(&mut world, Some("film")).may_be_lost, Some(1));
+}
+
+#[test]
+fn a_keeper_that_was_restored_from_a_backup_gets_again_what_it_lacks() {
+    let mut world = world_with(5, 1);
+    world.run_for(HOUR).unwrap();
+    world.kill(1);
+    let (backup, film) = (world.back_up(2), content(1, 1_000_000));
+    put(&mut world, 0, "film", &film);
+    until_kept(&mut world, "film");
+    world.set_back(2, &backup, true);
+    world.start_after(2, SECOND);
+    world.run_for(60 * SECOND).unwrap();
+    let said = finding(&mut world, 0, "A keeper may have lost files");
+    assert_eq!(said.map(|it| it.level), Some(Level::Fine));
+    assert!(comes_back(&mut world, &film, 30 * SECOND));
+}
+
+#[test]
+fn a_single_keeper_finds_that_its_disk_was_emptied() {
+    let (mut world, film) = world_with_film(6, 1);
+    world.run_for(HOUR).unwrap();
+    world.vaults(2).iter().flat_map(objects).for_each(|(disk, name)| disk.remove(&name).unwrap());
+    world.run_for(2 * HOUR).unwrap();
+    assert!(comes_back(&mut world, &film, 30 * SECOND));
+}
+
+#[test]
+fn wrong_and_cut_shards_of_any_one_keeper_do_not_delay_a_read() {
+    for (keepers, is_cut) in [(2, false), (3, false), (3, true)] {
+        for damaged in 2..2 + keepers {
+            let (mut world, film) = world_with_film(7, keepers);
+            // The keepers have just checked their shards.
+            world.run_for(300 * SECOND).unwrap();
+            for (disk, name) in world.vaults(damaged).iter().flat_map(objects) {
+                let object = disk.open(&name).unwrap();
+                let size = object.size().unwrap();
+                if is_cut {
+                    object.set_size(size / 2).unwrap();
+                } else {
+                    (10_000..size).step_by(10_000).for_each(|at| object.write_at(at, b"wrong").unwrap());
+                }
+            }
+            assert!(
+                comes_back(&mut world, &film, 15 * SECOND),
+                "keeper {damaged} of {keepers}, cut: {is_cut}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_keeper_that_answers_nothing_does_not_stop_the_others() {
+    let (mut world, _) = world_with_film(8, 4);
+    world.hang(2);
+    put(&mut world, 0, "later", &content(2, 500_000));
+    assert_eq!(until_kept(&mut world, "later").may_be_lost, Some(1));
+}
+
+#[test]
+fn a_local_code_promises_only_the_losses_that_it_always_survives() {
+    let (mut world, film) = world_with_film(9, 12);
+    let survived = cs_erasure::AnyCode::for_nodes(12).losses_survived();
+    assert_eq!(safety(&mut world, Some("film")).may_be_lost, Some(survived as u64));
+    (14 - survived..14).for_each(|keeper| world.kill(keeper));
+    assert!(comes_back(&mut world, &film, 30 * SECOND));
+}
+
+#[test]
+fn documents_and_empty_files_are_safe_only_when_another_member_has_them() {
+    let mut world = world_with(10, 1);
+    world.run_for(5 * SECOND).unwrap();
+    (1..3).for_each(|node| world.kill(node));
+    put(&mut world, 0, "new/empty", b"");
+    let document = Request::Put { space: None, path: "new/todo.json".into(), value: json!({"milk": true}) };
+    world.ask(0, document).unwrap().unwrap();
+    world.run_for(60 * SECOND).unwrap();
+    assert_eq!(safety(&mut world, Some("new")).examples, ["new/empty", "new/todo.json"]);
+    world.start_after(2, SECOND);
+    world.run_for(30 * SECOND).unwrap();
+    let both = safety(&mut world, Some("new"));
+    assert_eq!((both.files_kept, both.only_here), (2, 0));
+}
+
+#[test]
+fn the_side_of_a_conflict_that_only_this_device_has_is_not_called_safe() {
+    let mut world = world_with(11, 0);
+    world.partition(|node| node == 0);
+    for node in [0, 1] {
+        put(&mut world, node, "photo", &content(node as u8, 1_000));
+        world.run_for(60 * SECOND).unwrap();
+    }
+    world.heal();
+    world.run_for(120 * SECOND).unwrap();
+    assert_eq!(conflicts(&mut world, 0).len(), 1);
+    assert_eq!(safety(&mut world, None).examples, ["photo"]);
+}
