@@ -236,7 +236,7 @@ impl Action {
 }
 
 impl Change {
-    /// The author.
+    /// The actor that made the change.
     pub fn author(&self) -> Actor {
         self.actors.first().copied().unwrap_or(Actor([0; 32]))
     }

@@ -217,7 +217,7 @@ pub struct Counters {
     pub requests_limited: u64,
     /// Records stored for others.
     pub records_stored: u64,
-    /// Records refused.
+    /// Records that peers asked this node to store, and that it refused.
     pub records_refused: u64,
     /// Lookups started, including refreshes.
     pub lookups: u64,

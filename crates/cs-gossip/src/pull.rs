@@ -102,7 +102,7 @@ pub(crate) enum Progress {
 pub(crate) enum Came {
     /// Without a request.
     ByItself,
-    /// On request.
+    /// A peer sent it because this node requested it.
     OnRequest,
     /// Pushed, after these peers had been asked.
     Late(Vec<NodeId>),

@@ -46,7 +46,7 @@ pub(crate) enum Change {
 pub(crate) enum Misdeed {
     /// Bytes or payloads that are not valid.
     Invalid,
-    /// A duplicate.
+    /// It pushed a payload that this node had already.
     Duplicate,
     /// An announced broadcast that it did not send.
     Lie,

@@ -130,7 +130,7 @@ impl Area {
         Self::under(BlindPath::root())
     }
 
-    /// The path prefix.
+    /// The area covers this path, and all paths below it.
     pub const fn prefix(&self) -> &BlindPath {
         &self.prefix
     }

@@ -129,7 +129,7 @@ fn contradict<T: Sequenced>(a: &Signed<T>, b: &Signed<T>) -> bool {
 /// If two machines run on copies of one disk, both claim the next number, with different states.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StateClaim {
-    /// The device.
+    /// The device that signs the claim.
     pub device: NodeId,
     /// Counts the device's claims from 0.
     pub seq: u64,

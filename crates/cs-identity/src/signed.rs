@@ -92,7 +92,7 @@ impl<T: Signable> Signed<T> {
 }
 
 impl<T> Signed<T> {
-    /// The value.
+    /// The value that the signature covers.
     pub const fn value(&self) -> &T {
         &self.value
     }

@@ -14,7 +14,7 @@ use crate::{
 /// One change that a document remembers.
 #[derive(Clone, Copy, Debug)]
 pub struct Entry<'a> {
-    /// The author.
+    /// The actor that made the change.
     pub author: Actor,
     /// The counters of its first and its last dot.
     pub counters: (u64, u64),

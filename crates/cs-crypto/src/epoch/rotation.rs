@@ -72,7 +72,7 @@ pub enum Admission {
 /// A statement that begins an epoch, or seals a known one to more readers.
 #[derive(Clone, Copy, Debug)]
 pub struct Announcement<'a> {
-    /// The epoch.
+    /// The epoch that begins, or that gets more readers.
     pub id: EpochId,
     /// All devices for which the statement has a box of the epoch or of a part of it.
     pub readers: &'a BTreeSet<Device>,

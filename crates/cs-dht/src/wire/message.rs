@@ -61,14 +61,14 @@ pub enum Ask {
     Ping,
     /// Requests the known peers that are closest to a key.
     FindNode {
-        /// The key.
+        /// The key from which distances are measured.
         target: Key,
     },
     /// Requests the records under a key, and the closest known peers.
     Get {
-        /// The key.
+        /// The key under which the records are stored.
         key: Key,
-        /// The kind of record.
+        /// Only records of this kind are returned.
         kind: RecordKind,
     },
     /// Asks the peer to hold a record.

@@ -77,7 +77,7 @@ pub enum Action {
     },
     /// Makes an operation count although a cut or a fork excludes it.
     Endorse {
-        /// The operation.
+        /// The ID of the excluded operation.
         operation: OpId,
     },
     /// Sets rules for a part of the space.

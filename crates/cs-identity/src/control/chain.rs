@@ -81,7 +81,7 @@ impl Chain {
         &self.0
     }
 
-    /// The space.
+    /// The space in which the chain grants rights.
     pub fn space(&self) -> SpaceId {
         self.0.first().map_or(SpaceId::from_bytes([0; 32]), Signed::space)
     }

@@ -84,7 +84,7 @@ impl ControlGraph {
         Self { space, standing: Standing::default(), early: Buffer::default() }
     }
 
-    /// The space.
+    /// The only space whose statements the graph accepts.
     pub const fn space(&self) -> SpaceId {
         self.space
     }

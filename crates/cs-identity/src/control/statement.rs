@@ -33,7 +33,7 @@ const SEQ_END: u64 = 1 << 48;
 pub struct Statement {
     /// The space; `None` for the genesis, whose ID is the space's ID.
     pub space: Option<SpaceId>,
-    /// The author.
+    /// The device that signs the statement.
     pub author: NodeId,
     /// Counts the author's statements in this space from 0.
     pub seq: u64,

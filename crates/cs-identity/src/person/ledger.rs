@@ -95,7 +95,7 @@ struct Member {
 /// The current key of a person, and the person's devices.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PersonState {
-    /// The person.
+    /// The person's first key, which stays their ID after a change of key.
     pub person: NodeId,
     /// The current key, which signs for the person.
     pub primary: NodeId,
@@ -175,7 +175,7 @@ impl PersonLog {
         Ok(Self { person: founding.person, epochs: Vec::from([Epoch::new(founding)]) })
     }
 
-    /// The person.
+    /// The person's first key, which stays their ID after a change of key.
     pub const fn person(&self) -> NodeId {
         self.person
     }

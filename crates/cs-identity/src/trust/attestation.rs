@@ -70,9 +70,9 @@ impl fmt::Display for Level {
 pub struct Attestation {
     /// The issuer: a key of a person, or a device that belongs to nobody.
     pub issuer: NodeId,
-    /// The subject.
+    /// The key that the attestation is about.
     pub subject: NodeId,
-    /// The claim.
+    /// The issuer's claim about the subject.
     pub claim: Attested,
     /// How sure the issuer is.
     pub level: Level,

@@ -59,9 +59,9 @@ pub enum NotTrusted {
 /// One attestation in an explanation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// The issuer.
+    /// The person or key that attests.
     pub issuer: NodeId,
-    /// The subject.
+    /// The person or key that the attestation is about.
     pub subject: NodeId,
     /// The signed attestation.
     pub attestation: OpId,

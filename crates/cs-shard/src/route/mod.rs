@@ -31,17 +31,17 @@ pub struct AttemptId(pub u64);
 pub enum RouterInput {
     /// The holder answered.
     Answered {
-        /// The attempt.
+        /// The ID from [`RouterOutput::Send`].
         attempt: AttemptId,
     },
     /// The holder refused the request because of overload (see [`Admission`]).
     Busy {
-        /// The attempt.
+        /// The ID from [`RouterOutput::Send`].
         attempt: AttemptId,
     },
     /// The holder cannot be reached, or does not have the data.
     Failed {
-        /// The attempt.
+        /// The ID from [`RouterOutput::Send`].
         attempt: AttemptId,
     },
 }
@@ -61,7 +61,7 @@ pub enum RouterOutput {
     /// The answer is no longer needed, because another holder was faster or the request failed.
     /// Inform the holder, so that it does not do the work.
     Cancel {
-        /// The attempt.
+        /// The ID from [`RouterOutput::Send`].
         attempt: AttemptId,
         /// The holder that was asked.
         to: NodeId,
