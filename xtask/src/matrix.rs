@@ -97,8 +97,8 @@ fn crates_alone(workspace: &Workspace) -> Vec<Step> {
     steps
 }
 
-/// Returns the arguments that compile and check code without building it. All steps use the same, so
-/// that each crate is compiled once for each set of features.
+/// Returns the arguments that compile and check code without building it. All steps use the same
+/// ones, so that each crate is compiled once for each set of features.
 fn look<'a>(what: &[&'a str]) -> Vec<&'a str> {
     match checks::has_clippy() {
         true => [&["clippy"], what, &["--", "-D", "warnings"]].concat(),
@@ -106,8 +106,8 @@ fn look<'a>(what: &[&'a str]) -> Vec<&'a str> {
     }
 }
 
-/// Sets of features with code that the tests of all crates together do not run: they turn on all
-/// features, and these sets replace what a feature would bring by portable code.
+/// Sets of features that need a test run of their own. They select portable code. The tests of the
+/// whole workspace turn on all features, so they do not run that code.
 const OTHER_CODE: [(&str, &[&str]); 2] = [("cs-crypto", &[]), ("cs-erasure", &["--no-default-features"])];
 
 /// Returns the sets of features to compile: the default ones, none, and all.

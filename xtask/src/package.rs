@@ -17,8 +17,8 @@ const PROGRAM: [&str; 5] = ["build", "--package", PACKAGE, "--bin", "cosync"];
 /// The shells, with the names of the files from which they read completions.
 const COMPLETIONS: [(&str, &str); 3] = [("bash", "cosync"), ("zsh", "_cosync"), ("fish", "cosync.fish")];
 
-/// `cargo xtask package`. With `--quick`, it packages the program that the tests have built, to check
-/// everything around it without another build.
+/// `cargo xtask package`. With `--quick`, it packages the program that the tests have built. This
+/// checks the packaging without another build.
 pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> Result<(), Failure> {
     let (profile, dir) = match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [] => ("release", "release"),
@@ -50,7 +50,7 @@ fn build_static(workspace: &Workspace) -> Result<PathBuf, Failure> {
     let told = Command::new("rustc").args(["--print", "host-tuple"]).output();
     let told = told.map_err(|error| Failure::new(format!("rustc: {error}")))?;
     let host = String::from_utf8_lossy(&told.stdout).trim().to_owned();
-    // The flags are for the program alone only if a target is named. Build scripts need the libraries.
+    // With `--target`, the flags do not apply to build scripts, which need dynamic libraries.
     let flags = "-C target-feature=+crt-static";
     process::must(cargo().args(PROGRAM).args(["--release", "--target", &host]).env("RUSTFLAGS", flags))?;
     let program = workspace.target.join(host).join("release/cosync");
