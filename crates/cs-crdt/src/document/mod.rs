@@ -51,7 +51,8 @@ use crate::{
     wire::MAX_CHANGE_BYTES,
 };
 
-/// How far a document has come: for each author, how many of its dots were applied.
+/// A version vector: for each author, how many of its dots were applied. A [dot](crate::Dot) names
+/// one edit, or one inserted character or element.
 ///
 /// Two replicas with equal versions and nothing pending are equal.
 pub type Version = BTreeMap<Actor, u64>;
@@ -405,11 +406,11 @@ impl Document {
     }
 
     /// Opens a document that [`save`](Self::save) wrote. Further edits will be under a new actor
-    /// that [is of](Actor::is_of) `actor`, since `actor` may have made edits that the snapshot
-    /// lacks.
+    /// that is [derived from](Actor::is_of) `actor`, since `actor` may have made edits that the
+    /// snapshot lacks.
     ///
     /// # Errors
-    /// See [`LoadError`]. Any bytes either load to a state that replicas can be in, or are refused.
+    /// See [`LoadError`]. Bytes that do not describe a valid state of a replica are refused.
     pub fn load(snapshot: &[u8], actor: impl Into<Actor>) -> Result<Self, LoadError> {
         let mut document = Self::new(actor);
         document.open(snapshot)?;
@@ -437,7 +438,7 @@ impl Document {
         crate::snapshot::write(&self.state, &self.pending.iter().collect::<Vec<_>>())
     }
 
-    /// How far this replica has come.
+    /// Returns how many dots of each author this replica has applied.
     pub fn version(&self) -> Version {
         self.state.context.iter().map(|(actor, counter)| (self.state.actors.id(actor), counter)).collect()
     }

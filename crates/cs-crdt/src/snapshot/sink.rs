@@ -241,8 +241,8 @@ impl Sink {
         }
     }
 
-    /// Writes the runs, then how many characters in a row are shown, removed, shown and so on, then
-    /// the shown ones.
+    /// Writes a text: its runs, the lengths of its visible and removed parts in turn, and its
+    /// visible characters.
     fn body(&mut self, text: &Text) {
         self.marks(&text.presence);
         let mut alive = true;

@@ -59,7 +59,7 @@ fn snapshots_of_each_format_still_open() {
 
 /// CRDT-9: a snapshot has the keys of a list of records only once.
 #[test]
-fn records_that_are_alike_name_their_keys_once() {
+fn records_with_the_same_keys_store_them_once() {
     let size = |[a, b]: [&str; 2]| {
         let record = |n: i64| format!(r#"{{"{a}":{n},"{b}":false}}"#);
         let list = (0..500).map(record).collect::<Vec<_>>().join(",");

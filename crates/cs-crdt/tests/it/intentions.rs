@@ -37,7 +37,7 @@ fn an_edit_in_an_element_survives_a_concurrent_move() {
 
 /// CRDT-12: a removal wins over a move and over an edit inside the element.
 #[test]
-fn a_removed_element_stays_removed_whoever_moves_or_edits_it() {
+fn a_removed_element_stays_removed_if_others_move_or_edit_it() {
     let (mut a, mut b) = pair(r#"["x","y",{"t":"z"}]"#);
     let x = a.edit(1, |tx| tx.remove(Path::root().index(0))).unwrap();
     let y = b.edit(2, |tx| tx.move_item(Path::root(), 0, 1)).unwrap();

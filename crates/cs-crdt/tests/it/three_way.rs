@@ -164,7 +164,7 @@ fn json_merges_as_a_person_would() {
         // One side removes the first key, and the other adds one.
         [r#"{"a": 1, "b": 2}"#, r#"{"b": 2}"#, r#"{"a": 1, "b": 2, "c": 3}"#, r#"{"b": 2, "c": 3}"#],
         ["{}", "{\n  \"a\": 1\n}", "{\n  \"b\": 2\n}", "{\n  \"a\": 1,\n  \"b\": 2\n}"],
-        // Another way to write the same number is no edit.
+        // Another way to write the same number is not an edit.
         ["[1, 10, 0.5]", "[1.0, 1e1, 5e-1]", "[2, 10, 0.5]", "[2, 1e1, 5e-1]"],
         [r#"{"a":100}"#, r#"{"a":1e2}"#, r#"{"a":7}"#, r#"{"a":7}"#],
         // A list of numbers may be a point, so each number merges separately.

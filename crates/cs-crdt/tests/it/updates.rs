@@ -86,7 +86,7 @@ fn a_compacted_document_has_updates_for_replicas_that_compacted() {
 }
 
 #[test]
-fn an_update_is_small_beside_the_document() {
+fn an_update_is_much_smaller_than_the_document() {
     let mut a = Document::new([1; 32]);
     let record = |n: i64| json(&format!(r#"{{"id":{n},"what":"something to do, number {n}"}}"#));
     a.edit(0, |tx| tx.set("todo", Value::Array((0..1_000).map(record).collect()))).unwrap();

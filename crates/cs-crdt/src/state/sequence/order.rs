@@ -232,7 +232,7 @@ impl<C: Items> Sequence<C> {
         self.before_all_below(right?, self.dot_at(left))
     }
 
-    /// The place before all items that are below the item at `right`, on its left. They all have
+    /// Returns the place before all left descendants of the item at `right`. They all have
     /// the left neighbour `left`.
     fn before_all_below(&mut self, right: Place, left: Option<Dot>) -> Option<Option<Place>> {
         if right.offset > 0 {
