@@ -18,7 +18,8 @@ const VERIFY_STRIP: usize = 4096;
 /// (or on its pair of bytes, for more than 256 shards). So a shard can be coded in pieces.
 ///
 /// A `Code` is immutable, so use one for all objects with the same numbers of shards. The rules
-/// ERA-1 to ERA-3, ERA-7 and ERA-8 fix the code. Later versions can read the parity.
+/// ERA-1 to ERA-3, ERA-7 and ERA-8 define the parity bytes, so later versions of this crate can
+/// read them.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Code {
     shape: Shape,
@@ -101,10 +102,10 @@ impl Code {
     /// Writes all parity shards. The old contents of the buffers are ignored.
     ///
     /// **Cost**, for each byte of a shard: about `(k + m) * log2(min(k, m)) / 2` multiplications,
-    /// by a transform (an additive FFT). Some codes of 129 to 256 shards need `k * m` instead. In
-    /// these, the smaller of `k` and `m`, rounded up to a power of two, and the larger one are more
-    /// than 256 together. Allocates a few words for each shard. If `k` and `m` are both 17 or more,
-    /// it also uses up to 560 KiB (above 4096 shards, 256 bytes for each of them).
+    /// by a transform (an additive FFT). Some codes of 129 to 256 shards need `k * m` instead.
+    /// These are the codes with `min(k, m).next_power_of_two() + max(k, m) > 256`. Allocates a few
+    /// words for each shard. If `k` and `m` are both 17 or more, it also uses up to 560 KiB (above
+    /// 4096 shards, 256 bytes for each of them).
     pub fn encode<D: AsRef<[u8]>, P: AsMut<[u8]>>(
         &self,
         data: &[D],

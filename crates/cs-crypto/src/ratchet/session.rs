@@ -78,7 +78,7 @@ pub struct Session {
 }
 
 impl Session {
-    /// Starts a conversation with the owner of a bundle. Costs five multiplications.
+    /// Starts a conversation with the owner of a bundle. Costs five X25519 multiplications.
     ///
     /// `identity`: the initiator's long-term X25519 secret. `entropy`: 64 random bytes from the
     /// operating system.
@@ -113,7 +113,7 @@ impl Session {
     }
 
     /// Opens a first message, and starts a session. `signed` and `one_time` are the secrets of the
-    /// prekeys that `initial` names. Costs up to six multiplications.
+    /// prekeys that `initial` names. Costs up to six X25519 multiplications.
     ///
     /// Afterwards, the caller must delete `one_time`. To refuse replays, it must remember
     /// `initial.ephemeral` for as long as it keeps `signed`.
@@ -156,7 +156,7 @@ impl Session {
         self.generation
     }
 
-    /// Fails at the highest number, which a stored state may claim to have.
+    /// Fails instead of overflowing, since a stored state may contain any generation.
     fn next_generation(&self) -> Result<u64, RatchetError> {
         self.generation.checked_add(1).ok_or(RatchetError::Exhausted)
     }
@@ -185,8 +185,8 @@ impl Session {
     }
 
     /// Opens a message. Messages may arrive in any order. `entropy`: 32 random bytes, which become
-    /// the next ratchet key if the peer has a new one. Costs at most two multiplications, and a
-    /// hash for each overtaken message.
+    /// the next ratchet key if the peer has a new one. Costs at most two X25519 multiplications,
+    /// and a hash for each overtaken message.
     ///
     /// # Errors
     /// Any [`RatchetError`]; the session is unchanged.

@@ -6,7 +6,7 @@
 //! - generation (8), which goes up with every message
 //! - side (1): 1 for the initiator, 0 for the receiver
 //! - identities of the initiator and the receiver (32 each)
-//! - kind and beginning as in CRYPTO-16 while the initiator repeats them, otherwise 0
+//! - the prefix of a first message (CRYPTO-16) while the initiator waits for an answer, otherwise 0
 //! - root, own ratchet secret, next header key for sending, next one for receiving (32 each)
 //! - sending chain: header key and chain key (32 each), number (4)
 //! - receiving chain: 0 if there is none. If there is one: 1, then the same fields as above

@@ -189,7 +189,7 @@ impl Dht {
     }
 
     /// Adds a peer that may be in the network, such as the other end of a session. A node without
-    /// peers joins through it. Any other node asks whether the peer answers, if the routing table
+    /// peers joins through it. A node that has peers probes it, if the routing table
     /// has room for it. This connects networks that had no common node.
     pub fn introduce(&mut self, now: Duration, contact: &Contact) {
         self.advance_clock(now);
@@ -401,8 +401,8 @@ impl Dht {
     }
 
     /// How long a newly signed record should be valid: three times the interval at which it is
-    /// renewed (DHT-15). This is 2 hours if peers stay for an hour in the median, and down to 15
-    /// minutes if they leave sooner.
+    /// renewed (DHT-15). This is 2 hours if the median peer stays online for an hour. If peers
+    /// leave sooner, it is shorter, but at least 15 minutes.
     #[must_use]
     pub fn record_lifetime(&self) -> Duration {
         3 * self.republish_interval()

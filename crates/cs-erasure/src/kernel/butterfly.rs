@@ -152,7 +152,8 @@ pub(crate) fn forward_above<V: Lanes, F: Twist<V>, const R: usize>(rows: &mut [V
     }
 }
 
-/// The lowest layer towards values, which comes last. The inverse of [`inverse_lowest`].
+/// Computes the lowest layer of the forward transform, which comes last. The inverse of
+/// [`inverse_lowest`].
 #[inline(always)]
 pub(crate) fn forward_lowest<V: Lanes, F: Twist<V>, const R: usize>(
     rows: &mut [V; R],

@@ -1,7 +1,6 @@
 use cs_erasure::{Code, Lrc};
 
-/// `tests/data/parity.txt`: the code, the data (one byte for each shard unless shortened) and the
-/// parity.
+/// `tests/data/parity.txt`: k, m, and the parity as `folded` prints it.
 const PARITY: &str = include_str!("../data/parity.txt");
 
 /// ERA-1 to ERA-3: the parity of a code must never change.
@@ -63,7 +62,7 @@ fn parity_of_more_than_256_shards_agrees_with_the_test_vectors() {
     assert_eq!(checked, 9);
 }
 
-/// `tests/data/local.txt`: k, l, g, and all parities of the data in the first table.
+/// `tests/data/local.txt`: k, l, g, and all parities of the same data as in `folded`.
 const LOCAL: &str = include_str!("../data/local.txt");
 
 /// ERA-9.
