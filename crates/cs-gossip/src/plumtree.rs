@@ -223,8 +223,8 @@ impl Tree {
         }
     }
 
-    /// Whether a peer has room for a payload. If not, it gets announcements, and Slow once
-    /// (GOS-15).
+    /// Whether a peer has room for a payload. If not, this node sends it `Slow` once, and
+    /// announcements instead of payloads (GOS-15).
     fn may_push(&mut self, core: &mut Core, members: &Membership, peer: NodeId, lane: Lane) -> bool {
         let room = core.has_room(&peer, lane);
         if room {

@@ -24,7 +24,8 @@ pub const MAX_STATEMENTS: usize = 65_536;
 /// logs thousands of times can reach it.
 const MAX_PAST_ENTRIES: usize = 4 << 20;
 /// Both limits are divided into this many parts, and the last part is reserved for managers.
-/// Otherwise a member could fill the space, and no cut of its grant would fit.
+/// Otherwise a member could fill the space, and leave no room for the statement that revokes its
+/// grant.
 const RESERVED: usize = 4;
 
 /// The control statements of one space, and the rights that follow from them.
@@ -89,8 +90,8 @@ impl ControlGraph {
         self.space
     }
 
-    /// Adds a statement. The cost grows with the links and cuts of the author's grants. A cut also
-    /// visits every grant below its target.
+    /// Adds a statement. The cost grows with the length of the author's chains of grants, and with
+    /// their cuts (revocations). Adding a cut also visits every grant below the revoked one.
     ///
     /// # Errors
     /// [`InsertError`]; the graph is unchanged.
@@ -213,8 +214,8 @@ impl ControlGraph {
 
     /// The rights of `holder` at `path` and `unix_ms`: the union of its valid grants.
     ///
-    /// This decides about reads. A grant that any known cut binds gives no rights here, whatever
-    /// the cut's frontier says (rule ID-17).
+    /// This decides about reads. A grant that a known cut revokes, directly or by cascade, gives no
+    /// rights here, whatever the cut's frontier says (rule ID-17).
     pub fn rights(&self, holder: &NodeId, path: &BlindPath, unix_ms: u64) -> Rights {
         if self.root() == Some(*holder) {
             return Rights::ALL;
@@ -300,8 +301,8 @@ impl ControlGraph {
     }
 
     /// Whether `op` may follow `previous`, its backlink, in a log (rule ID-15). Both have one
-    /// author and document. `op` has the next number, and neither its time nor its control past
-    /// goes backwards. `None` if a head is unknown here.
+    /// author and document. `op` has the next number, and no earlier time. Its past includes all
+    /// control statements in the past of `previous`. `None` if a head is unknown here.
     pub fn continues(&self, previous: &OpFacts, op: &OpFacts) -> Option<Result<(), Reason>> {
         let same_log = op.author == previous.author && op.document == previous.document;
         let next = op.backlink == Some(previous.id) && Some(op.seq) == previous.seq.checked_add(1);

@@ -79,8 +79,8 @@ impl Hubs {
     }
 
     /// Remembers a hub that another node named. If there is no room, it replaces another hub, but
-    /// none of `kept` (see the module). If 16 hubs were named and never reached, it replaces the one of
-    /// them that was named or asked last.
+    /// none of `kept` (see the module). If 16 hubs were named and never reached, it replaces the
+    /// one of them that was named or asked last.
     pub(crate) fn hear_of(&mut self, hint: Hint, kept: &[NodeId], now: Duration) {
         if self.find(&hint.id).is_some() {
             return;

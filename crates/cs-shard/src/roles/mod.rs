@@ -2,7 +2,7 @@
 //! SHARD-26).
 //!
 //! `leaf` keeps a node attached to hubs, and `hub` serves attached leaves. `standing` takes and
-//! gives up the role of a hub, and `region` finds the lead.
+//! gives up the role of a hub, and `region` chooses the *lead*, the hub that nearby hubs report to.
 
 mod config;
 mod hub;
@@ -328,8 +328,8 @@ impl Roles {
         self.outbox.pop_front()
     }
 
-    /// When to call [`handle_timeout`](Self::handle_timeout) next. After that call, the time is
-    /// later.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next. It is always later than the time
+    /// of the last such call.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Duration> {
         let pending = self.pending.values().map(|pending| pending.until);
@@ -383,8 +383,9 @@ impl Roles {
         self.now = self.now.max(now.saturating_sub(self.epoch));
     }
 
-    /// How much more often than an old leaf a node probes other hubs. Hubs do so 8 times as often,
-    /// because leaves learn the names from them. New nodes do so 12 times as often.
+    /// Returns the factor for the rate at which this node probes other hubs. It is 12 for new
+    /// nodes, and 1 for other leaves. It is 8 for hubs, because leaves learn of other hubs from
+    /// them.
     fn pace(&self) -> u32 {
         match self.standing.role {
             _ if self.now < self.young_until => 12,

@@ -170,8 +170,8 @@ fn a_full_hub_accepts_only_leaves_without_another() {
     assert_eq!(children.count(), 4);
 }
 
-/// SHARD-23: a hub with too many leaves refuses those that have two others, but keeps its children
-/// in the tree.
+/// SHARD-23: a hub with too many leaves refuses those that have two other hubs, but keeps its
+/// children in the tree.
 #[test]
 fn an_overfull_hub_keeps_its_children_and_leaves_without_others() {
     let mut few = Few::new(0, |config| {

@@ -317,7 +317,7 @@ impl World {
 
     fn back(&mut self, client: usize, input: RouterInput) {
         if self.is_routed() {
-            // An answer can arrive after its attempt was cancelled. That is no error.
+            // An answer can arrive after its attempt was cancelled. That is not an error.
             let _ = self.routers[client].handle_input(self.now, input);
             self.drain(client);
         } else if let RouterInput::Answered { attempt } = input
