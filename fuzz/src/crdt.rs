@@ -272,8 +272,8 @@ fn said() -> (Vec<Vec<u8>>, Document) {
     (vec![first, edited, beside, later, undone], phone)
 }
 
-/// Returns the same for a text that two devices removed and brought back, and of which the author
-/// undid a part.
+/// Returns changes and a document with undo. Two devices removed a text and brought it back, and
+/// its author undid a part of it.
 fn undone() -> (Vec<Vec<u8>>, Document) {
     let (mut phone, mut laptop) = (Document::new([1; 32]), Document::new([2; 32]));
     phone.keep_undo();

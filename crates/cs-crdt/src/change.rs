@@ -67,7 +67,7 @@ pub(crate) struct PlaceRef {
     pub(crate) hop: Hop,
 }
 
-/// One edit. It has as many dots as it makes items, and otherwise one.
+/// One edit. It uses one dot for each item that it inserts, or one dot if it inserts none.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Edit {
     pub(crate) place: u32,

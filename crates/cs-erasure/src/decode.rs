@@ -158,8 +158,8 @@ fn roots(shape: Shape, from: &[usize]) -> Vec<usize> {
     roots
 }
 
-/// The lowest layer towards values with the twiddle factor `t`, then the product by the locator,
-/// then the same layer back.
+/// The lowest layer of the forward transform with the twiddle factor `t`, then the product by the
+/// locator, then the same layer back.
 fn pair(t: u16, low: u16, high: u16) -> [[u16; 2]; 2] {
     let of_low = low ^ high;
     let of_high = mul(low, t) ^ mul(high, t ^ 1);

@@ -50,7 +50,7 @@ pub(crate) enum Misdeed {
     Duplicate,
     /// An announced broadcast that it did not send.
     Lie,
-    /// A broadcast that it sent as announced, which lowers its score.
+    /// It sent a broadcast as announced. This is not a fault, and removes a penalty point.
     Kept,
 }
 

@@ -241,8 +241,8 @@ impl Placer {
                     .or_else(|| short.as_mut()?.next(self, partition, position))
                     .or_else(|| walk.next(self, partition, position))
                     .or_else(|| self.any(partition, &self.domains.target));
-                // A new map has no data, so a chain of moves costs nothing. Later, using the slack
-                // moves less data.
+                // A new map has no data, so a chain of moves costs nothing. In later maps, less
+                // data moves if a node exceeds its share within the slack.
                 let node = direct
                     .or_else(|| if fresh { self.make_room(partition) } else { None })
                     .or_else(|| self.any(partition, &self.most))

@@ -125,7 +125,7 @@ pub(crate) fn inverse_above<V: Lanes, F: Twist<V>, const R: usize>(rows: &mut [V
     }
 }
 
-/// The lowest layer towards coefficients, which comes first.
+/// Computes the lowest layer of the inverse transform, which comes first.
 #[inline(always)]
 pub(crate) fn inverse_lowest<V: Lanes, F: Twist<V>, const R: usize>(
     rows: &mut [V; R],

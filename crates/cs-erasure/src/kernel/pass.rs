@@ -56,8 +56,8 @@ pub(crate) struct Pass<'w> {
 }
 
 /// The sequences of steps that encoding uses. Each has its own loop, which does not look up the
-/// steps for each column. The bits mean, in this order: towards coefficients, add the rows of
-/// [`Place::Sum`], towards values.
+/// steps for each column. The bits mean, in this order: inverse transform, add the rows of
+/// [`Place::Sum`], forward transform.
 pub(crate) const RISE: u8 = 1;
 const JOIN: u8 = 2;
 const FALL: u8 = 4;
@@ -84,7 +84,7 @@ impl Pass<'_> {
         order
     }
 
-    /// The points of the first rows, towards coefficients and towards values.
+    /// Returns the point of the first row in the inverse transform, and in the forward one.
     fn ends(&self) -> (usize, usize) {
         let mut ends = (0, 0);
         for step in self.steps.iter().flatten() {

@@ -84,8 +84,8 @@ pub(crate) struct Found {
 }
 
 impl Arrived {
-    /// Finds the differences between the peer's syndromes and the own ones. With `alone`, a single
-    /// syndrome is taken for a single difference.
+    /// Finds the differences between the peer's syndromes and the local ones. With `alone`, a
+    /// single syndrome is taken for a single difference.
     pub(crate) fn decode(&self, working: &mut Working, cut: Cut, alone: bool) -> Option<Differences> {
         let mut syndromes = working.sketch(cut, self.part, self.syndromes.len());
         syndromes.iter_mut().zip(&self.syndromes).for_each(|(ours, theirs)| *ours ^= theirs);
@@ -130,9 +130,9 @@ impl Differences {
         found
     }
 
-    /// Gives the places of `theirs` among the names that the peer can see. These are the own names,
-    /// changed by the difference. A name that an even number of elements share is invisible on both
-    /// sides.
+    /// Gives the places of `theirs` among the names that the peer can see. These are the local
+    /// names, changed by the difference. A name that an even number of elements share is invisible
+    /// on both sides.
     fn name(&self, working: &mut Working, cut: Cut, scope: Scope, theirs: &[u64]) -> Names {
         let looked_at = (working.len() * u64::from(scope.parts)) >> cut.level;
         if scope.decoded && looked_at <= RANKED * theirs.len() as u64 {

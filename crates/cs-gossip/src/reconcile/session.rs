@@ -107,7 +107,7 @@ pub struct Counters {
 /// A hostile peer can cause at most these costs (REC-14):
 ///
 /// - 40 bytes for each id found, 8 MiB for undecoded partitions, and 256 KiB for
-///   [`resume`](Self::resume). From round 1 on, a copy of the own set is added.
+///   [`resume`](Self::resume). From round 1 on, a copy of the local set is added.
 /// - Three hashes of each own id.
 /// - 2^26 multiplications for sketches, and 4,096 for each own id.
 /// - 75 million multiplications to decode a message of 30 KiB.

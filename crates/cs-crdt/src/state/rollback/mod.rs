@@ -51,7 +51,7 @@ enum Inverse {
 }
 
 impl Journal {
-    /// The first dot of the transaction. `next` is its next one, for a transaction without edits.
+    /// Returns the first dot of the transaction, or `next` if it has no edits.
     pub(crate) fn first(&self, next: u64) -> u64 {
         self.first.unwrap_or(next)
     }
