@@ -46,11 +46,11 @@ pub(crate) enum Change {
 pub(crate) enum Misdeed {
     /// Bytes or payloads that are not valid.
     Invalid,
-    /// A duplicate.
+    /// It pushed a payload that this node had already.
     Duplicate,
     /// An announced broadcast that it did not send.
     Lie,
-    /// A broadcast that it sent as announced, which lowers its score.
+    /// It sent a broadcast as announced. This is not a fault, and removes a penalty point.
     Kept,
 }
 

@@ -125,7 +125,7 @@ pub(crate) fn inverse_above<V: Lanes, F: Twist<V>, const R: usize>(rows: &mut [V
     }
 }
 
-/// The lowest layer towards coefficients, which comes first.
+/// Computes the lowest layer of the inverse transform, which comes first.
 #[inline(always)]
 pub(crate) fn inverse_lowest<V: Lanes, F: Twist<V>, const R: usize>(
     rows: &mut [V; R],
@@ -152,7 +152,8 @@ pub(crate) fn forward_above<V: Lanes, F: Twist<V>, const R: usize>(rows: &mut [V
     }
 }
 
-/// The lowest layer towards values, which comes last. The inverse of [`inverse_lowest`].
+/// Computes the lowest layer of the forward transform, which comes last. The inverse of
+/// [`inverse_lowest`].
 #[inline(always)]
 pub(crate) fn forward_lowest<V: Lanes, F: Twist<V>, const R: usize>(
     rows: &mut [V; R],
