@@ -240,7 +240,8 @@ fn a_directory_that_another_device_deletes_is_held_back_for_guests_and_reported(
         write(&mut world, 0, name, b"text");
     }
     world.run_for(10 * SECOND).unwrap();
-    // The directory goes last. The host cannot remove it, since it has the marker of the inner space.
+    // The directory goes last. The host cannot remove it, since it has the marker of the inner
+    // space.
     let files = ["photos/2026/a", "photos/2026/b", "photos/2026/c"];
     for gone in [&files[..], &[PART]] {
         world.edit(1, "/d", gone, |vfs| gone.iter().for_each(|gone| vfs.remove_all(&path(gone))));

@@ -63,8 +63,8 @@ fn a_device_that_lost_the_network_joins_the_dht_again() {
     wait_for(&mut world, 1, found, Level::Fine, 120 * SECOND);
 }
 
-/// The line is so slow that the devices exchange their changes for some seconds. Answers stop in the
-/// middle of that.
+/// The line is so slow that the devices exchange their changes for some seconds. Answers stop in
+/// the middle of that.
 #[test]
 fn a_device_that_withholds_its_changes_is_found_and_asked_again() {
     let mut world = World::new(113, 2, Weather { bandwidth: 32 << 10, ..Weather::default() });

@@ -1,4 +1,5 @@
-//! Random worlds with keepers: machines come and go, disks decay, and keepers lie. NODE-20, NODE-21.
+//! Random worlds with keepers: machines come and go, disks decay, and keepers lie. NODE-20,
+//! NODE-21.
 
 use std::time::Duration;
 
@@ -149,8 +150,8 @@ fn content_of((disk, name): (MemDisk, String)) -> Vec<u8> {
     bytes
 }
 
-/// Writes files while machines come and go, for this many rounds. Then all members are lost, and the
-/// disks of keepers fail one after the other. Everything must come back from the keepers alone.
+/// Writes files while machines come and go, for this many rounds. Then all members are lost, and
+/// the disks of keepers fail one after the other. Everything must come back from the keepers alone.
 fn keepers_lose_nothing(seed: u64, members: usize, keepers: usize, rounds: usize) {
     let mut swarm = Swarm::new(seed, members, keepers);
     let Ok(Reply::RecoveryKey { key, .. }) = swarm.world.ask(0, Request::RecoveryKey).unwrap() else {

@@ -1,4 +1,4 @@
-//! Laws, stories and regressions that need more than one crate.
+//! Laws, scenarios and regressions that need more than one crate.
 
 mod byzantine;
 mod catching_up;

@@ -270,8 +270,8 @@ fn a_file_that_both_sides_of_a_forked_log_deleted_comes_back() {
     }
 }
 
-/// The changes of a forked log count only once another writer has endorsed them. An edit of what was
-/// there before must not remove them.
+/// The changes of a forked log count only once another writer has endorsed them. An edit of what
+/// was there before must not remove them.
 #[test]
 fn an_edit_removes_nothing_that_began_to_count_after_it_was_read() {
     let (mut world, space) = world_of(66, &[Access::Write, Access::Write]);

@@ -1,7 +1,7 @@
 //! A page in headless Chromium, driven by the [DevTools protocol].
 //!
-//! Chromium reads commands from file descriptor 3 and writes answers and events to 4, as JSON with a
-//! zero byte after each.
+//! Chromium reads commands from file descriptor 3 and writes answers and events to 4, as JSON with
+//! a zero byte after each.
 //!
 //! [DevTools protocol]: https://chromedevtools.github.io/devtools-protocol/
 

@@ -145,9 +145,9 @@ pub(crate) fn losses(world: &World) -> Vec<String> {
     losses
 }
 
-/// Reads a machine's versions of the paths that had the missing contents, beginning with those in conflict.
-/// Removes the contents that were found from the list. Most of the time is spent waiting for
-/// versions that no device has, so several paths are read at once.
+/// Reads a machine's versions of the paths that had the missing contents, beginning with those in
+/// conflict. Removes the contents that were found from the list. Most of the time is spent waiting
+/// for versions that no device has, so several paths are read at once.
 fn find(machine: &Machine, missing: &mut BTreeMap<Hash, Written>) {
     let paths: BTreeSet<PathBuf> = missing.values().flat_map(|written| written.paths.clone()).collect();
     let (paths, missing) = (Mutex::new(paths), Mutex::new(missing));

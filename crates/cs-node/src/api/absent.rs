@@ -54,7 +54,7 @@ pub struct Layout {
     /// above some 16 MB have such a list. [`decode_list`](crate::folder::wire::decode_list) reads
     /// it.
     pub is_list: bool,
-    /// The chunks in order, each as [`ChunkRef::encode`](crate::folder::ChunkRef::encode) writes it,
-    /// in Base64.
+    /// The chunks in order, each as [`ChunkRef::encode`](crate::folder::ChunkRef::encode) writes
+    /// it, in Base64.
     pub chunks: Vec<String>,
 }

@@ -48,8 +48,8 @@ impl Limit {
     }
 }
 
-/// A part of each day in local time, such as `08:00-18:00`, or `22:00-06:00` over midnight. Programs
-/// see it as this text.
+/// A part of each day in local time, such as `08:00-18:00`, or `22:00-06:00` over midnight.
+/// Programs see it as this text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Times {

@@ -536,7 +536,8 @@ pub enum Request {
         /// The space; `None` means every one.
         space: Option<String>,
     },
-    /// The same as `Pause`, for a limited time. The answer is [`Reply::Pauses`](super::Reply::Pauses).
+    /// The same as `Pause`, for a limited time. The answer is
+    /// [`Reply::Pauses`](super::Reply::Pauses).
     PauseFor {
         /// The space; `None` means every one.
         space: Option<String>,
@@ -568,8 +569,8 @@ pub enum Request {
         #[serde(default)]
         device: Option<String>,
     },
-    /// Sets whether content is also exchanged on metered networks. Otherwise it waits there, which is
-    /// the default.
+    /// Sets whether content is also exchanged on metered networks. Otherwise it waits there, which
+    /// is the default.
     UseMetered {
         /// `true` to exchange content on metered networks too.
         allowed: bool,

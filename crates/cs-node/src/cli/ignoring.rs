@@ -90,8 +90,8 @@ fn without(text: &str, patterns: &[String]) -> Result<String, Problem> {
     Ok(text.split_inclusive('\n').filter(stays).collect())
 }
 
-/// Returns the pattern that a user means. A place on disk, such as `./keys`, becomes a path from the
-/// top of the folder: the ignore file knows no others.
+/// Returns the pattern that a user means. A place on disk, such as `./keys`, becomes a path from
+/// the top of the folder: the ignore file knows no others.
 fn pattern(typed: &str, folder: &Path, here: &Path) -> Result<String, Problem> {
     let refuse = |why: &str, hint: &str| {
         Problem::new(ProblemCode::Usage, format!("`{typed}` is not a pattern{why}."), hint)
@@ -119,9 +119,9 @@ fn pattern(typed: &str, folder: &Path, here: &Path) -> Result<String, Problem> {
     ))
 }
 
-/// Returns the path of a place on disk from the top of the folder. The inner `None` is a place
-/// outside, and the outer one a text that is no place. A path that begins with `/` is a place only
-/// if it is in the folder.
+/// Returns the path of a place on disk from the top of the folder. Returns `Some(None)` for a place
+/// outside, and `None` if the text is not a place. A path that begins with `/` is a place only if
+/// it is in the folder.
 fn inside(typed: &str, folder: &Path, here: &Path) -> Option<Option<String>> {
     if !is_place(typed) {
         return None;

@@ -2,8 +2,8 @@
 //! prints the result.
 //!
 //! - `args` defines all commands. `locate` finds the space and the paths that a command means.
-//! - Most commands are one request. `request` makes it, `client` sends it, and `show` turns the reply
-//!   into text.
+//! - Most commands are one request. `request` makes it, `client` sends it, and `show` turns the
+//!   reply into text.
 //! - `start` has the commands that can run a node. `foreground` runs it in this process, and
 //!   `background` in a new one.
 //! - Commands that do more have a module of their own, such as `restore`.

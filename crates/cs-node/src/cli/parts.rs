@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_waits_for_content_reads_who_has_it_and_since_when_they_are_away() {
+    fn a_wait_for_content_shows_its_holders_and_since_when_they_are_offline() {
         let device = |complete: bool, seen: u64| -> DeviceHolding {
             let json = serde_json::json!({
                 "node": "abcdefghijkl", "name": "laptop", "connected": false, "complete": complete, "seen_unix_ms": seen,

@@ -99,8 +99,8 @@ fn chosen(arguments: &[String], listed: &[Conflict]) -> Vec<String> {
     chosen
 }
 
-/// Lets the user merge a file in their own tool. Returns the request that ends the conflict with the
-/// result.
+/// Lets the user merge a file in their own tool. Returns the request that ends the conflict with
+/// the result.
 async fn edited(client: &Client, space: &Option<String>, path: &str) -> Result<Request, Problem> {
     let conflicts = listed(client, space, Some(path.to_owned())).await?;
     let sides = conflicts.first().map(|conflict| conflict.versions.as_slice());

@@ -4,8 +4,8 @@
 //! does not count before that time. So a device whose clock is ahead of those of all connected
 //! members signs nothing. Its edits wait as drafts, and are dated when the clock is right again.
 //!
-//! The comparison leaves out a clock that shows less than a time that has passed: that of an
-//! operation, or one at which the clocks of this device and a member agreed.
+//! The comparison ignores clocks that are certainly behind. Such a clock is earlier than an
+//! operation, or than a time at which the clocks of this device and a member agreed.
 
 use std::time::Duration;
 

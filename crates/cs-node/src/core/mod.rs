@@ -25,6 +25,7 @@
 //! | `rendering` | shows each document as a file in the folder, and reads edits of that file |
 //! | `guests` | shares a part of a space as a space of its own |
 //! | `parts` | which part of a space this device keeps, and what it removes to free room |
+//! | `purging` | removes a path with its history from all devices and keepers |
 //! | `copying` | takes files from other folders of this device instead of fetching them |
 //! | `keepers` | stores sealed contents on machines that cannot read them |
 //! | `health` | measures how well sync works on this device |
@@ -109,8 +110,8 @@ pub struct Config {
     pub unix_ms: u64,
 }
 
-/// A peer broke the protocol. The wrong part of its message was not kept. The driver may ignore the
-/// fault.
+/// A peer broke the protocol. The invalid part of its message was not kept. The driver may ignore
+/// the fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{what}")]
 pub struct PeerFault {
@@ -256,8 +257,8 @@ impl<D: Disk> NodeCore<D> {
         self.node.set_name(name);
     }
 
-    /// Sets whether this node is a hub for the members of its spaces while devices in every network
-    /// can reach it. By default it is not.
+    /// Sets whether this node is a hub for the members of its spaces whenever it is publicly
+    /// reachable. The default is `false`.
     pub fn serve_members(&mut self, is_willing: bool) {
         self.node.serve_members(is_willing);
     }
@@ -277,8 +278,7 @@ impl<D: Disk> NodeCore<D> {
         self.node.set_vaults(Box::new(move |space, dir, room| Ok(Box::new(open(space, dir, room)?))));
     }
 
-    /// Tells the node where the index of its store came from, so that `doctor` reports an index that
-    /// had to be made again.
+    /// Sets how the index of the store was opened, so that `doctor` reports a rebuilt one.
     pub fn set_index_state(&mut self, state: IndexState) {
         if state == IndexState::Rebuilt {
             self.node.cx.trouble(Trouble::Index, Of::Me);

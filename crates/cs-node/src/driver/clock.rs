@@ -9,7 +9,8 @@ pub(crate) fn unix_ms() -> u64 {
         .map_or(0, |t| u64::try_from(t.as_millis()).unwrap_or(u64::MAX))
 }
 
-/// Returns how many seconds local time is ahead of UTC; 0 if the system does not know its time zone.
+/// Returns how many seconds local time is ahead of UTC; 0 if the system does not know its time
+/// zone.
 pub(crate) fn utc_offset_s() -> i32 {
     jiff::tz::TimeZone::system().to_offset(jiff::Timestamp::now()).seconds()
 }

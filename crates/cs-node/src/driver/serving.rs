@@ -127,8 +127,8 @@ impl Backlog {
     }
 }
 
-/// Chunks that a peer asked for and that are not read yet. Versions take turns, so that a small edit
-/// does not wait for a large file.
+/// Chunks that a peer asked for and that are not read yet. Versions take turns, so that a small
+/// edit does not wait for a large file.
 #[derive(Debug)]
 pub(crate) struct Reads<T> {
     /// By turn, and then in the order in which they were asked for.

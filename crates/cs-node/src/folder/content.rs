@@ -204,8 +204,8 @@ pub enum Why {
     /// The file was deleted, and its last copy on this device will soon be removed from the old
     /// versions. They are too old or over their limit, or a new file needs the room.
     LastCopy,
-    /// The file has changed, and its content before that will soon be removed from the old versions.
-    /// They are over their limit, or a new file needs the room.
+    /// The file has changed, and its content before that will soon be removed from the old
+    /// versions. They are over their limit, or a new file needs the room.
     OldVersion,
     /// The file system reported an error.
     Disk(VfsError),

@@ -50,8 +50,9 @@ impl IgnoreRules {
         }
     }
 
-    /// Reads the file again if it has changed. Keeps the rules if it cannot be read. `outer` has the
-    /// ignore files of the shared folders around this one, each with the place of this folder there.
+    /// Reads the file again if it has changed. Keeps the rules if it cannot be read. `outer` has
+    /// the ignore files of the shared folders around this one, each with the place of this folder
+    /// there.
     pub(crate) fn refresh(&mut self, vfs: &impl Vfs, outer: &[(RelPath, Vec<u8>)]) {
         let Ok(path) = RelPath::new(IGNORE_FILE) else { return };
         let known = self.text.split(|&byte| byte == 0).next().unwrap_or_default();

@@ -125,7 +125,7 @@ pub(crate) fn is_evident(vfs: &impl Vfs, index: &mut Index, key: &ChunkKey) -> R
     let is_small = |entry: &Entry| matches!(entry.content, Content::File { size: 1..=SAMPLE_BYTES, .. });
     let small: Vec<_> = alike.iter().filter(|(_, entry)| is_small(entry)).collect();
     if small.is_empty() {
-        // The size of a large file is enough. That of an empty file says nothing.
+        // A large file of the same size identifies the folder. An empty file does not.
         let is_large = |entry: &Entry| !matches!(entry.content, Content::File { size: 0, .. });
         return Ok(alike.iter().any(|(_, entry)| is_large(entry)));
     }

@@ -146,7 +146,8 @@ impl<F: Vfs> Folder<F> {
         self.forget_source(&entry)?;
         if entry.versions.is_empty() {
             self.index.remove_entry(path)?;
-            // Nobody else knows the path. If the core refused it, the core shows it until it is gone.
+            // Nobody else knows the path. If the core refused it, the core shows it until it is
+            // gone.
             if self.withdrawn.remove(path) {
                 self.report(scan, path, Entry::tombstone(Vec::new()), sink);
             }

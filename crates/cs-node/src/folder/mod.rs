@@ -51,8 +51,8 @@
 //! Of a file's metadata, only the modification time, the executable bit and the readers
 //! ([`Access`]) are synced. Owners, groups, access lists and extended attributes are not, but stay
 //! when a file is replaced. Hard links become separate files. Other file systems that are mounted
-//! inside the folder are not synced. A program that keeps a replaced file open continues to write to
-//! the old version.
+//! inside the folder are not synced. A program that keeps a replaced file open continues to write
+//! to the old version.
 
 mod access;
 mod apply;

@@ -79,8 +79,8 @@ pub(crate) fn lifetime(typed: &str) -> Result<Duration, String> {
     if time <= year { Ok(time) } else { Err("an invitation lives for a year at most".to_owned()) }
 }
 
-/// Reads the end of an access: a duration from now, or a day, which is included. Returns Unix time in
-/// milliseconds.
+/// Reads the end of an access: a duration from now, or a day, which is included. Returns Unix time
+/// in milliseconds.
 pub(crate) fn end(typed: &str) -> Result<u64, String> {
     end_from(typed.trim(), &ZonedDateTime::now())
 }

@@ -54,8 +54,8 @@ pub(crate) async fn page(node: &Shared) -> Result<Markup, Problem> {
     })
 }
 
-/// Compares the first version of a conflict with each of the others. `None` if that is not possible,
-/// for example since a content is on no connected device.
+/// Compares the first version of a conflict with each of the others. `None` if that is not
+/// possible, for example since a content is on no connected device.
 async fn differences(node: &Shared, space: &Space, conflict: &Conflict) -> Vec<Option<Arc<Difference>>> {
     let Some((here, others)) = conflict.versions.split_first() else { return Vec::new() };
     let mut found = Vec::new();

@@ -8,7 +8,7 @@ use cs_node::api::Space;
 /// Shortest time over which a speed is measured. Several pages may look at once.
 const SPAN: Duration = Duration::from_millis(1500);
 
-/// After a longer time without a look, an average would not show the present speed.
+/// If two samples are further apart than this, their average would not show the present speed.
 const GAP: Duration = Duration::from_secs(10);
 
 /// The speeds of the spaces.

@@ -119,8 +119,9 @@ pub enum Keeping {
         #[n(1)]
         is_last: bool,
     },
-    /// Removes segments at once (NODE-34). The sender manages the space, and has stored everything in
-    /// them again that is in use. Only for nodes with [`ABILITY_PURGING`](super::ABILITY_PURGING).
+    /// Removes segments at once (NODE-34). The sender manages the space, and has stored everything
+    /// in them again that is in use. Only for nodes with
+    /// [`ABILITY_PURGING`](super::ABILITY_PURGING).
     #[n(8)]
     Purge {
         /// Names of segments, 32 bytes each.

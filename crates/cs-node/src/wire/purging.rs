@@ -1,5 +1,5 @@
-//! Orders to purge a path, and their confirmations (NODE-34). All members and keepers store them and
-//! pass them on, so they also reach devices that the sender never meets.
+//! Orders to purge a path, and their confirmations (NODE-34). All members and keepers store them
+//! and pass them on, so they also reach devices that the sender never meets.
 
 use cs_identity::wire::{self, DecodeError};
 use cs_identity::{BlindPath, Domain, NodeId, OpId, Signable, SpaceId};

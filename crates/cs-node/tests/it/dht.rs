@@ -55,7 +55,7 @@ fn a_device_is_found_by_its_id_and_the_lookup_told() {
 }
 
 #[test]
-fn a_value_is_got_by_its_hash_and_whoever_offers_a_code_by_its_place() {
+fn the_dht_finds_a_value_and_the_provider_of_a_code() {
     let lab = Lab::new();
     let [_, a, b] = network(&lab);
     let put = finds(&a, &["dht", "put", "hello"]);

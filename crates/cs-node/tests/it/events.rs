@@ -20,7 +20,7 @@ impl Stream {
     fn open(node: &Node, last: &str) -> Self {
         let mut socket = UnixStream::connect(node.home.join("api.sock")).unwrap();
         socket.set_read_timeout(Some(Duration::from_secs(50))).unwrap();
-        // Version 1.0 has no chunks, so the body is the text of the stream.
+        // HTTP/1.0 has no chunked encoding, so the body is the text of the stream.
         write!(socket, "GET /events HTTP/1.0\r\nLast-Event-ID: {last}\r\n\r\n").unwrap();
         let mut stream = Self { lines: BufReader::new(socket), last: String::new() };
         assert_eq!(stream.line(), "HTTP/1.0 200 OK");

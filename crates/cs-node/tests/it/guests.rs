@@ -43,7 +43,7 @@ fn a_guest_gets_one_directory_and_both_sides_see_each_edit() {
         );
     }
 
-    // A user renames the directory on the host, and says so.
+    // A user renames the directory on the host, and then runs `move`.
     fs::rename(&part, all.join("photos/best")).unwrap();
     until("the folder is missed", || (space(&host, "2026")["state"] == "stopped").then_some(()));
     host.json(&["move", "-s", "2026", all.join("photos/best").to_str().unwrap()]);

@@ -138,7 +138,8 @@ struct Seen {
     opened: u32,
 }
 
-/// Opens the store with `power` changing calls left, so the power can fail while opening.
+/// Opens the store. The power fails after `power` calls that change the disk, possibly while
+/// opening.
 fn open(disk: &MemDisk, power: Option<u64>, seen: &mut Seen) -> Option<Store<MemDisk>> {
     if let Some(calls) = power {
         disk.cut_power_after(calls);

@@ -20,8 +20,8 @@ pub(crate) enum ConflictsCommand {
     },
     /// Decide which version of a file stays; the others stay in its history
     ///
-    /// With `--edit`, you merge the versions yourself: in the program that `COSYNC_MERGETOOL` names,
-    /// such as `meld $LOCAL $BASE $REMOTE -o $MERGED`, or else in your editor.
+    /// With `--edit`, you merge the versions yourself: in the program that `COSYNC_MERGETOOL`
+    /// names, such as `meld $LOCAL $BASE $REMOTE -o $MERGED`, or else in your editor.
     Resolve {
         /// The paths, also of directories, or patterns such as `*.md`
         #[arg(value_name = "PATH", required_unless_present = "all", conflicts_with = "all", add = complete::paths())]

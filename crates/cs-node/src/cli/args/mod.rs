@@ -285,10 +285,10 @@ pub(crate) enum Command {
     /// Remove a path with its history from all devices and keepers, for good
     ///
     /// Only managers of the space can do this. Devices that are offline remove the path when they
-    /// connect again. Without a path, this lists earlier purges, and the devices that have confirmed
-    /// them.
+    /// connect again. Without a path, this lists earlier purges, and the devices that have
+    /// confirmed them.
     ///
-    /// The signed history keeps that there was something: its encrypted name, its size, and when and
+    /// The signed history keeps a record of the path: its encrypted name, its size, and when and
     /// by which device it was changed. Members can still read the name. Copies outside of cosync,
     /// such as backups, stay.
     Purge {

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 /// The number of the top of the mount.
 const TOP: u64 = 1;
 
-/// What tells a file from the one that was at the same path before.
+/// Distinguishes a file from the one that was at the same path before.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Identity {
     /// A directory stays the same when its content arrives.

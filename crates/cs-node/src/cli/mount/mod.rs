@@ -145,8 +145,8 @@ async fn until_gone(home: &Home) {
     }
 }
 
-/// Returns the absolute path of an empty directory that is apart from all folders and from the state
-/// directory.
+/// Returns the absolute path of an empty directory that is apart from all folders and from the
+/// state directory.
 async fn empty(client: &Client, dir: &Path) -> Result<String, Problem> {
     // Left by a process that was killed together with its guard.
     guard::remove_dead(dir);

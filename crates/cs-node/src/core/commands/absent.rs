@@ -1,5 +1,5 @@
-//! Requests of programs that read content which is only on other devices: `Absent`, `Layout`, `Chunk`
-//! and `Relocate`.
+//! Requests of programs that read content which is only on other devices: `Absent`, `Layout`,
+//! `Chunk` and `Relocate`.
 
 use cs_identity::OpId;
 use data_encoding::BASE64;

@@ -9,8 +9,8 @@
 //! as a new one. So only the device that creates a space may put it inside or around another one. A
 //! device that joins a space must choose another place.
 //!
-//! The two folders must not take missing content for deletions. So this device keeps everything that
-//! both have: [`Node::may_remove`] refuses to free it.
+//! The two folders must not take missing content for deletions. So this device keeps everything
+//! that both have: [`Node::may_remove`] refuses to free it.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;

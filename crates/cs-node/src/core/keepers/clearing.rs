@@ -19,14 +19,14 @@ use crate::folder::wire::decode_list;
 use crate::folder::{ChunkId, ChunkList, Content, FolderCommand};
 use crate::wire::{ABILITY_PURGING, FoundChunk, Keeping, MAX_NAMES, split_ids};
 
-/// The key prefix of the chunks of a purged path. The IDs of the space and the order, and the number
-/// of the row follow.
+/// The key prefix of the chunks of a purged path. The IDs of the space and the order, and the
+/// number of the row follow.
 const CHUNKS: &[u8] = b"purge/chunks/";
 /// The most chunks in a row.
 const ROW: usize = 16 << 10;
 
-/// The key prefix of keepers that have none of these chunks. The IDs of the space, the order and the
-/// keeper follow.
+/// The key prefix of keepers that have none of these chunks. The IDs of the space, the order and
+/// the keeper follow.
 const CLEARED: &[u8] = b"purge/cleared/";
 
 /// The time between two questions to keepers.
@@ -84,8 +84,8 @@ impl Space {
         chunks
     }
 
-    /// Begins to remove the chunks of a purged path from keepers. The folder reads the lists of large
-    /// files before it removes them.
+    /// Begins to remove the chunks of a purged path from keepers. The folder reads the lists of
+    /// large files before it removes them.
     pub(crate) fn clear_keepers(&mut self, cx: &mut Context, order: OpId, chunks: Chunks) {
         self.keep_purged_chunks(cx, &order, chunks.ids);
         let until = cx.now + FOLDER_LIMIT;
@@ -109,8 +109,8 @@ impl Space {
         self.keepers.clearing.lists = rest;
         for list in read {
             let parts = list.chunks.iter().map(|id| list.read.get(id)?.clone());
-            // A version that this folder does not have any more was stored a while ago. Keepers remove
-            // its chunks after their retention time.
+            // A version that this folder does not have any more was stored a while ago. Keepers
+            // remove its chunks after their retention time.
             let Some(parts) = parts.collect::<Option<Vec<_>>>() else { continue };
             let chunks = decode_list(&parts.concat(), list.size).unwrap_or_default();
             self.keep_purged_chunks(cx, &list.order, chunks.iter().map(|chunk| chunk.id).collect());

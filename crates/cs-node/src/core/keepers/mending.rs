@@ -53,7 +53,8 @@ pub(crate) struct Mending {
     unanswered: usize,
     /// Which keeper has which shards of the segments that are being compared, one bit each.
     held: BTreeMap<Segment, BTreeMap<NodeId, u64>>,
-    /// Shards that a keeper could not prove to have. They do not count until a later audit succeeds.
+    /// Shards that a keeper could not prove to have. They do not count until a later audit
+    /// succeeds.
     failed: BTreeSet<(NodeId, [u8; 32])>,
     /// Segments that nobody can rebuild, and that were reported to members.
     hopeless: BTreeSet<Segment>,

@@ -61,8 +61,8 @@ impl Space {
             && self.tree.conflicts().is_empty()
     }
 
-    /// Goes on with a sweep after the search has gone through all files. At its end, the keepers get
-    /// the result.
+    /// Goes on with a sweep after the search has gone through all files. At its end, the keepers
+    /// get the result.
     pub(crate) fn end_sweep(&mut self, cx: &mut Context) {
         match self.sweep_on(cx) {
             Some(Swept::InUse(segments)) => self.renew_segments(cx, &segments),

@@ -1,5 +1,5 @@
-//! Publishes the records of this node in the DHT: where it is, which codes can be redeemed here, and
-//! that it is a public hub.
+//! Publishes the records of this node in the DHT: where it is, which codes can be redeemed here,
+//! and that it is a public hub.
 
 use std::net::SocketAddr;
 

@@ -135,8 +135,8 @@ impl Space {
         notes.chunks(MAX_NOTES).for_each(|some| self.send_notes(cx, peer, some.to_vec()));
     }
 
-    /// Takes notes from a peer. Orders count only from managers, and one confirmation of each member
-    /// for each order. So nobody else can fill the store.
+    /// Takes notes from a peer. Orders count only from managers, and one confirmation of each
+    /// member for each order. So nobody else can fill the store.
     pub(crate) fn on_purging(
         &mut self,
         cx: &mut Context,

@@ -153,7 +153,7 @@ mod tests {
 
     /// NODE-27.
     #[test]
-    fn only_what_differs_is_written_anew() {
+    fn only_what_differs_is_written_again() {
         let value = json!({"n": 1.0, "z": {"new": [1]}, "a": 2});
         let cases = [
             ("", "{\n  \"a\": 2,\n  \"n\": 1.0,\n  \"z\": {\n    \"new\": [\n      1\n    ]\n  }\n}\n"),

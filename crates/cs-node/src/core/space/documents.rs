@@ -339,8 +339,8 @@ impl Space {
         self.put_since(cx, path, &base.heads, (&value_then, value))
     }
 
-    /// Applies an edit that turned the value `base` into `value`, and that had seen only the changes
-    /// `since`. Returns `false` if that changes nothing.
+    /// Applies an edit that turned the value `base` into `value`, and that had seen only the
+    /// changes `since`. Returns `false` if that changes nothing.
     ///
     /// Changes that others have made since then are concurrent to it. If both changed the same
     /// place, the document keeps both values, and the place is in conflict.

@@ -9,8 +9,8 @@
 //! - **JSON documents**: every change is endorsed, since each adds to the others.
 //!
 //! Writers take turns in the order of their IDs, so that usually only one of them makes the
-//! statements. The device whose log forked is one of them, with a spare key (NODE-28). It may be the
-//! only writer.
+//! statements. The device whose log forked is one of them, with a spare key (NODE-28). It may be
+//! the only writer.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -56,8 +56,8 @@ impl Space {
         self.await_endorsements(cx);
     }
 
-    /// Begins the wait for endorsements again: an operation of a forked log has arrived, or a member
-    /// has connected.
+    /// Begins the wait for endorsements again: an operation of a forked log has arrived, or a
+    /// member has connected.
     pub(crate) fn await_endorsements(&mut self, cx: &Context) {
         self.vouching.awaited_until = cx.now + PATIENCE;
     }

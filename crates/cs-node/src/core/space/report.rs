@@ -31,7 +31,7 @@ const REVOKED: [&str; 2] = [
     "Ask a manager of the space for a new invitation.",
 ];
 
-/// Shown for a space in which the access of this device had an end, with advice.
+/// Shown for a space in which this device's access has expired, with advice.
 const ENDED: [&str; 2] = [
     "The access of this device has ended, at the time that its invitation set.",
     "The files stay here, and get no more changes. Ask for a new invitation to continue.",
@@ -353,8 +353,8 @@ impl Space {
         (self.tree.conflicts().len() + self.documents.in_conflict.len()) as u64
     }
 
-    /// Returns the members for `who`, also those whose access has just ended. The node adds names and
-    /// trust.
+    /// Returns the members for `who`, also those whose access has just ended. The node adds names
+    /// and trust.
     pub(crate) fn members(&self, cx: &Context) -> Vec<api::Member> {
         let mine = self.summary();
         let forked = self.forked(cx);

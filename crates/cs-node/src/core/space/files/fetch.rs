@@ -3,10 +3,10 @@
 //! Wanted chunks wait in a queue, and those of small edits are asked for first. Each peer has a
 //! window: the bytes that it may owe at once. [`Fetch::assign_within`] fills the windows. Among the
 //! peers with room, [`Holders`] chooses the one that answers best. If a chunk is unusually late, a
-//! second peer is asked for it too. A chunk returns to the queue if the peer refuses it, or has sent
-//! no chunk for 10 s. A chunk that all peers refused three times is *parked*. It returns to
-//! the queue when a peer may have it now. For example, a summary shows that a member waits for fewer
-//! files, or has scanned its folder.
+//! second peer is asked for it too. A chunk returns to the queue if the peer refuses it, or has
+//! sent no chunk for 10 s. A chunk that all peers refused three times is *parked*. It returns to
+//! the queue when a peer may have it now. For example, a summary shows that a member waits for
+//! fewer files, or has scanned its folder.
 //!
 //! [`Fetch`] is plain data and sends nothing. Each step costs O(log n) for n wanted chunks.
 
@@ -228,8 +228,8 @@ impl Fetch {
         self.peers.remove(&peer);
     }
 
-    /// Notes that a second peer is asked for a chunk, since the first one is unusually late. Returns
-    /// the request to send.
+    /// Notes that a second peer is asked for a chunk, since the first one is unusually late.
+    /// Returns the request to send.
     pub(crate) fn ask_second(&mut self, id: [u8; 32], peer: NodeId) -> Asks {
         let Some(wanted) = self.wanted.get_mut(&id).filter(|wanted| wanted.second.is_none()) else {
             return Vec::new();
@@ -349,8 +349,8 @@ impl Fetch {
         self.assign_within(now, peers, |_| WINDOW)
     }
 
-    /// Fills the windows of `peers` from the queue. Silent peers come last. `window` returns the size
-    /// of a window, which is above 0.
+    /// Fills the windows of `peers` from the queue. Silent peers come last. `window` returns the
+    /// size of a window, which is above 0.
     pub(crate) fn assign_within(
         &mut self,
         now: Duration,

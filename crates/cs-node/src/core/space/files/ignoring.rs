@@ -90,7 +90,7 @@ impl Space {
         }
     }
 
-    /// Whether the folder joins and must be scanned again, since the first scan did not have the
+    /// Whether a joining folder must be scanned again, since the first scan did not have the
     /// space's ignore file. Begins that scan.
     pub(crate) fn scans_again(&mut self, cx: &mut Context) -> bool {
         let ignore_file = &self.files.joining.ignore_file;

@@ -2,9 +2,9 @@
 //!
 //! - **Local edits** arrive as [`FolderEvent::Changed`]. Each becomes an operation, unless its
 //!   content is a known version.
-//! - **Versions of others**: `tree` lists the paths at which the folder must change. The folder gets
-//!   them by [`FolderCommand::Apply`], and names the chunks that it lacks. `fetch` asks peers for
-//!   these.
+//! - **Versions of others**: `tree` lists the paths at which the folder must change. The folder
+//!   gets them by [`FolderCommand::Apply`], and names the chunks that it lacks. `fetch` asks peers
+//!   for these.
 //! - **A folder that joins** may have files already. `comparison` and `ignoring` handle them.
 //! - **Parts**: `serving` sends chunks to peers, `reader` reads files, `made` places files that the
 //!   core makes, `access` notes who may read a file, and `troubles` handles paths that fail.
@@ -97,8 +97,8 @@ pub(crate) struct Files {
     /// Paths that the folder refused after it may have begun to fetch them. If such a path is
     /// deleted, the folder removes what it fetched.
     pub(crate) begun: BTreeSet<RelPath>,
-    /// Paths that this device changed without the right to do so, and what the folder has there. The
-    /// change stays until another version comes, or the user reverts it.
+    /// Paths that this device changed without the right to do so, and what the folder has there.
+    /// The change stays until another version comes, or the user reverts it.
     pub(crate) refused: BTreeMap<RelPath, Totals>,
     /// Paths like those in `refused`, for which another version has come. The change is among the
     /// old versions.

@@ -12,8 +12,8 @@ use crate::core::space::{Fault, Space};
 use crate::folder::FolderCommand;
 use crate::wire::{MAX_IDS, Message, split_pairs};
 
-/// A chunk that would wait longer than this is refused, if the asker has others to ask. That is half
-/// of the time after which the asker takes this device for silent.
+/// A chunk that would wait longer than this is refused, if the asker has others to ask. That is
+/// half of the time after which the asker takes this device for silent.
 const WAIT_LIMIT: Duration = Duration::from_secs(5);
 
 /// The chunks that the folder is reading for peers, one after the other (NODE-35).

@@ -65,8 +65,8 @@ impl Node {
         self.heads.iter().max_by_key(|h| (h.content != Content::Deleted, h.clock, h.id))
     }
 
-    /// Returns the version that a user edited last, for `newest`. As with the winner, deletions only
-    /// count if there is nothing else.
+    /// Returns the version that a user edited last, for `newest`. As with the winner, deletions
+    /// only count if there is nothing else.
     pub(crate) fn edited_last(&self) -> Option<&Head> {
         self.heads.iter().max_by_key(|h| (h.content != Content::Deleted, h.edited_ms(), h.clock, h.id))
     }
@@ -343,8 +343,8 @@ impl Tree {
         settled.into_iter().filter(|path| !self.unsettled.contains(path)).collect()
     }
 
-    /// Whether all versions that the folder holds at a path were put in quarantine, and none of them
-    /// because of a fork. Then nothing belongs there any more.
+    /// Whether all versions that the folder holds at a path were put in quarantine, and none of
+    /// them because of a fork. Then nothing belongs there any more.
     pub(crate) fn is_withdrawn(&self, node: &Node) -> bool {
         let is_passed_over =
             |version: &OpId| self.transparent.contains_key(version) && !self.forked.contains(version);
@@ -352,7 +352,8 @@ impl Tree {
     }
 
     /// Whether the folder holds a version that does not count since a log forked, and nothing newer
-    /// counts. Another writer will endorse it, so the folder does not go back to the version before.
+    /// counts. Another writer will endorse it, so the folder does not go back to the version
+    /// before.
     pub(crate) fn awaits_endorsement(&self, node: &Node) -> bool {
         let is_forked = |version: &OpId| self.forked.contains(version);
         let before = resolve(&self.transparent, &node.on_disk);
