@@ -412,7 +412,6 @@ impl Node {
             }
             self.discovery.want(&mut self.cx, wanted, circles);
             self.mind_role();
-            self.discovery.announce_soon(self.cx.now);
         }
         for found in self.discovery.drain(&mut self.cx) {
             match found {

@@ -374,7 +374,10 @@ impl Discovery {
     /// node.
     fn sought(&self) -> impl Iterator<Item = NodeId> {
         let homes = self.hubs.homes().map(|hub| hub.id).filter(|hub| !self.wanted.contains(hub));
-        self.wanted.iter().copied().chain(homes).filter(|peer| !self.connected.contains(peer))
+        self.wanted
+            .difference(&self.connected)
+            .copied()
+            .chain(homes.filter(|hub| !self.connected.contains(hub)))
     }
 
     /// Returns the peers that are being dialled, or should be.

@@ -342,10 +342,18 @@ impl Discovery {
         attached.sort_unstable();
         let contact = |(_, id): (_, NodeId)| Contact { id, addrs: self.addrs_of(&id) };
         let attached: Vec<Contact> = attached.into_iter().map(contact).collect();
+        let before = self.connected_homes();
         if self.hubs.answer(attached) {
             self.tell_relays(cx);
+        }
+        if self.connected_homes() != before {
             self.announce_soon(cx.now);
         }
+    }
+
+    /// Returns the hubs that this node's record names. Their order is no reason for a new record.
+    fn connected_homes(&self) -> BTreeSet<NodeId> {
+        self.hubs.homes().map(|hub| hub.id).filter(|hub| self.connected.contains(hub)).collect()
     }
 }
 

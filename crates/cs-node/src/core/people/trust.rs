@@ -12,13 +12,13 @@ use cs_identity::trust::{
     WebOfTrust,
 };
 use cs_identity::wire::whole;
-use cs_identity::{NodeId, SpaceId};
+use cs_identity::{NodeId, Rights, SpaceId};
 
 use crate::api::{DeviceHolding, Keeper, Member, Problem, ProblemCode, RECOVERY_KEY, Reply, Trust};
 use crate::core::commands::{Answer, done, not_found};
 use crate::core::context::Context;
 use crate::core::node::Node;
-use crate::core::space::Space;
+use crate::core::space::{Link, Space};
 use crate::wire::{DeviceName, MAX_IDS, MAX_NAME};
 
 /// The key prefix of the names that members give themselves, followed by the device's ID.
@@ -80,13 +80,23 @@ impl Context {
 }
 
 impl Space {
-    /// Returns the names that the members gave themselves, except that of `peer`.
-    pub(crate) fn names_of_others(&self, cx: &Context, peer: &NodeId) -> Vec<DeviceName> {
-        let others = self.members_without_spare_keys().map(|(who, _)| who).filter(|who| who != peer);
-        let named = others.filter_map(|who| {
-            Some(DeviceName { node: (*who.as_bytes()).into(), name: cx.own_name_of(&who)? })
-        });
-        named.take(MAX_IDS).collect()
+    /// Returns the names that members gave themselves and that a peer has not got yet.
+    pub(crate) fn untold_names(&mut self, cx: &Context, peer: &NodeId) -> Option<Vec<DeviceName>> {
+        let is_due =
+            |link: &&Link| link.rights.contains(Rights::READ) && link.told_names != Some(cx.names_heard);
+        let told = &self.links.get(peer).filter(is_due)?.named;
+        let others = self.members_without_spare_keys().filter(|(who, _)| who != peer && !told.contains(who));
+        let names: Vec<(NodeId, String)> =
+            others.filter_map(|(who, _)| Some((who, cx.own_name_of(&who)?))).take(MAX_IDS).collect();
+        let link = self.links.get_mut(peer)?;
+        link.told_names = Some(cx.names_heard);
+        link.named.extend(names.iter().map(|(who, _)| who));
+        Some(
+            names
+                .into_iter()
+                .map(|(who, name)| DeviceName { node: (*who.as_bytes()).into(), name })
+                .collect(),
+        )
     }
 
     /// Takes the names of members that this device has not met. A member that it has met sent its

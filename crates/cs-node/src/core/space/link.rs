@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use cs_gossip::reconcile;
-use cs_identity::{OpId, Rights};
+use cs_identity::{NodeId, OpId, Rights};
 
 use crate::core::ports::SessionId;
 use crate::wire::{Holding, Set};
@@ -63,6 +63,8 @@ pub(crate) struct Link {
     pub(crate) told_pending: u64,
     /// The value of `names_heard` when this node last sent the names of other members to the peer.
     pub(crate) told_names: Option<u64>,
+    /// The members whose names it has sent.
+    pub(crate) named: BTreeSet<NodeId>,
     /// Since when the summaries of both sides differ.
     pub(crate) differs_since: Option<Duration>,
     /// Whether gossip will not end the difference, so that this node reconciles without a wait.
@@ -118,6 +120,7 @@ impl Link {
             theirs: None,
             told_pending: 0,
             told_names: None,
+            named: BTreeSet::new(),
             differs_since: None,
             is_urgent: begins,
             compared_with: None,

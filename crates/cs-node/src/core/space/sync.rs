@@ -130,11 +130,7 @@ impl Space {
     fn send_summary(&mut self, cx: &mut Context, peer: NodeId, summary: Summary) {
         let Some(link) = self.links.get_mut(&peer).filter(|link| !link.rights.is_empty()) else { return };
         link.told_pending = summary.pending;
-        let is_new = link.rights.contains(Rights::READ) && link.told_names != Some(cx.names_heard);
-        if is_new {
-            link.told_names = Some(cx.names_heard);
-        }
-        let names = is_new.then(|| self.names_of_others(cx, &peer));
+        let names = self.untold_names(cx, &peer);
         let message = Message::Summary {
             space: self.id.into(),
             control: summary.control,
