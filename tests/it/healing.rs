@@ -57,7 +57,7 @@ fn a_device_that_moved_while_it_was_off_is_found_at_its_new_address() {
 fn a_device_that_lost_the_network_joins_the_dht_again() {
     let (mut world, _) = world_of(112, &[Access::Write, Access::Write]);
     world.partition(|node| node == 1);
-    let found = "No node of the DHT answered";
+    let found = "No device answered a search for addresses";
     wait_for(&mut world, 1, found, Level::Waiting, 60 * SECOND);
     world.heal();
     wait_for(&mut world, 1, found, Level::Fine, 120 * SECOND);

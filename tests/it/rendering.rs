@@ -378,3 +378,46 @@ fn a_text_ends_the_conflicts_of_a_document_unless_it_has_changed_since() {
     assert_eq!(get(&mut world, 1, TODO), Ok(json!({"a": 1, "b": 2})));
     assert_eq!(world.spaces(1)[0].conflicts, 0);
 }
+
+#[test]
+fn a_part_of_a_large_edit_never_shows_in_the_folder() {
+    let (mut world, _) = world_of(131, &[Access::Write]);
+    write(&mut world, 0, TODO, json!({"small": true}));
+    let before = text(&world, 1, TODO);
+    let value: Value = (0..20).map(|n| (n.to_string(), json!("x".repeat(100_000)))).collect();
+    let known = world.spaces(1)[0].operations;
+    world.ask(0, Request::Put { space: None, path: TODO.into(), value: value.clone() }).unwrap().unwrap();
+    while world.spaces(1)[0].operations < known + 2 {
+        world.run_for(SECOND / 100).unwrap();
+    }
+    world.kill(0);
+    world.run_for(60 * SECOND).unwrap();
+    assert!(text(&world, 1, TODO) == before);
+    assert_eq!(get(&mut world, 1, TODO), Err(ProblemCode::Unreachable));
+    assert!(problems(&mut world, 1).concat().contains("only a part"));
+    settled(&mut world);
+    assert!(serde_json::from_str::<Value>(&text(&world, 1, TODO).unwrap()).unwrap() == value);
+}
+
+#[test]
+fn the_rule_to_keep_both_gives_each_side_of_a_document_its_own_name() {
+    let (mut world, _) = world_of(132, &[Access::Write]);
+    write(&mut world, 0, TODO, json!({"a": 0}));
+    world.partition(|node| node == 0);
+    (0..2).for_each(|node| write(&mut world, node, TODO, json!({"a": node + 1})));
+    settled(&mut world);
+    let rule = Request::SetPolicy {
+        space: None,
+        name: "merge".into(),
+        value: "keep-both".into(),
+        path: Some("*".into()),
+    };
+    command(&mut world, 0, rule).unwrap();
+    settled(&mut world);
+    let list = Request::List { space: None, prefix: "notes".into() };
+    let Ok(Reply::Entries { entries }) = command(&mut world, 1, list) else { panic!("no list") };
+    let mut values: Vec<_> =
+        entries.iter().map(|it| get(&mut world, 1, &it.path).unwrap()["a"].as_u64()).collect();
+    values.sort_unstable();
+    assert_eq!((values, world.spaces(1)[0].conflicts), (vec![Some(1), Some(2)], 0));
+}

@@ -17,7 +17,7 @@ pub(crate) fn text(net: &Net) -> String {
     match net.role.as_str() {
         "hub" => text.push_str("role       hub: passes signals on and relays for everybody\n"),
         "hub-for-members" => text.push_str(
-            "role       hub for the members of your spaces, since devices in every network reach this one\n",
+            "role       hub for the devices of your spaces, since they reach this one from every network\n",
         ),
         _ => {}
     }

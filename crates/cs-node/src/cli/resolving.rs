@@ -7,7 +7,7 @@ use cs_node::api::{Conflict, Problem, ProblemCode, Reply, Request};
 use ignore::gitignore::GitignoreBuilder;
 
 use crate::cli::client::Client;
-use crate::cli::sides::Sides;
+use crate::cli::sides::{Sides, author};
 use crate::cli::words::{count, safe};
 
 /// The names that a tool's command line uses for the files, as with `git mergetool`.
@@ -29,11 +29,13 @@ pub(crate) async fn resolve(
     let mut messages = Vec::with_capacity(chosen.len());
     let mut refused = Vec::new();
     for path in &chosen {
-        let request = match &keep {
-            Some(keep) => Request::Resolve { space: space.clone(), path: path.clone(), keep: keep.clone() },
-            None => edited(client, &space, path).await?,
+        let answer = match keep.clone() {
+            Some(keep) => {
+                client.ask(Request::Resolve { space: space.clone(), path: path.clone(), keep }).await
+            }
+            None => Ok(edit(client, &space, path).await?),
         };
-        match client.ask(request).await {
+        match answer {
             Ok(Reply::Done { message }) => messages.push(message),
             Ok(other) => client.out.reply(&other)?,
             Err(problem) => refused.push((path, problem)),
@@ -85,7 +87,7 @@ fn chosen(arguments: &[String], listed: &[Conflict]) -> Vec<String> {
                 pattern.matched_path_or_any_parents(Path::new(path), false).is_ignore()
             };
             Path::new(path).starts_with(argument)
-                || argument.contains('*') && pattern.as_ref().is_some_and(fits)
+                || argument.contains(['*', '?', '[']) && pattern.as_ref().is_some_and(fits)
         };
         let found = listed.iter().map(|conflict| &conflict.path).filter(|path| is_below(path));
         let before = chosen.len();
@@ -99,9 +101,8 @@ fn chosen(arguments: &[String], listed: &[Conflict]) -> Vec<String> {
     chosen
 }
 
-/// Lets the user merge a file in their own tool. Returns the request that ends the conflict with
-/// the result.
-async fn edited(client: &Client, space: &Option<String>, path: &str) -> Result<Request, Problem> {
+/// Lets the user merge a file in their own tool, and ends the conflict with the result.
+async fn edit(client: &Client, space: &Option<String>, path: &str) -> Result<Reply, Problem> {
     let conflicts = listed(client, space, Some(path.to_owned())).await?;
     let sides = conflicts.first().map(|conflict| conflict.versions.as_slice());
     let [here, other] = sides.unwrap_or_default() else {
@@ -113,13 +114,29 @@ async fn edited(client: &Client, space: &Option<String>, path: &str) -> Result<R
         };
         return Err(Problem::new(ProblemCode::Usage, format!("`{}` {what}.", safe(path)), hint));
     };
-    let sides = Sides::read(&client.home.socket(), space.clone(), path, [here, other]).await?;
-    let [base, local, remote] = &sides.texts;
-    let merged = sides.merged().map_or_else(|| local.clone(), |merged| merged.with_markers("here", "there"));
+    let versions = if other.mine && !here.mine { [other, here] } else { [here, other] };
+    let sides = Sides::read(&client.home.socket(), space.clone(), path, versions).await?;
+    let ([base, local, remote], [left, right]) = (&sides.texts, versions.map(author));
+    let merged = sides.merged().map(|merged| merged.with_markers(&left, &right));
+    let proposed = merged.as_ref().unwrap_or(local);
     let dir = client.home.path().join(format!("merge-{}", std::process::id()));
-    let result = run_tool(&dir, path, [base, local, remote, &merged]);
-    let _ = std::fs::remove_dir_all(&dir);
-    Ok(sides.settle(&result?))
+    let file = dir.join("MERGED").join(Path::new(path).file_name().unwrap_or_default());
+    let mut answer = match run_tool(&dir, path, [base, local, remote, proposed]) {
+        Ok(result) if merged.is_none() && result == *local => Err(Problem::new(
+            ProblemCode::Usage,
+            format!("`{}` is not text, and the tool has not changed it.", safe(path)),
+            "Choose a version with `--keep`.",
+        )),
+        Ok(result) => client.ask(sides.settle(&result)).await,
+        Err(problem) => Err(problem),
+    };
+    match &mut answer {
+        Err(problem) if std::fs::read(&file).is_ok_and(|result| result != *proposed) => {
+            problem.hint += &format!(" Your text is in {}.", file.display());
+        }
+        _ => drop(std::fs::remove_dir_all(&dir)),
+    }
+    answer
 }
 
 /// Writes the files, runs the tool, and returns what it left in the last one.
@@ -140,7 +157,9 @@ fn run_tool(dir: &Path, path: &str, texts: [&[u8]; 4]) -> Result<Vec<u8>, Proble
     let line = set("COSYNC_MERGETOOL")
         .or_else(|| set("VISUAL").or_else(|| set("EDITOR")).map(|editor| format!("{editor} $MERGED")))
         .unwrap_or_else(|| "vi $MERGED".to_owned());
-    let file = |word: &str| PLACES.iter().position(|place| *place == word).and_then(|at| files.get(at));
+    let file = |word: &str| {
+        PLACES.iter().position(|place| *place == word.trim_matches(['"', '\''])).and_then(|at| files.get(at))
+    };
     let mut words = line.split_whitespace();
     let program = words.next().unwrap_or_default();
     let mut command = Command::new(program);

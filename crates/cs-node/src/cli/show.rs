@@ -7,7 +7,7 @@ use cs_node::api::{
     Level, LogEntry, Logs, Member, PathPolicy, RECOVERY_KEY, Reply, Space, SpaceHealth, SpaceState, Status,
 };
 
-use crate::cli::words::{count, exact_span, number, safe, short, size, table, when};
+use crate::cli::words::{brief, count, exact_span, number, safe, short, size, table, when};
 use crate::cli::{comparison, dht, keeping, limits, net, parts, pausing, purging, versions, watch};
 
 /// Added to a remaining time, so that an invitation for a day is not shown as good for 23 hours.
@@ -325,7 +325,7 @@ fn conflicts(conflicts: &[Conflict], now_ms: u64) -> String {
                 format!("  {}", short(&version.id)),
                 when(version.unix_ms, now_ms),
                 author.to_owned(),
-                format!("{}{here}", safe(&version.what)),
+                format!("{}{here}", brief(&version.what)),
             ]
         }));
         text.push_str(&table(&rows));

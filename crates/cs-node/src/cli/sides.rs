@@ -7,11 +7,13 @@ use cs_node::api::{COMMON_VERSION, Problem, Reply, Request, Version};
 use cs_node::http;
 use data_encoding::BASE64;
 
+use crate::cli::show;
+
 /// The contents of a conflict.
 pub(crate) struct Sides {
     space: Option<String>,
     path: String,
-    /// The common version, the one in the folder, and the other one.
+    /// The common version, and the two sides.
     pub(crate) texts: [Vec<u8>; 3],
     is_json: bool,
     /// A result replaces only these versions, and none that arrives later.
@@ -61,5 +63,13 @@ impl Sides {
     pub(crate) fn settle(&self, content: &[u8]) -> Request {
         let (space, path, seen) = (self.space.clone(), self.path.clone(), Some(self.seen.clone()));
         Request::Settle { space, path, base64: BASE64.encode(content), seen }
+    }
+}
+
+/// Returns the name of the device that wrote a side.
+pub(crate) fn author(version: &Version) -> String {
+    match version.mine {
+        true => "This device".to_owned(),
+        false => show::called(version.by.as_deref(), &version.author),
     }
 }

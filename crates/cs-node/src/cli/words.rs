@@ -10,6 +10,14 @@ pub(crate) fn now_ms() -> u64 {
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
+/// Returns the beginning of a text that may be long, for a cell of a table.
+pub(crate) fn brief(text: &str) -> String {
+    match text.char_indices().nth(60) {
+        Some((end, _)) => safe(&text[..end]) + "…",
+        None => safe(text),
+    }
+}
+
 /// Formats a duration in its largest unit: `5 s`, `3 min`, `2 h`, `4 days`.
 pub(crate) fn span(time: Duration) -> String {
     let seconds = time.as_secs();

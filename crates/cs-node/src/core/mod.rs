@@ -195,9 +195,9 @@ impl<D: Disk> NodeCore<D> {
 
     /// Sets a notice about a space's folder, for trouble that does not stop it, such as changes
     /// that are seen late. It should also say what to do. `status` and `doctor` show it until it is
-    /// set to `None`.
-    pub fn set_folder_notice(&mut self, space: &SpaceId, notice: Option<String>) {
-        self.node.set_folder_notice(space, notice);
+    /// set to `None`. `is_watched` is false while the system does not report changes there.
+    pub fn set_folder_notice(&mut self, space: &SpaceId, notice: Option<String>, is_watched: bool) {
+        self.node.set_folder_notice(space, notice, is_watched);
     }
 
     /// Notes who may read these paths of a folder, as the user of this device decided. Call it

@@ -133,8 +133,8 @@ impl Node {
         self.cx.me
     }
 
-    pub(crate) fn set_folder_notice(&mut self, space: &SpaceId, notice: Option<String>) {
-        if notice.is_some() {
+    pub(crate) fn set_folder_notice(&mut self, space: &SpaceId, notice: Option<String>, is_watched: bool) {
+        if !is_watched {
             self.cx.trouble(Trouble::Watcher, Of::Space(*space));
         } else {
             self.cx.healed(Trouble::Watcher, Of::Space(*space));

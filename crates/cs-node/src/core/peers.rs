@@ -513,13 +513,13 @@ fn space_of(key: Key32) -> SpaceId {
 fn mistake_of_peer(fault: Fault) -> Option<&'static str> {
     Some(match fault {
         Fault::Malformed => "a statement, operation or claim that does not decode or verify",
-        Fault::Gossip => "a gossip message that no honest peer sends",
+        Fault::Gossip => "a gossip message that no honest device sends",
         Fault::OtherSpace => "a statement or operation of another space",
         Fault::Forbidden => "an operation whose author had no right to it",
         Fault::Inconsistent => "an operation that contradicts its author's earlier ones",
-        Fault::Flood => "more requests at once than a peer may make",
-        Fault::Reconciliation => "a reconciliation message that no honest peer sends",
-        Fault::Report => "a health report that no honest peer sends",
+        Fault::Flood => "more requests at once than a device may make",
+        Fault::Reconciliation => "a reconciliation message that no honest device sends",
+        Fault::Report => "a health report that no honest device sends",
         Fault::NoKey | Fault::TooLarge | Fault::Disk | Fault::NoPlace => return None,
     })
 }

@@ -35,8 +35,8 @@ pub(crate) enum News {
     Event(FolderEvent, Vec<(RelPath, Access)>),
     /// Paths whose old versions were removed.
     Purged(Vec<RelPath>),
-    /// Why changes are not seen at once, for a person; `None` if they are.
-    Notice(Option<String>),
+    /// What a person should know, and whether the system reports changes in the folder.
+    Notice { text: Option<String>, is_watched: bool },
 }
 
 /// Parameters for opening a folder.
@@ -202,7 +202,7 @@ fn serve(
     reporter.release(&mut agent);
     let see = move |dirty| drop(own.send(Told::Seen(dirty)));
     let notices = Notices::default();
-    let tell = || drop(news.blocking_send((opening.space, News::Notice(notices.text()))));
+    let tell = || drop(news.blocking_send((opening.space, notices.news())));
     let notice = |notice| {
         notices.watching.replace(notice);
         tell();
@@ -270,11 +270,11 @@ struct Notices {
 }
 
 impl Notices {
-    fn text(&self) -> Option<String> {
+    fn news(&self) -> News {
         let (watching, ignoring) = (self.watching.borrow(), self.ignoring.borrow());
         let texts: Vec<&str> =
             [&watching, &ignoring].into_iter().filter_map(|text| text.as_deref()).collect();
-        (!texts.is_empty()).then(|| texts.join(" "))
+        News::Notice { text: (!texts.is_empty()).then(|| texts.join(" ")), is_watched: watching.is_none() }
     }
 }
 

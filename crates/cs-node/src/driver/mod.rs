@@ -388,7 +388,7 @@ impl Driver {
                 self.input(Input::Folder { space, event });
             }
             News::Purged(paths) => self.core.note_purged(self.clock.now(), &space, &paths),
-            News::Notice(notice) => self.core.set_folder_notice(&space, notice),
+            News::Notice { text, is_watched } => self.core.set_folder_notice(&space, text, is_watched),
         }
     }
 

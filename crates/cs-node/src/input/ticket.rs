@@ -76,14 +76,19 @@ pub(crate) fn alone(invitation: &str, more: &[String]) -> Result<String, Problem
     left.first().map_or(Ok(ticket), |word| Err(unexpected(word)))
 }
 
+/// Signs that are copied with a command from a text.
+const QUOTES: [char; 7] = ['`', '"', '\'', '“', '”', '‘', '’'];
+
 /// Takes a code or an invitation from the first words, and returns the other words.
 fn take(typed: &[String]) -> Result<(String, Vec<String>), Problem> {
-    let is_command = |word: &&str| COMMAND.contains(word);
+    let is_command = |word: &&str| COMMAND.contains(&word.trim_start_matches(QUOTES));
     let mut words: Vec<&str> = match typed {
         // The whole command was pasted in quotes.
-        [first, ..] if first.split_whitespace().next().is_some_and(|word| is_command(&word)) => {
-            first.split_whitespace().chain(typed.iter().skip(1).map(String::as_str)).collect()
-        }
+        [first, ..] if first.split_whitespace().next().is_some_and(|word| is_command(&word)) => first
+            .trim_matches(QUOTES)
+            .split_whitespace()
+            .chain(typed.iter().skip(1).map(String::as_str))
+            .collect(),
         _ => typed.iter().map(String::as_str).collect(),
     };
     let before = words.iter().take_while(|word| is_command(word)).count();

@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cs_node::api::{Conflict, Difference, HeldDeletion, Problem, Reply, Request, Space, Version};
+use cs_node::api::{Conflict, Difference, HeldDeletion, Problem, Reply, Request, Space};
 use maud::{Markup, html};
 use serde_json::json;
 
 use crate::cli::show;
-use crate::cli::words::{count, now_ms, safe, size, when};
+use crate::cli::sides::author;
+use crate::cli::words::{brief, count, now_ms, safe, size, when};
 use crate::web::pages::{button, careful, status};
 use crate::web::{Shared, lock, merging};
 
@@ -103,7 +104,7 @@ fn conflict(
             p { "Changed on two devices at the same time. The first version is in the folder; the others are kept." }
             div.versions { @for version in &conflict.versions {
                 div {
-                    p { (who(version)) ", " (when(version.unix_ms, now_ms())) br; span.faint { (safe(&version.what)) } }
+                    p { (author(version)) ", " (when(version.unix_ms, now_ms())) br; span.faint { (brief(&version.what)) } }
                     @if let Some((Some(difference), own)) = sides.next() { (side(difference, own)) }
                     (button("Keep this one", &keep(&version.id)))
                 }
@@ -111,13 +112,6 @@ fn conflict(
             (button("Keep both", &keep("both")))
             @if let Some(form) = form { (form) }
         }
-    }
-}
-
-pub(crate) fn who(version: &Version) -> String {
-    match version.mine {
-        true => "This device".to_owned(),
-        false => show::called(version.by.as_deref(), &version.author),
     }
 }
 

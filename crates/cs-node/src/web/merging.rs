@@ -7,9 +7,9 @@ use cs_node::api::{Conflict, Problem, ProblemCode, Request, Space};
 use maud::{Markup, html};
 use serde_json::json;
 
-use crate::cli::sides::Sides;
+use crate::cli::sides::{Sides, author};
 use crate::cli::words::safe;
-use crate::web::decisions::{COMPARED, LINES, plain, who};
+use crate::web::decisions::{COMPARED, LINES, plain};
 use crate::web::{Shared, lock};
 
 /// The name of the form's request, which the server handles itself.
@@ -45,8 +45,8 @@ pub(crate) async fn form(node: &Shared, space: &Space, conflict: &Conflict) -> O
                     fieldset {
                         legend.sentence { (safe(&part.place.to_string())) }
                         div.versions {
-                            div { (choice(number, "left", &who(here))) (text(&part.left)) }
-                            div { (choice(number, "right", &who(other))) (text(&part.right)) }
+                            div { (choice(number, "left", &author(here))) (text(&part.left)) }
+                            div { (choice(number, "right", &author(other))) (text(&part.right)) }
                         }
                         @if matches!(part.place, Place::Lines { .. }) { (choice(number, "both", "Both")) }
                     }

@@ -85,8 +85,8 @@ impl Actor {
             .spawn()?;
         self.child = Some(child);
         let name = self.name;
-        let status = wait(&format!("{name}'s node answers"), async || {
-            check(self.is_alive(), || format!("{name}'s node ended while it started"))?;
+        let status = wait(&format!("{name}'s cosync answers"), async || {
+            check(self.is_alive(), || format!("{name}'s cosync ended while it started"))?;
             Ok(match http::ask(&self.home.socket(), &Request::Status).await {
                 Ok(Reply::Status(status)) => Look::Seen(status),
                 Ok(other) => Look::NotYet(format!("{other:?}")),
@@ -118,7 +118,7 @@ impl Actor {
         child.kill()?;
         let status = child.wait()?;
         check(status.signal() == Some(9), || {
-            format!("{}'s node should have been killed, but ended with {status}", self.name)
+            format!("{}'s cosync should have been killed, but ended with {status}", self.name)
         })
     }
 
@@ -128,7 +128,7 @@ impl Actor {
         let _ = self.ask(Request::Stop).await;
         let name = self.name;
         let child = &mut self.child;
-        let status = wait(&format!("{name}'s node ends"), async || {
+        let status = wait(&format!("{name}'s cosync ends"), async || {
             let Some(child) = child else { return Err(Unmet(format!("{name} does not run"))) };
             Ok(child.try_wait()?.map_or_else(|| Look::NotYet("it runs on".to_owned()), Look::Seen))
         })
@@ -141,7 +141,7 @@ impl Actor {
     pub(crate) async fn ask(&self, request: Request) -> Result<Reply, Problem> {
         let answer = timeout(PATIENCE, http::ask(&self.home.socket(), &request)).await;
         answer.unwrap_or_else(|_| {
-            let what = format!("{}'s node does not answer.", self.name);
+            let what = format!("{}'s cosync does not answer.", self.name);
             Err(Problem::new(ProblemCode::Failed, what, "Is the machine very busy?"))
         })
     }
@@ -238,7 +238,7 @@ impl Actor {
     }
 
     pub(crate) fn strange(&self, reply: &Reply) -> Unmet {
-        Unmet(format!("{}'s node sent an unexpected reply: {reply:?}", self.name))
+        Unmet(format!("{}'s cosync sent an unexpected reply: {reply:?}", self.name))
     }
 
     /// If the node has ended unexpectedly, returns the last line of its log.
@@ -247,7 +247,7 @@ impl Actor {
             self.child.is_some() && std::os::unix::net::UnixStream::connect(self.home.socket()).is_err();
         let text = fs::read_to_string(&self.log).unwrap_or_default();
         let last = text.lines().last().unwrap_or("nothing");
-        gone.then(|| format!(" {}'s node does not answer any more; the last it wrote: {last}", self.name))
+        gone.then(|| format!(" {}'s cosync does not answer any more; the last it wrote: {last}", self.name))
     }
 }
 

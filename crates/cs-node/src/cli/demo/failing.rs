@@ -18,7 +18,7 @@ const FILM: u64 = 128 << 20;
 /// If a transfer ends before the kill, another file is tried, at most this often.
 const TRIES: u64 = 4;
 
-/// Kills Bob's node during a transfer, and starts it again.
+/// Kills Bob's cosync during a transfer, and starts it again.
 pub(crate) async fn kill(stage: &mut Stage) -> Evidence {
     let mut killed = None;
     let mut film = String::new();
@@ -42,11 +42,11 @@ pub(crate) async fn kill(stage: &mut Stage) -> Evidence {
     if stage.plants() {
         fs::remove_dir_all(&tmp)?;
     }
-    fs::write(stage.alice.folder.join("meanwhile.txt"), "Bob's node was down")?;
+    fs::write(stage.alice.folder.join("meanwhile.txt"), "Bob's cosync was down")?;
 
     stage.bob.start(&[]).await?;
     let Stage { alice, bob, .. } = &*stage;
-    bob.until_file("meanwhile.txt", Some("Bob's node was down")).await?;
+    bob.until_file("meanwhile.txt", Some("Bob's cosync was down")).await?;
     let after = bob.until_same_as(alice).await?;
     tree::compare(&alice.folder, &bob.folder).await?;
     // Files on disk take whole blocks, and the list of chunks is sent again.
@@ -81,7 +81,7 @@ struct Killed {
     received: u64,
 }
 
-/// Kills Bob's node after a part of a new file has arrived. `None` if all of it had arrived.
+/// Kills Bob's cosync after a part of a new file has arrived. `None` if all of it had arrived.
 async fn kill_during(stage: &mut Stage, film: &str) -> Result<Option<Killed>, Unmet> {
     let Stage { bob, .. } = stage;
     let before = bob.space().await?.bytes_received;
@@ -128,7 +128,7 @@ pub(crate) async fn revoke(stage: &mut Stage) -> Evidence {
     check(has.as_ref().is_some_and(|(value, _)| *value == old), || format!("Carol reads {has:?}"))?;
     let operations = (alice.space().await?.operations, carol.space().await?.operations);
     check(operations.1 < operations.0, || {
-        format!("Carol's node got the newest of {} operations", operations.0)
+        format!("Carol's cosync got the newest of {} operations", operations.0)
     })?;
     Ok(vec![format!("Alice's next edit reached Bob, but not Carol, whose device still has {old}")])
 }
@@ -152,7 +152,7 @@ pub(crate) async fn finish(stage: &mut Stage) -> Evidence {
     let Stage { alice, bob, carol, lighthouse, .. } = stage;
     for actor in [carol, bob, alice, lighthouse] {
         let status = actor.stop().await?;
-        check(status.success(), || format!("{}'s node ended by {status}", actor.name))?;
+        check(status.success(), || format!("{}'s cosync ended by {status}", actor.name))?;
     }
     Ok(vec![format!(
         "{} files with {} bytes are equal on both sides; all four devices stopped without an error",

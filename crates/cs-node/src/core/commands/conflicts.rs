@@ -130,9 +130,10 @@ impl Node {
         let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
         if space.documents.in_conflict.contains(&path) {
             let kept = space.choose_side(&mut self.cx, &path, keep)?;
+            let others = if keep == "both" { " The other versions are documents next to it." } else { "" };
             space.settle(&mut self.cx);
             return done(format!(
-                "`{}` has the values of version {} now, on all devices.",
+                "`{}` has the values of version {} now, on all devices.{others}",
                 show(&path),
                 kept.get(..12).unwrap_or(&kept)
             ));

@@ -73,6 +73,13 @@ impl Node {
                 "`cosync ls` lists what there is.",
             ));
         }
+        if space.documents.unfinished.contains_key(rel) {
+            return Err(Problem::new(
+                ProblemCode::Unreachable,
+                format!("Only a part of the last edit of `{path}` has arrived."),
+                "Try again when its device is connected. `cosync restore` undoes the edit.",
+            ));
+        }
         let at = space.version_now(rel).to_string();
         let document = space.document(&self.cx, rel)?;
         let value = json::from_document(&document.to_json());

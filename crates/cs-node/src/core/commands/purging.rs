@@ -16,7 +16,7 @@ impl Node {
                     "`{}` is a document. Its values are in the signed history, which nothing can leave.",
                     show(document)
                 ),
-                "`cosync rm` deletes it, but other members can still read its history.",
+                "`cosync rm` deletes it, but other devices can still read its history.",
             ));
         }
         if space.tree.below(&path).next().is_none() {

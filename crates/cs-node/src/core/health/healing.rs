@@ -99,7 +99,7 @@ const LIST: [Healing; 12] = [
         trouble: Trouble::Address,
         found: "The device was not at its known address",
         detector: "all attempts to connect fail",
-        remedy: "the DHT is searched for a new address",
+        remedy: "other devices are asked for a new address",
         check: "the device is connected at another address",
         limit: "after 1 s, and later every minute",
     },
@@ -115,10 +115,10 @@ const LIST: [Healing; 12] = [
     // cs-dht, DHT-16
     Healing {
         trouble: Trouble::Table,
-        found: "No node of the DHT answered",
+        found: "No device answered a search for addresses",
         detector: "8 questions in a row have no answer",
-        remedy: "the DHT is joined again",
-        check: "the nearest nodes answer",
+        remedy: "the network is joined again",
+        check: "the nearest devices answer",
         limit: "after 2 s, and later every minute",
     },
     // core/space/sync.rs, NODE-8

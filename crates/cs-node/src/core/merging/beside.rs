@@ -55,7 +55,7 @@ impl Space {
 }
 
 /// Returns the path of that file: `notes/plan.md` gives `notes/plan (version 1a2b3c4d5e).md`.
-fn beside(path: &RelPath, version: &OpId) -> Result<RelPath, Fault> {
+pub(crate) fn beside(path: &RelPath, version: &OpId) -> Result<RelPath, Fault> {
     let name = path.name();
     let dot = name.iter().rposition(|byte| *byte == b'.').filter(|at| *at > 0).unwrap_or(name.len());
     let (stem, ending) = name.split_at(dot);

@@ -30,12 +30,12 @@
 //! | `settling` | ends conflicts that do not merge, where no person has to choose |
 //! | `beside` | gives both sides of a conflict files of their own |
 
-mod beside;
+pub(crate) mod beside;
 mod past;
 mod plan;
 mod questions;
 mod reading;
-mod rules;
+pub(crate) mod rules;
 mod settling;
 
 pub(crate) use reading::Reading;

@@ -192,7 +192,7 @@ impl Node {
             let text = format!("Devices in other networks reach this one through {hubs}.");
             (Level::Fine, text, None)
         } else {
-            let advice = "Name a node that everybody reaches, by `--bootstrap ID@HOST:PORT` or `--relay ID@HOST:PORT`.";
+            let advice = "Name a device that everybody reaches, by `--bootstrap ID@HOST:PORT` or `--relay ID@HOST:PORT`.";
             let text = "Devices in other networks cannot reach this one, and no hub is connected that passes on their requests.";
             (Level::Waiting, text.to_owned(), Some(advice.to_owned()))
         };
@@ -268,7 +268,7 @@ fn tried_text(tried: &Tried) -> String {
 fn fault_text(fault: DialFault) -> &'static str {
     match fault {
         DialFault::Timeout => "no answer: nobody listens there, or a router drops it",
-        DialFault::WrongNode => "another node listens there",
+        DialFault::WrongNode => "another device listens there",
         DialFault::Refused => "it refused",
         DialFault::NoAddress => "it cannot be reached from here",
         _ => "it was given up",

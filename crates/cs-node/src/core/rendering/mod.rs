@@ -154,6 +154,7 @@ impl Rendering {
 impl Space {
     /// Updates the files of documents that have changed.
     pub(crate) fn render_documents(&mut self, cx: &mut Context) {
+        self.decide_by_rules(cx);
         for path in self.documents.take_changed() {
             self.outlive_deletion(cx, &path);
             self.note_conflict(cx, &path);
@@ -176,6 +177,10 @@ impl Space {
             && bytes < ROUND_BYTES
             && let Some(path) = self.rendering.due.pop_first()
         {
+            if self.documents.unfinished.contains_key(&path) {
+                // Its next change makes it due again.
+                continue;
+            }
             if self.rendering.jobs.contains_key(&path) || self.files.is_stuck(&path) {
                 left.push(path);
                 continue;
@@ -266,8 +271,11 @@ impl Space {
 
     /// Returns the value that belongs in the file of a document. `None` if it is deleted. Also
     /// `None` if drafts and newer changes exist together: the file changes once the drafts are
-    /// signed.
+    /// signed. The same holds while only a part of an edit is here.
     fn settled_value(&mut self, cx: &Context, path: &RelPath) -> Option<Value> {
+        if self.documents.unfinished.contains_key(path) {
+            return None;
+        }
         let value = self.document(cx, path).ok()?.value(Path::root())?;
         let is_last = match self.drafts.of(path).last().map(|(_, draft)| &draft.edit) {
             Some(Edit::Document { value: last, .. }) => last.as_ref() == Some(&value),

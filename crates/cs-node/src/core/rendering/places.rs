@@ -17,6 +17,10 @@ const HAS_DIRECTORY: &str = "a document and a directory have this name, and the 
 const IS_BELOW_FILE: &str = "this document has no file, since a file is where its directory would be; `cosync get` and \
                              `put` use the document. Rename that file, and the document appears";
 
+/// Shown for a document of which only a part of an edit is here.
+const UNFINISHED: &str = "only a part of a large edit has arrived, so the folder has the version before it. \
+     If its device does not come back, run `cosync restore` for this document";
+
 impl Space {
     /// Whether the folder has, or is about to have, something at a path that is not the file of a
     /// document.
@@ -49,7 +53,8 @@ impl Space {
     pub(crate) fn hidden_documents(&self) -> impl Iterator<Item = (&RelPath, &str)> {
         let documents = self.documents.iter().filter(|_| self.files.state != FolderState::None);
         let documents = documents.filter(|(path, _)| !is_reserved(path));
-        documents.filter_map(|(path, _)| Some((path, self.obstacle(path)?)))
+        let unfinished = self.documents.unfinished.keys().map(|path| (path, UNFINISHED));
+        documents.filter_map(|(path, _)| Some((path, self.obstacle(path)?))).chain(unfinished)
     }
 
     /// Checks the documents near a path again, after a file appeared or disappeared there.

@@ -5,22 +5,28 @@
 //! would have it: with its own value in each such place.
 
 use cs_crdt::{Actor, Candidate, Conflict, Document, Explanation, Path};
-use cs_identity::{NodeId, OpId, Signed};
+use cs_identity::{NodeId, OpId, Rights, Signed};
 use cs_store::Operation;
 use serde_json::Value;
 
 use crate::api::{COMMON_VERSION, Problem, ProblemCode, Version};
 use crate::core::commands::not_found;
 use crate::core::context::Context;
+use crate::core::merging::beside::beside;
+use crate::core::merging::rules::Rule;
+use crate::core::rendering::document;
 use crate::core::rendering::text;
 use crate::core::space::Space;
+use crate::core::space::documents::past;
 use crate::core::space::report::show;
+use crate::core::space::version;
 use crate::folder::RelPath;
 use crate::json;
 
 /// A document with the values that one device chose where two disagree.
 #[derive(Debug)]
 pub(crate) struct Side {
+    id: OpId,
     pub(crate) version: Version,
     value: Value,
     /// For each place in conflict, the value of this side.
@@ -91,6 +97,7 @@ impl Space {
             unix_ms = unix_ms.max(own.and_then(|own| own.unix_ms).unwrap_or(0));
             chosen.push((place.clone(), side.candidate.clone()));
         }
+        let Actor(actor) = author;
         let is_theirs = |device: NodeId| author.is_of(Actor(*device.as_bytes()));
         let newest = changes.iter().rev().find(|change| is_theirs(self.device_of(&change.author)));
         let author = newest.map(|change| self.device_of(&change.author));
@@ -102,7 +109,7 @@ impl Space {
             unix_ms: unix_ms.max(newest.map_or(0, |change| change.clock >> 16)),
             what: value.to_string(),
         };
-        Side { version, value, chosen }
+        Side { id: newest.map_or(OpId::from_bytes(actor), |change| change.id()), version, value, chosen }
     }
 
     /// Decides all conflicts of a document. Returns the ID of the version that stays.
@@ -118,19 +125,46 @@ impl Space {
             "mine" => sides.iter().find(|side| side.version.mine),
             "theirs" => sides.iter().filter(|side| !side.version.mine).max_by_key(newest),
             "newest" => sides.iter().max_by_key(newest),
+            "both" => sides.first(),
             id => sides.iter().find(|side| !id.is_empty() && side.version.id.starts_with(id)),
         };
         let side = side.ok_or_else(|| {
             not_found(
                 format!("`{}` has no such version.", show(path)),
-                "Choose `mine`, `theirs`, `newest` or an ID that `cosync conflicts show` lists.",
+                "Choose `mine`, `theirs`, `newest`, `both` or an ID that `cosync conflicts show` lists.",
             )
         })?;
         self.may_decide(cx)?;
+        for other in sides.iter().skip(1).filter(|_| keep == "both") {
+            self.put(cx, &beside(path, &other.id)?, &document(&other.value)?)?;
+        }
         self.edit(cx, path, "", |tx, _| {
             side.chosen.iter().try_for_each(|(place, chosen)| tx.resolve(place.clone(), chosen))
         })?;
         Ok(side.version.id.clone())
+    }
+
+    /// Decides the conflicts for which people have set a rule. The author of the newest change does so.
+    pub(crate) fn decide_by_rules(&mut self, cx: &mut Context) {
+        let is_mine = |path: &&RelPath| {
+            self.documents
+                .entry(path)
+                .and_then(|entry| entry.author)
+                .is_some_and(|author| self.is_own(&author))
+        };
+        let choice = |path: &RelPath| match self.merge_rule(path) {
+            Rule::Newest => Some((path.clone(), "newest")),
+            Rule::KeepBoth => Some((path.clone(), "both")),
+            _ => None,
+        };
+        for (path, keep) in
+            self.documents.in_conflict.iter().filter(is_mine).filter_map(choice).collect::<Vec<_>>()
+        {
+            if self.may_sign(cx) && self.rights_of(cx, &cx.me).contains(Rights::WRITE) {
+                // If this fails, the conflict stays for a person.
+                let _ = self.choose_side(cx, &path, keep);
+            }
+        }
     }
 
     /// Ends all conflicts of a document with a text that the user wrote for the version in `seen`.
@@ -178,15 +212,8 @@ impl Space {
         named: Option<&str>,
     ) -> Result<(Version, Vec<u8>), Problem> {
         if named == Some(COMMON_VERSION)
-            && let Some(mut side) = self.sides(cx, path).pop()
+            && let Some(side) = self.common_side(cx, path)
         {
-            // The sides have everything in common but the places in conflict.
-            for (place, _) in &side.chosen {
-                side.value
-                    .pointer_mut(&place.to_string())
-                    .into_iter()
-                    .for_each(|it| *it = "(in conflict)".into());
-            }
             return Ok((side.version.clone(), side.text()));
         }
         let is_named =
@@ -223,10 +250,23 @@ impl Space {
         Ok((version, text::rewrite(&[], &value)))
     }
 
-    /// Returns the change of a document that came before `version`.
-    pub(crate) fn document_before(&self, cx: &Context, path: &RelPath, version: &str) -> Option<String> {
+    /// Returns a document with the values that its places in conflict had before.
+    fn common_side(&self, cx: &Context, path: &RelPath) -> Option<Side> {
+        let mut sides = self.sides(cx, path);
         let changes = self.document_changes(cx, path).ok()?;
-        let at = changes.iter().position(|change| change.id().to_string() == version)?;
-        changes.get(at.checked_sub(1)?).map(|change| change.id().to_string())
+        let pasts = sides.iter().map(|side| past(&changes, [side.id].into()));
+        let common = version::Version { heads: pasts.reduce(|a, b| &a & &b)?, ..Default::default() };
+        let before = json::from_document(&self.value_at(cx, path, &common).ok()?);
+        let mut value = sides.first()?.value.clone();
+        for place in sides.first()?.chosen.iter().map(|(place, _)| place.to_string()) {
+            // With the value of a side, a merge would take the other side without a question.
+            let old = before
+                .pointer(&place)
+                .filter(|old| sides.iter().all(|side| side.value.pointer(&place) != Some(old)));
+            if let Some(shown) = value.pointer_mut(&place) {
+                *shown = old.cloned().unwrap_or_else(|| "(in conflict)".into());
+            }
+        }
+        Some(Side { value, ..sides.pop()? })
     }
 }

@@ -28,6 +28,13 @@ use crate::folder::RelPath;
 /// edit becomes several changes.
 const MAX_CHANGE: usize = MAX_SEALED - (8 << 10);
 
+/// The counter in the hybrid clock of a change whose edit goes on in another change (NODE-27). Older
+/// nodes refuse any new field in an operation, but take this as a time.
+const GOES_ON: u64 = 0xffff;
+
+/// An older node can reach that counter by chance. So it counts only for changes of this many bytes.
+const LEAST_PART: usize = 1 << 10;
+
 /// The most documents that are kept open. One more closes the one that was opened first.
 const MAX_OPEN: usize = 64;
 
@@ -75,6 +82,8 @@ pub(crate) struct Documents {
     changed: BTreeSet<RelPath>,
     /// Documents with places for which two devices have chosen different values.
     pub(crate) in_conflict: BTreeSet<RelPath>,
+    /// Documents of which only the first changes of an edit are here, with the last of these changes.
+    pub(crate) unfinished: BTreeMap<RelPath, BTreeSet<OpId>>,
 }
 
 impl Documents {
@@ -89,6 +98,12 @@ impl Documents {
         if deletes(change) {
             entry.deletions.insert(operation.id());
         }
+        let mut parts = self.unfinished.remove(path).unwrap_or_default();
+        parts.retain(|part| !superseded.contains(part));
+        parts.extend(
+            (operation.clock & GOES_ON == GOES_ON && change.len() >= LEAST_PART).then(|| operation.id()),
+        );
+        self.unfinished.extend((!parts.is_empty()).then(|| (path.clone(), parts)));
         self.changed.insert(path.clone());
         if operation.clock > entry.clock {
             (entry.clock, entry.author) = (operation.clock, Some(operation.author));
@@ -429,8 +444,13 @@ impl Space {
         changes: Vec<Vec<u8>>,
         mut deps: Vec<OpId>,
     ) -> Result<(), Fault> {
-        for change in changes {
-            deps = vec![self.sign(cx, Body::Json { path: path.clone(), change }, deps)?];
+        let blind = self.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
+        let own_end = self.own_end(cx, document_id(KIND_JSON, &blind)).map(|end| end.id);
+        let mut clock = self.latest(cx, &[&deps, own_end.as_slice()].concat()).unwrap_or(0);
+        for (left, change) in (0..changes.len()).rev().zip(changes) {
+            clock = cx.tick().max(clock + 1);
+            clock = if left > 0 { clock | GOES_ON } else { clock + u64::from(clock & GOES_ON == GOES_ON) };
+            deps = vec![self.sign_at(cx, Body::Json { path: path.clone(), change }, deps, clock)?];
         }
         Ok(())
     }
@@ -446,7 +466,7 @@ fn blank(cx: &Context) -> Document {
 }
 
 /// Returns `seen` and all changes before those. `changes` must be in causal order.
-fn past(changes: &[Signed<Operation>], mut seen: BTreeSet<OpId>) -> BTreeSet<OpId> {
+pub(crate) fn past(changes: &[Signed<Operation>], mut seen: BTreeSet<OpId>) -> BTreeSet<OpId> {
     for change in changes.iter().rev() {
         if seen.contains(&change.id()) {
             seen.extend(change.deps.iter().chain(&change.backlink));

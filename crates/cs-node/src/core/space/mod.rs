@@ -107,7 +107,7 @@ pub(crate) enum Fault {
     Report,
     #[error("no key of this space is known here yet")]
     NoKey,
-    #[error("it is larger than an operation may be, or its path deeper than 255 names")]
+    #[error("it is too large: a text in a document has at most 248 KiB, and a path 255 names")]
     TooLarge,
     #[error("the disk takes no writes")]
     Disk,

@@ -156,13 +156,26 @@ impl Space {
             Some(prefix) => changes.iter().rposition(|(id, _)| id.to_string().starts_with(prefix)),
             None => before_last_edit(&changes),
         };
-        let Some(last) = last else { return Ok(None) };
+        let Some(last) = last else {
+            // The first edit of a document can only be undone while it is incomplete.
+            let is_undone = version.is_none()
+                && self.documents.unfinished.contains_key(path)
+                && self.delete_document(cx, path)?;
+            return Ok(changes.first().filter(|_| is_undone).map(|(id, _)| *id));
+        };
         let last = changes[last].0;
         match self.read_document(cx, path, Some(last))?.value(cs_crdt::Path::root()) {
             Some(then) => self.put(cx, path, &then)?,
             None => self.delete_document(cx, path)?,
         };
         Ok(Some(last))
+    }
+
+    /// Returns the last change of a document before the edit that `version` belongs to.
+    pub(crate) fn document_before(&self, cx: &Context, path: &RelPath, version: &str) -> Option<String> {
+        let changes = self.past(cx, KIND_JSON, path, false).ok()?;
+        let at = changes.iter().position(|(id, _)| id.to_string() == version)?;
+        Some(changes[before_last_edit(&changes[..=at])?].0.to_string())
     }
 
     /// Returns the changes of a path in order: all that can be decrypted, or only those that count.

@@ -441,7 +441,7 @@ impl Space {
         if let Some([why, advice]) = self.lost_access(cx) {
             findings.say(Level::Problem, why.into(), Some(advice));
         } else if self.keeps.is_some() {
-            let finding = "This device stores the space for its members, and cannot read it.";
+            let finding = "This device stores the space for others, and cannot read it.";
             findings.say(Level::Fine, finding.into(), None);
             let rebuilt = self.rebuilt_shards();
             if rebuilt > 0 {

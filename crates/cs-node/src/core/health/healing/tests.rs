@@ -117,10 +117,10 @@ fn a_folder_that_fails_or_is_not_watched_is_reported_until_it_works() {
     lab.is_healed(found, "after 5 s");
 
     let found = "The system did not report changes in the folder";
-    lab.core.set_folder_notice(&space, Some("too many directories".to_owned()));
+    lab.core.set_folder_notice(&space, Some("too many directories".to_owned()), false);
     lab.is_open(found);
     lab.wait(120 * SECOND);
-    lab.core.set_folder_notice(&space, None);
+    lab.core.set_folder_notice(&space, Some("a bad line in the ignore file".to_owned()), true);
     lab.is_healed(found, "after 2 min");
 }
 
