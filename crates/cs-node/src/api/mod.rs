@@ -38,11 +38,11 @@ pub use logs::{LogLine, Logs};
 pub use net::{Net, NetCount, NetHolder, NetHub, NetPath, NetRelay, NetSession, PortMapping};
 pub use parts::{Arrival, Freed, Stays};
 pub use pausing::Pause;
-pub use people::{Device, Invitation, InviteWith, Invited, Member, PathPolicy, RECOVERY_KEY, Trust};
+pub use people::{Access, Device, Invitation, InviteWith, Invited, Member, PathPolicy, RECOVERY_KEY, Trust};
 pub use problem::{Problem, ProblemCode};
 pub use purging::{Purge, PurgeMember};
 pub use reply::Reply;
-pub use request::{Access, Request};
+pub use request::Request;
 pub use status::{DeviceHolding, Keeps, PathProblem, Peer, Space, SpaceState, Status};
 pub use versions::{COMMON_VERSION, Difference, DifferentPlace, FileContent};
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Access, DeviceHolding};
+use super::DeviceHolding;
 
 /// [`Member::called`] of a recovery key. The key counts as a member, but is not a device.
 pub const RECOVERY_KEY: &str = "recovery key";
@@ -90,6 +90,19 @@ pub struct InviteWith {
     /// When the access of the invited device ends, as Unix time in milliseconds. `None` for never.
     #[serde(default)]
     pub until_unix_ms: Option<u64>,
+}
+
+/// The rights of an invited device.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Access {
+    /// Read. Every device refuses its changes.
+    Read,
+    /// Read and write.
+    #[default]
+    Write,
+    /// Read, write, invite and revoke.
+    Manage,
 }
 
 /// A new invitation.

@@ -172,6 +172,15 @@ pub enum Reply {
         /// The newest first.
         purges: Vec<Purge>,
     },
+    /// To `ThisDevice`.
+    ThisDevice {
+        /// Its name: the one that the user gave it, or otherwise its own.
+        name: Option<String>,
+        /// Whether a new device can find this one by a short code. That takes a local network, a
+        /// bootstrap node or a hub.
+        is_found_by_code: bool,
+    },
+
     /// To requests without another reply.
     Done {
         /// A sentence that says what was done.

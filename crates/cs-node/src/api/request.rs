@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{DhtAsk, Direction, InviteWith, Ours, Times, Trust};
+use super::{Access, DhtAsk, Direction, InviteWith, Ours, Times, Trust};
 
 /// A request to the node. Paths inside a space are UTF-8, with `/` between components.
 ///
@@ -586,21 +586,11 @@ pub enum Request {
     HealthOfAll,
     /// Returns the node's network: its NAT, mapped port, relays, and the paths of its sessions.
     Net,
+    /// Returns the name of this device, and how new devices can find it.
+    ThisDevice,
+
     /// Sends a request to the DHT.
     Dht(DhtAsk),
     /// Stops the node in an orderly way.
     Stop,
-}
-
-/// The rights of an invited device.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Access {
-    /// Read. Every device refuses its changes.
-    Read,
-    /// Read and write.
-    #[default]
-    Write,
-    /// Read, write, invite and revoke.
-    Manage,
 }

@@ -7,7 +7,7 @@ use qrcode::render::unicode::Dense1x2;
 use qrcode::{EcLevel, QrCode};
 
 use crate::cli::args::Invite;
-use crate::cli::client::Client;
+use crate::cli::client::{Client, Line};
 use crate::cli::{live, show, words};
 
 /// `cosync invite`.
@@ -35,29 +35,39 @@ pub(crate) async fn invite(client: &Client, invite: Invite) -> Result<(), Proble
     if !head.is_empty() {
         head.push('\n');
     }
-    print(client, &reply, &head, invite.qr, true)
+    print(client, &client.line(), &reply, &head, invite.qr).await
 }
 
 /// Prints an invitation below `head`. The short code is left out if no device can find it.
-pub(crate) fn print(
+pub(crate) async fn print(
     client: &Client,
+    line: &Line,
     reply: &Reply,
     head: &str,
     qr: bool,
-    is_code_found: bool,
 ) -> Result<(), Problem> {
     let Reply::Invited(invited) = reply else { return client.out.reply(reply) };
     if client.out.is_json() {
         return client.out.reply(reply);
     }
-    let code = if is_code_found { show::code(invited, words::now_ms()) } else { String::new() };
-    let mut text = format!("{head}{}\n", show::whole_invitation(invited));
+    let (whole, code) = if is_found_by_code(line).await {
+        (show::whole_invitation(invited), show::code(invited, words::now_ms()))
+    } else {
+        (show::only_invitation(invited, words::now_ms()), String::new())
+    };
+    let mut text = format!("{head}{whole}\n");
     if let Some(picture) = qr_code(invited)
         && (qr || has_room(&[&text, &picture, &code]))
     {
         text.push_str(&format!("{picture}\n\n"));
     }
     client.out.text(&format!("{text}{code}"))
+}
+
+/// Returns whether a new device can find this one by a short code. An older node does not say, and
+/// is assumed to be found.
+pub(crate) async fn is_found_by_code(line: &Line) -> bool {
+    !matches!(line.ask(Request::ThisDevice).await, Ok(Reply::ThisDevice { is_found_by_code: false, .. }))
 }
 
 /// Returns whether standard output is a terminal that can show all of these texts at once.

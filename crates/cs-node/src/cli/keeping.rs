@@ -6,7 +6,7 @@ use crate::cli::args::{Command, Keep};
 use crate::cli::client::{Client, Line};
 use crate::cli::live::{self, Live};
 use crate::cli::words::{count, safe as printable, size, table, when};
-use crate::cli::{place, request, show, start, words};
+use crate::cli::{invited, place, request, show, start, words};
 use crate::input;
 
 /// `cosync keep`.
@@ -41,13 +41,17 @@ pub(crate) async fn invite(client: &Client, space: Option<String>, expires_s: u6
     if client.out.is_json() {
         return client.out.reply(&reply);
     }
+    let (ticket, other) = if invited::is_found_by_code(&client.line()).await {
+        let other = " If it is not found from that machine's network, use this instead:";
+        (&invited.code, format!("{other}\n\n  {}", invited.invitation))
+    } else {
+        (&invited.invitation, String::new())
+    };
     client.out.text(&format!(
-        "To store `{}` on another machine, which cannot read it, run this there:\n\n  cosync keep {} --room 100GB\n\n\
-         The code works once, and ends {}. If it is not found from that machine's network, use this instead:\n\n  {}\n",
+        "To store `{}` on another machine, which cannot read it, run this there:\n\n  \
+         cosync keep {ticket} --room 100GB\n\nIt works once, and ends {}.{other}\n",
         printable(&invited.name),
-        invited.code,
         when(invited.expires_unix_ms, words::now_ms()),
-        invited.invitation,
     ))
 }
 

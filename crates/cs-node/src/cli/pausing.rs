@@ -74,7 +74,12 @@ pub(crate) async fn status(client: &Client) -> Result<(), Problem> {
     let Ok(Reply::Pauses { pauses }) = client.ask(Request::Pauses).await else {
         return client.out.reply(&reply);
     };
-    let mut text = super::show::reply(&reply, now_ms());
+    let mut text = match (&reply, client.ask(Request::ThisDevice).await) {
+        (Reply::Status(status), Ok(Reply::ThisDevice { name, .. })) => {
+            super::show::status(status, name.as_deref(), now_ms())
+        }
+        _ => super::show::reply(&reply, now_ms()),
+    };
     if !pauses.is_empty() {
         text.push_str(&format!("\n{}", self::pauses(&pauses)));
     }

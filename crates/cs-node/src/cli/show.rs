@@ -16,7 +16,7 @@ pub(crate) const ROUNDING_MS: u64 = 30_000;
 /// Returns the whole text of a reply, with its line breaks.
 pub(crate) fn reply(reply: &Reply, now_ms: u64) -> String {
     match reply {
-        Reply::Status(status) => self::status(status, now_ms),
+        Reply::Status(status) => self::status(status, None, now_ms),
         Reply::Invited(invited) => invitation(invited, now_ms),
         Reply::Joined { name, .. } => format!("Joined `{}`.\n", safe(name)),
         Reply::Comparison(comparison) => comparison::summary(comparison),
@@ -55,17 +55,18 @@ pub(crate) fn reply(reply: &Reply, now_ms: u64) -> String {
         }
         Reply::Freed(freed) => parts::freed(freed),
         // No command prints these.
-        Reply::Absent(_) | Reply::Layout(_) | Reply::Chunk { .. } => String::new(),
+        Reply::Absent(_) | Reply::Layout(_) | Reply::Chunk { .. } | Reply::ThisDevice { .. } => String::new(),
         Reply::Purges { purges } => purging::text(purges),
         Reply::Changes { events, .. } => events.iter().map(watch::shown).collect(),
         Reply::Done { message } => format!("{}\n", safe(message)),
     }
 }
 
-fn status(status: &Status, now_ms: u64) -> String {
+/// Returns the state of a node. Without a `name`, the device is shown by its host name.
+pub(crate) fn status(status: &Status, name: Option<&str>, now_ms: u64) -> String {
     let listen = if status.listen.is_empty() { "nowhere".to_owned() } else { status.listen.join(", ") };
     let host = rustix::system::uname();
-    let host = safe(&host.nodename().to_string_lossy());
+    let host = safe(name.unwrap_or(&host.nodename().to_string_lossy()));
     let mut text = format!("device     {host}, {}\nlistening  {listen}\n", status.node);
     for join in &status.joining {
         text.push_str(&format!("joining    {join}\n"));
@@ -251,14 +252,23 @@ pub(crate) fn whole_invitation(invited: &Invited) -> String {
     )
 }
 
-/// Returns the command for a device in the same network.
 pub(crate) fn code(invited: &Invited, now_ms: u64) -> String {
-    let left = (invited.expires_unix_ms + ROUNDING_MS).saturating_sub(now_ms);
+    let terms = terms(invited, now_ms);
     format!(
-        "On the other device, in the same network, type this (good for {}, works once):\n\n  cosync join {}\n",
-        exact_span(Duration::from_millis(left)),
-        invited.code,
+        "On the other device, in the same network, type this ({terms}):\n\n  cosync join {}\n",
+        invited.code
     )
+}
+
+/// Returns the command for any device, for the case that none can find the short code.
+pub(crate) fn only_invitation(invited: &Invited, now_ms: u64) -> String {
+    let terms = terms(invited, now_ms);
+    format!("On the other device, run this ({terms}):\n\n  cosync join {}\n", invited.invitation)
+}
+
+fn terms(invited: &Invited, now_ms: u64) -> String {
+    let left = (invited.expires_unix_ms + ROUNDING_MS).saturating_sub(now_ms);
+    format!("good for {}, works once", exact_span(Duration::from_millis(left)))
 }
 
 fn entries(entries: &[Entry], now_ms: u64) -> String {

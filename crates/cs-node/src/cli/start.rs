@@ -47,17 +47,14 @@ pub(crate) async fn share(client: &Client, share: Share) -> Result<(), Problem> 
         expires_s: share.access.expires.as_secs(),
         history: share.access.history,
     };
-    let config = Config::read(&client.home.config())?;
-    let has_bootstrap = !share.node.bootstrap.is_empty() || !config.bootstrap.is_empty();
-    let is_code_found =
-        client.is_running().await || has_bootstrap || !share.node.no_lan && (share.node.lan || config.lan);
+
     with_node(client, &share.node, share.wait.no_wait, async |line: &Line, _live: &mut Live| {
         let reply = live::patiently(client.out, "scanning the folder", line.ask(request)).await?;
         let name =
             if let Reply::Invited(invited) = &reply { words::safe(&invited.name) } else { String::new() };
         let until = if matches!(line, Line::Own(_)) { format!("{UNTIL}\n") } else { String::new() };
         let head = format!("Sharing {} as `{name}`.\n{until}\n", words::safe(&folder));
-        invited::print(client, &reply, &head, share.qr, is_code_found)
+        invited::print(client, line, &reply, &head, share.qr).await
     })
     .await
 }

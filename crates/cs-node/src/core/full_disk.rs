@@ -28,6 +28,7 @@ pub(crate) fn is_question(request: &Request) -> bool {
         | Request::Devices
         | Request::Doctor { .. }
         | Request::Net
+        | Request::ThisDevice
         | Request::Health
         | Request::Logs { .. }
         | Request::Safe { .. }

@@ -292,6 +292,11 @@ impl<D: Disk> NodeCore<D> {
         self.node.set_utc_offset(seconds);
     }
 
+    /// Sets whether the driver announces this node in the local network. The default is `true`.
+    pub fn set_on_lan(&mut self, is_on_lan: bool) {
+        self.node.discovery.is_on_lan = is_on_lan;
+    }
+
     /// Sets whether the network is metered. Content then waits, unless the user allows it on such
     /// networks. By default the network is not metered.
     pub fn set_metered(&mut self, is_metered: bool) {

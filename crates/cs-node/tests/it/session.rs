@@ -252,6 +252,29 @@ fn an_invitation_for_people_names_the_command_and_draws_a_code_on_request() {
 }
 
 #[test]
+fn a_short_code_is_offered_only_by_a_node_that_can_be_found_by_it() {
+    let lab = Lab::new();
+    for (role, commands) in [("auto", 1), ("bootstrap", 2)] {
+        let node = lab.node(role);
+        node.up(&["--role", role]);
+        let folder = tempfile::tempdir().unwrap();
+        for words in [&["share", folder.path().to_str().unwrap()][..], &["invite"]] {
+            let out = node.run(words).out;
+            assert_eq!(out.matches("  cosync join ").count(), commands, "{out}");
+        }
+    }
+}
+
+#[test]
+fn status_calls_this_device_by_the_name_that_the_user_gave_it() {
+    let lab = Lab::new();
+    let (a, _b) = pair(&lab, &[]);
+    a.json(&["name", a.json(&["status"])["node"].as_str().unwrap(), "attic"]);
+    let out = a.run(&["status"]).out;
+    assert!(out.starts_with("device     attic, "), "{out}");
+}
+
+#[test]
 fn what_a_node_counts_is_there_for_prometheus_with_names_as_text() {
     let lab = Lab::new();
     let a = lab.node("a");

@@ -153,6 +153,13 @@ impl Node {
         self.invite(id, Terms { history: None, ..terms })
     }
 
+    pub(crate) fn this_device(&self) -> Reply {
+        let discovery = &self.discovery;
+        let is_found_by_code =
+            discovery.is_on_lan || discovery.serves || !discovery.bootstrap_nodes().is_empty();
+        Reply::ThisDevice { name: self.cx.name_of(&self.cx.me), is_found_by_code }
+    }
+
     pub(crate) fn invite(&mut self, id: SpaceId, terms: Terms) -> Answer {
         self.spaces[&id].may_invite(&self.cx)?;
         let (secret, code) = self.invitations.make(&mut self.cx, id, terms);

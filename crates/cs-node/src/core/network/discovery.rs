@@ -105,6 +105,9 @@ pub(crate) struct Discovery {
     pub(crate) public: PublicHubs,
     /// Whether this node is a hub for strangers.
     pub(crate) serves: bool,
+
+    /// Whether the driver announces this node in the local network.
+    pub(crate) is_on_lan: bool,
     pub(crate) bootstrap: Vec<Contact>,
     pub(crate) lookups: BTreeMap<LookupId, Purpose>,
     /// The address that a router maps to this node.
@@ -161,6 +164,7 @@ impl Discovery {
             hubs,
             public,
             serves,
+            is_on_lan: true,
             mapped: None,
             bootstrap,
             lookups: BTreeMap::new(),
