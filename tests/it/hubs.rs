@@ -17,7 +17,16 @@ fn net(world: &mut World, node: usize) -> Net {
 #[test]
 fn when_half_of_the_hubs_die_every_leaf_has_another_one_within_30_s() {
     let nodes: usize = std::env::var("COSYNC_NODES").map_or(60, |number| number.parse().unwrap());
-    let hubs = nodes / 10;
+    half_of_the_hubs_die(nodes, nodes / 10);
+}
+
+/// Each hub knows only some of the others, and is told of many dead ones.
+#[test]
+fn many_hubs_form_one_tree_again_when_half_of_them_die() {
+    half_of_the_hubs_die(101, 100);
+}
+
+fn half_of_the_hubs_die(nodes: usize, hubs: usize) {
     let mut world = World::new(1, nodes, Weather::default());
     (1..hubs).for_each(|hub| world.be_hub(hub));
     (hubs..nodes).for_each(|leaf| world.hide(leaf));
@@ -44,6 +53,7 @@ fn when_half_of_the_hubs_die_every_leaf_has_another_one_within_30_s() {
     loop {
         world.run_for(10 * SECOND).unwrap();
         let counted = net(&mut world, leaf).network;
+
         if counted.as_ref().is_some_and(|all| all.hubs == hubs && all.nodes.abs_diff(nodes) <= nodes / 50) {
             return;
         }

@@ -13,7 +13,8 @@
 //! hubs, which others named and which they have not reached yet. A leaf does so every 2 min, or
 //! every 30 s while it has named hubs. A hub does so every 15 s. Both do so every 10 s in the first
 //! 5 min of a role. Until all named hubs were probed, a node that knows 16 or more hubs does not
-//! ask for more names. Otherwise names would arrive faster than they are checked.
+//! ask for more names. Otherwise names would arrive faster than they are checked. Only a lead
+//! without a parent always asks, because the answer also names the root.
 
 use core::time::Duration;
 
@@ -387,8 +388,9 @@ impl Roles {
         let stalest = || self.hubs.stalest(|id| self.is_asked(id) || (!asks && self.is_attached(id)));
         if let Some(id) = chosen.or_else(stalest) {
             // A hub that is only measured is not asked for names, unless few are known. The
-            // receiver must check each name.
-            self.probe(id, self.attach_to(&id), asks || self.hubs.len() < FEW);
+            // receiver must check each name. A root always asks: there may be another one.
+            let is_root = self.is_lead && self.home.is_none();
+            self.probe(id, self.attach_to(&id), asks || is_root || self.hubs.len() < FEW);
         }
         self.improve();
     }

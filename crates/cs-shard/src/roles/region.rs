@@ -94,7 +94,8 @@ impl Roles {
                 self.send(former, &RolesMessage::Detach);
             }
             self.attached.clear();
-            self.probe(id, Attach::Home, false);
+            // A former root refuses, and its answer names the new one.
+            self.probe(id, Attach::Home, self.is_lead);
         }
     }
 
