@@ -14,7 +14,7 @@ use crate::{
 /// author in hexadecimal.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Id {
-    /// The author.
+    /// The actor that made the edit.
     pub actor: Actor,
     /// The author's number for it, from 1.
     pub counter: u64,

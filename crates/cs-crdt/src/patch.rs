@@ -17,55 +17,55 @@ use crate::{
 pub enum Patch {
     /// The place now shows `value`, whether something was there or not.
     Put {
-        /// Where. The root means the whole document.
+        /// The path of the place. The root means the whole document.
         path: Path,
-        /// The new value.
+        /// The value that replaces all that was there.
         value: Value,
     },
     /// The member is gone.
     Remove {
-        /// Where.
+        /// The path of the member, which ends with its key.
         path: Path,
     },
     /// Elements came into an array.
     Insert {
-        /// The array.
+        /// The path of the array.
         path: Path,
         /// The index that the first of them gets.
         index: usize,
-        /// The elements.
+        /// The new elements, in order.
         values: Vec<Value>,
     },
     /// Elements of an array are gone.
     Delete {
-        /// The array.
+        /// The path of the array.
         path: Path,
-        /// Which.
+        /// The indexes that the removed elements had.
         range: Range<usize>,
     },
     /// An element of an array moved.
     Move {
-        /// The array.
+        /// The path of the array.
         path: Path,
-        /// Where it was.
+        /// The index of the element before the move.
         from: usize,
-        /// Where it is.
+        /// The index of the element after the move.
         to: usize,
     },
     /// Text was edited, in Unicode scalar values.
     Splice {
-        /// The text.
+        /// The path of the text.
         path: Path,
-        /// The removed characters.
+        /// The indexes that the removed characters had. Empty for an insertion.
         range: Range<usize>,
         /// The new text in their place.
         text: String,
     },
     /// The marks of a text are now these. JSON does not show them.
     Marks {
-        /// The text.
+        /// The path of the text.
         path: Path,
-        /// All its marks.
+        /// All marks of the text. They replace the earlier ones.
         marks: Vec<MarkSpan>,
     },
 }

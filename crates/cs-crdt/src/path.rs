@@ -22,26 +22,26 @@ pub enum Step {
 pub struct Path(pub Vec<Step>);
 
 impl Path {
-    /// The document itself.
+    /// The empty path, which names the whole document.
     pub const fn root() -> Self {
         Self(Vec::new())
     }
 
-    /// This path and then a key.
+    /// Appends the key of a map's member.
     #[must_use]
     pub fn key(mut self, key: &str) -> Self {
         self.0.push(Step::Key(key.into()));
         self
     }
 
-    /// This path and then an index.
+    /// Appends the index of a list's element.
     #[must_use]
     pub fn index(mut self, index: usize) -> Self {
         self.0.push(Step::Index(index));
         self
     }
 
-    /// This path and then a tree's node, or a list's element by its name.
+    /// Appends the name of a tree's node or of a list's element.
     #[must_use]
     pub fn node(mut self, id: Id) -> Self {
         self.0.push(Step::Node(id));

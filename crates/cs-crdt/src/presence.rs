@@ -39,7 +39,7 @@ pub const MAX_PRESENT: usize = 1024;
 #[derive(Clone, Debug)]
 pub struct Presence {
     me: Actor,
-    /// Of the latest own message.
+    /// The clock of the latest message that this participant made.
     clock: u64,
     others: BTreeMap<Actor, Seen>,
 }

@@ -13,7 +13,7 @@ impl Float {
         value.is_finite().then(|| Self(value.to_bits()))
     }
 
-    /// The number.
+    /// Returns the number, which is always finite.
     pub fn to_f64(self) -> f64 {
         f64::from_bits(self.0)
     }
@@ -62,7 +62,7 @@ pub enum Scalar {
 pub enum Value {
     /// A value without parts.
     Scalar(Scalar),
-    /// An array.
+    /// An array. Lists, sets and trees of a document are shown as arrays.
     Array(Vec<Self>),
     /// An object; keys are ordered by their bytes.
     Object(BTreeMap<String, Self>),

@@ -33,7 +33,7 @@ pub struct Candidate {
 /// [`Transaction::resolve`](crate::Transaction::resolve).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Conflict {
-    /// Where.
+    /// The path from the root to the place.
     pub path: Path,
     /// At least two; the first is the one shown.
     pub candidates: Vec<Candidate>,

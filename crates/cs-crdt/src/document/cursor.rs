@@ -30,7 +30,7 @@ pub struct Cursor {
 /// Part of a text or list that one author made at one time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Blame {
-    /// Which characters or elements.
+    /// The indexes of the characters or elements.
     pub range: Range<usize>,
     /// The name of the first one: its author and number.
     pub id: Id,
@@ -39,7 +39,7 @@ pub struct Blame {
     pub unix_ms: Option<u64>,
 }
 
-/// To send a cursor, such as in a [`Presence`](crate::Presence).
+/// Converts a cursor to a value that can be sent, for example in a [`Presence`](crate::Presence).
 impl From<&Cursor> for Value {
     fn from(cursor: &Cursor) -> Self {
         let step = |step: &Step| match step {
@@ -54,7 +54,7 @@ impl From<&Cursor> for Value {
 }
 
 impl Cursor {
-    /// The cursor that became this value.
+    /// Reads a cursor that was converted to a value. `None` if the value is not a cursor.
     pub fn from_value(value: &Value) -> Option<Self> {
         let Value::Array(place) = value.member("place")? else { return None };
         let step = |step: &Value| match step {

@@ -25,14 +25,14 @@ pub struct Entry<'a> {
     /// Whether it is an edit, an undo or a redo. Known only for this replica's own changes, since
     /// it is not sent to others.
     pub purpose: Purpose,
-    /// The change itself.
+    /// The encoded change, as [`Document::apply`] takes it.
     pub bytes: &'a [u8],
 }
 
 /// Why this replica made a change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Purpose {
-    /// To edit.
+    /// To make new edits: it is neither an undo nor a redo.
     #[default]
     Edit,
     /// To undo the change of this replica whose first dot has this counter.
@@ -230,7 +230,7 @@ impl Document {
         let mut past = Self::new(self.writer.name);
         past.state.actors = self.state.actors.clone();
         past.open(&self.history.as_ref()?.base).ok()?;
-        // The changes that waited then are in the history, from when they were applied.
+        // Changes that were waiting then appear later in the history, where they were applied.
         past.pending = crate::document::pending::Pending::default();
         Some(past)
     }

@@ -24,9 +24,9 @@ pub struct Obstacle {
 impl Document {
     /// Finds out why an edit at `path` returns
     /// [`EditError::WrongKind`](crate::EditError::WrongKind). `wanted` is the kind of value that
-    /// the edit needs: [`Kind::Text`] for a splice, [`Kind::Counter`] for an increment, `None` for
-    /// one that takes any kind, such as [`set`](crate::Transaction::set). Returns `None` if every
-    /// place on the way has a suitable kind.
+    /// the edit needs: [`Kind::Text`] for a splice, [`Kind::Counter`] for an increment. It is
+    /// `None` for an edit that takes any kind, such as [`set`](crate::Transaction::set). Returns
+    /// `None` if every place on the way has a suitable kind.
     pub fn obstacle(&self, path: impl Into<Path>, wanted: impl Into<Option<Kind>>) -> Option<Obstacle> {
         let path = path.into();
         let mut place = Path::root();

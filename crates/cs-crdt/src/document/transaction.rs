@@ -40,7 +40,7 @@ pub struct Transaction<'a> {
     pub(crate) renamed: alloc::collections::BTreeMap<Dot, Dot>,
     /// For an undo: the entries of `renamed` that it has replaced, to restore them if it fails.
     pub(crate) old_names: Vec<(Dot, Option<Dot>)>,
-    /// For an undo: items that it has removed, each to itself. No change removes one twice
+    /// For an undo: items that it has removed, each mapped to itself. No change removes one twice
     /// (CRDT-3).
     pub(crate) removed: crate::state::stretches::Stretches,
     /// Kinds that it dropped, with their places. No change drops one twice (CRDT-3).

@@ -46,7 +46,7 @@ pub(crate) struct Typing {
     first: u64,
     next: u64,
     presses: Vec<Press>,
-    /// All that was typed, end to end.
+    /// All typed characters, concatenated.
     text: String,
     changes: VecDeque<Vec<u8>>,
     /// A copy or a snapshot may have part of what was typed. Then a new change begins, since

@@ -34,9 +34,9 @@ pub enum Mismatch {
 /// schema.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Quarantined {
-    /// Where.
+    /// The path from the root to the hidden content.
     pub path: Path,
-    /// The hidden value.
+    /// The content that is not shown, as JSON.
     pub value: Value,
     /// The kind of the value.
     pub kind: Kind,

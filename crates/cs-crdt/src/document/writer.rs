@@ -166,8 +166,8 @@ impl Document {
     }
 }
 
-/// A derived actor has 16 bytes of the name, a digest of the whole name (4), the number of this
-/// derivation (4), and a digest that depends on the first change (8).
+/// A derived actor begins with 16 bytes of the name and a digest of the whole name (4 bytes). Then
+/// follow the number of this derivation (4) and a digest that depends on the first change (8).
 impl Actor {
     /// Whether this actor is `name`, or was derived from it when a document of that name was loaded
     /// or copied. See [`Document::actor`].

@@ -66,7 +66,7 @@ impl<'a> Column<'a> {
         Ok(self.last)
     }
 
-    /// Begins a run.
+    /// Reads the header of the next run.
     fn open(&mut self) -> Result<(), DecodeError> {
         let header = self.from.u64()?;
         self.left = header >> 1;

@@ -25,7 +25,6 @@ pub(crate) struct Form {
 }
 
 impl Forms {
-    /// Begins a map.
     pub(crate) fn open(&mut self) -> Form {
         if self.last.len() == self.depth {
             self.last.push(Vec::new());
@@ -35,7 +34,6 @@ impl Forms {
         Form { own: Vec::with_capacity(last.len()), last }
     }
 
-    /// Ends a map.
     pub(crate) fn close(&mut self, form: Form) {
         self.depth -= 1;
         if let Some(last) = self.last.get_mut(self.depth) {

@@ -17,7 +17,6 @@ use crate::{
     wire::{put_u64, write_scalar},
 };
 
-/// Columns being written.
 pub(crate) struct Sink {
     /// Local number of an author -> its number in the snapshot.
     numbers: Vec<u32>,

@@ -28,7 +28,6 @@ use crate::{
     wire::{MAX_COUNTER, MAX_DEPTH, MAX_KEY_BYTES, Reader, read_scalar},
 };
 
-/// Columns being read.
 pub(crate) struct Source<'a> {
     table: &'a [u32],
     context: &'a Context,

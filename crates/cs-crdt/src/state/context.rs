@@ -9,7 +9,7 @@ use crate::actor::Dot;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Context {
     last: Vec<u64>,
-    /// The sum of them, modulo 2^64.
+    /// The sum of all authors' counters, modulo 2^64.
     sum: u64,
 }
 

@@ -43,7 +43,6 @@ impl Dots {
         (false, gap.map_or(count, |(start, _)| count.min(start.counter - first.counter)))
     }
 
-    /// All stretches.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Dot, u64)> + '_ {
         self.0.iter().copied()
     }

@@ -63,9 +63,9 @@ pub struct MarkSpan {
 /// A part of a text whose characters have the same marks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RichRun {
-    /// The characters.
+    /// The characters, without formatting.
     pub text: String,
-    /// Their marks.
+    /// The value of each mark that covers them, by key.
     pub marks: BTreeMap<String, Scalar>,
 }
 
@@ -94,7 +94,6 @@ impl Anchor {
     }
 }
 
-/// One mark.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Mark {
     /// Higher than the rank of every mark of this text that its author had seen, so that the later

@@ -459,11 +459,11 @@ impl Slot {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct RareParts {
     pub(crate) folds: Folds,
-    /// Of the place's text.
+    /// The formatting of the place's text.
     pub(crate) marks: Marks,
-    /// Of the place's text.
+    /// The characters of the place's text that an undo brought back.
     pub(crate) returned: Returned,
-    /// Of the place's list.
+    /// The moved elements of the place's list.
     pub(crate) moves: Moves,
     pub(crate) tree: Tree,
     /// This place is a list's element that a hidden change inserted (CRDT-10).

@@ -89,7 +89,7 @@ pub(crate) struct Spot {
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Node {
-    /// Its creation, and moves and edits of it, as far as no removal has seen them.
+    /// The dots of its creation, moves and edits that no removal has seen.
     pub(crate) alive: Entries<()>,
     /// Spots that no later move has replaced.
     pub(crate) claims: Entries<()>,

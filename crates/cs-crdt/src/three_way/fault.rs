@@ -19,7 +19,7 @@ pub enum MergeError {
     /// A version is not JSON. Merge it as text.
     #[error("a version is not JSON: merge as text")]
     NotJson,
-    /// A version has a comment, which JSON has not. Merge it as text.
+    /// A version has a comment, which JSON does not allow. Merge it as text.
     #[error("a version has comments, which JSON does not allow: merge as text")]
     Comment,
     /// An object of a version has a key twice, so its meaning is not clear. Merge it as text.

@@ -20,7 +20,7 @@ pub struct Merged {
 /// A place that both sides changed, each in its own way.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Conflict {
-    /// Where it is.
+    /// The lines of a text, or the pointer to a JSON value.
     pub place: Place,
     /// The text of the common version there, for people to read. This and the next two are empty if
     /// the version has nothing there.
@@ -68,7 +68,7 @@ impl fmt::Display for Place {
 pub enum Keep {
     /// The left side: `mine`, if the caller's own version is on the left.
     Left,
-    /// The right side.
+    /// The right side: the other device's, if the caller's own version is on the left.
     Right,
     /// The lines of the left side, then those of the right. Refused for JSON, where a place has one
     /// value.
@@ -79,8 +79,8 @@ pub enum Keep {
 pub(crate) enum Part {
     /// Text on which both sides agree, or that only one side changed.
     Same(Vec<u8>),
-    /// Begins an entry of a list or an object that may become the first one. Has the space before
-    /// it if it is the first one, and otherwise.
+    /// Begins an entry of a list or an object that may become the first one. Holds two forms of the
+    /// space before it: for a first entry, and for a later one.
     Entry(Vec<u8>, Vec<u8>),
     Open(Open),
 }

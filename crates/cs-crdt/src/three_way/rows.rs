@@ -90,7 +90,7 @@ pub(crate) fn by_place(versions: [&Entries<'_>; 3], search: &mut Search) -> Opti
         let tail = a.iter().rev().zip(b.iter().rev()).take(rest).take_while(|(a, b)| a == b).count();
         let mine = left_names.get_mut(other.new.clone())?;
         let theirs = right_names.get_mut(hunk.new.clone())?;
-        // Names of the base go before new ones, on whichever side they are.
+        // If one side's items have names from the base, both sides use these, and not new ones.
         let is_named = other.old.len() == other.new.len() || hunk.old.len() != hunk.new.len();
         let (from, to) = if is_named { (mine, theirs) } else { (theirs, mine) };
         let (from_tail, to_tail) = (from.len() - tail, to.len() - tail);

@@ -225,8 +225,8 @@ fn greedy(old: &[u32], new: &[u32], steps_max: usize) -> Way {
     Way { runs: runs(&rows, x, y, old.len(), new.len()), end: (x, y), steps }
 }
 
-/// The positions that a number of edits reaches: the furthest old index on each diagonal k = x - y,
-/// for k from `-edits` in steps of 2.
+/// The positions that a number of edits reaches: the furthest old index on each diagonal k = x - y.
+/// k runs from `-edits` in steps of 2.
 struct Row {
     reached: Vec<Option<u32>>,
 }

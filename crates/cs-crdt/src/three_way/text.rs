@@ -114,10 +114,10 @@ impl<'h> Side<'h> {
         self.hunks.peek().map(|hunk| hunk.old.start)
     }
 
-    /// Takes the next hunk if it begins at `end` of the base or before, and returns its end. Some
-    /// insertions are the same edit at `end` and further down. Such a later one is also taken, if
-    /// the other side has the same lines at `end`, since the result would otherwise have them
-    /// twice. In this case, also returns where these lines begin in the other text.
+    /// Takes the next hunk if it begins at `end` of the base or before, and returns its end. An
+    /// insertion further down may have the same effect at `end`. It is also taken if the other side
+    /// has the same lines at `end`. Otherwise the result would have them twice. In this case, also
+    /// returns where these lines begin in the other text.
     fn take(&mut self, end: usize, base: &[u32], other: &[u32]) -> Option<(usize, Option<usize>)> {
         let hunk = self.hunks.peek()?;
         let same = || {

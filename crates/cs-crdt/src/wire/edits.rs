@@ -69,7 +69,7 @@ impl Change {
         if bytes.is_empty() { Ok(change) } else { Err(DecodeError::Leftover) }
     }
 
-    /// Encodes this change.
+    /// Returns the bytes that [`from_bytes`](Self::from_bytes) reads.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
@@ -448,8 +448,8 @@ fn read_target(from: &mut Reader<'_>, dot: u64) -> Result<Target, DecodeError> {
     Ok(Target { parent, left, right: read_origin(from, dot)? })
 }
 
-/// Rank, two ends, key, value. An end is 0 for the text's own, 1 and a dot for before it, 2 and a
-/// dot for after it.
+/// Writes rank, both ends, key and value. An end is 0 for the start or end of the text. Otherwise
+/// it is 1 (before) or 2 (after), and the dot of a character.
 fn write_mark(mark: &Mark, dot: u64, out: &mut Vec<u8>) {
     put_u64(mark.rank, out);
     for anchor in [mark.from, mark.to] {

@@ -119,7 +119,7 @@ impl Transaction<'_> {
             _ => {}
         }
         self.revive_parts(hops, was)?;
-        // A redo must not remove them, so this is no step of the undo.
+        // A redo must not remove them, so this is not recorded as a step of the undo.
         let steps = self.reverse.len();
         let result = kept.iter().try_for_each(|(hops, first, text)| self.bring_back(hops, *first, text));
         self.reverse.truncate(steps);

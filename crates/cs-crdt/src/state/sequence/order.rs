@@ -248,7 +248,6 @@ impl<C: Items> Sequence<C> {
     }
 }
 
-/// Crowds.
 impl<C: Items> Sequence<C> {
     /// Adds an item to its parent's crowd, if there is one. Returns the child before it.
     #[allow(clippy::option_option, reason = "outer: no crowd; inner: the first child")]

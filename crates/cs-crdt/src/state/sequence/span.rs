@@ -117,7 +117,6 @@ impl<C> Span<C> {
         self.names = Names::new(dot, Gap::new(Some(left), self.right()));
     }
 
-    /// Converts the items.
     pub(crate) fn into_kept<T: From<C>>(self) -> Span<T> {
         Span { names: self.names, items: self.items.into() }
     }

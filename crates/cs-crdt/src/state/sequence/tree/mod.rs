@@ -144,7 +144,6 @@ impl<C: Items> Tree<C> {
         .flatten()
     }
 
-    /// The last item.
     pub(crate) fn last(&self) -> Option<Place> {
         let leaf = self.last_leaf();
         let span = self.leaf(leaf)?.spans.len().checked_sub(1)?;
@@ -461,7 +460,6 @@ impl<C: Items> Tree<C> {
         self.relieve(Place { span: place.span + 1, offset: 0, ..place })
     }
 
-    /// Removes a span.
     pub(crate) fn remove(&mut self, place: Place) -> Option<Span<C>> {
         self.stay_near(place);
         let leaf = self.leaves.get_mut(place.leaf as usize)?;
