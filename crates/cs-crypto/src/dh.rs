@@ -9,8 +9,8 @@
 //!
 //! - Neither use helps an attacker against the other. In the random oracle model, signatures can be
 //!   simulated from the public key alone, and a key agreement only returns hashes of products.
-//!   Thormarker ("On using the same key pair for Ed25519 and an X25519 based KEM", eprint 2021/509)
-//!   proves this for a KEM that hashes both public keys, as HPKE's does. Noise and X3DH
+//!   Thormarker proves this for a KEM that hashes both public keys, as HPKE's does. See "On using
+//!   the same key pair for Ed25519 and an X25519 based KEM", eprint 2021/509. Noise and X3DH
 //!   authenticate both keys as well.
 //! - Inputs never collide. Everything signed begins with the length and name of its domain. Every
 //!   shared secret is hashed with labels of its own.
@@ -140,7 +140,7 @@ impl KeyPair {
         Self { secret, public }
     }
 
-    /// The public half.
+    /// Returns the public key, without computing it again.
     #[must_use]
     pub fn public(&self) -> &[u8; 32] {
         &self.public

@@ -135,7 +135,7 @@ impl Sealer {
     }
 }
 
-/// The recipient's side.
+/// The recipient's side of a [`Sealer`]. It opens messages in the order in which they were sealed.
 pub struct Opener(Context);
 
 impl Opener {

@@ -22,7 +22,7 @@ pub const OVERHEAD: usize = HEADER_LENGTH + TAG_LENGTH;
 pub const MAX_MEMORY_KIB: u32 = 1 << 20;
 /// The most passes over the memory.
 pub const MAX_PASSES: u32 = 32;
-/// The most lanes.
+/// The highest value of [`Cost::lanes`].
 pub const MAX_LANES: u32 = 16;
 /// The longest secret in bytes.
 pub const MAX_SECRET: usize = 1 << 20;

@@ -26,12 +26,12 @@ pub type Device = [u8; 32];
 pub type Revocation = [u8; 32];
 
 /// Names an epoch. Concurrent rotations can give one number to several epochs, and the commitment
-/// tells them apart.
+/// distinguishes them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EpochId {
     /// One more than the greatest number that its first author knew.
     pub number: u64,
-    /// [`EpochRoot::commitment`](super::EpochRoot::commitment).
+    /// The result of [`EpochRoot::commitment`](super::EpochRoot::commitment) for its root.
     pub commitment: [u8; 32],
 }
 

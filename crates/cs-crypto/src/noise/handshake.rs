@@ -363,8 +363,8 @@ struct State {
     remote_ephemeral: Option<[u8; 32]>,
     /// In reverse order, so that the next one is at the end.
     psks: Vec<Secret>,
-    /// The product of both static keys, from its token to the end of that message. The flag says
-    /// whether it was kept from an earlier handshake.
+    /// The product of both static keys, from its token to the end of that message. The flag is true
+    /// if it was kept from an earlier handshake.
     product: Option<(Secret, bool)>,
 }
 
@@ -466,7 +466,8 @@ impl State {
         Ok(())
     }
 
-    /// Keeps the product for the next handshake. The message that it authenticates was opened.
+    /// Keeps the product for the next handshake. The message that it authenticates must have been
+    /// opened before.
     fn keep_product(&mut self, known: &mut StaticCache) {
         let product = self.product.take();
         if let (Some((shared, _)), Some(pair), Some(remote)) = (product, &self.local, &self.remote) {

@@ -76,7 +76,7 @@ impl SymmetricState {
         message.append(&mut sealed);
     }
 
-    /// DecryptAndHash.
+    /// DecryptAndHash of section 5.2.
     pub(crate) fn decrypt_and_hash(&mut self, sealed: &[u8]) -> Result<Vec<u8>, Forged> {
         let mut plaintext = sealed.to_vec();
         if let Some(key) = &self.key {

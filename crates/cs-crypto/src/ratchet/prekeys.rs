@@ -31,7 +31,7 @@ pub const MAX_STARTS: usize = 4096;
 pub struct SignedPrekey {
     /// The receiver's long-term X25519 key.
     pub identity: [u8; 32],
-    /// The prekey.
+    /// The X25519 public key of the prekey.
     pub key: [u8; 32],
     /// The time from which no session may begin with it, in Unix milliseconds.
     pub expires_ms: u64,
