@@ -11,7 +11,7 @@ use cs_identity::{NodeId, Signed};
 /// A peer and its addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Contact {
-    /// The peer.
+    /// The peer's public key.
     pub id: NodeId,
     /// Its addresses, best first.
     pub addrs: Vec<SocketAddr>,
@@ -62,9 +62,9 @@ pub enum Output {
     Request {
         /// Identifies the reply in [`Input::Response`].
         rpc: RpcId,
-        /// The receiver.
+        /// The peer that must receive it.
         to: NodeId,
-        /// Its address.
+        /// The address to send it to.
         addr: SocketAddr,
         /// At most [`MAX_MESSAGE`](crate::wire::MAX_MESSAGE) bytes.
         bytes: Vec<u8>,

@@ -148,7 +148,6 @@ impl RecordStore {
         self.held.range(Slot::all(key, kind)).map(|(_, held)| &held.record)
     }
 
-    /// Drops expired records.
     pub(crate) fn expire(&mut self, now: Duration, unix_ms: u64) {
         let bytes = &mut self.bytes;
         self.held.retain(|_, held| {

@@ -2,9 +2,9 @@
 //! name them. The table has no clock and sends nothing.
 //!
 //! A peer enters the table only after it answered at its address. So a server that sends a request
-//! is probed first. A client is never probed. A full bucket replaces an entry that fails, or one
-//! that is younger than an hour and more than twice as slow as the new peer. A full table drops the
-//! worst entry of its fullest bucket.
+//! is probed first. A client is never probed. A full bucket replaces an entry that fails. It also
+//! replaces one that is younger than an hour and more than twice as slow as the new peer. A full
+//! table drops the worst entry of its fullest bucket.
 
 use crate::address::{Scope, Subnet};
 use crate::config::K;
@@ -23,8 +23,8 @@ const SUBNET_PER_TABLE_MAX: usize = 10;
 /// After this many requests without an answer, an entry is removed.
 const FAILURES_MAX: u8 = 3;
 /// An entry of this age is not replaced by a faster peer. Peers that stayed for an hour are the
-/// most likely to stay for another (*Kademlia*, figure 1), and a flood of new ones cannot displace
-/// them.
+/// most likely to stay for another (*Kademlia*, figure 1). Also, a flood of new ones cannot
+/// displace them.
 const SETTLED_AFTER: Duration = Duration::from_secs(3_600);
 /// Maximum number of entries, so that a node takes at most 16 KiB. Without this limit, a table in a
 /// network of 100,000 would have 263 entries in the mean. In larger networks the fullest buckets

@@ -20,7 +20,7 @@
 //! Over one path, the lookup waits for late peers only if they are among the 3 closest. Over
 //! disjoint paths, it waits for the 5 closest, and asks late peers a second time if they are among
 //! the K closest. If a peer does not answer, the lookup tries a second address that another peer
-//! named, since a hostile peer may have named a false one.
+//! named. A hostile peer may have named a false one.
 
 mod path;
 

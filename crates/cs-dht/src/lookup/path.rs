@@ -82,8 +82,8 @@ impl Path {
         closest.any(|candidate| candidate.state == State::Answered)
     }
 
-    /// The peers that the closest ones may be hiding. Each peer within the distance `witnesses`
-    /// named a peer that is farther away than these, but none of them named these.
+    /// The peers that the closest ones may be hiding. No peer within the distance `witnesses` named
+    /// them, although each named a peer that is farther away.
     pub(crate) fn hidden(&self, witnesses: Distance) -> impl Iterator<Item = (usize, &Candidate)> {
         let near = self.candidates.iter().take_while(move |candidate| candidate.distance <= witnesses);
         let horizon = near.filter_map(|candidate| candidate.horizon).min();

@@ -160,7 +160,6 @@ impl Dht {
         }
     }
 
-    /// A peer answered.
     pub(crate) fn note_answer(&mut self) {
         self.join.answered_at = self.now;
         self.join.losses = 0;

@@ -1,5 +1,6 @@
-//! Stores records at the peers that a lookup found: the record of the lookup, others that belong to
-//! the same peers, copies after a get, and all records when this node leaves.
+//! Stores records at the peers that a lookup found. These are the record of the lookup, and others
+//! that belong to the same peers. Also stores copies after a get, and all records when this node
+//! leaves.
 
 use super::query::Holder;
 use super::{Dht, Goal, Purpose};

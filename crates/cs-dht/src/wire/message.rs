@@ -32,9 +32,9 @@ pub const HOLD_FOR: u8 = 1;
 /// A peer and one address of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Node {
-    /// The peer.
+    /// The peer's public key.
     pub id: NodeId,
-    /// The address.
+    /// An address that a datagram can reach. Decoding refuses all others.
     pub addr: SocketAddr,
 }
 
@@ -42,7 +42,7 @@ pub struct Node {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Token(pub [u8; 8]);
 
-/// A request.
+/// A request to a peer, which fits into one datagram (DHT-1).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
     /// Whether the sender is a client, which must not be named to others.
@@ -78,7 +78,7 @@ pub enum Ask {
         /// For a compare-and-swap of a mutable value: the sequence number that the peer must hold,
         /// or 0 for no value.
         expected: Option<u64>,
-        /// The record.
+        /// The record to hold. Its key follows from its content.
         record: Record,
     },
     /// Requests a network configuration that is newer than the known one.
@@ -97,7 +97,7 @@ pub enum Ask {
     },
 }
 
-/// A reply.
+/// The reply to a [`Request`]. It must not have more bytes than the request (DHT-2).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply {
     /// The kind of reply, with its contents.
@@ -225,7 +225,7 @@ impl Request {
         whole_message(bytes, Self::decode)
     }
 
-    /// Appends the request.
+    /// Appends the bytes that [`decode`](Self::decode) reads.
     pub fn encode(&self, out: &mut Vec<u8>) {
         let kind = match &self.ask {
             Ask::Ping => 1,

@@ -117,7 +117,7 @@ pub struct NetworkConfig {
 /// Maximum number of addresses of a bootstrap peer or hub.
 const MAX_BOOTSTRAP_ADDRS: usize = 4;
 
-/// Any record.
+/// A record of any kind, as messages carry it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Record {
@@ -148,7 +148,7 @@ impl Record {
     /// Bytes of the smallest record on the wire.
     pub(crate) const LEAST: usize = 2;
 
-    /// Its kind.
+    /// The kind that a `Get` must name to find this record.
     #[must_use]
     pub const fn kind(&self) -> RecordKind {
         match self {
@@ -245,7 +245,7 @@ impl Record {
         whole(bytes, Self::decode)
     }
 
-    /// Appends the record.
+    /// Appends the bytes that [`decode`](Self::decode) reads.
     pub fn encode(&self, out: &mut Vec<u8>) {
         self.kind().encode(out);
         put_bytes(out, self.bytes());
@@ -286,7 +286,7 @@ impl ImmutableValue {
         Key::of_immutable(&self.0)
     }
 
-    /// The value.
+    /// The content, at most [`MAX_VALUE`] bytes.
     #[must_use]
     pub fn bytes(&self) -> &[u8] {
         &self.0
