@@ -5,7 +5,7 @@ use crate::fault::Refused;
 /// shards do not, so these cannot forge a checksum.
 ///
 /// The checksum is keyed BLAKE3 over the shard's number (eight bytes, little-endian) and its bytes.
-/// The number prevents that two valid shards are exchanged.
+/// The number keeps anybody from swapping two valid shards.
 #[derive(Clone)]
 pub struct ShardKey([u8; 32]);
 

@@ -1,9 +1,9 @@
 //! Rebuilds many shards of a stripe with transforms, which takes less time than a matrix.
 //!
 //! The code has p base points (ERA-2). Let s(x) be the polynomial that is 0 at them. The points
-//! with s = b are a block b. By Lagrange interpolation, the transform of a block is a polynomial:
-//! the sum of v (s(x) + b) / (x + w) over the points w of the block and their values v. This holds
-//! since s' = 1. There are two cases:
+//! with s = b form the block b. By Lagrange interpolation, the transform of a block is a
+//! polynomial. It is the sum of v (s(x) + b) / (x + w) over the points w of the block and their
+//! values v. This holds since s' = 1. There are two cases:
 //!
 //! - The parity shards are at the base points. Then the transforms of all blocks of a code word add
 //!   up to 0. So the sum over the available shards equals the sum S over the p lost points. Take a
@@ -14,8 +14,8 @@
 //!   below p. The same works with known points instead of lost ones, and with the factors applied
 //!   before the transforms instead of after.
 //!
-//! So the steps are: transforms of all blocks, one transform to the block c, a product by L there,
-//! one transform back, and one to each block with a wanted shard.
+//! So all blocks are transformed first. Then follow one transform to the block c, a product by L
+//! there, and one transform back. Last comes one transform to each block with a wanted shard.
 //!
 //! If GF(2^8) has no unused block, c is in GF(2^16). Only the lowest layer of the transform at c
 //! then leaves GF(2^8). Together with the product, it is a matrix of two rows over GF(2^8) for each

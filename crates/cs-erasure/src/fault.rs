@@ -54,7 +54,7 @@ pub enum Refused {
     /// The code has no shard with this number.
     #[error("the code has no shard {index}: shards are numbered from 0")]
     NoSuchShard {
-        /// The number.
+        /// The number that the caller gave. Shards count from 0.
         index: usize,
     },
     /// A shard is named twice, or both as available and as wanted.

@@ -61,14 +61,14 @@ pub(crate) trait Lanes: Copy {
         self.times(unsafe { Self::hold(by.stored()) })
     }
 
-    /// Returns `high * 128, low + high` for each pair of bytes. The high byte of a constant of
-    /// GF(2^16) is the factor of this (ERA-7).
+    /// Returns `high * 128, low + high` for each pair of bytes. A product in GF(2^16) multiplies
+    /// this by the high byte of the constant (ERA-7).
     fn fold(self) -> Self;
 }
 
 /// A constant of GF(2^8), in the format that products need.
 pub(crate) trait Table: Copy {
-    /// The table itself.
+    /// The table by value, so that it can be stored next to others.
     type Stored: Copy;
 
     fn of(c: u8) -> Self;

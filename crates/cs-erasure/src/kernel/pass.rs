@@ -223,9 +223,9 @@ pub(crate) struct Rows<const R: usize> {
 /// wrong.
 ///
 /// # Safety
-/// The processor has the instructions of `V`; the strip [is sound](Strip::is_sound); each
-/// [`Step::Mix`] has `planes.rows` factors, and a transform of `planes.rows` rows has all layers
-/// of the pass.
+/// The processor has the instructions of `V`. The strip [is sound](Strip::is_sound). Each
+/// [`Step::Mix`] has `planes.rows` factors, and a transform of `planes.rows` rows has all layers of
+/// the pass.
 #[inline(always)]
 pub(crate) unsafe fn run<V: Lanes, const R: usize, const W: bool>(
     pass: &Pass<'_>,
@@ -244,7 +244,7 @@ pub(crate) unsafe fn run<V: Lanes, const R: usize, const W: bool>(
         for first in block..block + stride {
             let Some((rows, is_empty)) = strip.rows(pass, first) else { continue };
             let width = strip.width;
-            // SAFETY: each pointer is to a row of `width` bytes that the strip borrows; sources are
+            // SAFETY: each pointer is to a row of `width` bytes that the strip borrows. Sources are
             // not written, and a row of the planes is read before it is written, column by column.
             unsafe {
                 match order {

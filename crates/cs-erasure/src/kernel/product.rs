@@ -220,8 +220,8 @@ unsafe fn runs<V: Lanes, F: Coefficient<V>, const N: usize>(
 }
 
 /// # Safety
-/// The processor has the instructions of `V`; `part.end - part.start` is a multiple of `C`
-/// registers, and every shard has `part.end` bytes; there are `N` targets, and `N` factors for each
+/// The processor has the instructions of `V`. `part.end - part.start` is a multiple of `C`
+/// registers, and every shard has `part.end` bytes. There are `N` targets, and `N` factors for each
 /// source, in the order of the sources.
 #[inline(always)]
 unsafe fn columns<V: Lanes, F: Coefficient<V>, const N: usize, const C: usize>(
