@@ -120,7 +120,6 @@ impl Egress {
         self.held + longest <= self.window || self.held <= self.window / 4
     }
 
-    /// Drops expired messages.
     pub(crate) fn expire(&mut self, now: Duration) {
         for (lane, bytes) in self.lanes.iter_mut().zip(&mut self.bytes) {
             while let Some(item) = lane.pop_front_if(|item| item.expires_at <= now) {

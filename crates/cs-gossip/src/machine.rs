@@ -18,12 +18,12 @@ use crate::wire::{Lane, Message, MessageId};
 pub enum Input<'a> {
     /// A connection to a peer of this topic exists. Either side may have opened it.
     PeerUp {
-        /// The peer.
+        /// The peer at the other end, as the transport authenticated it.
         peer: NodeId,
     },
     /// The connection was closed, or a connection requested by [`Output::Connect`] failed.
     PeerDown {
-        /// The peer.
+        /// The peer that is not connected any more, or could not be reached.
         peer: NodeId,
     },
     /// A message of a connected peer. The messages of one lane must arrive in order, or not at all.
@@ -39,7 +39,7 @@ pub enum Input<'a> {
     /// After the first report, messages wait here if the transport has no room for them. So urgent
     /// ones can overtake others (GOS-15). Report again when the transport has sent them.
     Backlog {
-        /// The peer.
+        /// The peer that the queued bytes are for.
         peer: NodeId,
         /// Bytes that are queued and not sent yet.
         bytes: usize,
@@ -47,7 +47,7 @@ pub enum Input<'a> {
     /// The program found that a peer sent something invalid: a [`PeerFault`] of this machine, or an
     /// invalid payload. A peer that is blamed four times in short succession is shunned (GOS-16).
     Blame {
-        /// The peer.
+        /// The peer that sent the invalid data.
         peer: NodeId,
     },
 }
@@ -66,13 +66,13 @@ pub enum Output {
     },
     /// Connect to a peer. Answer with [`Input::PeerUp`] or [`Input::PeerDown`].
     Connect {
-        /// The peer.
+        /// The ID of the peer. The caller must find its address.
         peer: NodeId,
     },
     /// This topic no longer needs the connection, but others may. Still send the messages of
     /// earlier outputs.
     Disconnect {
-        /// The peer.
+        /// The peer at the other end of the connection.
         peer: NodeId,
     },
     /// Handle an event.
@@ -100,28 +100,28 @@ pub enum Event {
     },
     /// A peer became a neighbour.
     NeighbourUp {
-        /// The peer.
+        /// The new neighbour.
         peer: NodeId,
     },
     /// A peer is no longer a neighbour.
     NeighbourDown {
-        /// The peer.
+        /// The former neighbour.
         peer: NodeId,
     },
     /// A neighbour cannot take a payload that was published here, since its
     /// [`Config::payload_bytes`] is lower. Use the same limit on all nodes of a topic, or publish
     /// smaller payloads.
     TooLarge {
-        /// The neighbour.
+        /// The neighbour that refused the payload.
         peer: NodeId,
-        /// The broadcast.
+        /// The ID that [`Gossip::publish`] returned.
         id: MessageId,
         /// The neighbour's limit for a payload, in bytes.
         limit: usize,
     },
     /// A peer misbehaved, so it will not be a neighbour for ten minutes (GOS-16).
     Shunned {
-        /// The peer.
+        /// The peer whose messages are ignored for that time.
         peer: NodeId,
     },
 }
@@ -141,7 +141,7 @@ pub enum Verdict {
 pub struct Counters {
     /// Messages passed to the transport.
     pub messages_sent: u64,
-    /// Their bytes.
+    /// Bytes of the messages that were passed to the transport.
     pub bytes_sent: u64,
     /// Payloads published here.
     pub published: u64,

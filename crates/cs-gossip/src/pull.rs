@@ -8,7 +8,7 @@
 //! - at least the round trip of the slowest neighbour,
 //! - and never more than 5 s.
 //!
-//! A random factor of 1 to 2 prevents that all nodes behind one broken link request at the same
+//! A random factor of 1 to 2 keeps the nodes behind one broken link from all requesting at the same
 //! time.
 //!
 //! **From which peer** (GOS-11): the holder with the fewest hops, and of equals the nearest. If the

@@ -160,7 +160,7 @@ pub enum Message {
     Graft {
         /// Whether both sides push broadcasts to each other for a while.
         push: bool,
-        /// The broadcast.
+        /// The ID of the broadcast, from an announcement.
         id: MessageId,
     },
     /// Ends the pushes that a Graft began.
@@ -170,14 +170,14 @@ pub enum Message {
     Slow,
     /// Requests the encoding of a broadcast from an offset on.
     Pull {
-        /// The broadcast.
+        /// The ID of the broadcast, from an announcement.
         id: MessageId,
         /// The number of bytes that the sender already has.
         offset: u32,
     },
     /// A part of an encoded broadcast.
     Chunk {
-        /// The broadcast.
+        /// The ID that the complete broadcast must have.
         id: MessageId,
         /// Bytes of the whole encoding, up to [`MAX_ENCODED`].
         total: u32,
@@ -189,7 +189,7 @@ pub enum Message {
     /// The sender cannot take this broadcast, nor any other with a payload above its limit
     /// (GOS-19).
     TooLarge {
-        /// The broadcast.
+        /// The ID of the refused broadcast.
         id: MessageId,
         /// The limit for a payload in bytes.
         limit: u32,
@@ -228,7 +228,7 @@ pub struct Broadcast {
     pub origin: NodeId,
     /// Distinguishes equal payloads of one publisher.
     pub nonce: u64,
-    /// The priority.
+    /// The priority, which also decides whether the payload is pushed or announced.
     pub lane: Lane,
     /// The number of links that it crossed, at most 255.
     pub hops: u8,

@@ -18,7 +18,8 @@ const MAX_PENDING: usize = 2 << 20;
 /// The cost in bits of a request for more syndromes, with the frame of the answer.
 const EXCHANGE_BITS: usize = 56;
 
-/// The largest place in a bucket. Buckets have one element on average, so more means prepared ids.
+/// The largest place in a bucket. Buckets have one element on average, so a higher place means that
+/// an attacker prepared the ids.
 const MAX_PLACE: u64 = 40;
 /// If there are at most `2^FEW` partitions, those with many syndromes keep none as a check.
 const FEW: u8 = 3;
@@ -269,13 +270,13 @@ impl Decoding {
 /// How many more syndromes to request. Small steps waste few bytes, and large ones save messages.
 fn more_for(mode: Mode, bits: u8, depth: usize, decoded: usize, left: usize) -> u8 {
     let step = match mode {
-        // There is only one request in this mode. A few failures need little, and after many the
-        // need is unknown.
+        // This mode allows only one request. If few partitions failed, few more syndromes are
+        // enough. If many failed, the need is unknown.
         Mode::Quick if left < decoded => 16,
         Mode::Quick => usize::from(MAX_MORE),
         Mode::Fewest => {
-            // About a third more is expected. This is the step with the lowest cost if half of the
-            // last one is wasted.
+            // About a third more syndromes are expected. This step costs least, assuming that half
+            // of the last step is wasted.
             let balance = (depth * 2 / 3 * EXCHANGE_BITS / (left * usize::from(bits))).isqrt();
             // Nearly all partitions failed, so the estimate was too low.
             if decoded * 20 < left { balance.max(depth.div_ceil(3)) } else { balance }

@@ -139,7 +139,7 @@ enum Stage {
 /// The state that both roles use.
 #[derive(Debug)]
 pub(crate) struct Shared {
-    /// The snapshot.
+    /// The snapshot of the set, from the start of the session.
     pub(crate) index: Index,
     pub(crate) working: Working,
     /// The initiator's salt is for rounds, and the responder's for filters.

@@ -253,7 +253,7 @@ impl Sketcher {
         Ok(())
     }
 
-    /// Handles the answer for the oldest partitions (REC-8, REC-9). `decoded` says which of them
+    /// Handles the answer for the oldest partitions (REC-8, REC-9). `decoded` marks which of them
     /// were decoded; `None` means all.
     fn answer(
         &mut self,

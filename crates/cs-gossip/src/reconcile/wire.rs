@@ -100,7 +100,7 @@ pub enum Message {
     /// All partitions are decoded. This has the digest of the ids that the initiator believes to be
     /// common (REC-10).
     Check {
-        /// The digest.
+        /// The first eight bytes of the hash of their fingerprint (REC-2).
         sum: [u8; 8],
         /// Whether only five bytes are sent, after at most four syndromes. A wrong result then has
         /// a chance of 2^-50, and otherwise of 2^-64. The next session finds it.

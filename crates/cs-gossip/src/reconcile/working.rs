@@ -14,8 +14,8 @@ use crate::reconcile::wire::{Filter, MAX_FILTER_LEVEL, MAX_SLICE};
 
 const ROUND_CONTEXT: &str = "CosmicSyncCore 2026 cs-gossip reconcile round";
 
-/// Multiplications that a session may cause for each own id, and in addition (REC-14). The latter
-/// take 0.1 s, or 1 s without carry-less instructions.
+/// Multiplications that a session may cause: a number for each own id, plus a fixed number
+/// (REC-14). The fixed part takes 0.1 s, or 1 s without carry-less instructions.
 const WORK_EACH: u64 = 4096;
 const WORK_FREE: u64 = 1 << 26;
 
