@@ -16,7 +16,7 @@ macro_rules! hash_id {
                 Self(bytes)
             }
 
-            /// The hash.
+            /// The 32 bytes of the hash, as [`Self::from_bytes`] takes them.
             pub const fn as_bytes(&self) -> &[u8; 32] {
                 &self.0
             }

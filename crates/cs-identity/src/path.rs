@@ -26,7 +26,7 @@ impl Tag {
         Self(bytes)
     }
 
-    /// The tag's bytes.
+    /// The 16 bytes that [`Self::from_bytes`] takes.
     pub const fn as_bytes(&self) -> &[u8; 16] {
         &self.0
     }
@@ -50,7 +50,7 @@ pub struct BlindPath(Vec<Tag>);
 pub struct PathError;
 
 impl BlindPath {
-    /// The whole space.
+    /// The empty path, which stands for the whole space.
     pub const fn root() -> Self {
         Self(Vec::new())
     }

@@ -24,7 +24,7 @@ impl SecretKey {
         Zeroizing::new(self.0.to_bytes())
     }
 
-    /// The public identity.
+    /// The public key, by which others know this device.
     pub fn node_id(&self) -> NodeId {
         NodeId::from_own_key(self.0.verifying_key().to_bytes())
     }

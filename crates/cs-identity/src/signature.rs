@@ -1,7 +1,7 @@
 //! Ed25519 signatures, checked singly or in batches, always with the same result.
 //!
 //! The equation has the cofactor 8 (rule ID-4). Without it, parts of small order in `R` or `A`
-//! cancel in one batch and not in another, and two replicas could disagree about one operation.
+//! cancel in one batch and not in another. Two replicas could then disagree about one operation.
 //! Signatures of honest signers are valid with and without it. Only the owner of a key can make one
 //! for which it matters.
 
@@ -82,7 +82,7 @@ pub struct Claim<'a> {
     pub domain: Domain,
     /// The bytes signed, without the domain.
     pub message: &'a [u8],
-    /// The signature.
+    /// The signature that is to be checked.
     pub signature: Signature,
 }
 

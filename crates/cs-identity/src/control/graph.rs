@@ -202,7 +202,7 @@ impl ControlGraph {
         lacking.map(|entry| &entry.statement)
     }
 
-    /// An accepted statement.
+    /// Returns an accepted statement. `None` if it is unknown or still waits.
     pub fn get(&self, id: &OpId) -> Option<&Signed<Statement>> {
         self.standing.history.find(id).map(|at| self.standing.history.statement(at))
     }
@@ -215,7 +215,7 @@ impl ControlGraph {
     /// The rights of `holder` at `path` and `unix_ms`: the union of its valid grants.
     ///
     /// This decides about reads. A grant that a known cut revokes, directly or by cascade, gives no
-    /// rights here, whatever the cut's frontier says (rule ID-17).
+    /// rights here, regardless of the cut's frontier (rule ID-17).
     pub fn rights(&self, holder: &NodeId, path: &BlindPath, unix_ms: u64) -> Rights {
         if self.root() == Some(*holder) {
             return Rights::ALL;

@@ -73,7 +73,7 @@ impl Presentation {
         Ok(Self { chain, signature })
     }
 
-    /// The chain.
+    /// The chain of grants that the holder presents.
     pub const fn chain(&self) -> &Chain {
         &self.chain
     }

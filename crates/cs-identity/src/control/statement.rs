@@ -43,7 +43,7 @@ pub struct Statement {
     pub heads: Vec<OpId>,
     /// The author's clock in milliseconds since 1970; never less than in its previous statement.
     pub unix_ms: u64,
-    /// The content.
+    /// The effect of the statement, such as a grant or a revocation.
     pub action: Action,
 }
 

@@ -9,9 +9,9 @@ use crate::path::BlindPath;
 /// The fields of an operation that decide whether it counts. They come from its signed envelope.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpFacts {
-    /// The operation.
+    /// The BLAKE3 of the signed operation.
     pub id: OpId,
-    /// Its signer.
+    /// The device that signed the operation.
     pub author: NodeId,
     /// The document it belongs to.
     pub document: DocumentId,

@@ -47,7 +47,7 @@ impl Commitment {
         Self(blake3::derive_key("CosmicSync 2026 cs-identity committed successor", key.as_bytes()))
     }
 
-    /// The hash.
+    /// The hash of the next key (rule ID-20).
     pub const fn as_bytes(&self) -> &[u8; 32] {
         &self.0
     }
@@ -82,14 +82,14 @@ impl Consent {
 /// States that a device belongs to a person.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Certificate {
-    /// The device.
+    /// The public key of the device.
     pub device: NodeId,
     /// The person's name for the device: 1 to [`MAX_LABEL_BYTES`] bytes of UTF-8 without control or
     /// formatting characters.
     pub label: String,
     /// The end, in milliseconds since 1970 and excluded; `u64::MAX` for no end.
     pub until_ms: u64,
-    /// The device's consent.
+    /// The device's signature, by which it agrees to belong to the person.
     pub consent: Consent,
 }
 
@@ -106,7 +106,7 @@ pub enum PersonAction {
     Certify(Certificate),
     /// Removes a device.
     Withdraw {
-        /// The device.
+        /// The device that no longer belongs to the person.
         device: NodeId,
     },
     /// Replaces the current key.
@@ -146,7 +146,7 @@ pub struct PersonStatement {
     pub backlink: Option<OpId>,
     /// The signer's clock, in milliseconds since 1970.
     pub unix_ms: u64,
-    /// The content.
+    /// The effect of the statement, such as adding a device.
     pub action: PersonAction,
 }
 

@@ -15,12 +15,12 @@ pub enum Explanation {
     Root,
     /// Trust flows to it along these attestations. A root made the first one.
     Flow {
-        /// At least one.
+        /// The attestations from a root to the key; at least one.
         steps: Vec<Step>,
     },
     /// These people introduce it: one fully, or several marginally.
     Introducers {
-        /// At least one.
+        /// The attestations of the introducers; at least one.
         by: Vec<Step>,
         /// Steps from a root.
         depth: u8,
@@ -41,7 +41,7 @@ pub enum NotTrusted {
     Unattested,
     /// Only untrusted keys attest it.
     OutOfReach {
-        /// How many.
+        /// The number of keys that attest it.
         attested_by: usize,
     },
     /// Trusted people attest it, but other keys have used up the trust that passes through them.
@@ -63,7 +63,7 @@ pub struct Step {
     pub issuer: NodeId,
     /// The person or key that the attestation is about.
     pub subject: NodeId,
-    /// The signed attestation.
+    /// The ID of the signed attestation.
     pub attestation: OpId,
     /// How sure the issuer is.
     pub level: Level,
