@@ -44,7 +44,7 @@ pub struct PartitionMap {
 /// The load of one member.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Load {
-    /// The member.
+    /// The public key of the member.
     pub id: NodeId,
     /// Replicas that it holds.
     pub partitions: u32,

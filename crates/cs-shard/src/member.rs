@@ -56,7 +56,7 @@ pub struct Weight(u16);
 pub struct InvalidWeight;
 
 impl Weight {
-    /// Weight 1.
+    /// Weight 1, which is 100 hundredths.
     pub const ONE: Self = Self(100);
 
     /// Weight 0 drains a member: the next map gives all its partitions to other members, which can

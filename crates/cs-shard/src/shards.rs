@@ -1,8 +1,8 @@
 //! Which members store the shards of one object, and how many losses the object survives
 //! (SHARD-30).
 //!
-//! A map only says where new shards go. The inventories of the members say where shards are. So two
-//! nodes with different maps store a shard twice at worst.
+//! A map only decides where new shards go. The inventories of the members show where shards are. So
+//! two nodes with different maps store a shard twice at worst.
 
 use cs_identity::NodeId;
 
@@ -104,7 +104,7 @@ impl PartitionMap {
 /// the lowest result first.
 ///
 /// `held` lists for each shard the members that have it. `survives` is the number of losses that a
-/// complete object survives: one less than the number of copies, or the parity shards of a
+/// complete object survives. This is one less than the number of copies, or the parity shards of a
 /// Reed-Solomon code.
 ///
 /// `None` if more than `survives` shards are missing. The object is then lost, except that a local

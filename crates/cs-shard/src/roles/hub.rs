@@ -1,20 +1,20 @@
 //! How a hub serves its leaves: it answers probes, chooses new hubs, and asks leaves to dial
 //! candidates (SHARD-23, SHARD-24).
 //!
-//! A hub attaches up to 200 leaves. It attaches leaves with fewer than two other hubs until it has
-//! 400. Above 200 it also refuses leaves that it already has, if they have two other hubs and it is
-//! not their home. It attaches only nodes of lower levels. It forgets leaves that were silent for
-//! 75 s, which is 2.5 probe intervals.
+//! A hub attaches up to 200 leaves. It attaches leaves with fewer than two other hubs until it
+//! has 400. Above 200 it also refuses leaves that it already has, if they have two other hubs and
+//! it is not their home. It attaches only nodes of lower levels. It forgets leaves that were silent
+//! for 75 s, which is 2.5 probe intervals.
 //!
 //! Every 4 min, a hub with more than 150 leaves compares itself with the hubs within 25 ms. Let m
 //! be the number of new hubs that they need together, to have 105 leaves each. If c of these hubs
 //! have more than 150 leaves, each of them chooses a new hub with a probability of m / c. So about
 //! m hubs are chosen together.
 //!
-//! The new hub is a leaf that can become one (see `standing`), has been attached for 20 min, and
-//! sent at least 80 % of its probes. It is in the zone that has the most leaves for each hub, with
-//! the new hub counted. There it is near to many leaves, and they can attach to it and still have
-//! their hubs in distinct zones.
+//! The new hub is a leaf that can become one (see `standing`). It has been attached for 20 min, and
+//! has sent at least 80 % of its probes. It is in the zone that has the most leaves for each hub,
+//! with the new hub counted. There it is near to many leaves, and they can attach to it and still
+//! have their hubs in distinct zones.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -148,7 +148,7 @@ impl Roles {
     }
 
     /// If this hub has too many leaves, invites one of them to become a hub. The module
-    /// documentation says how it chooses (SHARD-24).
+    /// documentation explains how it chooses (SHARD-24).
     pub(crate) fn draw(&mut self) {
         if self.leaves() <= self.config.split_at || self.now < self.invite_at {
             return;

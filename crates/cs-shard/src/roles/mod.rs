@@ -56,7 +56,7 @@ pub enum RolesInput<'a> {
     /// The transport found that a peer cannot be reached. This input is optional: without it, the
     /// machine waits for its own timeouts.
     Unreachable {
-        /// The node.
+        /// The peer that cannot be reached.
         peer: NodeId,
     },
 }
@@ -91,7 +91,7 @@ pub enum RolesEvent {
     /// Another node has chosen this one as its parent. Pass it to
     /// [`Tree::admit`](crate::Tree::admit).
     Child {
-        /// The node.
+        /// The ID of the new child.
         id: NodeId,
         /// The level that it claims. It is always lower than that of this node.
         level: u8,
@@ -99,7 +99,7 @@ pub enum RolesEvent {
     /// A node no longer has this one as its parent. Pass it to
     /// [`Tree::dismiss`](crate::Tree::dismiss).
     ChildGone {
-        /// The node.
+        /// The ID of the former child.
         id: NodeId,
     },
     /// No hub answers. Find others in the DHT or a file, and pass them to [`Roles::learn`].

@@ -51,7 +51,7 @@ pub enum RouterInput {
 pub enum RouterOutput {
     /// Send the request.
     Send {
-        /// The request.
+        /// The ID that [`Router::request`] returned.
         request: RequestId,
         /// The attempt. Name it in the input with the result.
         attempt: AttemptId,
@@ -68,7 +68,7 @@ pub enum RouterOutput {
     },
     /// A holder answered the request.
     Done {
-        /// The request.
+        /// The ID that [`Router::request`] returned.
         request: RequestId,
         /// The holder that answered.
         by: NodeId,
@@ -77,7 +77,7 @@ pub enum RouterOutput {
     },
     /// The request failed: no holder answered, and no other will be asked.
     GaveUp {
-        /// The request.
+        /// The ID that [`Router::request`] returned.
         request: RequestId,
     },
 }

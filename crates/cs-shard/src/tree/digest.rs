@@ -24,9 +24,9 @@ pub struct Coverage {
 /// The merged summary of a node and all nodes below it.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Aggregate<'a> {
-    /// The merged summary.
+    /// The values of all covered nodes together.
     pub summary: &'a Summary,
-    /// What it covers.
+    /// How many nodes it covers, and how many children are missing.
     pub coverage: Coverage,
     /// The age of its oldest part, without the time that messages needed.
     pub age: Duration,
