@@ -1,7 +1,7 @@
 //! Rewrites the log without the local facts that were replaced or removed (STORE-13).
 //!
-//! 1. Each segment is copied with the records that still count, in their order. A start removes such
-//!    copies, so a crash here changes nothing.
+//! 1. Each segment is copied with the records that still count, in their order. A start removes
+//!    such copies, so a crash here changes nothing.
 //! 2. The index is removed, since the places of all records change.
 //! 3. The copies replace the segments, the oldest first. A removal of a fact is thus dropped only
 //!    after all its earlier values. So after a crash, the log has the same content as before.
@@ -28,7 +28,8 @@ const BATCH_BYTES: usize = 64 << 10;
 pub(crate) struct Sieve<'a, D> {
     disk: &'a D,
     catalog: &'a Catalog,
-    /// Short hashes of the facts that were passed on. A fact may have had its value several times.
+    /// Short hashes of the facts that were copied. The log may set a fact to the same value several
+    /// times.
     passed: BTreeSet<[u8; 16]>,
 }
 

@@ -73,7 +73,7 @@ impl DirDisk {
         Ok(Self { path })
     }
 
-    /// The directory.
+    /// The directory that holds the files.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path

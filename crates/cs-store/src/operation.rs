@@ -40,7 +40,7 @@ pub struct Operation {
     pub space: SpaceId,
     /// The path of its document, with hidden names.
     pub path: BlindPath,
-    /// The document.
+    /// The document that it edits.
     pub document: DocumentId,
     /// The author, who signs it.
     pub author: NodeId,

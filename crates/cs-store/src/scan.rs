@@ -17,7 +17,6 @@ pub(crate) enum Next {
     Broken { later: Option<u32>, size: u32 },
 }
 
-/// Reads a segment.
 #[derive(Debug)]
 pub(crate) struct SegmentReader<F> {
     file: F,

@@ -199,8 +199,8 @@ impl<D: Disk> Store<D> {
         Ok(opened.recovery)
     }
 
-    /// Commits, and returns about how long the log would be after [`Store::compact`]. Reads the whole
-    /// log.
+    /// Commits, and returns about how long the log would be after [`Store::compact`]. Reads the
+    /// whole log.
     ///
     /// # Errors
     /// [`StoreError`].

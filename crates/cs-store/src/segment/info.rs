@@ -41,7 +41,7 @@ pub struct SegmentInfo {
 /// A chunk of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChunkEntry {
-    /// Its sealed name.
+    /// The name under which it is stored, which reveals nothing of its content (CRYPTO-24).
     pub name: [u8; 32],
     /// The BLAKE3 of its sealed bytes. A member that relies on another member's chunk compares this
     /// hash with that of its own sealed copy.

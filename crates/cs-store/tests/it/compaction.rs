@@ -25,8 +25,8 @@ fn disk_after(steps: &[Step]) -> MemDisk {
     disk
 }
 
-/// Returns a disk on which facts change often. Fact 9 is set in the first segment and removed in the
-/// last one.
+/// Returns a disk on which facts change often. Fact 9 is set in the first segment and removed in
+/// the last one.
 fn worn_disk() -> MemDisk {
     let changes = (0..60).map(|n| (n % 2, Some(n % 3)));
     disk_after(&[(9, Some(9))].into_iter().chain(changes).chain([(9, None)]).collect::<Vec<_>>())
