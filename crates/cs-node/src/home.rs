@@ -34,7 +34,7 @@ impl Home {
         Ok(Self(state.join("cosync")))
     }
 
-    /// Returns its path.
+    /// Returns the path of the state directory, which may not exist yet.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.0

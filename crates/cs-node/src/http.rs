@@ -37,7 +37,8 @@ use crate::metrics;
 /// Largest request body in bytes that nodes of every version accept.
 pub const MAX_BODY: usize = 1 << 20;
 
-/// Largest request body in bytes that this version accepts: the largest JSON document, and some more.
+/// Largest request body in bytes that this version accepts: the largest JSON document, and some
+/// more.
 pub const BODY_LIMIT: usize = 17 << 20;
 
 /// Listens on the socket. Replaces a socket that exists already: the node holds the lock of its
@@ -101,7 +102,7 @@ pub async fn serve(listener: UnixListener, node: Handle) {
     }
 }
 
-/// What the answers on one connection need.
+/// The state that the answers on one connection share.
 #[derive(Clone)]
 struct Caller {
     node: Handle,
@@ -118,7 +119,6 @@ const MAX_CONNECTIONS: usize = 64;
 /// Delay after a connection that could not be accepted.
 const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 
-/// An open connection.
 struct Open {
     is_asked: Arc<AtomicBool>,
     task: AbortHandle,

@@ -13,7 +13,7 @@ use tokio::sync::mpsc::Receiver;
 pub struct Named {
     /// The host name, or an address, which is never looked up again.
     pub host: String,
-    /// The port.
+    /// The port that is used with each address of the host.
     pub port: u16,
     /// The node or relay at that host.
     pub what: NamedKind,

@@ -5,7 +5,7 @@ use std::fmt;
 /// The first place of a file that is not text, counted from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NotText {
-    /// The line.
+    /// The number of the line, from 1.
     pub line: usize,
     /// The character in the line.
     pub column: usize,

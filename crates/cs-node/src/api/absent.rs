@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct Absent {
     /// The ID of the space.
     pub space: String,
-    /// Its name.
+    /// The name of the space on this device.
     pub name: String,
     /// The folder of the space; `None` if this device has it without one.
     pub folder: Option<String>,

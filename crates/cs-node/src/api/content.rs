@@ -30,7 +30,7 @@ pub struct Entry {
 /// An operation: one change of a path.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogEntry {
-    /// Its ID.
+    /// The ID of the operation, which also names the version that it wrote.
     pub id: String,
     /// Unix time in milliseconds, as the author claims.
     pub unix_ms: u64,
@@ -86,7 +86,7 @@ pub struct Conflict {
 /// One version of a path.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Version {
-    /// Its ID.
+    /// The ID by which requests name this version.
     pub id: String,
     /// The device that wrote it.
     pub author: String,

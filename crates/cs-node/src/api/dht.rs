@@ -13,12 +13,12 @@ pub enum DhtAsk {
     },
     /// Finds the nodes that provide something.
     Providers {
-        /// Its key.
+        /// The key of the content, in 64 hexadecimal digits.
         key: String,
     },
     /// Gets the value that hashes to a key.
     Get {
-        /// The key.
+        /// The hash of the value, in 64 hexadecimal digits.
         key: String,
     },
     /// Publishes a value under its hash, until this node ends.
@@ -109,7 +109,7 @@ pub struct DhtLookup {
 /// A node that a lookup asked.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DhtStep {
-    /// Its ID.
+    /// The ID of the node, in full.
     pub node: String,
     /// The address that was asked.
     pub address: String,

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 /// A state or problem that `doctor` explains.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
-    /// Its severity.
+    /// Whether something fails, waits or works.
     pub level: Level,
     /// The space, device or path that it is about.
     pub subject: String,

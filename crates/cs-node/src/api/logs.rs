@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Logs {
-    /// The lines.
+    /// The lines of all devices together, the oldest first.
     pub lines: Vec<LogLine>,
     /// Number of other devices that were asked.
     pub asked: u64,

@@ -10,8 +10,9 @@ pub struct Net {
     /// Whether any device can reach it, as far as it knows.
     pub reachable: bool,
     /// How the NAT chooses the outside port: `unknown`, `public` (no NAT), `endpoint-independent`,
-    /// `port-independent` (the same for all ports of one address; not known for other addresses),
-    /// `address-dependent` or `address-and-port-dependent`.
+    /// `port-independent`, `address-dependent` or `address-and-port-dependent`. `port-independent`
+    /// means the same outside port for all ports of one address. For other addresses it is not
+    /// known.
     pub mapping: String,
     /// Which packets the NAT lets in: `unknown`, `endpoint-independent`, `port-independent`,
     /// `address-dependent` or `address-and-port-dependent`.
@@ -26,7 +27,7 @@ pub struct Net {
     pub port_mapping: Option<PortMapping>,
     /// Its relays, best first.
     pub relays: Vec<NetRelay>,
-    /// Its hubs.
+    /// The hubs that pass on signals and relay for it.
     pub hubs: Vec<NetHub>,
     /// Its sessions with their paths.
     pub sessions: Vec<NetSession>,
@@ -51,16 +52,16 @@ pub struct PortMapping {
     pub state: String,
     /// `pcp`, `nat-pmp` or `upnp`.
     pub method: Option<String>,
-    /// The outside address.
+    /// The address at which the router accepts packets for this node.
     pub external: Option<String>,
-    /// Why there is none.
+    /// The reason why no port is mapped.
     pub why: Option<String>,
 }
 
 /// A relay of this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NetRelay {
-    /// Its address.
+    /// The address at which this node reaches the relay.
     pub address: String,
     /// `udp` or `tcp`.
     pub transport: String,
@@ -76,7 +77,7 @@ pub struct NetRelay {
 /// A hub of this node: it passes signals on and relays.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NetHub {
-    /// Its ID.
+    /// The node ID of the hub.
     pub node: String,
     /// Its name: given by the user, else its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -99,7 +100,7 @@ pub struct NetHub {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct NetCount {
-    /// All of them.
+    /// The number of nodes, hubs included.
     pub nodes: u64,
     /// The hubs among them.
     pub hubs: u64,
@@ -113,7 +114,7 @@ pub struct NetCount {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct NetHolder {
-    /// Its ID.
+    /// The node ID of the device or keeper.
     pub node: String,
     /// Its name: given by the user, else its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]

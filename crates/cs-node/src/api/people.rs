@@ -46,7 +46,7 @@ pub struct Member {
 /// A device of a person.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Device {
-    /// Its ID.
+    /// The node ID of the device.
     pub node: String,
     /// The name that its person gave it, or else the name that `name` or the device itself set.
     pub label: String,
@@ -61,7 +61,7 @@ pub struct Device {
 pub struct Invitation {
     /// Name of the space.
     pub space: String,
-    /// The short code.
+    /// The short code, `XXXXX-XXXXX`, by which the invitation can also be withdrawn.
     pub code: String,
     /// The rights of the invited device: `read`, `write`, `manage` or, for a keeper, `relay`.
     pub access: String,
@@ -97,7 +97,7 @@ pub struct InviteWith {
 pub struct Invited {
     /// ID of the space.
     pub space: String,
-    /// Its name.
+    /// The name of the space on this device.
     pub name: String,
     /// The short code. It works once, and one wrong guess makes it void.
     pub code: String,

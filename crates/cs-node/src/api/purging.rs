@@ -18,7 +18,7 @@ pub struct Purge {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct PurgeMember {
-    /// Its ID.
+    /// The node ID of the device or keeper.
     pub node: String,
     /// Its name: given by the user, else its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]

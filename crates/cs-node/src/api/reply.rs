@@ -20,7 +20,7 @@ pub enum Reply {
     Joined {
         /// ID of the space.
         space: String,
-        /// Its name.
+        /// The name of the space on this device.
         name: String,
     },
     /// To `logs`.
@@ -34,7 +34,7 @@ pub enum Reply {
     },
     /// To `get`.
     Document {
-        /// Its path.
+        /// The path of the document or JSON file in the space.
         path: String,
         /// Its present value.
         value: serde_json::Value,
@@ -43,7 +43,7 @@ pub enum Reply {
     },
     /// To `read`.
     Version {
-        /// Its path.
+        /// The path of the document or JSON file in the space.
         path: String,
         /// Its present value.
         value: serde_json::Value,
@@ -126,7 +126,7 @@ pub enum Reply {
     Limits {
         /// By direction and device.
         limits: Vec<Limit>,
-        /// Whether the system says that the network is metered.
+        /// Whether the system reports that the network is metered.
         is_metered: bool,
         /// Whether content waits because of that.
         waits: bool,
@@ -147,7 +147,8 @@ pub enum Reply {
     Health(Health),
     /// To `health --all`.
     HealthOfAll {
-        /// One for each space that is not paused. Then one for the user's own devices, if there are several.
+        /// One for each space that is not paused. Then one for the user's own devices, if there are
+        /// several.
         spaces: Vec<SpaceHealth>,
     },
     /// To `net`.

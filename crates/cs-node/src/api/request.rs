@@ -113,14 +113,14 @@ pub enum Request {
     /// that manage the space can do this. The answer is [`Reply::Purges`](super::Reply::Purges),
     /// with this purge first.
     Purge {
-        /// The space.
+        /// The space, by its name or ID.
         space: Option<String>,
         /// The path. It may be deleted already.
         path: String,
     },
     /// Lists earlier purges, and the devices that have confirmed them.
     Purges {
-        /// The space.
+        /// The space, by its name or ID.
         space: Option<String>,
     },
     /// Returns how the folder of a space compares with it, after a join with [`Ours::Ask`].
@@ -194,14 +194,14 @@ pub enum Request {
     Get {
         /// The space, by its name or ID.
         space: Option<String>,
-        /// Its path.
+        /// The path of the document or file in the space.
         path: String,
     },
     /// The same as `Get`, with the version of the value.
     Read {
         /// The space, by its name or ID.
         space: Option<String>,
-        /// Its path.
+        /// The path of the document or file in the space.
         path: String,
     },
     /// Changes a JSON document or file to `value` by the smallest edits, so that concurrent edits
@@ -209,7 +209,7 @@ pub enum Request {
     Put {
         /// The space, by its name or ID.
         space: Option<String>,
-        /// Its path.
+        /// The path of the document or file in the space.
         path: String,
         /// The new value.
         value: serde_json::Value,
@@ -219,7 +219,7 @@ pub enum Request {
     Merge {
         /// The space, by its name or ID.
         space: Option<String>,
-        /// Its path.
+        /// The path of the document or file in the space.
         path: String,
         /// The version that `value` was made from: `at` of the reply to [`Read`](Self::Read).
         base: String,
@@ -230,7 +230,7 @@ pub enum Request {
     Set {
         /// The space, by its name or ID.
         space: Option<String>,
-        /// Its path.
+        /// The path of the document or file in the space.
         path: String,
         /// The place: a JSON pointer (`/todo/0/done`), or keys joined by dots (`todo.0.done`).
         key: String,
@@ -258,7 +258,7 @@ pub enum Request {
     Restore {
         /// The space, by its name or ID.
         space: Option<String>,
-        /// Its path.
+        /// The path of the file or document in the space.
         path: String,
         /// The version, by the beginning of an ID in the log. `None` means the version before the
         /// last change.
@@ -276,7 +276,7 @@ pub enum Request {
     Arrival {
         /// The space, by its name or ID.
         space: Option<String>,
-        /// The path.
+        /// A file or directory in the space.
         path: String,
     },
     /// Lists conflicts.
@@ -312,7 +312,7 @@ pub enum Request {
     Settle {
         /// The space, by its name or ID.
         space: Option<String>,
-        /// Its path.
+        /// The path in conflict.
         path: String,
         /// The bytes in Base64 (RFC 4648, section 4), at most 4 MiB.
         base64: String,
@@ -324,7 +324,7 @@ pub enum Request {
     Content {
         /// The space, by its name or ID.
         space: Option<String>,
-        /// Its path.
+        /// The path of the file in the space.
         path: String,
         /// The version, by the beginning of an ID in the log. `None` means the present one, and
         /// [`COMMON_VERSION`](crate::api::COMMON_VERSION) the last one that the sides of a conflict
@@ -334,7 +334,7 @@ pub enum Request {
     },
     /// Lists the entries of a directory that are only on other devices, and not in the folder.
     Absent {
-        /// The space.
+        /// The space, by its name or ID.
         space: Option<String>,
         /// The directory; empty for the top of the space.
         path: String,
@@ -343,7 +343,7 @@ pub enum Request {
     /// folder, this renames only the part that is not. The client then renames the directory in the
     /// folder. Nothing may be at the new path.
     Relocate {
-        /// The space.
+        /// The space, by its name or ID.
         space: Option<String>,
         /// The present path.
         from: String,
@@ -352,16 +352,16 @@ pub enum Request {
     },
     /// Returns the chunks of the present version of a file, wherever its content is.
     Layout {
-        /// The space.
+        /// The space, by its name or ID.
         space: Option<String>,
-        /// Its path.
+        /// The path of the file in the space.
         path: String,
     },
     /// Returns one chunk of a file: from the folder, or from another device. If no connected device
     /// has it, the problem is [`ProblemCode::Unreachable`](super::ProblemCode::Unreachable). It
     /// comes after 30 seconds at the latest.
     Chunk {
-        /// The space.
+        /// The space, by its name or ID.
         space: Option<String>,
         /// The version of the file, from [`Layout`](super::Layout).
         version: String,
@@ -373,9 +373,9 @@ pub enum Request {
     Difference {
         /// The space, by its name or ID.
         space: Option<String>,
-        /// Its path.
+        /// The path of the file in the space.
         path: String,
-        /// The first version.
+        /// The first version, by the beginning of an ID in the log.
         #[serde(default)]
         from: Option<String>,
         /// The second version; `None` means the present one.
@@ -460,7 +460,7 @@ pub enum Request {
     Rename {
         /// The space, by its name or ID.
         space: Option<String>,
-        /// The name.
+        /// The new name. No other space on this device may have it.
         name: String,
     },
     /// Sets the folder of a space, after the directory was moved.
@@ -489,7 +489,7 @@ pub enum Request {
     },
     /// Withdraws an invitation.
     Withdraw {
-        /// Its code.
+        /// The short code of the invitation.
         code: String,
     },
     /// Lists the policies of a space.
@@ -504,7 +504,7 @@ pub enum Request {
         /// `redundancy` (such as `4+2`, over keepers), `history` (whether new devices may read what
         /// was written before) or `merge` (how files merge).
         name: String,
-        /// Its value.
+        /// The value of the policy, such as `4+2` for `redundancy`.
         value: String,
         /// The path, or for `merge` a pattern; `None` for the whole space.
         #[serde(default)]
@@ -556,7 +556,7 @@ pub enum Request {
     /// Sets a limit for the exchange of content. It replaces the one for the same direction, device
     /// and times. The answer lists all limits.
     SetLimit {
-        /// The direction.
+        /// Whether the limit is for content that this device sends or receives.
         direction: Direction,
         /// Bytes per second, at least 32,000. `None` means no limit at these times. `None` without
         /// times removes all limits for this direction and device, or for the whole direction if no

@@ -25,7 +25,7 @@ pub struct Status {
 /// A connected device.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {
-    /// Its ID.
+    /// The node ID, which the session has proved.
     pub node: String,
     /// Its name: given by the user, else its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -39,7 +39,7 @@ pub struct Peer {
 /// The state of a space.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Space {
-    /// Its ID.
+    /// The ID of the space, which is the same on all devices.
     pub id: String,
     /// Its name on this device.
     pub name: String,
@@ -53,9 +53,9 @@ pub struct Space {
     pub files: u64,
     /// Their total size in bytes.
     pub bytes: u64,
-    /// JSON documents.
+    /// The number of JSON documents.
     pub documents: u64,
-    /// Paths in conflict.
+    /// The number of paths in conflict.
     pub conflicts: u64,
     /// Deletions held back until a person decides.
     pub held_deletions: u64,
@@ -67,9 +67,9 @@ pub struct Space {
     pub bytes_received: u64,
     /// Bytes of chunks sent since the node started.
     pub bytes_sent: u64,
-    /// Operations known.
+    /// The number of operations that this device knows.
     pub operations: u64,
-    /// Members now connected.
+    /// The number of members that are connected now.
     pub connected: u64,
     /// Connected members that are known to have everything: the same operations, and the content of
     /// every file.

@@ -25,7 +25,6 @@ const POLL: Duration = Duration::from_millis(20);
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Started {
     pub(crate) node: String,
-    /// Its process ID.
     pub(crate) pid: u32,
 }
 

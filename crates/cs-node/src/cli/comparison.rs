@@ -1,4 +1,4 @@
-//! `cosync join` with a folder that holds files: says what happens to them, and asks about files
+//! `cosync join` with a folder that holds files: shows what happens to them, and asks about files
 //! that differ.
 
 use std::io::{BufRead, IsTerminal, Write};
@@ -40,7 +40,7 @@ pub(crate) fn holds_files(folder: &Path) -> bool {
     std::fs::read_dir(folder).is_ok_and(|mut entries| entries.next().is_some())
 }
 
-/// Waits until the folder is compared, and says what happens to its files. Files that differ are
+/// Waits until the folder is compared, and shows what happens to its files. Files that differ are
 /// decided by `ours`, or by the user.
 pub(crate) async fn settle(
     client: &Client,

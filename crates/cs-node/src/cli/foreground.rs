@@ -74,7 +74,7 @@ impl Running {
         tracing::info!(node = %handle.id(), home = %client.home.path().display(), "started");
         let api = tokio::spawn(http::serve(listener, handle.clone()));
         let node = tokio::spawn(driver.run());
-        // Tells systemd that the node is ready. Does nothing elsewhere.
+        // Notifies systemd that the node is ready. Does nothing elsewhere.
         let _ = sd_notify::notify(&[NotifyState::Ready]);
         Ok(Self { handle, node, api, events, signals, live })
     }

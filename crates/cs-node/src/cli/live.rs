@@ -15,7 +15,7 @@ use crate::cli::show;
 use crate::cli::text::Output;
 use crate::cli::words::{count, safe, size, span};
 
-/// After this time, a command that waits says what it waits for.
+/// After this time, a command that waits shows what it waits for.
 const PATIENCE: Duration = Duration::from_secs(1);
 
 /// How often the state is read: on a terminal, and elsewhere.
@@ -223,7 +223,7 @@ fn quiet_line(space: &Space) -> String {
     format!("{}: {state}{}{}", safe(&space.name), company(space, ", "), attention(space))
 }
 
-/// Describes the connected devices. Empty if there are none, since the state says so.
+/// Describes the connected devices. Empty if there are none, since the state shows that.
 fn company(space: &Space, separator: &str) -> String {
     if space.connected == 0 { String::new() } else { format!("{separator}{}", show::devices(space)) }
 }

@@ -89,8 +89,8 @@ pub(crate) fn is_place(path: &str) -> bool {
     matches!(path, "." | ".." | "~") || ["./", "../", "~/", "/"].iter().any(|start| path.starts_with(start))
 }
 
-/// Returns whether a path that begins with `/` must be a path of the space: it is directly below
-/// `/`, or the disk has no such directory.
+/// Returns whether a path that begins with `/` must be a path of the space. That is so if it is
+/// directly below `/`, or if the disk has no such directory.
 fn is_from_root(path: &str) -> bool {
     let above = Path::new(path).parent();
     path.starts_with('/') && above.is_none_or(|above| above.parent().is_none() || !above.exists())

@@ -81,8 +81,8 @@ pub(crate) async fn relocate(client: &Client, named: Option<String>, to: &Path) 
     };
     let to: PathBuf = place::to_join(&client.home, to)?.into();
     if is_hollow(&from) && to.is_dir() && !to.join(RESERVED).exists() {
-        // Another device of the space around it has renamed the directory. What this device keeps
-        // of the folder follows.
+        // Another device of the outer space has already renamed the directory. Only this device's
+        // `.cosync` is left to move.
         rename(&from.join(RESERVED), &to.join(RESERVED))?;
         // It is empty now, unless somebody has just put a file there.
         let _ = std::fs::remove_dir(&from);

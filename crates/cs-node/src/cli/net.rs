@@ -75,7 +75,6 @@ fn hub(hub: &NetHub) -> String {
     format!("{} ({state}{time}{load}, {why})", called(hub.name.as_deref(), &hub.node))
 }
 
-/// Describes the NAT.
 fn nat(net: &Net) -> String {
     let mapping = match net.mapping.as_str() {
         "public" => return "none: this device has a public address".to_owned(),

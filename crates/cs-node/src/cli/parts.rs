@@ -81,7 +81,7 @@ pub(crate) async fn fetch(client: &Client, space: Option<String>, paths: Vec<Str
     client.out.text(&format!("Here: {}, {}.\n", count(all.files, "file", "files"), size(all.bytes)))
 }
 
-/// Returns the problem that says which content is missing, which devices have it, and when they
+/// Returns the problem that explains which content is missing, which devices have it, and when they
 /// were last seen.
 fn missing(path: &str, arrival: &Arrival, devices: &[DeviceHolding], now_ms: u64) -> Problem {
     let what = match arrival.files {

@@ -74,7 +74,7 @@ async fn listed(
 }
 
 /// Returns the conflicts that these arguments mean. An argument that means none is returned as it
-/// is, and the node then says that it is not in conflict.
+/// is, and the node then reports that it is not in conflict.
 fn chosen(arguments: &[String], listed: &[Conflict]) -> Vec<String> {
     let mut chosen: Vec<String> = Vec::new();
     for argument in arguments {

@@ -355,7 +355,7 @@ fn members(members: &[Member], now_ms: u64) -> String {
         let state = match (&member.has, member.connected) {
             _ if member.me => "this device".to_owned(),
             _ if member.access == "none" => "gets no changes".to_owned(),
-            // Such a key is on paper, and a keeper has no files to report.
+            // A recovery key is on paper, and a keeper has no files to report.
             _ if member.called.as_deref() == Some(RECOVERY_KEY) => "on paper".to_owned(),
             (_, true) if member.access == "relay" => "connected".to_owned(),
             (Some(device), _) if member.access == "relay" => match device.seen_unix_ms {

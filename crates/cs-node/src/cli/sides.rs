@@ -19,7 +19,8 @@ pub(crate) struct Sides {
 }
 
 impl Sides {
-    /// Asks the node for the contents of two versions, and of the last one that they have in common.
+    /// Asks the node for the contents of two versions, and of the last one that they have in
+    /// common.
     pub(crate) async fn read(
         socket: &Path,
         space: Option<String>,

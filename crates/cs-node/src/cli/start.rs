@@ -118,7 +118,7 @@ async fn folder_of(line: &Line, space: &str) -> Option<String> {
     status.spaces.into_iter().find(|one| one.id == space)?.folder
 }
 
-/// Shows the progress of the first sync, or says how to follow it.
+/// Shows the progress of the first sync, or explains how to follow it.
 async fn follow(
     client: &Client,
     live: &mut Live,
@@ -186,7 +186,7 @@ fn about(node: &str, listen: &[String]) -> String {
     format!("device     {node}\nlistening  {}\n", listen.join(", "))
 }
 
-/// Runs the node of `up --detach`. Its first line of output says how the start went.
+/// Runs the node of `up --detach`. Its first line of output reports whether the start succeeded.
 async fn detached(client: &Client, node: &Node) -> Result<(), Problem> {
     let running = match Running::start(client, node, Way::Background).await {
         Ok(running) => running,

@@ -54,7 +54,7 @@ pub(crate) async fn show_conflict(
             let ask = Request::Difference { space: space.clone(), path: path.clone(), from, to };
             match client.ask(ask).await {
                 Ok(Reply::Difference(difference)) => differences.push(*difference),
-                // The list of versions already says what is known.
+                // The list of versions already shows what is known.
                 Ok(_) => {}
                 Err(problem) => client.out.note(&format!("note: {}", safe(&problem.message))),
             }

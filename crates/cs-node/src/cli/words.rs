@@ -31,7 +31,7 @@ pub(crate) fn exact_span(time: Duration) -> String {
         _ => 86_400,
     };
     let rest = Duration::from_secs(seconds % unit);
-    // Seconds next to minutes say nothing that a person needs.
+    // A rest of less than a minute is left out.
     if rest.as_secs() < 60 { span(time) } else { format!("{} {}", span(time), span(rest)) }
 }
 

@@ -249,7 +249,7 @@ pub(crate) fn text_of(path: &Path) -> Result<Option<String>, Problem> {
     }
 }
 
-/// Says what is wrong with a line that is not TOML.
+/// Describes what is wrong with a line that is not TOML.
 fn cause(text: &str, line: usize, said: &str) -> String {
     let line = text.lines().nth(line - 1).unwrap_or_default();
     if let Some(quote) = line.chars().find(|c| CURLY_QUOTES.contains(c)) {

@@ -8,7 +8,7 @@ use clap::ValueEnum;
 use cs_identity::NodeId;
 use cs_node::folder::KeptLimit;
 
-/// Says what a setting expects, after a value that does not fit.
+/// Describes what a setting expects, after a value that does not fit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Unfit(pub(crate) &'static str);
 

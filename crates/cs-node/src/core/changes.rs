@@ -28,7 +28,8 @@ pub(crate) struct Changes {
     until: Option<Duration>,
     /// The number of the last change.
     last: u64,
-    /// The last ones. For a change of a document, also its position within an edit.
+    /// The events of the last changes. For a change of a document, also its position within an
+    /// edit.
     noted: VecDeque<(Event, Option<Span>)>,
 }
 

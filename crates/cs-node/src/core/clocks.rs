@@ -82,7 +82,7 @@ impl Node {
             self.cx.note_agreement();
         }
         let passed = i64::try_from(self.cx.passed_ms()).unwrap_or(i64::MAX);
-        // A clock that shows less than a time that has passed is itself behind.
+        // A clock is behind if it shows less than a time that has certainly passed.
         let sound = clocks().filter(|clock| clock.unix_ms(&self.cx) + AHEAD_MS > passed);
         let least = sound.map(|clock| clock.difference_ms(&self.cx)).min();
         let was_ahead = std::mem::replace(&mut self.cx.is_ahead, least.is_some_and(|least| least > AHEAD_MS));

@@ -42,7 +42,7 @@ pub(crate) struct Context {
     pub(crate) store: Archive,
     /// The name that members see until the user gives this device one.
     pub(crate) name: Option<String>,
-    /// How often another device's own name was new since the start.
+    /// How often this device has learned a new name of another device since the start.
     pub(crate) names_heard: u64,
     /// The limits that hold now for content that this device sends.
     pub(crate) sending: Rates,

@@ -57,8 +57,8 @@ struct Copy {
     reader: Reader,
     /// Bytes that were read and are not cut yet.
     rest: Vec<u8>,
-    /// How many more bytes outside of wanted chunks may be read. The bytes that the new folder
-    /// already has are allowed for.
+    /// How many more bytes outside of wanted chunks may be read. This includes the bytes that the
+    /// new folder already has.
     patience: u64,
 }
 

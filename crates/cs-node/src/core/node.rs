@@ -216,7 +216,7 @@ impl Node {
             Input::RpcResponse { rpc, from, bytes } if public_hubs::is_ours(rpc) => {
                 self.discovery.on_hub_answer(&mut self.cx, from, bytes);
             }
-            // The machine has a time limit of its own.
+            // The machines of `public_hubs` have their own time limits.
             Input::RpcFailed { rpc } if public_hubs::is_ours(rpc) => {}
             Input::RpcResponse { rpc, from, bytes } => {
                 let input = cs_dht::Input::Response { rpc: cs_dht::RpcId(rpc), from, bytes };

@@ -322,7 +322,7 @@ impl Node {
         if let Some(Peer { session, .. }) = self.peers.get(&peer) {
             self.cx.send(*session, Lane::Control, &message);
         }
-        // The hello to a member says more than the one to a stranger.
+        // The hello to a member has more fields than the one to a stranger.
         self.say_hello(peer);
         self.newcomers.insert((peer, id));
         self.announce_codes();

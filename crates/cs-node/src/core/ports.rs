@@ -54,18 +54,18 @@ pub enum Input<'a> {
     Message {
         /// The session on which it came.
         session: SessionId,
-        /// The sender.
+        /// The sender, whose ID the transport has verified.
         peer: NodeId,
         /// The message as it was received.
         bytes: &'a [u8],
     },
     /// A sealed request datagram. [`Output::RpcReply`] answers it, or nothing does.
     RpcRequest {
-        /// The sender.
+        /// The sender, whose ID the transport has verified.
         from: NodeId,
         /// The address from which it came.
         addr: SocketAddr,
-        /// The request.
+        /// The request, already decrypted.
         bytes: &'a [u8],
         /// Repeated in the answer.
         token: u64,
@@ -76,7 +76,7 @@ pub enum Input<'a> {
         rpc: u64,
         /// The sender of the answer.
         from: NodeId,
-        /// The answer.
+        /// The answer, already decrypted.
         bytes: &'a [u8],
     },
     /// An [`Output::Rpc`] that was not answered.
@@ -95,7 +95,7 @@ pub enum Input<'a> {
     },
     /// A peer reported the address from which our packets reach it.
     AddressObserved {
-        /// The address.
+        /// This node's address as the peer sees it.
         addr: SocketAddr,
     },
     /// The transport's knowledge of the network and of the ways to peers.
@@ -116,7 +116,7 @@ pub enum Input<'a> {
     Command {
         /// Repeated in the answer.
         id: CommandId,
-        /// The request.
+        /// The request as the client sent it.
         request: Request,
     },
     /// The time of the wall clock: sent at the start, and whenever the clock may have jumped.
@@ -166,14 +166,14 @@ pub enum Output {
         to: NodeId,
         /// The address of the receiver.
         addr: SocketAddr,
-        /// The request.
+        /// The request in plaintext. The transport seals it.
         bytes: Vec<u8>,
     },
     /// Answer a sealed request.
     RpcReply {
         /// The token of the request.
         token: u64,
-        /// The answer.
+        /// The answer in plaintext. The transport seals it.
         bytes: Vec<u8>,
     },
     /// Announce on the local network which codes can be redeemed here.
@@ -187,7 +187,7 @@ pub enum Output {
     OpenFolder {
         /// The space whose folder it is.
         space: SpaceId,
-        /// The directory.
+        /// The place of the folder on this machine.
         dir: PathBuf,
         /// The key that names the chunks of the space.
         chunk_key: [u8; 32],

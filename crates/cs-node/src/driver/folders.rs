@@ -47,12 +47,11 @@ pub(crate) struct Opening {
     pub(crate) create: bool,
 }
 
-/// All open folders.
 pub(crate) struct Folders {
     home: Home,
     news: NewsSender,
     open: BTreeMap<SpaceId, Open>,
-    /// Threads that were told to close their folder, and may still hold its index.
+    /// Threads that were asked to close their folder, and may still hold its index.
     closing: BTreeMap<SpaceId, JoinHandle<()>>,
     /// The limit for old versions, in every folder.
     kept_limit: KeptLimit,
@@ -135,7 +134,7 @@ impl Folders {
         }
     }
 
-    /// Tells a folder which content the next `Apply` removes from this device only.
+    /// Sends a folder the paths whose content the next `Apply` removes from this device only.
     pub(crate) fn free(&self, space: &SpaceId, paths: Vec<(RelPath, u64)>) {
         if let Some(folder) = self.open.get(space).filter(|_| !paths.is_empty()) {
             let _ = folder.sender.send(Told::Free(paths));
@@ -149,7 +148,7 @@ impl Folders {
         }
     }
 
-    /// Tells a folder to keep these versions.
+    /// Asks a folder to keep these versions.
     pub(crate) fn protect(&self, space: &SpaceId, versions: BTreeSet<OpId>) {
         if let Some(folder) = self.open.get(space) {
             let _ = folder.sender.send(Told::Protect(versions));

@@ -47,7 +47,7 @@ impl Link {
         let _ = self.codes.send(codes);
     }
 
-    /// Tells the network that this node leaves.
+    /// Announces to the network that this node leaves.
     pub(crate) async fn close(self) {
         drop(self.codes);
         // Fails only if the task has ended already.

@@ -102,7 +102,7 @@ impl Driver {
     }
 }
 
-/// What may wait to be sent to a peer.
+/// Limits for the chunks that wait to be sent to a peer.
 #[derive(Debug, PartialEq, Eq)]
 struct Backlog {
     bytes: usize,

@@ -118,7 +118,7 @@ async fn serve(node: Handle, mut arriving: mpsc::Receiver<Arriving>) {
 /// Events since the first reader came.
 #[derive(Debug)]
 struct Run {
-    /// Different for each run.
+    /// The first part of event IDs, which differs for each run.
     id: String,
     watcher: Watcher,
     /// The last events, with their numbers.

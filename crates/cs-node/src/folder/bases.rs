@@ -25,7 +25,7 @@ const STEP_BYTES: u64 = 16 << 20;
 /// Maximum number of changed paths that are remembered. With more, the whole index is searched.
 const MAX_CHANGED: usize = 4096;
 
-/// The key in the index that says whether every file was checked.
+/// The key in the index that records whether every file was checked.
 const ALL_COPIED: &str = "all copied";
 
 /// The first bytes of the versions of files that show a document. No operation has such an ID: the

@@ -32,7 +32,7 @@ pub(crate) struct Busy {
 }
 
 impl Busy {
-    /// Notes that a file was read from `began` to `now`. `is_stable` says whether it did not change
+    /// Notes that a file was read from `began` to `now`. `is_stable` is true if it did not change
     /// meanwhile.
     pub(crate) fn was_read(&mut self, path: &RelPath, began: u64, now: u64, is_stable: bool) {
         let took = now.saturating_sub(began);

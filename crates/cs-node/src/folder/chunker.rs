@@ -78,7 +78,7 @@ impl ChunkKey {
         self.chunks_so_far(bytes, true)
     }
 
-    /// Returns the chunks that later bytes cannot change. `is_end` says whether there are no later
+    /// Returns the chunks that later bytes cannot change. `is_end` is true if there are no later
     /// bytes.
     pub(crate) fn chunks_so_far<'a>(&self, mut bytes: &'a [u8], is_end: bool) -> Vec<(ChunkRef, &'a [u8])> {
         let mut chunks = Vec::new();

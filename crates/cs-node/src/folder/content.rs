@@ -60,7 +60,7 @@ pub enum Content {
         /// The time of its last modification, in nanoseconds since 1970. Versions that differ only
         /// in this are not in conflict.
         mtime_ns: i64,
-        /// Its bytes.
+        /// The chunks that hold its bytes.
         chunks: ChunkList,
     },
     /// A symbolic link. It is synced as a link and never followed.
@@ -138,7 +138,7 @@ impl Content {
 pub struct Extension {
     /// The kind of the field. Kinds are ascending within a [`FileVersion`].
     pub kind: u16,
-    /// Its value.
+    /// The value of the field. Its format depends on the kind.
     pub bytes: Vec<u8>,
 }
 
@@ -166,7 +166,7 @@ pub type Version = cs_identity::OpId;
 /// An edit that a user made in the folder.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LocalChange {
-    /// The path.
+    /// The edited path, relative to the top of the folder.
     pub path: RelPath,
     /// The versions that the path held when it was edited; empty for a new path.
     pub base: Vec<Version>,

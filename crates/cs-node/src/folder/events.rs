@@ -14,17 +14,17 @@ pub enum FolderCommand {
     },
     /// The core took local changes, which are now these versions.
     Confirm {
-        /// Path, content, versions.
+        /// Each path with its reported content, and the versions that this content now belongs to.
         changes: Vec<(RelPath, Content, Vec<OpId>)>,
     },
     /// Write these versions to these paths.
     Apply {
-        /// Path, content, versions.
+        /// Each path with the content to write, and the versions that this content belongs to.
         versions: Vec<(RelPath, Content, Vec<OpId>)>,
     },
     /// The core refused a local change. It stays in the folder, and a later scan reports it again.
     Withdraw {
-        /// The path.
+        /// The path of the refused change.
         path: RelPath,
     },
     /// Write chunks that arrived.
@@ -46,12 +46,12 @@ pub enum FolderCommand {
 pub enum FolderEvent {
     /// The paths and versions that its index has. Sent before `Opened`.
     Holds {
-        /// Paths and versions.
+        /// Each path with the versions whose content it holds.
         paths: Vec<(RelPath, Vec<OpId>)>,
     },
     /// Old versions that it has. Sent after it found some that its index did not know.
     Kept {
-        /// The versions.
+        /// Each old version with its former path and content.
         versions: Vec<KeptVersion>,
     },
     /// The folder is open. A scan should follow.
@@ -70,15 +70,15 @@ pub enum FolderEvent {
     Scanned,
     /// A path now holds this content as these versions.
     Applied {
-        /// The path.
+        /// The path that was updated.
         path: RelPath,
-        /// The versions.
+        /// The IDs of the operations whose content it holds.
         versions: Vec<OpId>,
     },
     /// A user edited the path before a version of others could be written there. The folder reports
     /// the edit next.
     Edited {
-        /// The path.
+        /// The path at which the user's edit stays.
         path: RelPath,
     },
     /// The bytes of a chunk do not match its name.
@@ -90,21 +90,21 @@ pub enum FolderEvent {
     },
     /// A path needs chunks that are not on this disk.
     Needs {
-        /// The path.
+        /// The path that is being applied.
         path: RelPath,
         /// The chunks, in order of use.
         chunks: Vec<ChunkRef>,
     },
     /// A path cannot be read, or its version cannot be written.
     Trouble {
-        /// The path.
+        /// The path that cannot be synced for now.
         path: RelPath,
         /// The reason, and what to do.
         why: String,
     },
     /// The trouble with a path is over.
     TroubleOver {
-        /// The path.
+        /// The path of an earlier `Trouble`.
         path: RelPath,
     },
     /// `WriteChunks` is done, or the chunks were not needed. They no longer take memory.

@@ -450,7 +450,7 @@ fn fault(error: impl Into<redb::Error>) -> IndexError {
 /// The content of a path, and the versions that it belongs to.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Materialised {
-    /// The content.
+    /// The content as the index has it. The disk may have a newer edit.
     pub content: Content,
     /// Its versions; empty for a new path with an edit that was not confirmed.
     pub versions: Vec<Version>,

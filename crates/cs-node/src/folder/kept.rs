@@ -17,9 +17,9 @@ use super::{Folder, FolderError, KEPT, RelPath, TMP, own};
 pub struct KeptVersion {
     /// Its former path.
     pub path: RelPath,
-    /// Its content.
+    /// The content that the path had then.
     pub content: Content,
-    /// Its versions.
+    /// The IDs of the operations that wrote this content.
     pub versions: Vec<Version>,
     /// When it was replaced, in Unix milliseconds.
     pub kept_unix_ms: u64,

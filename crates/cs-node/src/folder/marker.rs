@@ -1,7 +1,7 @@
 //! The marker `.cosync/folder`, which identifies the shared folder.
 //!
 //! An unmounted disk leaves an empty directory, and a restored backup lacks the newest files.
-//! Neither is a deletion. The content of the marker says which folder it is. Its inode and time
+//! Neither is a deletion. The content of the marker shows which folder it is. Its inode and time
 //! show whether the directory is still the same, or an older copy.
 
 use super::chunker::Chunker;
@@ -73,7 +73,8 @@ pub(crate) fn renew(vfs: &impl Vfs, index: &mut Index, marker: &[u8]) -> Result<
     remember(vfs, index)
 }
 
-/// How far an index is behind its directory. A crash between two syncs costs less.
+/// An index that is behind its directory by more than this is an older copy. A crash between two
+/// syncs leaves a smaller gap.
 const BEHIND_NS: i64 = 5_000_000_000;
 
 /// Returns whether the index is an older copy: the marker was renewed after it was saved.

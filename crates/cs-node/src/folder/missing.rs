@@ -1,7 +1,7 @@
 //! Decides why a path is missing. This is the only rule for deletions.
 //!
 //! The user of this device deleted a path only if all of this is true:
-//! - The index says that this folder held it.
+//! - The index shows that this folder held it.
 //! - The ignore file does not name it, and did not name it during the last full scan.
 //! - The folder could read the directory that had it.
 //! - The folder is still the same directory, not a copy or a restored backup.

@@ -1,9 +1,9 @@
 //! Recovery after a crash: returns replaced files to `kept/` that the index does not know of.
 //!
-//! The index is never ahead of the disk, but it may lack the last moves of files: to `kept/`, by an
-//! exchange into `tmp/`, or from `kept/` to `tmp/`. Each moved file still has the inode, size and
-//! time from the index. Without this recovery, the last copy of a version in conflict could be
-//! lost.
+//! The index is never ahead of the disk, but it may lack the last moves of files. These are moves
+//! to `kept/`, by an exchange into `tmp/`, or from `kept/` to `tmp/`. Each moved file still has the
+//! inode, size and time from the index. Without this recovery, the last copy of a version in
+//! conflict could be lost.
 
 use std::collections::BTreeMap;
 

@@ -20,7 +20,7 @@ pub enum Kind {
 /// not changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Stat {
-    /// Its kind.
+    /// Whether it is a file, a directory, a link or something else.
     pub kind: Kind,
     /// Size of a file in bytes; 0 for anything else.
     pub size: u64,
@@ -29,7 +29,7 @@ pub struct Stat {
     /// Last change of content or metadata, in nanoseconds since 1970; 0 for a directory, and on
     /// systems without this time.
     pub ctime_ns: i64,
-    /// The inode number.
+    /// The inode number; 0 on disks that do not keep these numbers.
     pub inode: u64,
     /// Whether it is on another file system than the root. (Device numbers may change with each
     /// boot.)
@@ -142,7 +142,7 @@ pub trait Vfs {
     fn remove_file(&self, path: &RelPath) -> Result<(), VfsError>;
     /// Removes an empty directory.
     fn remove_dir(&self, path: &RelPath) -> Result<(), VfsError>;
-    /// Renames a path.
+    /// Renames a path. `how` decides what happens if `to` exists.
     fn rename(&self, from: &RelPath, to: &RelPath, how: Rename) -> Result<(), VfsError>;
     /// Makes all changes of this value durable, and the files of [`Vfs::must_last`].
     fn sync(&self) -> Result<(), VfsError>;

@@ -68,7 +68,8 @@ fn text(text: &str) -> Markup {
     }
 }
 
-/// Returns the request that ends a conflict as a form says. `None` if the body is of another form.
+/// Returns the request that ends a conflict with the choices of a form. `None` if the body is of
+/// another form.
 pub(crate) fn request(node: &Shared, body: &str) -> Option<Result<Request, Problem>> {
     let fields: BTreeMap<String, String> = serde_json::from_str(body).ok()?;
     fields.get("request").filter(|request| *request == REQUEST)?;

@@ -362,7 +362,7 @@ fn rights(access: &str) -> &str {
 
 fn holds(member: &Member) -> String {
     match &member.has {
-        // This key is on paper, so it has no files.
+        // A recovery key is on paper, so it has no files.
         _ if member.called.as_deref() == Some(RECOVERY_KEY) => "on paper".to_owned(),
         _ if member.access == "relay" && member.connected => "connected".to_owned(),
         Some(has) => show::holding(has, now_ms()),

@@ -20,7 +20,7 @@ pub enum Freeing {
         #[n(2)]
         nonce: Key32,
     },
-    /// Says that the sender is still reading the content, to prove it.
+    /// Reports that the sender is still reading the content, to prove it.
     #[n(1)]
     Reading,
     /// Proves that the sender has the content.
@@ -60,7 +60,7 @@ pub enum Freeing {
         #[n(2)]
         promise: Promise,
     },
-    /// Says that the sender needs no proof and no promise any more.
+    /// Reports that the sender needs no proof and no promise any more.
     #[n(5)]
     Done {
         /// The operation that wrote the content.

@@ -1,7 +1,7 @@
 //! Messages between devices and keepers, and between keepers (NODE-20).
 //!
-//! A keeper stores segments of sealed chunks. It sees names, lengths and hashes, which say nothing
-//! about the files.
+//! A keeper stores segments of sealed chunks. It sees names, lengths and hashes, which reveal
+//! nothing about the files.
 
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
@@ -38,8 +38,8 @@ pub enum Keeping {
         /// members check whether it still has what they sent.
         #[n(3)]
         losses: u64,
-        /// How many offers it has made to this member. A keeper that was restored from a backup repeats
-        /// a number (NODE-38).
+        /// How many offers it has made to this member. A keeper that was restored from a backup
+        /// repeats a number (NODE-38).
         #[n(4)]
         number: Option<u64>,
     },
@@ -53,8 +53,7 @@ pub enum Keeping {
         #[n(1)]
         names: ByteVec,
     },
-    /// Answers [`Keeping::Find`] with the chunks that the sender has. It says nothing about the
-    /// others.
+    /// Answers [`Keeping::Find`] with the chunks that the sender has. The others are left out.
     #[n(2)]
     Found {
         /// Number of the question.
@@ -70,7 +69,7 @@ pub enum Keeping {
         /// Number of the question.
         #[n(0)]
         number: u32,
-        /// The object's name.
+        /// The name of the shard or info (STORE-34).
         #[n(1)]
         object: Key32,
         /// Offset of the part in bytes.
@@ -94,7 +93,7 @@ pub enum Keeping {
     /// other. They may arrive in another order.
     #[n(5)]
     Store {
-        /// The object's name.
+        /// The name of the shard or info (STORE-34).
         #[n(0)]
         object: Key32,
         /// Offset of the part in bytes.
@@ -131,10 +130,10 @@ pub enum Keeping {
     /// Returns the result of [`Keeping::Store`]. An object that was stored is on disk by then.
     #[n(6)]
     Stored {
-        /// The object's name.
+        /// The name that [`Keeping::Store`] gave.
         #[n(0)]
         object: Key32,
-        /// The result.
+        /// Whether the object was stored, or why not.
         #[n(1)]
         outcome: Outcome,
     },

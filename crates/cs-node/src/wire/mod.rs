@@ -87,7 +87,7 @@ pub enum Refusal {
 /// The name that a device gave itself.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DeviceName {
-    /// The device.
+    /// The node ID of the device.
     #[n(0)]
     pub node: Key32,
     /// Its name, at most [`MAX_NAME`] bytes.
@@ -101,7 +101,7 @@ pub enum Message {
     /// The first message each way. It is sent again when the list of spaces changes (NODE-2).
     #[n(0)]
     Hello {
-        /// [`VERSION`].
+        /// The sender's [`VERSION`].
         #[n(0)]
         version: u16,
         /// Addresses on which the sender listens.
@@ -267,8 +267,8 @@ pub enum Message {
         #[n(2)]
         #[cbor(with = "minicbor::bytes")]
         data: Option<Vec<u8>>,
-        /// Whether the sender has too much to do. It says so only to a `WantChunks` with
-        /// `has_others`.
+        /// Whether the sender has too much to do. This is set only in the answer to a `WantChunks`
+        /// with `has_others`.
         #[n(3)]
         is_busy: Option<bool>,
     },
@@ -287,7 +287,7 @@ pub enum Message {
     /// Redeems a short code, step 1: the joiner's message of the key exchange (NODE-7).
     #[n(10)]
     Code {
-        /// A hash of the first half of the code, which says where the devices meet.
+        /// A hash of the first half of the code, by which the devices find each other.
         #[n(0)]
         #[cbor(with = "minicbor::bytes")]
         rendezvous: [u8; 32],
@@ -307,7 +307,7 @@ pub enum Message {
     /// Step 3: the joiner proves that it knows the code. A wrong proof makes the code void.
     #[n(15)]
     CodeProof {
-        /// The proof.
+        /// The joiner's proof, which is bound to both IDs and to this session.
         #[n(0)]
         #[cbor(with = "minicbor::bytes")]
         proof: Vec<u8>,
@@ -366,7 +366,7 @@ pub enum Message {
         /// The ID of the space.
         #[n(0)]
         space: Key32,
-        /// The key's ID.
+        /// The public half of the spare key.
         #[n(1)]
         key: Key32,
     },
@@ -398,7 +398,7 @@ pub enum Message {
     /// Only for nodes with [`ABILITY_HEALTH`].
     #[n(24)]
     Health {
-        /// The space.
+        /// The ID of the space, or of the person for the tree of one person's devices.
         #[n(0)]
         space: Key32,
         /// A [`TreeMessage`](cs_shard::wire::TreeMessage).
@@ -409,7 +409,7 @@ pub enum Message {
     /// [`ABILITY_PURGING`].
     #[n(26)]
     Purging {
-        /// The space.
+        /// The ID of the space.
         #[n(0)]
         space: Key32,
         /// Signed [`PurgeNote`]s, at most [`MAX_NOTES`].
@@ -448,8 +448,8 @@ pub struct Holding {
     /// Number of files that it knows of.
     #[n(1)]
     pub known: u64,
-    /// Why it does not have the rest: 0 for no trouble, 1 for a full disk, 2 for a folder that
-    /// cannot be used, 3 for no folder. Later versions may use other values.
+    /// Why it does not have the rest. 0 means no trouble, 1 a full disk, 2 a folder that cannot be
+    /// used, and 3 no folder. Later versions may use other values.
     #[n(2)]
     pub trouble: u8,
 }
@@ -512,7 +512,7 @@ impl Message {
         }
     }
 
-    /// Encodes the message.
+    /// Returns the message as one CBOR item (NODE-1).
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         minicbor::to_vec(self).expect("writing to a vector cannot fail")

@@ -12,11 +12,11 @@ const VERSION: u8 = 1;
 /// A signed note about a purge.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PurgeNote {
-    /// The space.
+    /// The space in which a path is purged.
     pub space: SpaceId,
     /// The device that signed it.
     pub signer: NodeId,
-    /// Its content.
+    /// An order, or the confirmation of one.
     pub says: PurgeSays,
 }
 

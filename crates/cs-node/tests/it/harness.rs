@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// A test that waits this long fails, and says for what.
+/// A test that waits this long fails, and reports what it waited for.
 const DEADLINE: Duration = Duration::from_secs(50);
 
 /// Options for nodes in tests: no packet leaves this machine.

@@ -1,7 +1,7 @@
 //! A space as a file system, with real nodes and the FUSE of this machine.
 //!
-//! A machine that cannot mount says so on standard output, and only runs the checks that need no
-//! mount.
+//! A machine that cannot mount reports that on standard output, and only runs the checks that need
+//! no mount.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -63,7 +63,7 @@ fn obstacle() -> Option<&'static str> {
     (!is_admin && !has_helper).then_some("this user may not mount, and fusermount3 is missing")
 }
 
-/// Mounts the space of a node. `None` if this machine cannot, which the command must then say.
+/// Mounts the space of a node. `None` if this machine cannot, which the command must then report.
 fn mount(lab: &Lab, node: &Node) -> Option<(Foreground, PathBuf)> {
     let dir = lab.folder("mnt", &[]);
     let name = dir.to_str().unwrap();

@@ -1,7 +1,7 @@
 //! A file whose content is on other devices, while a program reads it.
 //!
 //! It is one version from the first read to the last, whatever happens to the path meanwhile. While
-//! a program reads on, the next parts are fetched before it asks for them.
+//! a program reads sequentially, the next parts are fetched before it asks for them.
 
 use std::sync::{Arc, Mutex};
 
@@ -14,11 +14,11 @@ use tokio::sync::OnceCell;
 
 use crate::cli::mount::space::{Space, lock};
 
-/// How far the parts of a file that is read on are fetched ahead, in bytes: at first, and at most.
+/// How many bytes are fetched ahead of a sequential read: at first, and at most.
 const AHEAD: std::ops::RangeInclusive<u64> = (256 << 10)..=(8 << 20);
 
 /// The kernel reads some pages ahead itself, and not in order. So a read this close to the end of
-/// the last one goes on.
+/// the last one still counts as sequential.
 const NEAR: u64 = 512 << 10;
 
 /// The most parts of a long list that are fetched at once.
@@ -121,7 +121,8 @@ impl Content {
         Ok(chunks.into_iter().map(place).collect())
     }
 
-    /// Fetches the parts after a read if the program reads on. `next` is the part after it.
+    /// Fetches the parts after a read if the program reads sequentially. `next` is the part after
+    /// it.
     fn read_ahead(self: &Arc<Self>, parts: &Parts, from: u64, until: u64, next: usize) {
         let (wanted, jumps) = {
             let mut reading = lock(&self.reading);

@@ -271,7 +271,8 @@ impl AsyncFilesystem for Mounted {
             Found::Here(stat) => stat.is_dir() && self.space.lacks(&from).await?,
         };
         match self.find(&to).await {
-            // `mv` then copies it.
+            // Content that is only on other devices cannot replace an existing path. After this
+            // error, `mv` copies instead.
             Ok(_) if is_absent => return Err(Errno::EXDEV),
             Ok(Found::Absent(_)) if flags.contains(RenameFlags::RENAME_NOREPLACE) => {
                 return Err(Errno::EEXIST);
@@ -282,14 +283,15 @@ impl AsyncFilesystem for Mounted {
                 }
                 folder.make_dirs(&to)?;
             }
-            // Otherwise the new file would conflict with it.
+            // Fetches the target first. Otherwise the renamed file would conflict with it.
             Ok(Found::Absent(_)) => context.interruptible(self.bring(&to)).await??,
             Ok(Found::Here(_)) | Err(Errno::ENOENT) => {}
             Err(error) => return Err(error),
         }
         if is_absent {
             match self.space.relocate(&from, &to).await {
-                // Only newer versions of its files are missing.
+                // The node has nothing to rename: the folder lacks only newer versions of its
+                // files.
                 Err(Errno::ENOENT) if matches!(found, Found::Here(_)) => {}
                 relocated => relocated?,
             }

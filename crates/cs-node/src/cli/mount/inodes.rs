@@ -2,8 +2,8 @@
 //!
 //! A file that takes the place of another one gets a number of its own. So a program that still
 //! reads the former file never sees bytes of the new one. Numbers come from the path and the
-//! identity of the file, so that they are the same in a later mount: `git` would read all files
-//! again otherwise.
+//! identity of the file, so they are the same in a later mount. Otherwise `git` would read all
+//! files again.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};

@@ -19,8 +19,8 @@ use crate::cli::mount::folder::Folder;
 use crate::cli::mount::inodes::{Identity, Inodes};
 use crate::cli::mount::space::{LIST_AGE, Space, lock};
 
-/// A list that is at most this old is not asked for again before a name counts as missing. It may
-/// have been in the folder until a moment ago.
+/// Before a name counts as missing, a list older than this is requested again. The file may have
+/// been in the folder until a moment ago.
 const NEW: Duration = Duration::from_millis(50);
 
 /// Something that a program has open.
@@ -102,7 +102,8 @@ impl Mounted {
         match found {
             Found::Here(stat) => {
                 let attr = FileAttr::try_from(stat)?;
-                // With other numbers, some programs would count the directories in it.
+                // From any other link count, some programs would infer the number of
+                // subdirectories.
                 let nlink = if attr.kind == FileType::Directory { 1 } else { attr.nlink };
                 Ok(FileAttr { nlink, ..attr })
             }

@@ -36,7 +36,7 @@ const AHEAD: usize = 16;
 /// The bytes of a part, or the error of the attempt to get it.
 type Fetched = Result<Arc<Vec<u8>>, Errno>;
 
-/// What each directory has besides the folder, and when the node said so.
+/// For each directory, the entries that the folder lacks, and when the node reported them.
 type Lists = BTreeMap<PathBuf, (Instant, Arc<Vec<AbsentEntry>>)>;
 
 /// The space that is mounted.

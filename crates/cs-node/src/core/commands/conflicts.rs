@@ -216,7 +216,8 @@ fn not_in_conflict(path: &RelPath) -> Problem {
     not_found(format!("`{}` is not in conflict.", show(path)), "`cosync conflicts` lists the files that are.")
 }
 
-/// Returns the versions that a decision replaces: deletions, and those whose content the user has seen.
+/// Returns the versions that a decision replaces: deletions, and those whose content the user has
+/// seen.
 fn decided(heads: &[Head], seen: Option<&[String]>) -> Vec<OpId> {
     let shown = || heads.iter().filter(|head| seen.is_none_or(|seen| seen.contains(&head.id.to_string())));
     let is_decided = |head: &&Head| {

@@ -42,7 +42,7 @@ impl Node {
             findings.push(Finding { level: Level::Problem, subject, finding: warning.to_owned(), advice });
         }
         if asked("dht") {
-            // Without a subject, only what needs a person.
+            // Without a subject, only findings that need a person are shown.
             let findings_of_dht = self.discovery.findings().into_iter();
             findings.extend(findings_of_dht.filter(|one| subject.is_some() || one.level != Level::Fine));
         }

@@ -1,9 +1,9 @@
 //! The list of troubles that this device heals by itself, and when each last occurred.
 //!
-//! [`LIST`] says how each trouble is found, what is done about it, how the result is checked, and
-//! how often that happens. The code that finds one calls [`Context::trouble`]. The code that checks
-//! the remedy calls [`Context::healed`]. Both may report the same state again. `doctor` shows what
-//! was healed in the last day, and `doctor healing` the whole list.
+//! [`LIST`] describes how each trouble is found, what is done about it, how the result is checked,
+//! and how often that happens. The code that finds one calls [`Context::trouble`]. The code that
+//! checks the remedy calls [`Context::healed`]. Both may report the same state again. `doctor`
+//! shows what was healed in the last day, and `doctor healing` the whole list.
 
 #[cfg(test)]
 mod tests;
@@ -159,7 +159,7 @@ const LIST: [Healing; 12] = [
     },
 ];
 
-/// What is in trouble.
+/// The subject of a trouble.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Of {
     /// This device.

@@ -113,7 +113,8 @@ impl Node {
         self.cx.store.put_local(&[HOUR, &[(hour.number % HOURS) as u8]].concat(), &bytes);
     }
 
-    /// Counts the bytes since the last report of the transport, by the path that each session uses now.
+    /// Counts the bytes since the last report of the transport, by the path that each session uses
+    /// now.
     pub(crate) fn count_received(&mut self) {
         for peer in self.peers.values_mut() {
             let mut paths = self.network.paths.get(&peer.session).into_iter().flatten();

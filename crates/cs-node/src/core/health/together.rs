@@ -40,7 +40,8 @@ const MOST: u64 = u32::MAX as u64;
 pub(crate) struct Together {
     /// By the ID of the space or person.
     trees: BTreeMap<SpaceId, Tree>,
-    /// The ID of this device's person, and the number of that person's devices if there are several.
+    /// The ID of this device's person, and the number of that person's devices if there are
+    /// several.
     person: Option<(SpaceId, u64)>,
     /// When the trees next follow the changes of connected devices.
     place_at: Option<Duration>,

@@ -1,8 +1,8 @@
 //! Improvements that a device makes by itself, with the value before and after each, for `doctor`.
 //!
 //! Each is measured before it takes effect, so none has to be undone. A hub replaces another only
-//! after it has answered faster. Segments and the store are rewritten only if more than half of them
-//! is unused.
+//! after it has answered faster. Segments and the store are rewritten only if more than half of
+//! them is unused.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::text::size;
 /// The key of the length of the store's log when it was last examined.
 const EXAMINED: &[u8] = b"upkeep/log";
 
-/// A shorter log is not worth a look.
+/// A log shorter than this, in bytes, is never compacted.
 const LEAST_LOG: u64 = 4 << 20;
 
 /// What was improved.
@@ -42,8 +42,8 @@ impl Context {
 }
 
 impl Node {
-    /// Compacts the store if most of it is unused, and no folder is busy. The log is read only when it
-    /// has doubled since the last look, so the cost follows what is written.
+    /// Compacts the store if most of it is unused, and no folder is busy. The log is read only when
+    /// it has doubled since the last look, so the cost follows what is written.
     pub(crate) fn keep_store_small(&mut self) {
         let cx = &mut self.cx;
         let (before, examined) = (cx.store.log_bytes(), cx.store.count(EXAMINED));

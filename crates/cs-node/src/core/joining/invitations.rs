@@ -259,7 +259,8 @@ impl Invitations {
     }
 
     /// Returns the rendezvous keys of all usable codes. The code for a keeper stays usable until it
-    /// expires. A user who types it into `join` is told to use `keep`, and then redeems it again.
+    /// expires. A user who types it into `join` gets the advice to use `keep`, and then redeems it
+    /// again.
     pub(crate) fn open_codes(&self, unix_ms: u64) -> Vec<[u8; 32]> {
         let is_kept = |i: &Invitation| i.access == KEEPER && unix_ms < i.expires_unix_ms;
         let open = self.all.values().filter(|i| (i.is_open(unix_ms) || is_kept(i)) && !i.burned);

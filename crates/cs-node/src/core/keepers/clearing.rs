@@ -2,8 +2,8 @@
 //!
 //! Keepers cannot know which chunks belong to a path. So the device that gave the order asks them
 //! which segments have these chunks. It repacks these segments: it stores everything again that
-//! other files use. Then it tells the keepers to remove the old segments at once, and asks again. A
-//! keeper is cleared when it answers that it has none of the chunks.
+//! other files use. Then it asks the keepers to remove the old segments at once, and repeats the
+//! first question. A keeper is cleared when it answers that it has none of the chunks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -44,7 +44,8 @@ pub(crate) struct Clearing {
     pub(crate) at: Option<Duration>,
 }
 
-/// The chunks of a path, as far as they are known at once.
+/// The chunks of a path that its operations name. For large files, these are only the chunks of
+/// their lists.
 #[derive(Debug, Default)]
 pub(crate) struct Chunks {
     ids: BTreeSet<ChunkId>,
@@ -98,7 +99,8 @@ impl Space {
         self.keepers.clearing.at = Some(cx.now);
     }
 
-    /// Takes a chunk that the folder has read for this device. It may be of a list.
+    /// Takes a chunk that the folder has read for this device. It may be part of the chunk list of
+    /// a purged file.
     pub(crate) fn take_purged_list(&mut self, cx: &mut Context, id: &ChunkId, data: Option<&[u8]>) {
         let mut lists = std::mem::take(&mut self.keepers.clearing.lists);
         for list in lists.iter_mut().filter(|list| list.chunks.contains(id)) {

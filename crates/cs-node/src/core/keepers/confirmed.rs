@@ -3,8 +3,8 @@
 //! `cosync safe` and `leave --delete-files` rely on these records. So a record comes only from the
 //! keepers' answers about every chunk of a version, and never from what this device has sent.
 //!
-//! - All records are **forgotten** when a keeper may have lost something: it says so, was restored
-//!   from a backup, was revoked, or stays away.
+//! - All records are **forgotten** when a keeper may have lost something: it reports a loss, was
+//!   restored from a backup, was revoked, or stays away.
 //! - Records are **doubted** when keepers may have more shards than before, and for a renewal. They
 //!   count until the keepers have answered again.
 
@@ -114,8 +114,8 @@ impl Space {
         [RECORD, self.id.as_bytes(), &version.to_le_bytes()].concat()
     }
 
-    /// Takes the counts in an offer. A keeper numbers its offers to each member, and makes one after
-    /// it has stored something. So a keeper that was restored from a backup repeats a number.
+    /// Takes the counts in an offer. A keeper numbers its offers to each member, and makes one
+    /// after it has stored something. So a keeper that was restored from a backup repeats a number.
     pub(crate) fn heed_offer(&mut self, cx: &mut Context, keeper: &NodeId, losses: u64, number: Option<u64>) {
         let key = [RELIED_ON, self.id.as_bytes(), keeper.as_bytes()].concat();
         let row = cx.store.local(&key).unwrap_or_default();
@@ -133,8 +133,8 @@ impl Space {
         self.rely_only_on(cx, &self.all_keepers());
     }
 
-    /// Forgets all records if they rely on a keeper that stays away. If no keeper is connected, this
-    /// device may be the one that is away.
+    /// Forgets all records if they rely on a keeper that stays away. If no keeper is connected,
+    /// this device may be the one that is away.
     pub(crate) fn heed_lost_keepers(&mut self, cx: &mut Context) {
         let connected = self.connected_keepers();
         if !connected.is_empty() {

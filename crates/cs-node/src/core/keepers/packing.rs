@@ -19,7 +19,7 @@ use crate::folder::{ChunkId, ChunkRef};
 /// A search through all files.
 #[derive(Debug, Default)]
 pub(crate) struct Sweep {
-    /// The segments in use, with the bytes of each that are.
+    /// The segments in use, each with the number of its bytes that are in use.
     in_use: BTreeMap<Segment, u64>,
     /// A keeper that has the info of a segment.
     holders: BTreeMap<Segment, NodeId>,

@@ -1,7 +1,8 @@
 //! Questions to keepers that have no answer yet.
 //!
-//! Most steps wait for the answers of all connected keepers. So the session with a keeper ends if it
-//! does not say in time which chunks it has. Its questions then count as answered with nothing.
+//! Most steps wait for the answers of all connected keepers. So the session with a keeper ends if
+//! it does not report in time which chunks it has. Its questions then count as answered with
+//! nothing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +18,7 @@ use crate::core::space::Space;
 use crate::folder::ChunkId;
 use crate::wire::{FoundChunk, Keeping};
 
-/// The longest wait for the answer to [`Keeping::Find`], which no limit of a rate delays.
+/// The longest wait for the answer to [`Keeping::Find`], which rate limits do not delay.
 const FIND_LIMIT: Duration = Duration::from_secs(30);
 
 /// A question to a keeper.
@@ -42,7 +43,6 @@ pub(crate) enum Question {
     Rebuild { source: usize, offset: u32 },
 }
 
-/// The open questions.
 #[derive(Default)]
 pub(crate) struct Questions {
     /// By the keeper and the number of the question.

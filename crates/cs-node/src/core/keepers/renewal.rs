@@ -1,4 +1,4 @@
-//! Tells keepers once a week which segments are in use, so that they can remove the others.
+//! Reports to keepers once a week which segments are in use, so that they can remove the others.
 //!
 //! Keepers cannot read what they store, so they cannot know what is in use. A list of unused
 //! segments would be dangerous: one mistake in it would lose data. So a device names the segments

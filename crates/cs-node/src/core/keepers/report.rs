@@ -22,8 +22,8 @@ const HOUR_MS: u64 = 60 * 60 * 1000;
 #[derive(Clone, Copy)]
 pub(crate) struct Risk {
     pub(crate) files_only_here: u64,
-    /// The size of the files that are older than an hour, and that keepers lack. With several keepers,
-    /// also of those that would not survive the loss of one.
+    /// The size of the files that are older than an hour, and that keepers lack. With several
+    /// keepers, also of those that would not survive the loss of one.
     pub(crate) bytes_to_repair: u64,
 }
 
@@ -113,8 +113,8 @@ impl Space {
     }
 
     /// Returns the files that this device changed and has not shared, with their sizes. They wait
-    /// for a signature, or this device has no right to share them, or they lost in a conflict. Other
-    /// devices fetch only the side that wins.
+    /// for a signature, or this device has no right to share them, or they lost in a conflict.
+    /// Other devices fetch only the side that wins.
     fn own_changes(&self) -> BTreeMap<&RelPath, Totals> {
         let refused = self.files.refused.iter().map(|(path, size)| (path, *size));
         let drafts = self.drafts.iter().map(|(_, draft)| (draft.path(), draft.size()));

@@ -1,8 +1,8 @@
 //! Packs sealed chunks into segments, and sends their shards to keepers.
 //!
-//! One segment is sent while the next is filled. Each keeper gets the info of the segment first, and
-//! its shard after it has stored that. Nothing counts as kept because it was sent: `storing` asks the
-//! keepers afterwards.
+//! One segment is sent while the next is filled. Each keeper gets the info of the segment first,
+//! and its shard after it has stored that. Nothing counts as kept because it was sent: `storing`
+//! asks the keepers afterwards.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -33,8 +33,8 @@ pub(crate) type Wanted = Option<(u16, u16)>;
 pub(crate) struct Sending {
     /// The segments that are being filled: one for each redundancy that a policy asks for.
     filling: BTreeMap<Wanted, (Packer, Load)>,
-    /// Segments that wait until the one before them is sent. `None` if all chunks of the load are in
-    /// earlier segments.
+    /// Segments that wait until the one before them is sent. `None` if all chunks of the load are
+    /// in earlier segments.
     full: VecDeque<(Wanted, Option<Segment>, Load)>,
     flight: Option<Flight>,
     /// The files of which all chunks were sent.
@@ -97,7 +97,8 @@ impl Sending {
 }
 
 impl Space {
-    /// Whether a connected keeper has room for chunks of these lengths, besides those that are packed.
+    /// Whether a connected keeper has room for chunks of these lengths, besides those that are
+    /// packed.
     pub(crate) fn keepers_have_room(&self, lengths: impl Iterator<Item = u32>) -> bool {
         let packed = self.keepers.sending.filling.values().map(|(_, load)| load.bytes);
         let new = lengths.map(|length| u64::from(length) + CHUNK_OVERHEAD);
@@ -149,8 +150,8 @@ impl Space {
             Some(Flight { id, coded, waiting, stored: 0, load, until: cx.now + PATIENCE });
     }
 
-    /// Returns the code that a policy asks for, or the default one. If too few connected keepers have
-    /// room for its shards, returns the default code for those that have.
+    /// Returns the code that a policy asks for, or the default one. If too few connected keepers
+    /// have room for its shards, returns the default code for those that have.
     fn code_for(&self, wanted: Wanted, bytes: u64) -> AnyCode {
         let wanted = wanted.and_then(|(data, parity)| AnyCode::new(data.into(), 0, parity.into()).ok());
         let code = wanted.unwrap_or_else(|| AnyCode::for_nodes(self.all_keepers().len()));

@@ -35,8 +35,8 @@ const PURGED: &[u8] = b"shelf/purged/";
 /// The key prefix of the number of segments that were lost for good. The space's ID follows.
 const LOSSES: &[u8] = b"shelf/losses/";
 
-/// The key prefix of the number of offers to a member (NODE-38). The IDs of the space and the member
-/// follow.
+/// The key prefix of the number of offers to a member (NODE-38). The IDs of the space and the
+/// member follow.
 const OFFERS: &[u8] = b"shelf/offers/";
 
 /// The key prefix of the bytes in the vault at the last offer. The space's ID follows.
@@ -180,13 +180,13 @@ impl Space {
         }
     }
 
-    /// Tells all members how much room is free here.
+    /// Reports to all members how much room is free here.
     pub(crate) fn offer(&mut self, cx: &mut Context) {
         let peers: Vec<NodeId> = self.links.keys().copied().collect();
         peers.into_iter().for_each(|peer| self.offer_to(cx, peer));
     }
 
-    /// Tells one member how much room is free here, if it understands the message.
+    /// Reports to one member how much room is free here, if it understands the message.
     pub(crate) fn offer_to(&mut self, cx: &mut Context, peer: NodeId) {
         let is_member = |link: &Link| link.can(ABILITY_KEEPING) && link.theirs.is_some();
         let (Some(shelf), true) = (&self.shelf, self.links.get(&peer).is_some_and(is_member)) else { return };
@@ -219,7 +219,8 @@ impl Space {
         }
         match what {
             Keeping::Find { number, names } => {
-                // The member must have an offer that is newer than everything that the answer confirms.
+                // The member must have an offer that is newer than everything that the answer
+                // confirms.
                 if self.shelf.as_ref().is_some_and(|shelf| shelf.offer_at.is_some()) {
                     self.offer_to(cx, peer);
                 }

@@ -1,11 +1,11 @@
 //! Finds the file contents that keepers lack, and reads them for `sending`.
 //!
-//! 1. A *search* goes through the files that keepers have not confirmed. Files of this device come at
-//!    once, files of others after a minute, since their author usually brings them.
+//! 1. A *search* goes through the files that keepers have not confirmed. Files of this device come
+//!    at once, files of others after a minute, since their author usually brings them.
 //! 2. It asks all connected keepers which chunks they have. Every member computes the same names
 //!    for the same chunks, so nothing is stored twice.
-//! 3. If they have all chunks of a file, it is confirmed (NODE-38). Otherwise the missing chunks are
-//!    read from the folder, sealed and sent.
+//! 3. If they have all chunks of a file, it is confirmed (NODE-38). Otherwise the missing chunks
+//!    are read from the folder, sealed and sent.
 //! 4. When the last chunk of a file was sent, the keepers are asked about the file again.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -98,10 +98,11 @@ struct Looked {
     segments: BTreeMap<Segment, Held>,
 }
 
-/// What keepers have of a segment.
+/// The shards of a segment that keepers have.
 #[derive(Default)]
 struct Held {
-    /// One shard of each keeper, as a bit. A keeper that names more is still lost as one.
+    /// One shard of each keeper, as a bit. Further shards of a keeper do not count, since they
+    /// would be lost together.
     shards: BTreeMap<NodeId, u64>,
     enough: u8,
 }
@@ -353,7 +354,7 @@ impl Space {
         }
         batch.unanswered -= 1;
         if !is_connected {
-            // This is no answer. The question is asked again, without that keeper.
+            // The keeper disconnected without an answer. The search is repeated without it.
             self.skip_batch(cx.now);
             self.store_soon(cx.now);
         } else if batch.unanswered == 0 {

@@ -11,7 +11,6 @@ use crate::api::{DAY, Direction, Times};
 /// The most limits. Each change of the list writes all of them.
 pub(crate) const MAX_RULES: usize = 100;
 
-/// One limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Rule {
     #[n(0)]
@@ -78,8 +77,8 @@ impl Rules {
 
     /// Adds a limit, which replaces the one for the same direction, device and times.
     ///
-    /// A limit without a rate and times only removes others: those for its direction and device, or
-    /// all for its direction if it has no device.
+    /// A limit without a rate and times only removes others. It removes those for its direction and
+    /// device, or all for its direction if it has no device.
     ///
     /// Returns `false` if there are too many, and then changes nothing.
     pub(crate) fn set(&mut self, rule: Rule) -> bool {
@@ -89,7 +88,8 @@ impl Rules {
             true => old.is_up != rule.is_up || (rule.device.is_some() && old.device != rule.device),
             false => !old.competes_with(&rule) || old.times != rule.times,
         });
-        // Without another limit, there is nothing to make an exception from.
+        // A rule without a rate is an exception to another limit. It is kept only if there is such
+        // a limit.
         if rule.rate.is_some() || rules.iter().any(|old| old.competes_with(&rule) && old.rate.is_some()) {
             rules.push(rule);
         }

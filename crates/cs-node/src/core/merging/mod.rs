@@ -387,7 +387,7 @@ impl Space {
     }
 
     /// Announces a merge that the folder has placed, by an operation. Returns `false` if these
-    /// versions are no merge of this device.
+    /// versions are not a merge of this device.
     pub(crate) fn announce_merge(&mut self, cx: &mut Context, path: &RelPath, versions: &[OpId]) -> bool {
         if self.merging.placing(path) != Some(versions) {
             return false;

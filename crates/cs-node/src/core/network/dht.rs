@@ -21,7 +21,7 @@ const TRACES_MAX: usize = 8;
 #[derive(Debug, Default)]
 pub(crate) struct Asked {
     commands: BTreeMap<LookupId, CommandId>,
-    /// The newest first. The flag says whether a person asked for the lookup.
+    /// The newest first. The flag is true if a person asked for the lookup.
     traces: VecDeque<(Trace, bool)>,
 }
 

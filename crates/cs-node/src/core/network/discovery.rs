@@ -555,7 +555,7 @@ impl Discovery {
         }
     }
 
-    /// Tells the DHT that this node leaves, and stores its good peers. [`Found::Left`] follows.
+    /// Informs the DHT that this node leaves, and stores its good peers. [`Found::Left`] follows.
     pub(crate) fn leave(&mut self, cx: &mut Context) {
         self.dht.leave(cx.now);
         self.save(cx);

@@ -176,7 +176,7 @@ impl Node {
         findings
     }
 
-    /// Returns what `doctor` says about this node's own network.
+    /// Returns what `doctor` reports about this node's own network.
     pub(crate) fn network_finding(&self) -> Finding {
         let is_reached = !self.discovery.hubs.hidden || self.network.is_open();
         let homes: Vec<_> = self.discovery.hubs.homes().map(|hub| self.peers.contains_key(&hub.id)).collect();

@@ -7,8 +7,9 @@
 //!
 //! Hubs and the nodes that use them form a tree ([`Tree`]), which counts them for `cosync net`.
 //!
-//! The messages are sealed datagrams like those of the DHT, and their first byte tells them apart.
-//! Hubs of the first version do not answer them. They are used if they were named (see `hubs`).
+//! The messages are sealed datagrams like those of the DHT, and their first byte distinguishes
+//! them. Hubs of the first version do not answer them. They are used if they were named (see
+//! `hubs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -60,7 +61,8 @@ pub(crate) struct PublicHubs {
     children: BTreeMap<NodeId, SocketAddr>,
     /// Hubs that others named, and whose addresses are not known yet.
     named: BTreeSet<NodeId>,
-    /// When this node next searches for hubs. Set only while it needs none, or found none.
+    /// When this node next searches for hubs, after it found none. `Duration::MAX` while it needs
+    /// no hub.
     rests_until: Option<Duration>,
     next_rest: Duration,
     /// The nearest hub.
@@ -351,7 +353,8 @@ impl Discovery {
         }
     }
 
-    /// Returns the hubs that this node's record names. Their order is no reason for a new record.
+    /// Returns the hubs that this node's record names. It is a set, so a change of their order does
+    /// not cause a new record.
     fn connected_homes(&self) -> BTreeSet<NodeId> {
         self.hubs.homes().map(|hub| hub.id).filter(|hub| self.connected.contains(hub)).collect()
     }

@@ -1,7 +1,7 @@
 //! Decides whether this node is a hub for the members of its spaces (NODE-23).
 //!
 //! A node is such a hub while its user allows that and devices in every network can reach it. It
-//! then passes on signals and relays for the members, and its hello tells them so. A hub for
+//! then passes on signals and relays for the members, and its hello announces that. A hub for
 //! strangers is a different role, which only the user can choose.
 
 use std::collections::BTreeSet;

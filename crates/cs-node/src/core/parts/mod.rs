@@ -1,9 +1,9 @@
 //! Lets a device keep only parts of a space (NODE-24), and remove content that others have
 //! (NODE-26).
 //!
-//! [`Parts`] says for path prefixes whether this device keeps the content. It has all operations in
-//! any case, so it still lists every file. Content that is not kept here is never fetched, and its
-//! absence is no deletion.
+//! [`Parts`] records for path prefixes whether this device keeps the content. It has all operations
+//! in any case, so it still lists every file. Content that is not kept here is never fetched, and
+//! its absence is not a deletion.
 //!
 //! - `jobs` carries out `cosync free` and the freeing before `leave`.
 //! - `freeing` removes a file once other devices have proved that they have it. `pass` reads a file

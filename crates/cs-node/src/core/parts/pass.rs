@@ -31,7 +31,7 @@ impl Pass {
         self.holding.prove(holder)
     }
 
-    /// Returns what checks the proofs of others.
+    /// Returns the hash state with which the proofs of others are checked.
     pub(crate) fn into_holding(self) -> Holding {
         self.holding
     }

@@ -292,7 +292,7 @@ fn describe(member: &mut Member, node: &NodeId, names: &Petnames, web: &mut WebO
     member.trusted = explanation.is_trusted();
     member.why = match explanation {
         Explanation::Root => String::new(),
-        // The usual case of a new device, so it is said without the terms of the web of trust.
+        // The usual case of a new device, so it is explained without the terms of the web of trust.
         Explanation::Not(NotTrusted::Unattested) => {
             "not trusted: nobody whom you trust has confirmed it".to_owned()
         }

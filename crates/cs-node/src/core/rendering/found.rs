@@ -1,8 +1,8 @@
 //! Takes the text of a document's file when nobody knows what it was made from.
 //!
 //! The folder or this device may have been restored from a backup, or the file was there before the
-//! folder joined the space. So a member that the text lacks was not removed, and an old value is no
-//! edit. Only what the document has never had is new ([`Space::with_news`]).
+//! folder joined the space. So a member that the text lacks was not removed, and an old value is
+//! not an edit. Only what the document has never had is new ([`Space::with_news`]).
 
 use std::collections::BTreeSet;
 
@@ -87,7 +87,7 @@ impl Space {
     }
 }
 
-/// Lists the parts of a value that are no objects, and empty objects, with their places.
+/// Lists the parts of a value that are not objects, and empty objects, with their places.
 fn parts<'a>(value: &'a Value, place: &mut Vec<&'a str>, into: &mut Vec<(Vec<&'a str>, &'a Value)>) {
     match value {
         Value::Object(members) if !members.is_empty() => {

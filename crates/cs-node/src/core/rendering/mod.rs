@@ -55,8 +55,8 @@ use crate::json;
 /// documents.
 const MAX_JOBS: usize = 256;
 
-/// The shortest time between two rounds of writing files. So one sync of the disk serves all documents
-/// that a program changes in that time.
+/// The shortest time between two rounds of writing files. So one sync of the disk serves all
+/// documents that a program changes in that time.
 const PAUSE: Duration = Duration::from_millis(250);
 
 /// A round ends after files of this many bytes.

@@ -2,8 +2,8 @@
 //!
 //! The folder knows a file by the IDs of its versions. The IDs of a document's changes do not
 //! suffice for that, since a file may show only some of the changes, or drafts too. So each text
-//! that is placed or read gets an ID of its own. A row in the store says what the ID stands for. It
-//! is on disk before the folder learns the ID.
+//! that is placed or read gets an ID of its own. A row in the store records what the ID stands for.
+//! It is on disk before the folder learns the ID.
 
 use std::collections::BTreeSet;
 

@@ -15,7 +15,6 @@ pub(crate) enum Body {
     File(FileVersion),
     /// A change of a JSON document.
     Json {
-        /// Its path.
         path: RelPath,
         /// The change, as the CRDT encodes it.
         change: Vec<u8>,

@@ -2,8 +2,8 @@
 //!
 //! [`Documents`] lists all documents of a space, and keeps the last 64 open in memory. Any other
 //! one is put together from its changes when it is needed. The cost then grows with the number of
-//! its changes. The node does not call [`Document::compact`]: a compacted document refuses the edits of
-//! a device that was away, and those must never be lost.
+//! its changes. The node does not call [`Document::compact`]: a compacted document refuses the
+//! edits of a device that was away, and those must never be lost.
 //!
 //! An edit is made on the open document, which returns the change to sign. If this device may not
 //! sign yet, the new value and the old one become a draft.
@@ -40,7 +40,7 @@ pub(crate) struct Entry {
     deletions: BTreeSet<OpId>,
     /// Whether the newest draft deletes the document. `None` if there is no draft.
     is_draft_gone: Option<bool>,
-    /// Whether two devices have ever changed it at the same time. Only then places can be in
+    /// Whether two devices have ever changed it at the same time. Only then can places be in
     /// conflict.
     pub(crate) was_forked: bool,
     pub(crate) author: Option<NodeId>,

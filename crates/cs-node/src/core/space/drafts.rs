@@ -201,9 +201,9 @@ fn key(space: &SpaceId, id: &OpId) -> Vec<u8> {
 }
 
 impl Space {
-    /// Returns all versions that the folder must keep: those of the paths in conflict, by all names
-    /// that the folder may have for them, and those whose operations are lost. The latter may have
-    /// been in conflict too.
+    /// Returns all versions that the folder must keep. These are the versions of paths in conflict,
+    /// by all names that the folder may have for them. Versions whose operations are lost are
+    /// included, since they may have been in conflict too.
     pub(crate) fn open_sides(&self) -> BTreeSet<OpId> {
         let mut sides = self.tree.open_sides();
         if !sides.is_empty() {
@@ -467,7 +467,7 @@ impl Space {
         }
     }
 
-    /// Tells the folder which operations the drafts of these paths became.
+    /// Reports to the folder which operations the drafts of these paths became.
     fn confirm_signed(&mut self, cx: &mut Context, paths: BTreeSet<RelPath>) {
         let mut changes = Vec::new();
         for path in paths {

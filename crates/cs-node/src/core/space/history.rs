@@ -51,7 +51,8 @@ impl Space {
         lines.into_iter().take(limit).map(dated).collect()
     }
 
-    /// Returns the lines of the newest operations. Reads all operations only if the recent ones are too few.
+    /// Returns the lines of the newest operations. Reads all operations only if the recent ones are
+    /// too few.
     fn signed_lines(&self, cx: &Context, only: Option<&RelPath>, limit: usize) -> Vec<Line> {
         let line = |operation: Signed<Operation>| {
             self.operation_entry(&operation, None).map(|(entry, span)| (operation.clock, entry, span))

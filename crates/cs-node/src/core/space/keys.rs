@@ -154,8 +154,9 @@ impl Keyring {
         self.known.generations().len() > 1
     }
 
-    /// Returns the present secret for keepers, and those that were in use since an epoch. A name under
-    /// an older secret would let a revoked device guess the content, with the help of a keeper.
+    /// Returns the present secret for keepers, and those that were in use since an epoch. A name
+    /// under an older secret would let a revoked device guess the content, with the help of a
+    /// keeper.
     pub(crate) fn storage_secrets_since(&self, epoch: u64) -> Vec<StorageSecret> {
         let generations = self.known.generations();
         let former = generations.windows(2).filter(|pair| epoch < pair[1].number);

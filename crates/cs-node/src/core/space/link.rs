@@ -69,8 +69,8 @@ pub(crate) struct Link {
     pub(crate) differs_since: Option<Duration>,
     /// Whether gossip will not end the difference, so that this node reconciles without a wait.
     pub(crate) is_urgent: bool,
-    /// The peer's fingerprint when this node last began to reconcile. While it stays, the peer's summary
-    /// may only be out of date.
+    /// The peer's fingerprint when this node last began to reconcile. While it stays, the peer's
+    /// summary may only be out of date.
     pub(crate) compared_with: Option<[u8; 16]>,
     /// Whether this node has the lower ID, and so begins reconciliations before the peer does.
     pub(crate) begins: bool,

@@ -60,7 +60,8 @@ impl Space {
         }
         let payload = || minicbor::to_vec(kind(bytes.to_vec())).expect("writing to a vector cannot fail");
         if bytes.len() > MAX_LIVE || self.gossip.publish(cx.now, lane, payload()).is_err() {
-            // It is too large, or the queue is full. A reconciliation brings it after the next summary.
+            // It is too large, or the queue is full. A reconciliation brings it after the next
+            // summary.
             self.links.values_mut().for_each(|link| (link.is_urgent, link.compared_with) = (true, None));
         }
         self.pump_gossip(cx);
@@ -129,7 +130,7 @@ impl Space {
         self.ask_for_chunks(cx);
     }
 
-    /// Tells the gossip neighbours that this node leaves.
+    /// Informs the gossip neighbours that this node leaves.
     pub(crate) fn leave(&mut self, cx: &mut Context) {
         self.gossip.leave(cx.now);
         self.pump_gossip(cx);
@@ -144,7 +145,8 @@ impl Space {
                 Err(_) => Err(Fault::Malformed),
             };
             let verdict = match taken {
-                // Every honest peer would find this fault, and so none of them sent it on.
+                // An honest peer would have found this fault, and would not have forwarded the
+                // payload.
                 Err(Fault::Malformed | Fault::OtherSpace) => Verdict::Reject,
                 _ => Verdict::Accept,
             };

@@ -1,7 +1,7 @@
 //! Members: gives and takes rights, and makes sure that each reader has the keys.
 //!
 //! Rights are given by control statements. A grant names the grant by which its author may give it.
-//! The device that created the space needs none. A revocation cuts a device's grants, and says
+//! The device that created the space needs none. A revocation cuts a device's grants, and states
 //! which of its operations still count.
 //!
 //! Everything is encrypted with keys of epochs. After a revocation a new epoch begins, and the

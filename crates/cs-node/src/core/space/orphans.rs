@@ -14,7 +14,7 @@ use crate::core::space::Space;
 use crate::core::space::files::tree::Head;
 use crate::folder::{KeptVersion, RelPath, shows_document};
 
-/// By path, the oldest first.
+/// The versions whose operations are lost, by path, the oldest first.
 pub(crate) type Orphans = BTreeMap<RelPath, Vec<Head>>;
 
 impl Space {

@@ -116,7 +116,7 @@ impl Space {
         self.files.state != FolderState::None && is_changing()
     }
 
-    /// Returns what this device tells others about its folder.
+    /// Returns what this device reports to others about its folder.
     pub(crate) fn holding(&self) -> Holding {
         let (known, lacking) = (self.tree.totals().files, self.tree.lacking().files);
         let is_full = || self.files.troubles.values().take(100).any(|why| why.starts_with(DISK_FULL));
@@ -144,7 +144,7 @@ impl Space {
         let seen = self.seen.of(node);
         let theirs = seen.map(|seen| seen.summary());
         let said = theirs.and_then(|theirs| theirs.holding);
-        // Older nodes only say how many files they wait for. That number fits our total only if
+        // Older nodes only report how many files they wait for. That number fits our total only if
         // both know the same files.
         let guess = theirs.filter(|theirs| theirs.is_level_with(&mine)).map(|theirs| {
             let known = self.tree.totals().files;
@@ -254,7 +254,7 @@ impl Space {
         notices.chain(paths).collect()
     }
 
-    /// Says that `join` waits for the user's answer. `None` if it does not.
+    /// Returns the notice that `join` waits for the user's answer. `None` if it does not.
     fn question(&self) -> Option<String> {
         let text = "`cosync join` asks what to do with files here that differ from the space's. After 10 minutes \
                     without an answer, both versions are kept.";
@@ -275,7 +275,7 @@ impl Space {
         })
     }
 
-    /// Says that some changes are dated in the future. `None` if there are none.
+    /// Returns the notice that some changes are dated in the future. `None` if there are none.
     fn early_notice(&self) -> Option<String> {
         let count = counted(self.early.len() as u64, "change", "changes");
         let verb = match self.early.len() {

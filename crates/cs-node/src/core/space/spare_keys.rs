@@ -126,8 +126,8 @@ impl Space {
         self.spare_keys.devices = named.collect();
     }
 
-    /// Makes a spare key and has it admitted, if there is a document in which no key of this device
-    /// counts, or if no key of it may make statements.
+    /// Makes a spare key and has it admitted, if one is needed. That is so if no key of this device
+    /// counts in some document, or if none may make statements.
     pub(crate) fn mend_spare_keys(&mut self, cx: &mut Context) {
         if self.spare_keys.look_at.is_none_or(|at| at > cx.now) {
             return;

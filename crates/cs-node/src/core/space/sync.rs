@@ -117,7 +117,7 @@ impl Space {
         let waits = self.links.values().flat_map(|link| {
             let answers = link.is_owed().then_some(link.progress_at + ANSWER_LIMIT);
             let ends = link.reconciling.values().map(|r| r.begun_at + RECONCILE_LIMIT);
-            // If `compare` cannot begin yet, this is no deadline. `compare` runs again when the
+            // If `compare` cannot begin yet, no deadline is set. `compare` runs again when the
             // reason goes away.
             let may_begin = !link.is_owed() && link.rights.contains(Rights::RELAY);
             let begins = link.differs_since.filter(|_| may_begin && link.reconciling.is_empty());
@@ -143,7 +143,7 @@ impl Space {
         self.send(cx, peer, Lane::Control, &message);
     }
 
-    /// Tells a peer that content is still on its way here, unless the peer knows. The peer asks
+    /// Informs a peer that content is still on its way here, unless the peer knows. The peer asks
     /// again when a later summary shows that less is missing (NODE-5).
     pub(crate) fn tell_what_is_pending(&mut self, cx: &mut Context, peer: NodeId) {
         let pending = self.summary().pending;
@@ -161,7 +161,8 @@ impl Space {
             }
             let before = link.theirs.replace(summary);
             if before.is_none() {
-                // A summary shows that the peer knows this node's rights, so it takes the offer of a keeper.
+                // A summary shows that the peer knows this node's rights, so it takes the offer of
+                // a keeper.
                 self.offer_to(cx, peer);
             }
             if before.is_some_and(|before| summary.has_more_than(&before)) {

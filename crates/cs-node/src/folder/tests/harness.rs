@@ -1,4 +1,4 @@
-//! Replaces the core and the network for folders in memory: a log of operations, a rule that
+//! Replaces the core and the network for folders in memory. It has a log of operations, a rule that
 //! chooses among concurrent ones, and chunks from other peers.
 
 use std::collections::{BTreeMap, BTreeSet};

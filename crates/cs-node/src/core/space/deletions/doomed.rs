@@ -16,7 +16,7 @@ use crate::core::space::files::tree::{Head, Node, Tree};
 use crate::folder::{ChunkList, Content, RelPath};
 
 /// A repository is in use if the device that deletes in it also wrote in it at most this long
-/// before: 10 minutes, in units of the hybrid clock.
+/// before. This is 10 minutes, in units of the hybrid clock.
 const AT_WORK: u64 = (10 * 60_000) << 16;
 
 /// A path that another device deleted and that is still in the folder here.

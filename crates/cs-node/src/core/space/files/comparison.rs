@@ -139,7 +139,7 @@ impl Space {
         let file = FileVersion::new(change.path.clone(), change.content.clone());
         match ours {
             // The folder moves its file to the old versions when the one of the space arrives. A
-            // directory stays beside that file, since it may have files of its own.
+            // directory stays next to that file, since it may have files of its own.
             Ours::Theirs if change.content != Content::Dir => return Ok(Vec::new()),
             Ours::Mine => return self.write(cx, file, winning).map(|id| vec![id]),
             Ours::Theirs | Ours::Keep | Ours::Ask => {}

@@ -49,7 +49,7 @@ struct Wanted {
     state: State,
     /// A second peer that was asked, since the first one is late.
     second: Option<NodeId>,
-    /// Peers that said that they do not have it.
+    /// Peers that answered that they do not have it.
     refused: BTreeSet<NodeId>,
     /// Whether a peer was too busy to send it. The next one may not refuse it for that reason.
     is_urgent: bool,

@@ -7,7 +7,7 @@
 //!   for these.
 //! - **A folder that joins** may have files already. `comparison` and `ignoring` handle them.
 //! - **Parts**: `serving` sends chunks to peers, `reader` reads files, `made` places files that the
-//!   core makes, `access` notes who may read a file, and `troubles` handles paths that fail.
+//!   core makes. `access` notes who may read a file, and `troubles` handles paths that fail.
 
 mod access;
 mod asking;

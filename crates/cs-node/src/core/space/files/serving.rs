@@ -110,7 +110,7 @@ impl Space {
         self.graph.rights(who, &operation.path, cx.unix_ms()).contains(Rights::READ)
     }
 
-    /// Refuses a chunk. The refusal has the lane of summaries: the next summary may say that the
+    /// Refuses a chunk. The refusal uses the lane of summaries: the next summary may show that the
     /// chunk is here, and must arrive later.
     fn refuse_chunk(&mut self, cx: &mut Context, to: NodeId, id: [u8; 32], is_busy: bool) {
         self.tell_what_is_pending(cx, to);

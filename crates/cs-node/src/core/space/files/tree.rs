@@ -32,7 +32,7 @@ impl Head {
     }
 
     /// Returns when a user last changed the file, in Unix milliseconds. The device may have noticed
-    /// that much later. If the file claims to be newer than that moment, the moment is returned.
+    /// that much later. The result is never later than the time of the operation.
     pub(crate) fn edited_ms(&self) -> u64 {
         match &self.content {
             Content::File { mtime_ns, .. } => {

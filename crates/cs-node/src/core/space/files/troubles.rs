@@ -12,7 +12,7 @@ use crate::core::space::{Fault, Space};
 use crate::folder::{Content, FolderCommand, RelPath};
 
 impl Files {
-    /// Whether the folder waits for content that no connected device has. `has_source` says whether
+    /// Whether the folder waits for content that no connected device has. `has_source` is true if
     /// any device is connected.
     pub(crate) fn is_unavailable(&self, path: &RelPath, has_source: bool) -> bool {
         self.stranded.contains(path) || !has_source && self.applying.contains_key(path)
@@ -30,7 +30,8 @@ impl Space {
     pub(crate) fn on_trouble(&mut self, cx: &mut Context, path: RelPath, why: String) {
         let has_nothing_left = self.tree.node(&path).is_some_and(Node::has_nothing_left);
         if has_nothing_left && self.files.applying.contains_key(&path) {
-            // The path is deleted, and the folder has nothing there. So this is no trouble.
+            // The path is deleted, and the folder has nothing there. So there is no problem to
+            // report.
             self.files.take_back(&path);
             self.files.no_trouble(&path);
             return;
