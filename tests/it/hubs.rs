@@ -30,7 +30,7 @@ fn when_half_of_the_hubs_die_every_leaf_has_another_one_within_30_s() {
         assert!(world.now() < 600 * SECOND, "some leaves find no second hub");
         world.run_for(30 * SECOND).unwrap();
     }
-    // The first one is the bootstrap node, the only hub that the others were told of.
+    // The first one is the bootstrap node, the only hub that the others were given.
     (0..hubs / 2).for_each(|hub| world.cut_power(hub));
     let alive: BTreeSet<String> = (hubs / 2..hubs).map(|hub| world.id(hub).to_string()).collect();
     world.run_for(30 * SECOND).unwrap();

@@ -1,4 +1,5 @@
-//! Keepers that are full, damaged, silent, restored or gone. What `safe` says stays true (NODE-38).
+//! Keepers that are full, damaged, silent, restored or gone. The report of `safe` stays true
+//! (NODE-38).
 
 use std::time::Duration;
 

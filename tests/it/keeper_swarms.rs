@@ -51,7 +51,7 @@ impl Swarm {
         self.written.push((name, content));
     }
 
-    /// What device 0 says about all files.
+    /// Returns the report of device 0 about all files.
     fn safety(&mut self) -> Safety {
         match self.world.ask_now(0, Request::Safe { space: None, path: None }) {
             Some(Ok(Reply::Safe(safety))) => safety,

@@ -73,7 +73,7 @@ fn rebuilt(world: &mut World, keepers: &[usize]) -> Vec<String> {
     findings.filter(|finding| finding.contains("rebuilt")).collect()
 }
 
-/// NODE-7: a user who types the code of a keeper into `join` is told to use `keep`.
+/// NODE-7: a user who types the code of a keeper into `join` gets the advice to use `keep`.
 #[test]
 fn the_code_of_a_keeper_still_works_after_it_was_used_for_a_join() {
     let (mut world, _) = world_of(79, &[]);

@@ -342,7 +342,7 @@ fn files_without_a_common_version_or_that_are_no_text_stay_a_conflict() {
     assert!(world.directory(0, "/d").unwrap().get(&path("new")).is_some());
 }
 
-/// Returns three devices on a fast network. The first and the last one cannot reach each other, so
+/// Returns three devices on a fast network. The first and the last one cannot reach each other. So
 /// the one between asks for content at the moment when the last one asks it.
 fn chain(seed: u64) -> World {
     let weather = Weather { delay: (SECOND / 2000, SECOND / 500), loss_per_mille: 0, ..Weather::default() };

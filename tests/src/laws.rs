@@ -19,7 +19,7 @@ use std::time::Duration;
 pub struct Packet {
     /// Other data that this kind of machine needs, such as the number of a request or session.
     pub context: u64,
-    /// The bytes.
+    /// The encoded message, as the sender's output had it.
     pub bytes: Vec<u8>,
 }
 
@@ -57,17 +57,17 @@ pub trait Machine: Sized {
 /// One of the laws, by its number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Law {
-    /// 1.
+    /// Law 1: equal seeds and scripts give equal traces.
     EqualScriptsEqualTraces,
-    /// 2.
+    /// Law 2: shifting every `now` only shifts deadlines.
     ShiftOnlyShifts,
-    /// 3.
+    /// Law 3: after `None`, there is no output until the next input.
     NoneStaysNone,
-    /// 4.
+    /// Law 4: after a timeout, the next deadline is later than `now`.
     DeadlineIsLater,
-    /// 5.
+    /// Law 5: an `Err` changes nothing.
     ErrLeavesNoTrace,
-    /// 6.
+    /// Law 6: early and repeated timeouts, and clocks that step back, change nothing.
     NervousClockChangesNothing,
 }
 
@@ -115,7 +115,7 @@ struct Pair<M> {
     now: Duration,
     watched: M,
     other: M,
-    /// Packets under way. The flag says whether one is for the checked machine.
+    /// Packets under way. The flag is true if one is for the checked machine.
     on_the_way: VecDeque<(bool, Packet)>,
     trace: Vec<String>,
     broken: BTreeSet<Law>,

@@ -7,7 +7,6 @@ use serde_json::Value;
 use crate::workspace::{Workspace, cargo};
 use crate::{Failure, process, table};
 
-/// A benchmark.
 struct Bench {
     name: &'static str,
     home: Home,

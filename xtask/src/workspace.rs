@@ -7,7 +7,6 @@ use serde_json::Value;
 
 use crate::Failure;
 
-/// The workspace.
 #[derive(Debug)]
 pub(crate) struct Workspace {
     pub(crate) root: PathBuf,

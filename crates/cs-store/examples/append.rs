@@ -1,8 +1,8 @@
 //! Measures the cost of durable operations.
 //!
 //! Prints the time for one durable operation, and for a bare append with `fdatasync` on the same
-//! file system. Then it prints operations a second in batches, bytes written for each byte of
-//! operation, and the times for reading and for opening after a kill.
+//! file system. Then it prints operations a second in batches, and bytes written for each byte of
+//! operation. Last come the times for reading and for opening after a kill.
 //!
 //! Run with `cargo run --release -p cs-store --example append [DIRECTORY] [OPERATIONS]`.
 

@@ -124,7 +124,7 @@ impl Bench {
 const STORED: [(usize, f64); 2] = [(1, 1.0), (6, 1.5)];
 
 impl Bench {
-    /// Uploads a folder to one and to six keepers, and prints the results beside those of restic.
+    /// Uploads a folder to one and to six keepers, and prints the results next to those of restic.
     fn store(
         &self,
         make: impl Fn() -> Result<(PathBuf, u64), Failure>,

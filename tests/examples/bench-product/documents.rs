@@ -1,4 +1,4 @@
-//! Many small documents, beside as many files with the same JSON.
+//! Many small documents, compared with as many files with the same JSON.
 
 use std::fs;
 use std::time::Duration;

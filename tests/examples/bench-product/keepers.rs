@@ -1,5 +1,5 @@
-//! The first upload of a folder to keepers, beside `restic backup` without compression, and the repair
-//! after a keeper is lost.
+//! The first upload of a folder to keepers, compared with `restic backup` without compression, and
+//! the repair after a keeper is lost.
 //!
 //! Restic writes through Debian's SFTP server, which it starts itself. So its bytes are not
 //! encrypted for the way, and need no CPU for that. Ours are.
@@ -70,7 +70,8 @@ impl Group {
         self.work.join(format!("{kind}-{keeper}"))
     }
 
-    /// Moves `from` into the folder, and measures until the keepers have confirmed all of its files.
+    /// Moves `from` into the folder, and measures until the keepers have confirmed all of its
+    /// files.
     pub(crate) fn upload(&self, from: &Path, files: u64) -> Result<Upload, Failure> {
         let bytes = size(from)? as f64;
         let all = || self.keepers.iter().chain([&self.owner]);
@@ -89,7 +90,8 @@ impl Group {
         Ok(told("cosync", Upload { elapsed, cpu, stored, sent }))
     }
 
-    /// Returns the GB in a keeper's state directory for each TB in its vault, and its peak memory in MB.
+    /// Returns the GB in a keeper's state directory for each TB in its vault, and its peak memory
+    /// in MB.
     pub(crate) fn cost_of_keeper(&self) -> Result<(f64, f64), Failure> {
         let share = size(&self.dir("keeper", 0))? as f64 / size(&self.dir("vault", 0))? as f64;
         let usage = self.keepers[0].usage().ok_or_else(|| Failure::new("a keeper has ended"))?;

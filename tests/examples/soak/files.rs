@@ -1,7 +1,7 @@
 //! People who edit files on all machines, and sometimes the same file on two.
 //!
 //! Each edit knows exactly which content it removes. The old file is first moved out of the folder
-//! in one step and read there, since a node may have replaced it a moment before.
+//! in one step and read there. A node may have replaced it a moment before.
 
 use std::fs::{self, File};
 use std::io::{self, Read};

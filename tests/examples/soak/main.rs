@@ -4,7 +4,7 @@
 //! Three nodes share a folder. People edit files and documents on all of them. Meanwhile nodes are
 //! killed, disks fill up, clocks are wrong, and machines are restored from copies. At the end the
 //! folders must be equal. Everything in the ledger must be in the folder, in a conflict or among
-//! the old versions. Otherwise the report says what is lost and what happened to it, and the state
+//! the old versions. Otherwise the report shows what is lost and what happened to it, and the state
 //! is kept.
 
 mod documents;

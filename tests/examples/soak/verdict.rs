@@ -114,7 +114,7 @@ fn apart(world: &World) -> Option<String> {
 /// Describes everything that is lost, in a paragraph each.
 pub(crate) fn losses(world: &World) -> Vec<String> {
     let mut present = contents(&world.machines[0].folder());
-    // Here are the files of documents, and texts of theirs that the nodes kept beside them.
+    // Here are the files of documents, and texts of theirs that the nodes kept next to them.
     present.retain(|(path, _)| !path.starts_with("notes"));
     let mut losses = Vec::new();
     for (path, _) in present.iter().filter(|(_, content)| !world.ledger().files.contains_key(content)) {

@@ -37,8 +37,8 @@ impl<'a> Row<'a> {
         Self { row, metric, unit, better, ours, peer: None, goal: None }
     }
 
-    /// Prints the row as JSON. `met` says whether `ours` reaches the goal or, without one, the
-    /// peer's number. It is null if there is neither.
+    /// Prints the row as JSON. `met` is true if `ours` reaches the goal or, without one, the peer's
+    /// number. It is null if there is neither.
     pub fn print(&self) {
         println!("{}", self.json());
     }

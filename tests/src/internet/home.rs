@@ -113,7 +113,7 @@ impl Kind {
     }
 }
 
-/// A home.
+/// Hosts on one local network, behind a router.
 #[derive(Debug)]
 pub struct Home {
     kind: Kind,
@@ -219,7 +219,7 @@ impl Home {
         self.outer = Some(new);
     }
 
-    /// Restarts the router's service for port mapping without its state. `natpmp` says whether it
+    /// Restarts the router's service for port mapping without its state. `natpmp` sets whether it
     /// then supports PCP and NAT-PMP too.
     ///
     /// # Panics

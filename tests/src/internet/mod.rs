@@ -103,7 +103,7 @@ impl Internet {
         Home::build(self, kind, hosts)
     }
 
-    /// Adds a line between two hosts, besides their other links. Their addresses on it are
+    /// Adds a line between two hosts, in addition to their other links. Their addresses on it are
     /// [`Line::ENDS`]. Each host can have one at a time.
     pub fn line(&self, hosts: [&Host; 2], quality: Quality) -> Line {
         Line::lay(self, hosts, quality)

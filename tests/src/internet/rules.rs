@@ -28,7 +28,6 @@ pub(crate) enum Filtering {
     AddressAndPort,
 }
 
-/// A router.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Router {
     pub(crate) mapping: Mapping,

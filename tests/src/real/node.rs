@@ -40,7 +40,7 @@ impl Setup {
         Self { namespace: Some(namespace.to_owned()), options: Vec::new(), ..Self::new(home) }
     }
 
-    /// Adds options.
+    /// Adds options to the command line that starts the node.
     #[must_use]
     pub fn with(mut self, options: &[&str]) -> Self {
         self.options.extend(options.iter().map(|option| (*option).to_owned()));

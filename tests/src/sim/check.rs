@@ -14,19 +14,19 @@ pub enum Violation {
     /// After `handle_timeout`, the next deadline was not later. The node would run in a loop.
     #[error("n{node} has a deadline that is already past")]
     Stuck {
-        /// The node.
+        /// The number of the node that would loop.
         node: usize,
     },
     /// A node of the first version got a message that it takes for a fault.
     #[error("n{node} is of the first version, but got a message of a later one")]
     NotUnderstood {
-        /// The node.
+        /// The number of the node that got the message.
         node: usize,
     },
     /// Something that a node confirmed before a crash is missing after it.
     #[error("n{node} lost what it had confirmed: {what}")]
     Forgot {
-        /// The node.
+        /// The number of the node that crashed.
         node: usize,
         /// The missing content.
         what: String,
@@ -34,15 +34,15 @@ pub enum Violation {
     /// A store cannot be opened after a crash.
     #[error("n{node} cannot open its store: {error}")]
     Unopenable {
-        /// Its node.
+        /// The number of the node that cannot start.
         node: usize,
-        /// The error.
+        /// The error from opening the store.
         error: cs_store::OpenError,
     },
     /// A node has more bytes in its queue for a peer than it may.
     #[error("n{node} has {bytes} bytes in the queue of one session")]
     Unbounded {
-        /// The node.
+        /// The number of the sending node.
         node: usize,
         /// The number of bytes.
         bytes: usize,
@@ -50,21 +50,21 @@ pub enum Violation {
     /// A node has content that its author had no right to write.
     #[error("n{node} has content that n{author} had no right to write or pass on")]
     Unauthorised {
-        /// The node.
+        /// The number of the node that has the content.
         node: usize,
-        /// The author.
+        /// The number of the node that wrote it.
         author: usize,
     },
     /// A command was not answered.
     #[error("n{node} did not answer")]
     NoAnswer {
-        /// The node.
+        /// The number of the node that got the command.
         node: usize,
     },
     /// A command was sent to a node that does not run.
     #[error("n{node} does not run")]
     Down {
-        /// The node.
+        /// The number of the node that is down.
         node: usize,
     },
     /// Members of a space did not become equal.

@@ -155,7 +155,7 @@ impl World {
         self.reachability_changed();
     }
 
-    /// Cuts the ways between two groups of machines. `is_left` says which group a machine is in.
+    /// Cuts the ways between two groups of machines. `is_left` returns which group a machine is in.
     pub fn partition(&mut self, is_left: impl Fn(usize) -> bool) {
         let nodes = self.len();
         for from in 0..nodes {

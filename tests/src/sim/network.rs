@@ -78,7 +78,6 @@ impl Session {
     }
 }
 
-/// The network.
 #[derive(Debug)]
 pub(crate) struct Network {
     weather: Weather,

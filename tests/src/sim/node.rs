@@ -19,7 +19,6 @@ pub(crate) const START_MS: u64 = 1_900_000_000_000;
 /// Memory for the index of a node's store, in bytes.
 const STORE_CACHE: usize = 256 << 10;
 
-/// A machine.
 pub(crate) struct Machine {
     pub(crate) secret: SecretKey,
     pub(crate) id: NodeId,

@@ -393,8 +393,8 @@ impl Stage {
         if self.world.spaces(node).iter().any(|s| s.id == id && s.files_wanted + s.conflicts > 0) {
             return false;
         }
-        // The change would wait for room, or be lost in a crash. Then nobody could say who is a
-        // member.
+        // The change would wait for room, or be lost in a crash. Then the script could not know who
+        // is a member.
         if self.world.machines[node].disk_is_full {
             return false;
         }

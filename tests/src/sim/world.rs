@@ -28,7 +28,7 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(90);
 /// How often the world checks whether a process has ended, before it starts again.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
-/// A simulated world.
+/// Simulated machines, the network between them, and virtual time.
 #[derive(Debug)]
 pub struct World {
     pub(crate) seed: u64,
@@ -326,7 +326,7 @@ impl World {
         self.turn_at(node, at);
     }
 
-    /// Tells the core that a folder has removed old versions.
+    /// Informs the core that a folder has removed old versions.
     pub(crate) fn note_purged(&mut self, node: usize, space: SpaceId, paths: &[RelPath]) {
         let now = self.now;
         let Some(process) = &mut self.machines[node].process else { return };

@@ -110,7 +110,7 @@ impl Coder for Ours<'_> {
 
 pub(crate) struct RsErasure {
     coder: ReedSolomon,
-    /// The data shards, then the parity shards. The flag says whether a shard is present.
+    /// The data shards, then the parity shards. The flag is true if a shard is present.
     shards: Vec<(Vec<u8>, bool)>,
     data: Vec<Vec<u8>>,
     parity: Vec<Vec<u8>>,

@@ -147,8 +147,8 @@ pub fn partition<M: Machine>(net: &mut Net<M>) -> f64 {
 }
 
 /// Publishes at three times the rate of the links. Returns the 99th percentile of the delay of
-/// urgent publications in an idle network and under load, and the percentage of normal ones that
-/// were refused.
+/// urgent publications in an idle network and under load. Also returns the percentage of normal
+/// ones that were refused.
 pub fn overload<M: Machine>(count: u32) -> (f64, f64, f64) {
     let mut net: Net<M> = settled(count, LINKS_MS, 30);
     net.rate = 100_000;
