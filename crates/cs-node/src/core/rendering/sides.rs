@@ -144,7 +144,8 @@ impl Space {
         Ok(side.version.id.clone())
     }
 
-    /// Decides the conflicts for which people have set a rule. The author of the newest change does so.
+    /// Decides the conflicts for which people have set a rule. The author of the newest change does
+    /// so.
     pub(crate) fn decide_by_rules(&mut self, cx: &mut Context) {
         let is_mine = |path: &&RelPath| {
             self.documents

@@ -28,11 +28,12 @@ use crate::folder::RelPath;
 /// edit becomes several changes.
 const MAX_CHANGE: usize = MAX_SEALED - (8 << 10);
 
-/// The counter in the hybrid clock of a change whose edit goes on in another change (NODE-27). Older
-/// nodes refuse any new field in an operation, but take this as a time.
+/// The counter in the hybrid clock of a change whose edit goes on in another change (NODE-27).
+/// Older nodes refuse any new field in an operation, but take this as a time.
 const GOES_ON: u64 = 0xffff;
 
-/// An older node can reach that counter by chance. So it counts only for changes of this many bytes.
+/// An older node can reach that counter by chance. So it counts only for changes of this many
+/// bytes.
 const LEAST_PART: usize = 1 << 10;
 
 /// The most documents that are kept open. One more closes the one that was opened first.
@@ -82,7 +83,8 @@ pub(crate) struct Documents {
     changed: BTreeSet<RelPath>,
     /// Documents with places for which two devices have chosen different values.
     pub(crate) in_conflict: BTreeSet<RelPath>,
-    /// Documents of which only the first changes of an edit are here, with the last of these changes.
+    /// Documents of which only the first changes of an edit are here, with the last of these
+    /// changes.
     pub(crate) unfinished: BTreeMap<RelPath, BTreeSet<OpId>>,
 }
 
