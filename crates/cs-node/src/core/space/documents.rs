@@ -2,8 +2,8 @@
 //!
 //! [`Documents`] lists all documents of a space, and keeps the last 64 open in memory. Any other
 //! one is put together from its changes when it is needed. The cost then grows with the number of
-//! its changes. The node does not call [`Document::compact`]: a compacted document refuses the edits of
-//! a device that was away, and those must never be lost.
+//! its changes. The node does not call [`Document::compact`]: a compacted document refuses the
+//! edits of a device that was away, and those must never be lost.
 //!
 //! An edit is made on the open document, which returns the change to sign. If this device may not
 //! sign yet, the new value and the old one become a draft.
@@ -28,11 +28,12 @@ use crate::folder::RelPath;
 /// edit becomes several changes.
 const MAX_CHANGE: usize = MAX_SEALED - (8 << 10);
 
-/// The counter in the hybrid clock of a change whose edit goes on in another change (NODE-27). Older
-/// nodes refuse any new field in an operation, but take this as a time.
+/// The counter in the hybrid clock of a change whose edit goes on in another change (NODE-27).
+/// Older nodes refuse any new field in an operation, but take this as a time.
 const GOES_ON: u64 = 0xffff;
 
-/// An older node can reach that counter by chance. So it counts only for changes of this many bytes.
+/// An older node can reach that counter by chance. So it counts only for changes of this many
+/// bytes.
 const LEAST_PART: usize = 1 << 10;
 
 /// The most documents that are kept open. One more closes the one that was opened first.
@@ -47,7 +48,7 @@ pub(crate) struct Entry {
     deletions: BTreeSet<OpId>,
     /// Whether the newest draft deletes the document. `None` if there is no draft.
     is_draft_gone: Option<bool>,
-    /// Whether two devices have ever changed it at the same time. Only then places can be in
+    /// Whether two devices have ever changed it at the same time. Only then can places be in
     /// conflict.
     pub(crate) was_forked: bool,
     pub(crate) author: Option<NodeId>,
@@ -82,7 +83,8 @@ pub(crate) struct Documents {
     changed: BTreeSet<RelPath>,
     /// Documents with places for which two devices have chosen different values.
     pub(crate) in_conflict: BTreeSet<RelPath>,
-    /// Documents of which only the first changes of an edit are here, with the last of these changes.
+    /// Documents of which only the first changes of an edit are here, with the last of these
+    /// changes.
     pub(crate) unfinished: BTreeMap<RelPath, BTreeSet<OpId>>,
 }
 
