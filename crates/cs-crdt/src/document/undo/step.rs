@@ -76,6 +76,7 @@ impl Step {
         let rare = slot.and_then(Slot::rare);
         let counter = slot.and_then(Slot::parts).map(|parts| &parts.counter).filter(|c| !c.is_empty());
         let is_alive = |node: Dot| rare.is_some_and(|rare| rare.tree.is_alive(node));
+        let replaced = || Did::Replaced(Box::new(slot.cloned().unwrap_or_default()), edit.seen.clone());
         let did = match &edit.action {
             Action::Increment(by) => Did::Added { by: *by, made: counter.is_none() },
             Action::Drop(Kind::Counter) => counter.map_or(Did::Nothing, |counter| {
@@ -105,8 +106,8 @@ impl Step {
                 Did::Moved { element: *element, item }
             }
             Action::Fold { fold, .. } => Self::folded(slot, *fold, edit, document),
-            Action::Drop(kind) if let Some(fold) = Fold::of(*kind) => {
-                Self::folded(slot, fold, edit, document)
+            Action::Drop(kind) => {
+                Fold::of(*kind).map_or_else(replaced, |fold| Self::folded(slot, fold, edit, document))
             }
             Action::Mark { mark, .. } => Self::marked(slot, mark, dot, document),
             Action::Plant(_) => Did::Planted(dot),
@@ -120,7 +121,7 @@ impl Step {
             }
             Action::Touch(node) if !is_alive(*node) => Did::Woken(*node),
             Action::Touch(_) => Did::Nothing,
-            _ => Did::Replaced(Box::new(slot.cloned().unwrap_or_default()), edit.seen.clone()),
+            _ => replaced(),
         };
         Self { hops: hops.to_vec(), did }
     }
