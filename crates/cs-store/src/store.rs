@@ -25,6 +25,16 @@ pub const MAX_LOCAL_VALUE: usize = 1 << 20;
 /// Staged records are the batch that the next commit writes. They can be read at once, and are
 /// durable when [`Store::commit`] returns `Ok`. After a power cut before that, all or none of them
 /// are there. A read costs one to three index look-ups (microseconds) and one read of the log.
+///
+/// ```
+/// use cs_store::{MemDisk, OpenOptions, Store};
+///
+/// let (mut store, _recovery) = Store::open(MemDisk::new(), OpenOptions::default())?;
+/// store.put_local(b"name", b"laptop")?;
+/// assert_eq!(store.local(b"name")?, Some(b"laptop".to_vec()));
+/// store.commit()?; // now it is durable
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Debug)]
 pub struct Store<D: Disk> {
     log: Log<D>,

@@ -73,7 +73,19 @@ pub struct Applied {
     pub quarantined: usize,
 }
 
-/// A replica of a document. The [crate's page](crate) has an example.
+/// A replica of a document.
+///
+/// ```
+/// use cs_crdt::Document;
+///
+/// let mut phone = Document::new([1; 32]);
+/// let mut laptop = phone.fork([2; 32]);
+/// let change = phone.edit(0, |tx| tx.set("milk", true))?.expect("an edit");
+/// laptop.edit(0, |tx| tx.set("bread", false))?;
+/// laptop.apply(&change)?;
+/// assert_eq!(laptop.to_json().to_string(), r#"{"bread":false,"milk":true}"#);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Debug)]
 pub struct Document {
     pub(crate) writer: Writer,

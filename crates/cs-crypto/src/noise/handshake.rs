@@ -16,6 +16,19 @@ use crate::dh::{KeyPair, LowOrderPoint};
 
 /// The keys that one side brings to a handshake. [`initiate`](Self::initiate) or
 /// [`respond`](Self::respond) starts it.
+///
+/// ```
+/// use cs_crypto::dh::public_key;
+/// use cs_crypto::noise::{Hash, Pattern, Protocol, Setup};
+///
+/// let server = [1; 32]; // in a real program, all three arrays are random
+/// let nk = Protocol::new(Pattern::NK, Hash::Sha256);
+/// let initiator = Setup::new(nk, [2; 32]).remote(public_key(&server)).initiate()?;
+/// let responder = Setup::new(nk, [3; 32]).local(server).respond()?;
+/// let (message, _next_step) = initiator.write(b"hello")?;
+/// assert_eq!(responder.read(&message)?.0, b"hello");
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 pub struct Setup<'a> {
     protocol: Protocol,
     prologue: &'a [u8],

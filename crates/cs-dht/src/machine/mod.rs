@@ -54,6 +54,19 @@ const CACHED_CONTACTS_MAX: usize = 64;
 ///
 /// `now` is the time since a moment that the caller chooses once. If it goes back, the node assumes
 /// that no time has passed.
+///
+/// ```
+/// use core::time::Duration;
+/// use cs_dht::{Config, Contact, Dht, Output};
+///
+/// let [me, id] = [1, 2].map(|seed| cs_identity::SecretKey::from_bytes([seed; 32]).node_id());
+/// let (now, unix_ms) = (Duration::ZERO, 1_800_000_000_000);
+/// let mut dht = Dht::new(Config::new(unix_ms), me, now, [3; 32])?;
+/// dht.bootstrap(now, vec![Contact { id, addrs: vec!["192.0.2.7:4001".parse()?] }]);
+/// // The caller sends this request, and passes the response to `handle_input`.
+/// assert!(matches!(dht.poll_output(), Some(Output::Request { .. })));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Debug)]
 pub struct Dht {
     config: Config,

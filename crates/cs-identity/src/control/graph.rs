@@ -34,6 +34,21 @@ const RESERVED: usize = 4;
 /// statements (rule ID-12). Their signatures are verified, since they are [`Signed`]. The [module
 /// docs](super) explain the rules. Memory is bounded by [`MAX_STATEMENTS`] and 4 MiB of statements
 /// that arrived early.
+///
+/// ```
+/// use cs_identity::control::{ControlGraph, Draft, Statement};
+/// use cs_identity::{BlindPath, Rights, SecretKey};
+///
+/// let [owner, stranger] = [[1; 32], [2; 32]].map(SecretKey::from_bytes); // real keys are random
+/// let unix_ms = 1_700_000_000_000;
+/// let genesis = Statement::sign(&owner, Draft::genesis([0; 16], unix_ms))?;
+/// let mut graph = ControlGraph::new(genesis.space());
+/// graph.insert(genesis)?;
+/// let rights = |key: &SecretKey| graph.rights(&key.node_id(), &BlindPath::root(), unix_ms);
+/// assert!(rights(&owner).contains(Rights::READ));
+/// assert!(!rights(&stranger).contains(Rights::READ));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Debug)]
 pub struct ControlGraph {
     space: SpaceId,

@@ -138,6 +138,15 @@ impl Handle {
 }
 
 /// A node that is open and does not run yet.
+///
+/// ```no_run
+/// # use cs_node::{Driver, Home, Options, api::Request};
+/// # async fn example(home: Home) -> Result<(), cs_node::StartError> {
+/// let (driver, node, _) = Driver::open(&home, Options::default(), Box::new(|_| {})).await?;
+/// tokio::spawn(driver.run());
+/// println!("{:?}", node.ask(Request::Status).await);
+/// # Ok(()) }
+/// ```
 pub struct Driver {
     core: NodeCore<DirDisk>,
     clock: Monotonic,
