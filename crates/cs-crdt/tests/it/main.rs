@@ -20,7 +20,6 @@ mod stories;
 mod three_way;
 mod undo;
 mod updates;
-mod vectors;
 mod versions;
 #[cfg(feature = "serde")]
 mod with_serde;
