@@ -21,6 +21,7 @@ mod three_way;
 mod undo;
 mod updates;
 mod versions;
+mod with_git;
 #[cfg(feature = "serde")]
 mod with_serde;
 
