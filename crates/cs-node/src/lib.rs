@@ -11,6 +11,7 @@ pub mod http;
 mod json;
 mod metrics;
 mod names;
+mod system;
 pub mod text;
 pub mod ticket;
 pub mod wire;

@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::folder::{Debounce, Dirty, WatchError, Watcher, is_remote};
+use crate::folder::{Debounce, Dirty, WatchError, Watcher};
+use crate::system::is_remote;
 
 /// Interval of full scans, in case the watcher missed something. A scan costs one `stat` for each
 /// file.

@@ -21,6 +21,7 @@ use super::RelPath;
 use super::inherit::inherit;
 use super::unsynced::Unsynced;
 use super::vfs::{Kind, Rename, Stat, Vfs, VfsError, VfsFile, copy_bytes};
+use crate::system::{self, is_mounted, is_unsupported, keeps_inodes};
 
 /// A directory of the real file system.
 #[derive(Debug)]
@@ -103,31 +104,12 @@ impl DirVfs {
     }
 
     fn dir(&self, path: &RelPath) -> Result<OwnedFd, VfsError> {
-        match self.open_below(path, DIRECTORY, Mode::empty())? {
+        match system::open_below(&self.root()?.fd, path.as_bytes(), DIRECTORY, Mode::empty()) {
             Err(Errno::NOSYS | Errno::NAMETOOLONG | Errno::AGAIN | Errno::INVAL | Errno::PERM) => {
                 self.dir_by_components(path)
             }
             done => done.map_err(fault),
         }
-    }
-
-    /// Opens a path in one call, if the system can do so without following links or leaving the
-    /// disk.
-    #[cfg(target_os = "linux")]
-    fn open_below(
-        &self,
-        path: &RelPath,
-        flags: OFlags,
-        mode: Mode,
-    ) -> Result<Result<OwnedFd, Errno>, VfsError> {
-        use rustix::fs::ResolveFlags;
-        let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_XDEV;
-        Ok(fs::openat2(&self.root()?.fd, OsStr::from_bytes(path.as_bytes()), flags, mode, resolve))
-    }
-
-    #[cfg(not(target_os = "linux"))]
-    fn open_below(&self, _: &RelPath, _: OFlags, _: Mode) -> Result<Result<OwnedFd, Errno>, VfsError> {
-        Ok(Err(Errno::NOSYS))
     }
 
     fn dir_by_components(&self, path: &RelPath) -> Result<OwnedFd, VfsError> {
@@ -251,15 +233,11 @@ impl Vfs for DirVfs {
     fn rename(&self, from: &RelPath, to: &RelPath, how: Rename) -> Result<(), VfsError> {
         let (from_dir, from_name) = self.parent(from)?;
         let (to_dir, to_name) = self.parent(to)?;
-        let flags = match how {
-            Rename::NoReplace => fs::RenameFlags::NOREPLACE,
-            Rename::Exchange => fs::RenameFlags::EXCHANGE,
-        };
-        match fs::renameat_with(&from_dir, from_name, &to_dir, to_name, flags) {
-            Err(Errno::INVAL | Errno::NOSYS | Errno::OPNOTSUPP) if how == Rename::NoReplace => {
-                rename_without_flags(&from_dir, from_name, &to_dir, to_name)?;
-            }
-            Err(Errno::INVAL | Errno::NOSYS | Errno::OPNOTSUPP) => return Err(VfsError::Unsupported),
+        match system::rename(from_dir.as_fd(), from_name, to_dir.as_fd(), to_name, how) {
+            Err(errno) if errno == Errno::INVAL || is_unsupported(errno) => match how {
+                Rename::NoReplace => rename_without_flags(&from_dir, from_name, &to_dir, to_name)?,
+                Rename::Exchange => return Err(VfsError::Unsupported),
+            },
             done => done.map_err(fault)?,
         }
         self.unsynced.renamed(from, to, how);
@@ -293,11 +271,10 @@ impl Vfs for DirVfs {
         fs::fchmod(self.dir(path)?, Mode::from_raw_mode(mode as fs::RawMode)).map_err(fault)
     }
 
-    #[cfg(target_os = "linux")]
     fn copy(&self, from: &RelPath, to: &RelPath) -> Result<(), VfsError> {
         let (old, new) = (self.open(from)?, self.open_with(to, OFlags::RDWR | OFlags::CREATE)?);
         loop {
-            match fs::copy_file_range(&old.file, None, &new.file, None, 1 << 30) {
+            match system::copy_some(&old.file, &new.file) {
                 Ok(0) if new.stat()?.size == old.stat()?.size => return Ok(()),
                 Err(Errno::NOSPC) => return Err(VfsError::Full),
                 // Some file systems do not support this, or copy nothing.
@@ -342,7 +319,7 @@ impl DirVfs {
     fn open_with(&self, path: &RelPath, flags: OFlags) -> Result<DirFile, VfsError> {
         let flags = flags | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC | OFlags::NOCTTY;
         let mode = Mode::from_raw_mode(if flags.contains(OFlags::CREATE) { 0o666 } else { 0 });
-        let file = match self.open_below(path, flags, mode)? {
+        let file = match system::open_below(&self.root()?.fd, path.as_bytes(), flags, mode) {
             Ok(file) => file,
             Err(Errno::NOENT) => return Err(VfsError::NotFound),
             // Opening the parent first shows whether the parent or the file is the cause.
@@ -382,28 +359,22 @@ impl DirVfs {
         }
     }
 
-    #[cfg(target_os = "linux")]
     fn sync_everything(&self) -> Result<(), VfsError> {
-        fs::syncfs(&self.root()?.fd).map_err(fault)
-    }
-
-    #[cfg(not(target_os = "linux"))]
-    fn sync_everything(&self) -> Result<(), VfsError> {
-        fs::sync();
-        Ok(())
+        system::sync_disk(self.root()?.fd.as_fd()).map_err(fault)
     }
 }
 
 /// Syncs a handle. Some network file systems cannot sync directories, and need not.
 fn sync_handle(handle: impl AsFd) -> Result<(), VfsError> {
-    match fs::fsync(handle) {
-        Err(Errno::INVAL | Errno::OPNOTSUPP) => Ok(()),
+    match system::sync(handle.as_fd()) {
+        Err(errno) if errno == Errno::INVAL || is_unsupported(errno) => Ok(()),
         done => done.map_err(fault),
     }
 }
 
-/// Renames on file systems without `RENAME_NOREPLACE` (NFS, some FUSE): checks the target first,
-/// then renames. A file that another program creates in the 100 microseconds between would be lost.
+/// Renames on file systems without `RENAME_NOREPLACE` (NFS, some FUSE, the BSDs): checks the target
+/// first, then renames. A file that another program creates in the 100 microseconds between would
+/// be lost.
 fn rename_without_flags(
     from_dir: &Handle<'_>,
     from: &OsStr,
@@ -424,65 +395,6 @@ fn open_root(path: &Path) -> Result<Root, VfsError> {
     let device = fs::fstat(&fd).map_err(fault)?.st_dev as u64;
     let keeps_inodes = keeps_inodes(&fd);
     Ok(Root { fd, disk: Disk { device, keeps_inodes } })
-}
-
-/// Returns whether files keep their inode numbers. FAT and exFAT number files again with each
-/// mount, and file systems in user space at any time.
-#[cfg(target_os = "linux")]
-#[allow(clippy::unnecessary_cast, reason = "the type differs between systems")]
-fn keeps_inodes(fd: &OwnedFd) -> bool {
-    const FLEETING: [u64; 3] = [0x4d44, 0x2011_bab0, 0x6573_5546];
-    fs::fstatfs(fd).is_ok_and(|disk| !FLEETING.contains(&(disk.f_type as u64 & 0xffff_ffff)))
-}
-
-#[cfg(not(target_os = "linux"))]
-fn keeps_inodes(_: &OwnedFd) -> bool {
-    true
-}
-
-/// Returns whether the directory is on a network disk. The system does not report changes that
-/// other machines make there.
-#[cfg(target_os = "linux")]
-#[allow(clippy::unnecessary_cast, reason = "the type differs between systems")]
-pub(crate) fn is_remote(path: &Path) -> bool {
-    // NFS, SMB (three versions), FUSE, 9P, VirtualBox, Ceph, AFS, Lustre, GPFS.
-    const REMOTE: [u64; 11] = [
-        0x6969,
-        0x517b,
-        0xff53_4d42,
-        0xfe53_4d42,
-        0x6573_5546,
-        0x0102_1997,
-        0x786f_4256,
-        0x00c3_6400,
-        0x5346_414f,
-        0x0bd0_0bd0,
-        0x4750_4653,
-    ];
-    fs::statfs(path).is_ok_and(|disk| REMOTE.contains(&(disk.f_type as u64 & 0xffff_ffff)))
-}
-
-#[cfg(not(target_os = "linux"))]
-pub(crate) fn is_remote(_: &Path) -> bool {
-    false
-}
-
-/// Returns whether another disk is mounted at a path with another device number than the root.
-/// Subvolumes of btrfs and layers of an overlay have their own numbers, but belong to the same
-/// disk.
-#[cfg(target_os = "linux")]
-fn is_mounted(dir: BorrowedFd<'_>, name: &OsStr) -> bool {
-    use rustix::fs::{StatxAttributes, StatxFlags};
-    let found =
-        fs::statx(dir, name, AtFlags::SYMLINK_NOFOLLOW | AtFlags::NO_AUTOMOUNT, StatxFlags::BASIC_STATS);
-    let is_told = |found: &fs::Statx| found.stx_attributes_mask.contains(StatxAttributes::MOUNT_ROOT);
-    // An older kernel does not report this. Then another device number counts as another disk.
-    found.ok().filter(is_told).is_none_or(|found| found.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
-}
-
-#[cfg(not(target_os = "linux"))]
-fn is_mounted(_: BorrowedFd<'_>, _: &OsStr) -> bool {
-    true
 }
 
 /// An open file of the real file system.
@@ -583,7 +495,7 @@ fn fault(errno: Errno) -> VfsError {
         Errno::NOTEMPTY => VfsError::NotEmpty,
         Errno::NAMETOOLONG | Errno::ILSEQ => VfsError::NameTooLong,
         Errno::XDEV => VfsError::OtherFileSystem,
-        Errno::OPNOTSUPP | Errno::NOSYS => VfsError::Unsupported,
+        _ if is_unsupported(errno) => VfsError::Unsupported,
         _ => VfsError::Io,
     }
 }

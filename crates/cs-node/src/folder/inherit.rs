@@ -4,9 +4,7 @@
 use rustix::fd::OwnedFd;
 use rustix::fs;
 
-/// Longest list of names, and longest value, that Linux allows.
-#[cfg(any(target_os = "linux", target_os = "android"))]
-const MAX_BYTES: usize = 64 * 1024;
+use crate::system::copy_attributes;
 
 /// Copies these properties from `old` to `new`, as far as the system allows. Returns whether the
 /// group is now the same.
@@ -23,26 +21,3 @@ pub(crate) fn inherit(new: &OwnedFd, old: &OwnedFd) -> bool {
     copy_attributes(new, old);
     has_group
 }
-
-#[cfg(any(target_os = "linux", target_os = "android"))]
-fn copy_attributes(new: &OwnedFd, old: &OwnedFd) {
-    let Ok(len @ 1..=MAX_BYTES) = fs::flistxattr_query(old) else { return };
-    let mut names = vec![0; len];
-    let Ok(len) = fs::flistxattr(old, names.as_mut_slice()) else { return };
-    names.truncate(len);
-    for name in names.split(|byte| *byte == 0).filter(|name| !name.is_empty() && **name != *CAPABILITY) {
-        let Ok(len @ 0..=MAX_BYTES) = fs::fgetxattr_query(old, name) else { continue };
-        // One more byte, since an empty buffer would only return the length.
-        let mut value = vec![0; len + 1];
-        if let Ok(len) = fs::fgetxattr(old, name, value.as_mut_slice()) {
-            // The system sets some attributes itself, and refuses this.
-            let _ = fs::fsetxattr(new, name, value.get(..len).unwrap_or_default(), fs::XattrFlags::empty());
-        }
-    }
-}
-
-#[cfg(any(target_os = "linux", target_os = "android"))]
-const CAPABILITY: &[u8] = b"security.capability";
-
-#[cfg(not(any(target_os = "linux", target_os = "android")))]
-fn copy_attributes(_: &OwnedFd, _: &OwnedFd) {}

@@ -99,7 +99,6 @@ pub use access::Access;
 pub use apply::{Applied, Placed};
 pub use chunker::ChunkKey;
 pub use content::{ChunkId, ChunkList, ChunkRef, Content, Extension, FileVersion, LocalChange, Version, Why};
-pub(crate) use dir::is_remote;
 pub use dir::{DirFile, DirVfs};
 pub use download::Written;
 pub use events::{FolderCommand, FolderEvent};

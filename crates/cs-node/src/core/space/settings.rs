@@ -41,10 +41,7 @@ pub(crate) struct Settings {
 impl Settings {
     pub(crate) fn folder_path(&self) -> Option<PathBuf> {
         // `Space::settings` wrote these bytes on this machine, from an `OsStr`.
-        #[cfg(unix)]
         let path = <std::ffi::OsString as std::os::unix::ffi::OsStringExt>::from_vec(self.folder.clone());
-        #[cfg(not(unix))]
-        let path: std::ffi::OsString = String::from_utf8_lossy(&self.folder).into_owned().into();
         (!self.folder.is_empty()).then(|| PathBuf::from(path))
     }
 }

@@ -1,0 +1,84 @@
+//! Calls that only Linux has. `portable.rs` has the same functions for other systems.
+
+use std::ffi::OsStr;
+use std::path::Path;
+
+use rustix::fd::{BorrowedFd, OwnedFd};
+use rustix::fs::{self, AtFlags, Mode, OFlags, ResolveFlags, StatxAttributes, StatxFlags};
+use rustix::io::Result;
+
+/// Opens a path in one call, without following links or leaving the disk.
+pub(crate) fn open_below(root: &OwnedFd, path: &[u8], flags: OFlags, mode: Mode) -> Result<OwnedFd> {
+    let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_XDEV;
+    fs::openat2(root, path, flags, mode, resolve)
+}
+
+/// Copies the next bytes inside the kernel, and returns their number.
+pub(crate) fn copy_some(from: &OwnedFd, to: &OwnedFd) -> Result<usize> {
+    fs::copy_file_range(from, None, to, None, 1 << 30)
+}
+
+/// Makes everything on the disk of `root` durable.
+pub(crate) fn sync_disk(root: BorrowedFd<'_>) -> Result<()> {
+    fs::syncfs(root)
+}
+
+/// Returns whether files keep their inode numbers. FAT and exFAT number files again with each
+/// mount, and file systems in user space at any time.
+#[allow(clippy::unnecessary_cast, reason = "the type differs between systems")]
+pub(crate) fn keeps_inodes(fd: &OwnedFd) -> bool {
+    const FLEETING: [u64; 3] = [0x4d44, 0x2011_bab0, 0x6573_5546];
+    fs::fstatfs(fd).is_ok_and(|disk| !FLEETING.contains(&(disk.f_type as u64 & 0xffff_ffff)))
+}
+
+/// Returns whether the directory is on a network disk. The system does not report changes that
+/// other machines make there.
+#[allow(clippy::unnecessary_cast, reason = "the type differs between systems")]
+pub(crate) fn is_remote(path: &Path) -> bool {
+    // NFS, SMB (three versions), FUSE, 9P, VirtualBox, Ceph, AFS, Lustre, GPFS.
+    const REMOTE: [u64; 11] = [
+        0x6969,
+        0x517b,
+        0xff53_4d42,
+        0xfe53_4d42,
+        0x6573_5546,
+        0x0102_1997,
+        0x786f_4256,
+        0x00c3_6400,
+        0x5346_414f,
+        0x0bd0_0bd0,
+        0x4750_4653,
+    ];
+    fs::statfs(path).is_ok_and(|disk| REMOTE.contains(&(disk.f_type as u64 & 0xffff_ffff)))
+}
+
+/// Returns whether another disk is mounted at a path with another device number than the root.
+/// Subvolumes of btrfs and layers of an overlay have their own numbers, but belong to the same
+/// disk.
+pub(crate) fn is_mounted(dir: BorrowedFd<'_>, name: &OsStr) -> bool {
+    let found =
+        fs::statx(dir, name, AtFlags::SYMLINK_NOFOLLOW | AtFlags::NO_AUTOMOUNT, StatxFlags::BASIC_STATS);
+    let is_told = |found: &fs::Statx| found.stx_attributes_mask.contains(StatxAttributes::MOUNT_ROOT);
+    // An older kernel does not report this. Then another device number counts as another disk.
+    found.ok().filter(is_told).is_none_or(|found| found.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
+}
+
+/// Copies extended attributes, which include the access list. Leaves out capabilities.
+pub(crate) fn copy_attributes(new: &OwnedFd, old: &OwnedFd) {
+    /// Longest list of names, and longest value, that Linux allows.
+    const MAX_BYTES: usize = 64 * 1024;
+    const CAPABILITY: &[u8] = b"security.capability";
+    let Ok(len @ 1..=MAX_BYTES) = fs::flistxattr_query(old) else { return };
+    let mut names = vec![0; len];
+    let Ok(len) = fs::flistxattr(old, names.as_mut_slice()) else { return };
+    names.truncate(len);
+    for name in names.split(|byte| *byte == 0).filter(|name| !name.is_empty() && **name != *CAPABILITY) {
+        let Ok(len @ 0..=MAX_BYTES) = fs::fgetxattr_query(old, name) else { continue };
+        // One more byte, since an empty buffer would only return the length.
+        let mut value = vec![0; len + 1];
+        if let Ok(len) = fs::fgetxattr(old, name, value.as_mut_slice()) {
+            // The system sets some attributes itself, and refuses this.
+            let _ = fs::fsetxattr(new, name, value.get(..len).unwrap_or_default(), fs::XattrFlags::empty());
+        }
+    }
+}
