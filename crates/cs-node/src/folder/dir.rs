@@ -117,7 +117,7 @@ impl DirVfs {
         let mut at: Option<OwnedFd> = None;
         for component in path.components().map(OsStr::from_bytes) {
             let from = at.as_ref().map_or(root.fd.as_fd(), AsFd::as_fd);
-            let next = fs::openat(from, component, DIRECTORY, Mode::empty()).map_err(fault)?;
+            let next = fs::openat(from, component, DIRECTORY, Mode::empty()).map_err(fault_of_name)?;
             if stat_of(fs::fstat(&next).map_err(fault)?, root.disk).foreign && is_mounted(from, component) {
                 return Err(VfsError::OtherFileSystem);
             }
@@ -164,7 +164,7 @@ impl Vfs for DirVfs {
 
     fn stat(&self, path: &RelPath) -> Result<Stat, VfsError> {
         let (dir, name) = self.parent(path)?;
-        self.stat_at(dir.as_fd(), name).map_err(fault)
+        self.stat_at(dir.as_fd(), name).map_err(fault_of_name)
     }
 
     fn list(&self, dir: Option<&RelPath>) -> Result<Vec<(Vec<u8>, Stat)>, VfsError> {
@@ -196,7 +196,7 @@ impl Vfs for DirVfs {
 
     fn make_dir(&self, path: &RelPath) -> Result<(), VfsError> {
         let (dir, name) = self.parent(path)?;
-        fs::mkdirat(dir, name, Mode::from_raw_mode(0o777)).map_err(fault)?;
+        fs::mkdirat(dir, name, Mode::from_raw_mode(0o777)).map_err(fault_of_name)?;
         self.unsynced.name(path);
         Ok(())
     }
@@ -205,7 +205,7 @@ impl Vfs for DirVfs {
         let (dir, name) = self.parent(path)?;
         fs::symlinkat(OsStr::from_bytes(target), dir, name).map_err(|errno| match errno {
             Errno::PERM => VfsError::Unsupported,
-            other => fault(other),
+            other => fault_of_name(other),
         })?;
         self.unsynced.name(path);
         Ok(())
@@ -327,7 +327,7 @@ impl DirVfs {
                 let (dir, name) = self.parent(path)?;
                 fs::openat(&dir, name, flags, mode).map_err(|errno| match errno {
                     Errno::LOOP | Errno::MLINK | Errno::NXIO | Errno::ISDIR => VfsError::NotFile,
-                    other => fault(other),
+                    other => fault_of_name(other),
                 })?
             }
         };
@@ -383,8 +383,8 @@ fn rename_without_flags(
 ) -> Result<(), VfsError> {
     match fs::statat(to_dir, to, AtFlags::SYMLINK_NOFOLLOW) {
         Ok(_) => Err(VfsError::Exists),
-        Err(Errno::NOENT) => fs::renameat(from_dir, from, to_dir, to).map_err(fault),
-        Err(errno) => Err(fault(errno)),
+        Err(Errno::NOENT) => fs::renameat(from_dir, from, to_dir, to).map_err(fault_of_name),
+        Err(errno) => Err(fault_of_name(errno)),
     }
 }
 
@@ -483,6 +483,11 @@ fn stat_of(stat: fs::Stat, disk: Disk) -> Stat {
     }
 }
 
+/// Converts the error of a call in which only the name can be invalid.
+fn fault_of_name(errno: Errno) -> VfsError {
+    if errno == Errno::INVAL { VfsError::NameRefused } else { fault(errno) }
+}
+
 fn fault(errno: Errno) -> VfsError {
     match errno {
         Errno::NOENT => VfsError::NotFound,
@@ -493,7 +498,8 @@ fn fault(errno: Errno) -> VfsError {
         Errno::NOTDIR | Errno::LOOP => VfsError::NotDirectory,
         Errno::ISDIR => VfsError::NotFile,
         Errno::NOTEMPTY => VfsError::NotEmpty,
-        Errno::NAMETOOLONG | Errno::ILSEQ => VfsError::NameTooLong,
+        Errno::NAMETOOLONG => VfsError::NameTooLong,
+        Errno::ILSEQ => VfsError::NameRefused,
         Errno::XDEV => VfsError::OtherFileSystem,
         _ if is_unsupported(errno) => VfsError::Unsupported,
         _ => VfsError::Io,
@@ -504,4 +510,18 @@ fn fault(errno: Errno) -> VfsError {
 pub(crate) fn relative(root: &Path, path: &Path) -> Option<RelPath> {
     let below = path.strip_prefix(root).ok()?;
     RelPath::new(below.to_path_buf().into_os_string().into_vec()).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A zero byte gives `EINVAL` on every disk, as `?` does on exFAT.
+    #[test]
+    fn an_invalid_name_is_not_reported_as_a_broken_disk() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let root = Handle::Owned(open_root(dir.path()).expect("it is there").fd);
+        let renamed = rename_without_flags(&root, "a".as_ref(), &root, "b\0".as_ref());
+        assert_eq!(renamed, Err(VfsError::NameRefused));
+    }
 }

@@ -112,6 +112,9 @@ pub enum VfsError {
     /// The hardware, network file system or kernel reported an error.
     #[error("input/output error")]
     Io,
+    /// This file system does not allow the name. Those of Windows refuse `:` and `?`, for example.
+    #[error("name not allowed on this disk")]
+    NameRefused,
 }
 
 /// A directory on a disk or in memory. Paths are relative to its root. No call leaves the root or

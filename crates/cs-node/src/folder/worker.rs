@@ -529,6 +529,10 @@ fn advice(why: Why) -> String {
         Why::Disk(VfsError::Denied) => "permission denied; let cosync read and write it",
         Why::Disk(VfsError::ReadOnly) => "the disk is read-only",
         Why::Disk(VfsError::NotFound) => "this disk cannot hold a file of this name; rename the file",
+        Why::Disk(VfsError::NameRefused) => {
+            "the disk of this device does not allow its name; rename it on another device, without characters \
+             such as : ? * \" < > |"
+        }
         Why::Disk(VfsError::NameTooLong) => "its name is too long for this disk; shorten it",
         Why::Disk(error) => return format!("the disk reports an error: {error}"),
     };
