@@ -34,6 +34,7 @@ struct Row {
 pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> Result<(), Failure> {
     let mut steps = quick_checks();
     steps.extend(crates_alone(workspace));
+    steps.extend(other_systems(workspace));
     steps.push(tests_together());
     steps.extend(slow_checks(workspace));
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
@@ -48,7 +49,8 @@ pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> Result<(), Fai
     walk(workspace, steps)
 }
 
-/// `cargo xtask ci` runs what is needed before a push: everything except the crates alone.
+/// `cargo xtask ci` runs what is needed before a push: everything except the crates alone and the
+/// other systems.
 pub(crate) fn ci(workspace: &Workspace, _: &[String]) -> Result<(), Failure> {
     let mut steps = quick_checks();
     steps.push(tests_together());
@@ -92,6 +94,36 @@ fn crates_alone(workspace: &Workspace) -> Vec<Step> {
                 false => look(&crate_and_features),
             };
             steps.push(step([&["alone:", &package.name], features].concat().join(" "), program(&args)));
+        }
+    }
+    steps
+}
+
+/// Targets of other systems, and whether they are a Unix, which cs-node needs.
+const OTHER_SYSTEMS: [(&str, bool); 3] =
+    [("aarch64-apple-darwin", true), ("x86_64-unknown-freebsd", true), ("x86_64-pc-windows-msvc", false)];
+
+/// Returns the steps that run `cargo check` for other systems. cs-node has its own step, since ring
+/// needs a C compiler for the target. It is checked without `mount`, which needs Linux.
+fn other_systems(workspace: &Workspace) -> Vec<Step> {
+    let mut libraries = vec!["--features", "cs-identity/pure"];
+    for package in workspace.packages.iter().filter(|one| one.is_published && one.name != "cs-node") {
+        libraries.extend(["-p", &package.name]);
+    }
+    let mut steps = Vec::new();
+    for (target, is_unix) in OTHER_SYSTEMS {
+        let is_installed = checks::has_target(target);
+        let check = |what: &[&str]| match is_installed {
+            true => program(&[&["check", "--target", target], what].concat()),
+            false => How::Skipped("the target is not installed"),
+        };
+        steps.push(step(format!("system: {target} libraries"), check(&libraries)));
+        if is_unix {
+            let how = match std::env::var_os(format!("CC_{}", target.replace('-', "_"))) {
+                None if is_installed => How::Skipped("CC_<target> does not name a C compiler"),
+                _ => check(&["-p", "cs-node", "--no-default-features"]),
+            };
+            steps.push(step(format!("system: {target} cs-node"), how));
         }
     }
     steps
