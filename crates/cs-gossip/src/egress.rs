@@ -123,8 +123,9 @@ impl Egress {
     /// Drops expired messages.
     pub(crate) fn expire(&mut self, now: Duration) {
         for (lane, bytes) in self.lanes.iter_mut().zip(&mut self.bytes) {
-            while let Some(item) = lane.pop_front_if(|item| item.expires_at <= now) {
+            while let Some(item) = lane.front().filter(|item| item.expires_at <= now) {
                 *bytes -= item.bytes.len();
+                lane.pop_front();
             }
         }
     }

@@ -86,6 +86,7 @@ impl Standing {
         if forked {
             return Err(StatementFault::Forked);
         }
+        let root = BlindPath::root();
         let (right, prefix) = match &statement.value().action {
             Action::Grant { .. } => return self.judge_grant(candidate),
             Action::Cut { grant, frontier, .. } => return self.judge_cut(candidate, grant, frontier),
@@ -97,7 +98,7 @@ impl Standing {
             Action::Genesis { .. } => return Err(StatementFault::WrongSpace),
             Action::Endorse { .. } => (Rights::WRITE, None),
             Action::Policy { prefix, .. } => (Rights::MANAGE, Some(prefix)),
-            Action::Epoch { .. } => (Rights::MANAGE, Some(&BlindPath::root())),
+            Action::Epoch { .. } => (Rights::MANAGE, Some(&root)),
             Action::Extension { .. } => (Rights::NONE, None),
         };
         if !self.may_say(past, &author, right, prefix, statement.unix_ms) {
