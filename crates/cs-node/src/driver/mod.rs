@@ -11,6 +11,7 @@
 //! | `turns` | lets folders that share files work one after the other |
 //! | `serving` | keeps to the limits for content, and reads chunks as fast as peers receive them |
 //! | `lan`, `router`, `metered` | ask the local network, the router and the system |
+//! | `store` | opens the store |
 //! | `clock`, `options` | have the time, and the options of a node |
 
 mod clock;
@@ -22,6 +23,7 @@ mod options;
 mod router;
 mod serving;
 mod sockets;
+mod store;
 mod turns;
 
 use std::collections::BTreeMap;
@@ -33,7 +35,7 @@ use bytes::Bytes;
 use cs_dht::Contact;
 use cs_identity::{NodeId, SpaceId};
 use cs_store::vault::Vault;
-use cs_store::{DirDisk, OnDamage, OpenOptions, Recovery, Store, StoreError};
+use cs_store::{DirDisk, Recovery, StoreError};
 use cs_transport::net::{self, BindError, DialFault, Endpoint, Events, Rates, RpcToken};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -52,6 +54,7 @@ use clock::{Monotonic, utc_offset_s};
 use folders::{Folders, News, Opening};
 use router::Router;
 use serving::Reads;
+use store::open_store;
 
 /// Why a node does not start. The data in the state directory is kept.
 #[derive(Debug, thiserror::Error)]
@@ -577,22 +580,6 @@ impl Driver {
             let _ = inbox.send(Arrived::Rpc { rpc, from: to, answer });
         });
     }
-}
-
-fn open_store(home: &Home, is_salvaged: bool) -> Result<(Store<DirDisk>, Recovery), StartError> {
-    let shown = || home.path().display().to_string();
-    let disk = DirDisk::new(home.store()).map_err(|error| StartError::Home(shown(), error))?;
-    let mut options = OpenOptions::default();
-    options.salt = random();
-    if is_salvaged {
-        options.on_damage = OnDamage::Salvage;
-        // An intact index would hide the damage in the log. Rebuilding it reports the damage.
-        options.rebuild_index = true;
-    }
-    Store::open(disk, options).map_err(|error| match error {
-        cs_store::OpenError::Locked => StartError::Locked(shown()),
-        other => StartError::Store(other),
-    })
 }
 
 pub(crate) fn random() -> [u8; 32] {
