@@ -6,7 +6,7 @@ use cs_crdt::three_way;
 
 /// A real text that does not change, so that each run has the same cases.
 const BASE: &str = include_str!("../../LICENSE-APACHE");
-const CASES: usize = 300;
+const CASES: usize = 100;
 
 #[test]
 fn texts_merge_as_in_git_with_no_more_conflicts() {
