@@ -20,8 +20,8 @@ mod stories;
 mod three_way;
 mod undo;
 mod updates;
-mod vectors;
 mod versions;
+mod with_git;
 #[cfg(feature = "serde")]
 mod with_serde;
 

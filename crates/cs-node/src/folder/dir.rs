@@ -21,6 +21,7 @@ use super::RelPath;
 use super::inherit::inherit;
 use super::unsynced::Unsynced;
 use super::vfs::{Kind, Rename, Stat, Vfs, VfsError, VfsFile, copy_bytes};
+use crate::system::{self, is_mounted, is_unsupported, keeps_inodes};
 
 /// A directory of the real file system.
 #[derive(Debug)]
@@ -103,7 +104,7 @@ impl DirVfs {
     }
 
     fn dir(&self, path: &RelPath) -> Result<OwnedFd, VfsError> {
-        match self.open_below(path, DIRECTORY, Mode::empty())? {
+        match system::open_below(&self.root()?.fd, path.as_bytes(), DIRECTORY, Mode::empty()) {
             Err(Errno::NOSYS | Errno::NAMETOOLONG | Errno::AGAIN | Errno::INVAL | Errno::PERM) => {
                 self.dir_by_components(path)
             }
@@ -111,31 +112,12 @@ impl DirVfs {
         }
     }
 
-    /// Opens a path in one call, if the system can do so without following links or leaving the
-    /// disk.
-    #[cfg(target_os = "linux")]
-    fn open_below(
-        &self,
-        path: &RelPath,
-        flags: OFlags,
-        mode: Mode,
-    ) -> Result<Result<OwnedFd, Errno>, VfsError> {
-        use rustix::fs::ResolveFlags;
-        let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_XDEV;
-        Ok(fs::openat2(&self.root()?.fd, OsStr::from_bytes(path.as_bytes()), flags, mode, resolve))
-    }
-
-    #[cfg(not(target_os = "linux"))]
-    fn open_below(&self, _: &RelPath, _: OFlags, _: Mode) -> Result<Result<OwnedFd, Errno>, VfsError> {
-        Ok(Err(Errno::NOSYS))
-    }
-
     fn dir_by_components(&self, path: &RelPath) -> Result<OwnedFd, VfsError> {
         let root = self.root()?;
         let mut at: Option<OwnedFd> = None;
         for component in path.components().map(OsStr::from_bytes) {
             let from = at.as_ref().map_or(root.fd.as_fd(), AsFd::as_fd);
-            let next = fs::openat(from, component, DIRECTORY, Mode::empty()).map_err(fault)?;
+            let next = fs::openat(from, component, DIRECTORY, Mode::empty()).map_err(fault_of_name)?;
             if stat_of(fs::fstat(&next).map_err(fault)?, root.disk).foreign && is_mounted(from, component) {
                 return Err(VfsError::OtherFileSystem);
             }
@@ -182,7 +164,7 @@ impl Vfs for DirVfs {
 
     fn stat(&self, path: &RelPath) -> Result<Stat, VfsError> {
         let (dir, name) = self.parent(path)?;
-        self.stat_at(dir.as_fd(), name).map_err(fault)
+        self.stat_at(dir.as_fd(), name).map_err(fault_of_name)
     }
 
     fn list(&self, dir: Option<&RelPath>) -> Result<Vec<(Vec<u8>, Stat)>, VfsError> {
@@ -214,7 +196,7 @@ impl Vfs for DirVfs {
 
     fn make_dir(&self, path: &RelPath) -> Result<(), VfsError> {
         let (dir, name) = self.parent(path)?;
-        fs::mkdirat(dir, name, Mode::from_raw_mode(0o777)).map_err(fault)?;
+        fs::mkdirat(dir, name, Mode::from_raw_mode(0o777)).map_err(fault_of_name)?;
         self.unsynced.name(path);
         Ok(())
     }
@@ -223,7 +205,7 @@ impl Vfs for DirVfs {
         let (dir, name) = self.parent(path)?;
         fs::symlinkat(OsStr::from_bytes(target), dir, name).map_err(|errno| match errno {
             Errno::PERM => VfsError::Unsupported,
-            other => fault(other),
+            other => fault_of_name(other),
         })?;
         self.unsynced.name(path);
         Ok(())
@@ -251,15 +233,11 @@ impl Vfs for DirVfs {
     fn rename(&self, from: &RelPath, to: &RelPath, how: Rename) -> Result<(), VfsError> {
         let (from_dir, from_name) = self.parent(from)?;
         let (to_dir, to_name) = self.parent(to)?;
-        let flags = match how {
-            Rename::NoReplace => fs::RenameFlags::NOREPLACE,
-            Rename::Exchange => fs::RenameFlags::EXCHANGE,
-        };
-        match fs::renameat_with(&from_dir, from_name, &to_dir, to_name, flags) {
-            Err(Errno::INVAL | Errno::NOSYS | Errno::OPNOTSUPP) if how == Rename::NoReplace => {
-                rename_without_flags(&from_dir, from_name, &to_dir, to_name)?;
-            }
-            Err(Errno::INVAL | Errno::NOSYS | Errno::OPNOTSUPP) => return Err(VfsError::Unsupported),
+        match system::rename(from_dir.as_fd(), from_name, to_dir.as_fd(), to_name, how) {
+            Err(errno) if errno == Errno::INVAL || is_unsupported(errno) => match how {
+                Rename::NoReplace => rename_without_flags(&from_dir, from_name, &to_dir, to_name)?,
+                Rename::Exchange => return Err(VfsError::Unsupported),
+            },
             done => done.map_err(fault)?,
         }
         self.unsynced.renamed(from, to, how);
@@ -293,11 +271,10 @@ impl Vfs for DirVfs {
         fs::fchmod(self.dir(path)?, Mode::from_raw_mode(mode as fs::RawMode)).map_err(fault)
     }
 
-    #[cfg(target_os = "linux")]
     fn copy(&self, from: &RelPath, to: &RelPath) -> Result<(), VfsError> {
         let (old, new) = (self.open(from)?, self.open_with(to, OFlags::RDWR | OFlags::CREATE)?);
         loop {
-            match fs::copy_file_range(&old.file, None, &new.file, None, 1 << 30) {
+            match system::copy_some(&old.file, &new.file) {
                 Ok(0) if new.stat()?.size == old.stat()?.size => return Ok(()),
                 Err(Errno::NOSPC) => return Err(VfsError::Full),
                 // Some file systems do not support this, or copy nothing.
@@ -342,7 +319,7 @@ impl DirVfs {
     fn open_with(&self, path: &RelPath, flags: OFlags) -> Result<DirFile, VfsError> {
         let flags = flags | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC | OFlags::NOCTTY;
         let mode = Mode::from_raw_mode(if flags.contains(OFlags::CREATE) { 0o666 } else { 0 });
-        let file = match self.open_below(path, flags, mode)? {
+        let file = match system::open_below(&self.root()?.fd, path.as_bytes(), flags, mode) {
             Ok(file) => file,
             Err(Errno::NOENT) => return Err(VfsError::NotFound),
             // Opening the parent first shows whether the parent or the file is the cause.
@@ -350,7 +327,7 @@ impl DirVfs {
                 let (dir, name) = self.parent(path)?;
                 fs::openat(&dir, name, flags, mode).map_err(|errno| match errno {
                     Errno::LOOP | Errno::MLINK | Errno::NXIO | Errno::ISDIR => VfsError::NotFile,
-                    other => fault(other),
+                    other => fault_of_name(other),
                 })?
             }
         };
@@ -382,28 +359,22 @@ impl DirVfs {
         }
     }
 
-    #[cfg(target_os = "linux")]
     fn sync_everything(&self) -> Result<(), VfsError> {
-        fs::syncfs(&self.root()?.fd).map_err(fault)
-    }
-
-    #[cfg(not(target_os = "linux"))]
-    fn sync_everything(&self) -> Result<(), VfsError> {
-        fs::sync();
-        Ok(())
+        system::sync_disk(self.root()?.fd.as_fd()).map_err(fault)
     }
 }
 
 /// Syncs a handle. Some network file systems cannot sync directories, and need not.
 fn sync_handle(handle: impl AsFd) -> Result<(), VfsError> {
-    match fs::fsync(handle) {
-        Err(Errno::INVAL | Errno::OPNOTSUPP) => Ok(()),
+    match system::sync(handle.as_fd()) {
+        Err(errno) if errno == Errno::INVAL || is_unsupported(errno) => Ok(()),
         done => done.map_err(fault),
     }
 }
 
-/// Renames on file systems without `RENAME_NOREPLACE` (NFS, some FUSE): checks the target first,
-/// then renames. A file that another program creates in the 100 microseconds between would be lost.
+/// Renames on file systems without `RENAME_NOREPLACE` (NFS, some FUSE, the BSDs): checks the target
+/// first, then renames. A file that another program creates in the 100 microseconds between would
+/// be lost.
 fn rename_without_flags(
     from_dir: &Handle<'_>,
     from: &OsStr,
@@ -412,8 +383,8 @@ fn rename_without_flags(
 ) -> Result<(), VfsError> {
     match fs::statat(to_dir, to, AtFlags::SYMLINK_NOFOLLOW) {
         Ok(_) => Err(VfsError::Exists),
-        Err(Errno::NOENT) => fs::renameat(from_dir, from, to_dir, to).map_err(fault),
-        Err(errno) => Err(fault(errno)),
+        Err(Errno::NOENT) => fs::renameat(from_dir, from, to_dir, to).map_err(fault_of_name),
+        Err(errno) => Err(fault_of_name(errno)),
     }
 }
 
@@ -424,65 +395,6 @@ fn open_root(path: &Path) -> Result<Root, VfsError> {
     let device = fs::fstat(&fd).map_err(fault)?.st_dev as u64;
     let keeps_inodes = keeps_inodes(&fd);
     Ok(Root { fd, disk: Disk { device, keeps_inodes } })
-}
-
-/// Returns whether files keep their inode numbers. FAT and exFAT number files again with each
-/// mount, and file systems in user space at any time.
-#[cfg(target_os = "linux")]
-#[allow(clippy::unnecessary_cast, reason = "the type differs between systems")]
-fn keeps_inodes(fd: &OwnedFd) -> bool {
-    const FLEETING: [u64; 3] = [0x4d44, 0x2011_bab0, 0x6573_5546];
-    fs::fstatfs(fd).is_ok_and(|disk| !FLEETING.contains(&(disk.f_type as u64 & 0xffff_ffff)))
-}
-
-#[cfg(not(target_os = "linux"))]
-fn keeps_inodes(_: &OwnedFd) -> bool {
-    true
-}
-
-/// Returns whether the directory is on a network disk. The system does not report changes that
-/// other machines make there.
-#[cfg(target_os = "linux")]
-#[allow(clippy::unnecessary_cast, reason = "the type differs between systems")]
-pub(crate) fn is_remote(path: &Path) -> bool {
-    // NFS, SMB (three versions), FUSE, 9P, VirtualBox, Ceph, AFS, Lustre, GPFS.
-    const REMOTE: [u64; 11] = [
-        0x6969,
-        0x517b,
-        0xff53_4d42,
-        0xfe53_4d42,
-        0x6573_5546,
-        0x0102_1997,
-        0x786f_4256,
-        0x00c3_6400,
-        0x5346_414f,
-        0x0bd0_0bd0,
-        0x4750_4653,
-    ];
-    fs::statfs(path).is_ok_and(|disk| REMOTE.contains(&(disk.f_type as u64 & 0xffff_ffff)))
-}
-
-#[cfg(not(target_os = "linux"))]
-pub(crate) fn is_remote(_: &Path) -> bool {
-    false
-}
-
-/// Returns whether another disk is mounted at a path with another device number than the root.
-/// Subvolumes of btrfs and layers of an overlay have their own numbers, but belong to the same
-/// disk.
-#[cfg(target_os = "linux")]
-fn is_mounted(dir: BorrowedFd<'_>, name: &OsStr) -> bool {
-    use rustix::fs::{StatxAttributes, StatxFlags};
-    let found =
-        fs::statx(dir, name, AtFlags::SYMLINK_NOFOLLOW | AtFlags::NO_AUTOMOUNT, StatxFlags::BASIC_STATS);
-    let is_told = |found: &fs::Statx| found.stx_attributes_mask.contains(StatxAttributes::MOUNT_ROOT);
-    // An older kernel does not report this. Then another device number counts as another disk.
-    found.ok().filter(is_told).is_none_or(|found| found.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
-}
-
-#[cfg(not(target_os = "linux"))]
-fn is_mounted(_: BorrowedFd<'_>, _: &OsStr) -> bool {
-    true
 }
 
 /// An open file of the real file system.
@@ -571,6 +483,11 @@ fn stat_of(stat: fs::Stat, disk: Disk) -> Stat {
     }
 }
 
+/// Converts the error of a call in which only the name can be invalid.
+fn fault_of_name(errno: Errno) -> VfsError {
+    if errno == Errno::INVAL { VfsError::NameRefused } else { fault(errno) }
+}
+
 fn fault(errno: Errno) -> VfsError {
     match errno {
         Errno::NOENT => VfsError::NotFound,
@@ -581,9 +498,10 @@ fn fault(errno: Errno) -> VfsError {
         Errno::NOTDIR | Errno::LOOP => VfsError::NotDirectory,
         Errno::ISDIR => VfsError::NotFile,
         Errno::NOTEMPTY => VfsError::NotEmpty,
-        Errno::NAMETOOLONG | Errno::ILSEQ => VfsError::NameTooLong,
+        Errno::NAMETOOLONG => VfsError::NameTooLong,
+        Errno::ILSEQ => VfsError::NameRefused,
         Errno::XDEV => VfsError::OtherFileSystem,
-        Errno::OPNOTSUPP | Errno::NOSYS => VfsError::Unsupported,
+        _ if is_unsupported(errno) => VfsError::Unsupported,
         _ => VfsError::Io,
     }
 }
@@ -592,4 +510,18 @@ fn fault(errno: Errno) -> VfsError {
 pub(crate) fn relative(root: &Path, path: &Path) -> Option<RelPath> {
     let below = path.strip_prefix(root).ok()?;
     RelPath::new(below.to_path_buf().into_os_string().into_vec()).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A zero byte gives `EINVAL` on every disk, as `?` does on exFAT.
+    #[test]
+    fn an_invalid_name_is_not_reported_as_a_broken_disk() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let root = Handle::Owned(open_root(dir.path()).expect("it is there").fd);
+        let renamed = rename_without_flags(&root, "a".as_ref(), &root, "b\0".as_ref());
+        assert_eq!(renamed, Err(VfsError::NameRefused));
+    }
 }
