@@ -12,12 +12,13 @@ use tokio::task::{JoinSet, consume_budget};
 
 use super::addresses::canonical;
 use super::ask;
-use super::endpoint::{Shared, WINDOW};
+use super::endpoint::Shared;
 use super::event::{Event, SessionEnd, SessionId};
 use super::lanes::{Lanes, Reader, send_link};
 use super::meet;
 use super::monitor::{self, Ways};
 use super::peers::Outcome;
+use super::settings::WINDOW;
 use super::signal::{self, SignalLane};
 use crate::arbiter::Verdict;
 use crate::quic::Peer;

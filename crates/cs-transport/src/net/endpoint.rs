@@ -8,23 +8,21 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use cs_identity::{NodeId, SecretKey};
-use noq::{Connection, Incoming, PathId, SendDatagramError, TokioRuntime, VarInt};
+use noq::{Connection, PathId, SendDatagramError, TokioRuntime, VarInt};
 use tokio::sync::{Semaphore, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
+use super::accept::accept_all;
 use super::addresses::{canonical, reachable};
 use super::allocations::Allocations;
-use super::ask::{self, ASKS, AskError};
+use super::ask::{self, AskError};
 use super::change;
-use super::cids::ConnectionIds;
 use super::config::{BindError, EndpointConfig};
-use super::connection;
 use super::counters::{Counters, Tally};
 use super::datagrams;
 use super::dial;
 use super::event::{self, DialId, EventSender, Events, RpcToken, SendRefused, SessionId, Slot};
-use super::handshakes::{Admission, HANDSHAKES_MAX, Handshakes, Place};
-use super::lanes::BULK_STREAMS;
+use super::handshakes::Handshakes;
 use super::outlets::Outlets;
 use super::pace::{Pace, Rates};
 use super::peers::Peers;
@@ -35,38 +33,18 @@ use super::report::{NatReport, PathReport, Relay, Tried, Via};
 use super::routes::Routes;
 use super::rpc::{self, Calls, RpcError, unix_ms};
 use super::servers::{self, Servers, TurnServer};
+use super::settings::{self, client, quic, transport};
 use super::signal::Signals;
 use super::socket::{DatagramSender, SharedSocket};
 use super::stun::{self, Bindings};
 use crate::LocalKey;
-use crate::quic::{ClientCrypto, CongestionConfig, Entropy, QUIC_VERSION, ResetKey, ServerCrypto, TokenKey};
+use crate::quic::{ClientCrypto, Entropy, ServerCrypto};
 use crate::turn::Offer;
 use crate::turn::server::ServerCounters as RelayCounters;
-use crate::wire::{Answer, EARLY_WINDOW, Lane, MAX_MESSAGE};
+use crate::wire::{Answer, Lane, MAX_MESSAGE};
 
-/// Bytes in flight on one stream. `BULK_STREAMS` has the reason.
-const STREAM_WINDOW: u32 = 1 << 20;
-/// Bytes in flight on one connection (TP-9). All bulk streams can be full, and the other lanes
-/// still have room.
-pub(crate) const WINDOW: u32 = STREAM_WINDOW * 12;
-/// Bytes of unread datagrams a session may hold (TP-19).
-const DATAGRAMS: usize = 32 << 10;
 /// Peers whose Diffie-Hellman product is cached. The cache takes 800 kB.
 const KNOWN_PEERS: usize = 4096;
-/// Streams that a peer may have open, for lanes, link messages and signals.
-const STREAMS: u32 = 16;
-/// Paths that a session may have at a time: one through a relay, one for each address family, and
-/// one that replaces another.
-const PATHS: u32 = 4;
-/// Interval between two stateless resets. When a hub restarts, all its clients then learn of it
-/// within one keep-alive interval.
-const RESETS: Duration = Duration::from_micros(500);
-/// Time limit for an accepted handshake.
-const HANDSHAKE: Duration = Duration::from_secs(10);
-/// How long QUIC keeps the state of a failed handshake: three probe time-outs (RFC 9000 section
-/// 10.2). Each is one second, because no round trip was measured. The handshake keeps its place
-/// that long, which bounds the memory that failures cost.
-const REMAINS: Duration = Duration::from_secs(3);
 /// How long a shutdown waits for peers to acknowledge the data that was sent.
 const FLUSH: Duration = Duration::from_secs(5);
 /// How long a shutdown waits until the close packets are sent.
@@ -120,8 +98,8 @@ pub(crate) struct Shared {
     /// The limits of incoming bulk messages.
     pub(crate) receiving: Pace,
     peers: Mutex<Peers>,
-    handshakes: Arc<Handshakes>,
-    connections: usize,
+    pub(crate) handshakes: Arc<Handshakes>,
+    pub(crate) connections: usize,
 }
 
 impl Shared {
@@ -191,7 +169,7 @@ impl Endpoint {
         let early_client = client(crypto().with_early(Arc::new(unix_ms)), &Arc::new(silent));
         let client = client(crypto(), &transport);
         let server = ServerCrypto::new(local_key.clone(), incarnation, source).with_early(ask::gate());
-        let server = self::server(server, &transport)?;
+        let server = settings::server(server, &transport)?;
         let (endpoint, runtime) = (quic(&config.secret), Arc::new(TokioRuntime));
         let quic = noq::Endpoint::new_with_abstract_socket(endpoint, Some(server), Box::new(socket), runtime);
         let quic = quic.map_err(|source| BindError::Socket { address: first(&local), source })?;
@@ -523,105 +501,6 @@ impl Endpoint {
         let Handle(shared) = &*self.0;
         shared
     }
-}
-
-async fn accept_all(shared: Arc<Shared>) {
-    while let Some(incoming) = shared.quic.accept().await {
-        if shared.peers().connections() >= shared.connections {
-            shared.tally.refused.add();
-            incoming.refuse();
-            continue;
-        }
-        match shared.handshakes.admit(incoming.remote_address(), incoming.remote_address_validated()) {
-            Admission::Ignore => {
-                shared.tally.ignored.add();
-                incoming.ignore();
-            }
-            Admission::Retry => {
-                shared.tally.retries.add();
-                let _ = incoming.retry();
-            }
-            Admission::Accept(place) => {
-                tokio::spawn(accept(shared.clone(), incoming, place));
-            }
-        }
-    }
-}
-
-async fn accept(shared: Arc<Shared>, incoming: Incoming, place: Place) {
-    let accepted = incoming.accept().ok().and_then(|connecting| connecting.into_0rtt().ok());
-    // A forged first message leaves no state, but it costs a multiplication. It keeps its place for
-    // a while, which limits how many there can be.
-    let Some((connection, complete)) = accepted else { return sleep(REMAINS).await };
-    let handshake = ask::handshake(&shared, &connection, complete);
-    let completed = tokio::select! {
-        completed = timeout(HANDSHAKE, handshake) => completed.ok().flatten(),
-        () = place.displaced() => {
-            shared.tally.displaced.add();
-            None
-        }
-    };
-    if completed.is_none() {
-        connection.close(VarInt::from_u32(0), b"");
-        drop(connection);
-        return sleep(REMAINS).await;
-    }
-    drop(place);
-    // A separate task, because the large state of the handshake is freed when this one ends.
-    tokio::spawn(connection::run(shared, connection, false));
-}
-
-/// Returns the settings that all connections share: the version, and the lasting keys (TP-49).
-fn quic(secret: &SecretKey) -> noq::EndpointConfig {
-    let mut config = noq::EndpointConfig::new(Arc::new(ResetKey::of(secret)));
-    config.supported_versions(vec![QUIC_VERSION]).grease_quic_bit(false).min_reset_interval(RESETS);
-    let ids = ConnectionIds::new(secret);
-    config.cid_generator(Arc::new(move || Box::new(ids.clone())));
-    config
-}
-
-/// Returns windows and stream limits (TP-6, TP-9, TP-18, TP-19), and the probing of paths (TP-50).
-fn transport(config: &EndpointConfig) -> Result<noq::TransportConfig, BindError> {
-    let mut transport = noq::TransportConfig::default();
-    let idle = config.idle_timeout.try_into().map_err(|_| BindError::OutOfRange("idle_timeout"))?;
-    debug_assert!(BULK_STREAMS as u32 * STREAM_WINDOW < WINDOW, "bulk leaves room for the other lanes");
-    transport
-        .max_idle_timeout(Some(idle))
-        .keep_alive_interval(Some(config.keep_alive).filter(|interval| !interval.is_zero()))
-        .max_concurrent_multipath_paths(PATHS)
-        .default_path_max_idle_timeout(Some(config.idle_timeout))
-        .default_path_keep_alive_interval(Some(config.keep_alive).filter(|interval| !interval.is_zero()))
-        .max_concurrent_bidi_streams(VarInt::from_u32(ASKS))
-        .max_concurrent_uni_streams(VarInt::from_u32(STREAMS))
-        .stream_receive_window(VarInt::from_u32(STREAM_WINDOW))
-        .receive_window(VarInt::from_u32(EARLY_WINDOW))
-        .send_window(WINDOW.into())
-        .mtu_discovery_config(Some(noq::MtuDiscoveryConfig::default()))
-        .congestion_controller_factory(Arc::new(CongestionConfig::default()))
-        .datagram_receive_buffer_size(Some(DATAGRAMS))
-        .datagram_send_buffer_size(DATAGRAMS)
-        .send_observed_address_reports(true)
-        .receive_observed_address_reports(true);
-    Ok(transport)
-}
-
-fn client(crypto: ClientCrypto, transport: &Arc<noq::TransportConfig>) -> noq::ClientConfig {
-    let mut config = noq::ClientConfig::new(Arc::new(crypto));
-    config.version(QUIC_VERSION).transport_config(transport.clone());
-    config
-}
-
-fn server(
-    crypto: ServerCrypto,
-    transport: &Arc<noq::TransportConfig>,
-) -> Result<noq::ServerConfig, BindError> {
-    let mut config = noq::ServerConfig::new(Arc::new(crypto), Arc::new(TokenKey::new(entropy()?)));
-    config
-        .transport_config(transport.clone())
-        .max_incoming(HANDSHAKES_MAX)
-        .incoming_buffer_size(16 << 10)
-        .incoming_buffer_size_total(8 << 20);
-    Ok(config)
 }
 
 /// Returns random bytes from the operating system.

@@ -4,6 +4,7 @@
 //! [`Endpoint::bind`] returns a handle and a stream of [`Event`]s. Each address has one UDP socket
 //! for all protocols. PROTOCOL.md limits the memory and work that a peer can cause (TP-9, TP-13).
 
+mod accept;
 mod addresses;
 mod allocation;
 mod allocations;
@@ -37,6 +38,7 @@ mod report;
 mod routes;
 mod rpc;
 mod servers;
+mod settings;
 mod sightings;
 mod signal;
 mod socket;

@@ -1,0 +1,85 @@
+//! The settings of QUIC.
+
+use core::time::Duration;
+use std::sync::Arc;
+
+use cs_identity::SecretKey;
+use noq::VarInt;
+
+use super::ask::ASKS;
+use super::cids::ConnectionIds;
+use super::config::{BindError, EndpointConfig};
+use super::endpoint::entropy;
+use super::handshakes::HANDSHAKES_MAX;
+use super::lanes::BULK_STREAMS;
+use crate::quic::{ClientCrypto, CongestionConfig, QUIC_VERSION, ResetKey, ServerCrypto, TokenKey};
+use crate::wire::EARLY_WINDOW;
+
+/// Bytes in flight on one stream. `BULK_STREAMS` has the reason.
+const STREAM_WINDOW: u32 = 1 << 20;
+/// Bytes in flight on one connection (TP-9). All bulk streams can be full, and the other lanes
+/// still have room.
+pub(crate) const WINDOW: u32 = STREAM_WINDOW * 12;
+/// Bytes of unread datagrams a session may hold (TP-19).
+const DATAGRAMS: usize = 32 << 10;
+/// Streams that a peer may have open, for lanes, link messages and signals.
+const STREAMS: u32 = 16;
+/// Paths that a session may have at a time: one through a relay, one for each address family, and
+/// one that replaces another.
+const PATHS: u32 = 4;
+/// Interval between two stateless resets. When a hub restarts, all its clients then learn of it
+/// within one keep-alive interval.
+const RESETS: Duration = Duration::from_micros(500);
+
+/// Returns the settings that all connections share: the version, and the lasting keys (TP-49).
+pub(crate) fn quic(secret: &SecretKey) -> noq::EndpointConfig {
+    let mut config = noq::EndpointConfig::new(Arc::new(ResetKey::of(secret)));
+    config.supported_versions(vec![QUIC_VERSION]).grease_quic_bit(false).min_reset_interval(RESETS);
+    let ids = ConnectionIds::new(secret);
+    config.cid_generator(Arc::new(move || Box::new(ids.clone())));
+    config
+}
+
+/// Returns windows and stream limits (TP-6, TP-9, TP-18, TP-19), and the probing of paths (TP-50).
+pub(crate) fn transport(config: &EndpointConfig) -> Result<noq::TransportConfig, BindError> {
+    let mut transport = noq::TransportConfig::default();
+    let idle = config.idle_timeout.try_into().map_err(|_| BindError::OutOfRange("idle_timeout"))?;
+    debug_assert!(BULK_STREAMS as u32 * STREAM_WINDOW < WINDOW, "bulk leaves room for the other lanes");
+    transport
+        .max_idle_timeout(Some(idle))
+        .keep_alive_interval(Some(config.keep_alive).filter(|interval| !interval.is_zero()))
+        .max_concurrent_multipath_paths(PATHS)
+        .default_path_max_idle_timeout(Some(config.idle_timeout))
+        .default_path_keep_alive_interval(Some(config.keep_alive).filter(|interval| !interval.is_zero()))
+        .max_concurrent_bidi_streams(VarInt::from_u32(ASKS))
+        .max_concurrent_uni_streams(VarInt::from_u32(STREAMS))
+        .stream_receive_window(VarInt::from_u32(STREAM_WINDOW))
+        .receive_window(VarInt::from_u32(EARLY_WINDOW))
+        .send_window(WINDOW.into())
+        .mtu_discovery_config(Some(noq::MtuDiscoveryConfig::default()))
+        .congestion_controller_factory(Arc::new(CongestionConfig::default()))
+        .datagram_receive_buffer_size(Some(DATAGRAMS))
+        .datagram_send_buffer_size(DATAGRAMS)
+        .send_observed_address_reports(true)
+        .receive_observed_address_reports(true);
+    Ok(transport)
+}
+
+pub(crate) fn client(crypto: ClientCrypto, transport: &Arc<noq::TransportConfig>) -> noq::ClientConfig {
+    let mut config = noq::ClientConfig::new(Arc::new(crypto));
+    config.version(QUIC_VERSION).transport_config(transport.clone());
+    config
+}
+
+pub(crate) fn server(
+    crypto: ServerCrypto,
+    transport: &Arc<noq::TransportConfig>,
+) -> Result<noq::ServerConfig, BindError> {
+    let mut config = noq::ServerConfig::new(Arc::new(crypto), Arc::new(TokenKey::new(entropy()?)));
+    config
+        .transport_config(transport.clone())
+        .max_incoming(HANDSHAKES_MAX)
+        .incoming_buffer_size(16 << 10)
+        .incoming_buffer_size_total(8 << 20);
+    Ok(config)
+}
