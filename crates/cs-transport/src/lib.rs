@@ -10,6 +10,7 @@ pub mod net;
 pub mod paths;
 pub mod punch;
 pub mod quic;
+mod registry;
 pub mod rpc;
 pub mod stun;
 pub mod turn;

@@ -15,6 +15,7 @@ pub(crate) const PURE_CRATES: &[&str] =
 const PURE_PARTS: &[&str] = &[
     "crates/cs-node/src/core/",
     "crates/cs-transport/src/arbiter.rs",
+    "crates/cs-transport/src/registry/",
     "crates/cs-transport/src/rpc/",
     "crates/cs-transport/src/stun/",
     "crates/cs-transport/src/wire/",

@@ -371,7 +371,8 @@ pub(crate) async fn judge_udp(shared: Arc<Shared>) {
     let relays = relays.filter(|addr| !silent.contains(&addr.ip()));
     let sessions = shared.peers().all_sessions();
     let peers = sessions.iter().filter(|link| !link.ways.is_relayed());
-    let peers = peers.map(|link| shared.remote_of(&link.connection)).take(PEERS_ASKED);
+    let parked = shared.peers().parking.addrs(PEERS_ASKED);
+    let peers = peers.map(|link| shared.remote_of(&link.connection)).chain(parked).take(PEERS_ASKED);
     let servers = relays.chain(peers).collect::<BTreeSet<_>>();
     let answers = servers.into_iter().map(|server| observe(&shared, server, JUDGE));
     // The code that receives an answer notes it.

@@ -14,6 +14,7 @@ use super::addresses::canonical;
 use super::connection;
 use super::endpoint::Shared;
 use super::event::{Event, RpcToken};
+use super::parking::{self, OpenQuestion};
 use super::rpc::unix_ms;
 use crate::quic::{EarlyGate, HandshakeFacts, Peer};
 use crate::rpc::ReplayWindow;
@@ -71,13 +72,10 @@ pub(crate) async fn ask(
     if question.len() > MAX_ASK {
         return Err(AskError::TooLong);
     }
+    let _open = OpenQuestion::new(shared, peer);
     let attempts = async {
         for _ in 0..ATTEMPTS {
-            let link = {
-                let peers = shared.peers();
-                peers.session_with(&peer).and_then(|session| peers.session(session).cloned())
-            };
-            let answer = match link {
+            let answer = match parking::link_with(shared, &peer).await {
                 Some(link) => Asked::send(&link.connection, &question).await,
                 None => first_flight(shared, peer, canonical(addr), &question).await?,
             };

@@ -66,6 +66,8 @@ pub(crate) fn changed(shared: &Arc<Shared>) {
     shared.servers.look_again();
     shared.allocations.restart();
     shared.events.try_send(Event::NetworkChanged);
+    // A handshake validates the new address, and reports it to both sides (TP-57).
+    shared.peers().parking.wake_hubs();
     stranded.iter().for_each(|link| dial::again(shared, link));
     for link in sessions {
         link.renew.notify_one();

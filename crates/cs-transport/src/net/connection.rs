@@ -5,24 +5,27 @@ use core::time::Duration;
 use std::sync::{Arc, OnceLock};
 
 use futures::StreamExt;
-use futures::future::join3;
-use noq::{Connection, ConnectionError, RecvStream, VarInt};
+use futures::future::{join3, join4};
+use noq::{Connection, ConnectionError, RecvStream, SendDatagramError, VarInt};
 use tokio::sync::{Notify, SetOnce};
 use tokio::task::{JoinSet, consume_budget};
+use zeroize::Zeroizing;
 
 use super::addresses::canonical;
 use super::ask;
+use super::counters::Count;
 use super::endpoint::Shared;
-use super::event::{Event, SessionEnd, SessionId};
+use super::event::{Event, SendRefused, SessionEnd, SessionId};
 use super::lanes::{Lanes, Reader, send_link};
 use super::meet;
 use super::monitor::{self, Ways};
-use super::peers::Outcome;
+use super::parking;
+use super::peers::{Item, Outcome};
 use super::settings::WINDOW;
 use super::signal::{self, SignalLane};
 use crate::arbiter::Verdict;
 use crate::quic::Peer;
-use crate::wire::{Lane, LinkMessage, MAX_LINK_MESSAGE, MAX_MESSAGE, StreamKind};
+use crate::wire::{Lane, LinkMessage, MAX_LINK_MESSAGE, MAX_MESSAGE, PARK_STREAM, StreamKind};
 
 /// Time limit for the decision whether a connection is the session.
 const UNDECIDED: Duration = Duration::from_secs(10);
@@ -38,14 +41,25 @@ pub(crate) enum CloseCode {
     Superseded = 1,
     Replaced = 2,
     Fault = 3,
+    /// The session goes on without a connection (TP-55).
+    Parked = 4,
+    /// The session that was to be resumed has ended (TP-57).
+    NotParked = 5,
 }
 
-const APPLICATION: u64 = 1 << 32;
+pub(crate) const APPLICATION: u64 = 1 << 32;
 
 /// A connection with an authenticated peer.
 #[derive(Debug)]
 pub(crate) struct Link {
-    pub(crate) id: u64,
+    id: u64,
+    /// The parked session that this connection continues.
+    resumed: OnceLock<SessionId>,
+    /// Set if the session was parked, so that it does not end with this connection.
+    released: OnceLock<()>,
+    /// Counts the messages and signals that were queued, and those that were delivered (TP-55).
+    pub(crate) sent: Count,
+    pub(crate) delivered: Count,
     pub(crate) peer: Peer,
     pub(crate) dialled: bool,
     pub(crate) connection: Connection,
@@ -61,7 +75,7 @@ pub(crate) struct Link {
 
 impl Link {
     pub(crate) fn session(&self) -> SessionId {
-        SessionId(self.id)
+        self.resumed.get().copied().unwrap_or(SessionId(self.id))
     }
 
     /// Returns whether this connection is the session.
@@ -69,13 +83,64 @@ impl Link {
         self.up.initialized()
     }
 
-    pub(crate) fn close(&self, reason: u32) {
-        let _ = self.closed_here.set(SessionEnd::ClosedHere(reason));
-        let code = VarInt::from_u64(APPLICATION | u64::from(reason)).unwrap_or(VarInt::MAX);
-        self.connection.close(code, b"");
+    /// Waits until this connection is the session. Returns `false` if it ends before that.
+    pub(crate) async fn wait_up(&self) -> bool {
+        tokio::select! {
+            _ = self.up.wait() => true,
+            _ = self.connection.closed() => self.is_up(),
+        }
     }
 
-    fn drop_for(&self, code: CloseCode) {
+    pub(crate) fn is_resumed(&self) -> bool {
+        self.resumed.get().is_some()
+    }
+
+    /// Takes over a parked session, without an event.
+    pub(crate) fn continue_session(&self, session: SessionId) {
+        let _ = self.resumed.set(session);
+        let _ = self.up.set(());
+    }
+
+    pub(crate) fn is_released(&self) -> bool {
+        self.released.get().is_some()
+    }
+
+    /// Closes the connection of a parked session, without an event.
+    pub(crate) fn release(&self) {
+        let _ = self.released.set(());
+        self.drop_for(CloseCode::Parked);
+    }
+
+    /// Queues an item. The caller holds the lock of the peers, so that parking sees the count.
+    pub(crate) fn send(&self, item: Item) -> Result<(), SendRefused> {
+        match item {
+            Item::Message(lane, bytes) => self.lanes.send(lane, bytes).map(|()| self.sent.add()),
+            Item::Signal(signal) => self.signals.send(signal).map(|()| self.sent.add()),
+            Item::Datagram(bytes) => self.connection.send_datagram(bytes).map_err(|error| match error {
+                SendDatagramError::TooLarge => SendRefused::TooLong,
+                SendDatagramError::UnsupportedByPeer | SendDatagramError::Disabled => {
+                    SendRefused::NoDatagrams
+                }
+                SendDatagramError::ConnectionLost(_) => SendRefused::Gone,
+            }),
+        }
+    }
+
+    /// Returns a key that only the two ends of this connection have (TP-5).
+    pub(crate) fn export(&self, label: &[u8], context: &[u8]) -> Zeroizing<[u8; 32]> {
+        let mut key = Zeroizing::new([0; 32]);
+        let exported = self.connection.export_keying_material(&mut *key, label, context);
+        exported.expect("the handshake is complete");
+        key
+    }
+
+    /// Ends the session. It reports `why` here, and `code` to the peer.
+    pub(crate) fn end(&self, why: SessionEnd, code: u64) {
+        let _ = self.closed_here.set(why);
+        self.connection.close(VarInt::from_u64(code).unwrap_or(VarInt::MAX), b"");
+    }
+
+    pub(crate) fn drop_for(&self, code: CloseCode) {
         if code == CloseCode::Fault {
             let _ = self.closed_here.set(SessionEnd::Fault);
         }
@@ -85,13 +150,34 @@ impl Link {
 
 /// Runs a connection to its end. `dialled`: whether this side dialled.
 pub(crate) async fn run(shared: Arc<Shared>, connection: Connection, dialled: bool) {
+    let Some(link) = open(&shared, connection, dialled) else { return };
+    let outcome = shared.peers().connected(&link);
+    let mut tasks = JoinSet::new();
+    tasks.spawn(act(shared.clone(), link.clone(), outcome));
+    tasks.spawn(drop_if_undecided(link.clone()));
+    serve(shared, link, tasks).await;
+}
+
+/// Runs a connection that this side dialled to resume the registration `id` (TP-57).
+pub(crate) async fn resume(shared: Arc<Shared>, connection: Connection, id: u64) {
+    let Some(link) = open(&shared, connection, true) else { return };
+    link.lanes.send_resume(id);
+    parking::resume(&shared, &link, id);
+    serve(shared, link, JoinSet::new()).await;
+}
+
+fn open(shared: &Shared, connection: Connection, dialled: bool) -> Option<Arc<Link>> {
     let identity = connection.peer_identity().and_then(|identity| identity.downcast::<Peer>().ok());
     let Some(peer) = identity.filter(|peer| peer.node != shared.me) else {
         connection.close(VarInt::from_u32(CloseCode::Superseded as u32), b"");
-        return;
+        return None;
     };
     let link = Arc::new(Link {
         id: shared.peers().number(),
+        resumed: OnceLock::new(),
+        released: OnceLock::new(),
+        sent: Count::default(),
+        delivered: Count::default(),
         peer: *peer,
         dialled,
         lanes: Lanes::new(connection.clone(), peer.node, shared.sending.clone()),
@@ -104,11 +190,12 @@ pub(crate) async fn run(shared: Arc<Shared>, connection: Connection, dialled: bo
     });
     // The window was that of an unknown peer until now (TP-9).
     link.connection.set_receive_window(VarInt::from_u32(WINDOW));
-    link.ways.begin(&shared, &link);
-    let outcome = shared.peers().connected(&link);
-    let mut tasks = JoinSet::new();
-    tasks.spawn(act(shared.clone(), link.clone(), outcome));
-    tasks.spawn(drop_if_undecided(link.clone()));
+    link.ways.begin(shared, &link);
+    shared.peers().opened(&link);
+    Some(link)
+}
+
+async fn serve(shared: Arc<Shared>, link: Arc<Link>, tasks: JoinSet<()>) {
     // Two tasks do everything that lasts as long as the connection. Each task takes memory, and
     // most connections are idle.
     let paths = tokio::spawn(watch_paths(shared.clone(), link.clone()));
@@ -116,8 +203,11 @@ pub(crate) async fn run(shared: Arc<Shared>, connection: Connection, dialled: bo
     join3(read_streams(&shared, &link, tasks), questions, read_datagrams(&shared, &link)).await;
     let _ = paths.await;
     let end = link.connection.closed().await;
-    shared.peers().closed(&link);
-    if link.is_up() {
+    shared.peers().closed(&link, may_be_parked(&end));
+    shared.sessions_changed();
+    if link.is_released() {
+        shared.tally.parked.add();
+    } else if link.is_up() {
         let (session, peer) = (link.session(), link.peer.node);
         shared.events.send(Event::Down { session, peer, why: session_end(&link, &end) }).await;
     }
@@ -139,7 +229,8 @@ async fn read_streams(shared: &Arc<Shared>, link: &Arc<Link>, mut tasks: JoinSet
 }
 
 async fn watch_paths(shared: Arc<Shared>, link: Arc<Link>) {
-    join3(
+    join4(
+        parking::when_idle(&shared, &link),
         monitor::run(&shared, &link),
         meet::renew_on_demand(&shared, &link),
         report_observed(&shared, &link),
@@ -172,29 +263,29 @@ async fn act(shared: Arc<Shared>, link: Arc<Link>, outcome: Outcome) {
     if let Some(old) = outcome.replaced {
         old.close(VarInt::from_u32(CloseCode::Replaced as u32), b"");
     }
-    let mut exporter = [0; 32];
-    let exported = link.connection.export_keying_material(&mut exporter, b"session", b"");
-    debug_assert!(exported.is_ok(), "the handshake is complete");
     let up = Event::Up {
         session: link.session(),
         peer: link.peer.node,
         addr: shared.remote_of(&link.connection),
         dialled: outcome.dialled,
-        exporter,
+        exporter: *link.export(b"session", b""),
     };
     shared.events.send(up).await;
     let _ = link.up.set(());
-    shared.ups.send_modify(|count| *count += 1);
+    shared.sessions_changed();
     meet::offer_found(&shared, &link);
 }
 
 /// Reads one incoming stream to its end.
 async fn read(shared: Arc<Shared>, link: Arc<Link>, stream: RecvStream) {
     let Some((kind, stream)) = Reader::accept(stream).await else { return };
-    let intact = match kind {
-        StreamKind::Link => read_link(&shared, &link, stream).await,
-        StreamKind::Signal => signal::read(&shared, &link, stream).await,
-        StreamKind::Lane(lane) => read_lane(&shared, &link, lane, stream).await,
+    let intact = match StreamKind::from_byte(kind) {
+        Some(StreamKind::Link) => read_link(&shared, &link, stream).await,
+        Some(StreamKind::Signal) => signal::read(&shared, &link, stream).await,
+        Some(StreamKind::Lane(lane)) => read_lane(&shared, &link, lane, stream).await,
+        None if kind == PARK_STREAM => parking::read(&shared, &link, stream).await,
+        // Dropping the stream stops it (TP-6).
+        None => true,
     };
     if !intact {
         shared.tally.peer_faults.add();
@@ -223,9 +314,8 @@ async fn read_link(shared: &Arc<Shared>, link: &Arc<Link>, stream: RecvStream) -
 
 /// Reads the messages of a lane. Returns `false` if the peer violated the protocol.
 async fn read_lane(shared: &Shared, link: &Link, lane: Lane, stream: RecvStream) -> bool {
-    tokio::select! {
-        _ = link.up.wait() => {}
-        _ = link.connection.closed() => if !link.is_up() { return true },
+    if !link.wait_up().await {
+        return true;
     }
     let mut reader = Reader::new(stream, MAX_MESSAGE);
     loop {
@@ -239,9 +329,12 @@ async fn read_lane(shared: &Shared, link: &Link, lane: Lane, stream: RecvStream)
                         _ = link.connection.closed() => return true,
                     }
                 }
-                if !shared.events.send(Event::Message { session: link.session(), lane, bytes }).await {
+                let message = Event::Message { session: link.session(), lane, bytes };
+                // Only a peer that violates TP-55 has sent more on a released connection.
+                if link.is_released() || !shared.events.send(message).await {
                     return true;
                 }
+                link.delivered.add();
                 // A stream that always has another message must not block other tasks.
                 consume_budget().await;
             }
@@ -251,12 +344,14 @@ async fn read_lane(shared: &Shared, link: &Link, lane: Lane, stream: RecvStream)
     }
 }
 
-/// Delivers datagrams while there is room. Those that arrive before the session is decided, or too
-/// fast, are dropped.
+/// Delivers datagrams while there is room. Those that arrive too fast are dropped.
 async fn read_datagrams(shared: &Shared, link: &Link) {
+    if !link.wait_up().await {
+        return;
+    }
     while let Ok(bytes) = link.connection.read_datagram().await {
         let event = Event::Datagram { session: link.session(), bytes };
-        if !link.is_up() || !shared.events.try_send(event) {
+        if !shared.events.try_send(event) {
             shared.tally.overrun.add();
         }
     }
@@ -298,17 +393,39 @@ fn session_end(link: &Link, error: &ConnectionError) -> SessionEnd {
         return *here;
     }
     match error {
-        ConnectionError::ApplicationClosed(close) => match close.error_code.into_inner() {
-            code if code >= APPLICATION => {
-                SessionEnd::ClosedByPeer(u32::try_from(code - APPLICATION).unwrap_or(u32::MAX))
-            }
-            code if code == CloseCode::ShutDown as u64 => SessionEnd::PeerShutDown,
-            code if code == CloseCode::Fault as u64 => SessionEnd::Fault,
-            _ => SessionEnd::Replaced,
-        },
+        ConnectionError::ApplicationClosed(close) => closed_by_peer(close.error_code.into_inner()),
         ConnectionError::LocallyClosed => SessionEnd::Replaced,
         ConnectionError::TimedOut => SessionEnd::TimedOut,
         ConnectionError::Reset => SessionEnd::Reset,
         _ => SessionEnd::Fault,
     }
+}
+
+/// Returns whether a client may have parked the session. If its close is lost, a reset follows.
+fn may_be_parked(error: &ConnectionError) -> bool {
+    match error {
+        ConnectionError::ApplicationClosed(close) => {
+            close.error_code.into_inner() == CloseCode::Parked as u64
+        }
+        error => *error == ConnectionError::Reset,
+    }
+}
+
+pub(crate) fn closed_by_peer(code: u64) -> SessionEnd {
+    match reason(code) {
+        Some(reason) => SessionEnd::ClosedByPeer(reason),
+        None if code == CloseCode::ShutDown as u64 => SessionEnd::PeerShutDown,
+        None if code == CloseCode::Fault as u64 => SessionEnd::Fault,
+        None if code == CloseCode::NotParked as u64 => SessionEnd::Reset,
+        None => SessionEnd::Replaced,
+    }
+}
+
+pub(crate) fn closed_here(code: u64) -> SessionEnd {
+    reason(code).map_or(SessionEnd::Replaced, SessionEnd::ClosedHere)
+}
+
+/// Returns the application's reason in an error code.
+fn reason(code: u64) -> Option<u32> {
+    code.checked_sub(APPLICATION).map(|reason| u32::try_from(reason).unwrap_or(u32::MAX))
 }

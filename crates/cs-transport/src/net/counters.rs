@@ -14,7 +14,7 @@ pub struct Counters {
     pub rate_limited: u64,
     /// Sealed datagrams that could not be decrypted, or had a malformed payload.
     pub forged: u64,
-    /// Sealed requests that had been received before.
+    /// Sealed datagrams that had been received before.
     pub replayed: u64,
     /// Sealed requests outside the time window. They were answered with this node's clock.
     pub skewed: u64,
@@ -60,6 +60,14 @@ pub struct Counters {
     pub relay_refused: u64,
     /// Datagrams that the relay dropped because their receiver was full or gone.
     pub relay_dropped: u64,
+    /// Proposals of this node to park a session.
+    pub parks_proposed: u64,
+    /// Proposals that the peer refused, because it needed the connection or cannot park.
+    pub parks_refused: u64,
+    /// Connections that were closed because their session was parked.
+    pub parked: u64,
+    /// Parked sessions that continued on a new connection.
+    pub resumed: u64,
 }
 
 /// The atomic counters behind [`Counters`].
@@ -91,6 +99,10 @@ pub(crate) struct Tally {
     pub(crate) relay_streams: Count,
     pub(crate) relay_refused: Count,
     pub(crate) relay_dropped: Count,
+    pub(crate) parks_proposed: Count,
+    pub(crate) parks_refused: Count,
+    pub(crate) parked: Count,
+    pub(crate) resumed: Count,
 }
 
 #[derive(Debug, Default)]
@@ -101,7 +113,7 @@ impl Count {
         self.0.fetch_add(1, Ordering::Relaxed);
     }
 
-    fn read(&self) -> u64 {
+    pub(crate) fn read(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 }
@@ -135,6 +147,10 @@ impl Tally {
             relay_streams: self.relay_streams.read(),
             relay_refused: self.relay_refused.read(),
             relay_dropped: self.relay_dropped.read(),
+            parks_proposed: self.parks_proposed.read(),
+            parks_refused: self.parks_refused.read(),
+            parked: self.parked.read(),
+            resumed: self.resumed.read(),
         }
     }
 }

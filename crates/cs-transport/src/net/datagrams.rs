@@ -1,4 +1,5 @@
-//! Serves the datagrams that are not QUIC: sealed requests and answers, and STUN (TP-12, TP-13).
+//! Serves the datagrams that are not QUIC: sealed requests and answers, STUN, and those of parked
+//! sessions (TP-12, TP-13, TP-56).
 
 use std::sync::Arc;
 
@@ -12,9 +13,10 @@ use super::relay::ASKING;
 use super::rpc::unix_ms;
 use super::socket::Side;
 use super::stun::observe;
+use crate::registry::{Ends, PeerFault};
 use crate::rpc::{RateLimiter, ReplayFault, ReplayWindow, open_request};
 use crate::stun::{Class, Message, Method, answer_binding};
-use crate::wire::{Answer, Datagram};
+use crate::wire::{Answer, Datagram, ParkDatagram};
 
 /// Largest difference between the sender's clock and this one, in either direction.
 const TOLERANCE_MS: u64 = 120_000;
@@ -59,7 +61,27 @@ impl Service {
                     self.relay(&side);
                 }
             }
-            Datagram::Quic | Datagram::Unknown => self.shared.tally.garbage.add(),
+            Datagram::Unknown => self.handle_parked(&side),
+            Datagram::Quic => self.shared.tally.garbage.add(),
+        }
+    }
+
+    fn handle_parked(&mut self, side: &Side) {
+        let tally = &self.shared.tally;
+        let Ok(datagram) = ParkDatagram::from_bytes(&side.bytes) else { return tally.garbage.add() };
+        let ends = Ends { remote: side.from, local: Some(side.to.ip()).filter(|ip| !ip.is_unspecified()) };
+        let parking = &mut self.shared.peers().parking;
+        if parking.registry.is_behind() {
+            return tally.overrun.add();
+        }
+        match parking.call(|registry, now| registry.handle_input(now, ends, datagram)) {
+            Ok(()) => {}
+            Err(PeerFault::Forged) => tally.forged.add(),
+            Err(PeerFault::Replayed) => tally.replayed.add(),
+            Err(PeerFault::Unknown) if !self.limiter.admit(self.started.elapsed(), side.from) => {
+                tally.rate_limited.add();
+            }
+            Err(PeerFault::Unknown) => parking.registry.reset(ends, datagram),
         }
     }
 

@@ -102,21 +102,40 @@ async fn attempt(
     if let Some(session) = shared.peers().lasting_session_with(&peer) {
         return DialFault::AlreadyUp(session);
     }
-    shared.reach.begin(peer);
-    let connection = match timeout(shared.dial_timeout, race(shared, sought, more)).await {
-        Ok(Ok(connection)) => connection,
-        Ok(Err(why)) => return why,
-        Err(_) => {
-            shared.reach.end(&peer, Outcome::Failed(DialFault::Timeout));
-            return DialFault::Timeout;
-        }
+    let connection = match race_in_time(shared, sought, more).await {
+        Ok(connection) => connection,
+        Err(why) => return why,
     };
-    shared.reach.end(&peer, Outcome::Superseded);
     // A separate task, because this one ends when the connection becomes the session.
     let _ = tokio::spawn(connection::run(shared.clone(), connection, true)).await;
     // The peer dropped this connection. If it chose another one, that soon ends this task.
     sleep(DECISION).await;
     DialFault::Refused
+}
+
+/// Returns a new connection to a peer whose session is parked. It causes no event.
+pub(crate) async fn connection_to(
+    shared: &Arc<Shared>,
+    peer: NodeId,
+    addrs: Vec<SocketAddr>,
+) -> Result<Connection, DialFault> {
+    let (_, more) = mpsc::unbounded_channel();
+    race_in_time(shared, Sought { peer, addrs, via: Vec::new() }, more).await
+}
+
+/// Runs [`race`] within the time limit of a dial, and notes the result.
+async fn race_in_time(
+    shared: &Arc<Shared>,
+    sought: Sought,
+    more: mpsc::UnboundedReceiver<SocketAddr>,
+) -> Result<Connection, DialFault> {
+    let peer = sought.peer;
+    shared.reach.begin(peer);
+    let Ok(result) = timeout(shared.dial_timeout, race(shared, sought, more)).await else {
+        shared.reach.end(&peer, Outcome::Failed(DialFault::Timeout));
+        return Err(DialFault::Timeout);
+    };
+    result.inspect(|_| shared.reach.end(&peer, Outcome::Superseded))
 }
 
 /// Returns the first connection to any address, also to those that are found during the dial. The

@@ -8,7 +8,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use cs_identity::{NodeId, SecretKey};
-use noq::{Connection, PathId, SendDatagramError, TokioRuntime, VarInt};
+use futures::future::join;
+use noq::{Connection, PathId, TokioRuntime, VarInt};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
 
@@ -18,14 +19,16 @@ use super::allocations::Allocations;
 use super::ask::{self, AskError};
 use super::change;
 use super::config::{BindError, EndpointConfig};
+use super::connection::{APPLICATION, CloseCode};
 use super::counters::{Counters, Tally};
 use super::datagrams;
 use super::dial;
-use super::event::{self, DialId, EventSender, Events, RpcToken, SendRefused, SessionId, Slot};
+use super::event::{self, DialId, EventSender, Events, RpcToken, SendRefused, SessionEnd, SessionId, Slot};
 use super::handshakes::Handshakes;
 use super::outlets::Outlets;
 use super::pace::{Pace, Rates};
-use super::peers::Peers;
+use super::parking::{self, Policy};
+use super::peers::{DATAGRAM_MAX, Item, Peers};
 use super::punching::Attempts;
 use super::reach::Reach;
 use super::relay::{self, RelayService};
@@ -38,7 +41,8 @@ use super::signal::Signals;
 use super::socket::{DatagramSender, SharedSocket};
 use super::stun::{self, Bindings};
 use crate::LocalKey;
-use crate::quic::{ClientCrypto, Entropy, ServerCrypto};
+use crate::quic::{ClientCrypto, Entropy, ServerCrypto, lasting_key};
+use crate::registry::Registry;
 use crate::turn::Offer;
 use crate::turn::server::ServerCounters as RelayCounters;
 use crate::wire::{Answer, Lane, MAX_MESSAGE};
@@ -60,7 +64,7 @@ struct Handle(Arc<Shared>);
 
 impl Drop for Handle {
     fn drop(&mut self) {
-        self.0.quic.close(VarInt::from_u32(0), b"");
+        self.0.close();
     }
 }
 
@@ -91,7 +95,8 @@ pub(crate) struct Shared {
     pub(crate) servers: Servers,
     /// Limits the dials that follow a silence.
     pub(crate) redials: Arc<Semaphore>,
-    /// Counts new sessions, and wakes the tasks that wait for one.
+    pub(crate) policy: Policy,
+    /// Wakes the tasks that wait for a session to begin, to be resumed or to end.
     pub(crate) ups: watch::Sender<u64>,
     /// The limits of outgoing bulk messages.
     pub(crate) sending: Arc<Pace>,
@@ -105,6 +110,16 @@ pub(crate) struct Shared {
 impl Shared {
     pub(crate) fn peers(&self) -> MutexGuard<'_, Peers> {
         self.peers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn sessions_changed(&self) {
+        self.ups.send_modify(|count| *count += 1);
+    }
+
+    /// Ends all sessions, and accepts no more.
+    fn close(&self) {
+        self.quic.close(VarInt::from_u32(CloseCode::ShutDown as u32), b"");
+        self.peers().parking.close_all(CloseCode::ShutDown as u64);
     }
 
     /// Notes that `by` sees this node at `seen`. A relay that does not know its own outside address
@@ -204,15 +219,17 @@ impl Endpoint {
             allocations: Allocations::default(),
             servers: Servers::default(),
             redials: Arc::new(Semaphore::new(dial::REDIALS)),
+            policy: Policy::new(&config),
             ups: watch::Sender::new(0),
             sending: Arc::new(Pace::new()),
             receiving: Pace::new(),
-            peers: Mutex::new(Peers::new(me)),
+            peers: Mutex::new(Peers::new(me, Registry::new(lasting_key(&config.secret, b"parking")))),
             handshakes: Arc::new(Handshakes::new(config.unvalidated_handshakes)),
             connections: config.connections,
         });
         tokio::spawn(change::watch(Arc::downgrade(&shared)));
         tokio::spawn(accept_all(shared.clone()));
+        tokio::spawn(parking::drive(shared.clone()));
         let since_ms = unix_ms().saturating_sub(1);
         tokio::spawn(datagrams::run(shared.clone(), side, config.requests_per_second, since_ms));
         Ok((Self(Arc::new(Handle(shared))), receiver))
@@ -254,11 +271,10 @@ impl Endpoint {
     /// # Errors
     /// [`SendRefused`]. Nothing is queued then.
     pub fn send(&self, session: SessionId, lane: Lane, message: Bytes) -> Result<(), SendRefused> {
-        let link = self.shared().peers().session(session).cloned().ok_or(SendRefused::Gone)?;
         if message.len() > MAX_MESSAGE {
             return Err(SendRefused::TooLong);
         }
-        link.lanes.send(lane, message)
+        self.shared().peers().send(session, Item::Message(lane, message))
     }
 
     /// Limits the rate of messages on the bulk lane, from now on and for every session. Without a
@@ -279,15 +295,34 @@ impl Endpoint {
     /// Returns the same as [`Self::queued`] for each lane, in the order of [`Lane::ALL`].
     #[must_use]
     pub fn queued_by_lane(&self, session: SessionId) -> [usize; 4] {
-        self.shared().peers().session(session).map_or([0; 4], |link| link.lanes.queued())
+        let peers = self.shared().peers();
+        peers.session(session).map_or_else(|| peers.parking.queued(session), |link| link.lanes.queued())
     }
 
     /// Ends a session at once, and sends `reason` to the peer. Queued messages are lost.
     pub fn close(&self, session: SessionId, reason: u32) {
-        let link = self.shared().peers().session(session).cloned();
-        if let Some(link) = link {
-            link.close(reason);
+        let (mut peers, code) = (self.shared().peers(), APPLICATION | u64::from(reason));
+        match peers.session(session) {
+            Some(link) => link.end(SessionEnd::ClosedHere(reason), code),
+            None => peers.parking.close(session, code),
         }
+    }
+
+    /// Parks sessions that peers dial from now on, when they have been idle for one to two times
+    /// `limit`. With more than 64 connections, a new session is parked within a second of silence.
+    /// `None`, the default, parks no sessions.
+    ///
+    /// A parked session has no connection, and takes less than 1 kB. It keeps its ID and its channel
+    /// binding, and parking causes no event. When either side uses the session, it connects again.
+    /// That delays the first message by one round trip from the dialler, or by two from this side.
+    pub fn park_idle(&self, limit: Option<Duration>) {
+        self.shared().policy.set_idle_limit(limit);
+    }
+
+    /// Returns whether a session is parked now. See [`Self::park_idle`].
+    #[must_use]
+    pub fn is_parked(&self, session: SessionId) -> bool {
+        self.shared().peers().parking.session(session).is_some_and(|parked| parked.link.is_none())
     }
 
     /// Asks `peer` at `addr` by one sealed datagram, and repeats it with growing pauses until
@@ -345,12 +380,7 @@ impl Endpoint {
     /// # Errors
     /// [`SendRefused`].
     pub fn send_datagram(&self, session: SessionId, datagram: Bytes) -> Result<(), SendRefused> {
-        let link = self.shared().peers().session(session).cloned().ok_or(SendRefused::Gone)?;
-        link.connection.send_datagram(datagram).map_err(|error| match error {
-            SendDatagramError::TooLarge => SendRefused::TooLong,
-            SendDatagramError::UnsupportedByPeer | SendDatagramError::Disabled => SendRefused::NoDatagrams,
-            SendDatagramError::ConnectionLost(_) => SendRefused::Gone,
-        })
+        self.shared().peers().send(session, Item::Datagram(datagram))
     }
 
     /// Returns the most bytes that [`Self::send_datagram`] accepts now. This is about 1,150, and
@@ -358,7 +388,11 @@ impl Endpoint {
     /// peer accepts no datagrams.
     #[must_use]
     pub fn max_datagram(&self, session: SessionId) -> Option<usize> {
-        self.shared().peers().session(session)?.connection.max_datagram_size()
+        let peers = self.shared().peers();
+        match peers.session(session) {
+            Some(link) => link.connection.max_datagram_size(),
+            None => peers.parking.session(session).map(|_| DATAGRAM_MAX),
+        }
     }
 
     /// Asks a STUN server from which address it sees this endpoint, and repeats the request until
@@ -438,11 +472,14 @@ impl Endpoint {
     }
 
     /// Returns the paths of a session, with the one in use first. The list is empty if the session
-    /// has ended.
+    /// has ended. A parked session reports its last path.
     #[must_use]
     pub fn paths(&self, session: SessionId) -> Vec<PathReport> {
-        let link = self.shared().peers().session(session).cloned();
-        link.map(|link| link.ways.reports(&link.connection)).unwrap_or_default()
+        let peers = self.shared().peers();
+        match peers.session(session) {
+            Some(link) => link.ways.reports(&link.connection),
+            None => peers.parking.session(session).map(|parked| parked.path).into_iter().collect(),
+        }
     }
 
     /// Returns the addresses that were tried since the last dial to `peer`, and each result. It
@@ -489,12 +526,11 @@ impl Endpoint {
     /// Waits up to 5 s until peers have acknowledged all queued data, then closes every session.
     /// [`Events`] end after that.
     pub async fn shutdown(&self) {
-        let sessions = self.shared().peers().all_sessions();
-        let flush = futures::future::join_all(sessions.iter().map(|link| link.lanes.finish()));
-        let _ = timeout(FLUSH, flush).await;
-        self.shared().quic.close(VarInt::from_u32(0), b"");
-        let _ = timeout(FAREWELL, self.shared().quic.wait_all_draining()).await;
-        self.shared().events.finish().await;
+        let shared = self.shared();
+        let _ = timeout(FLUSH, parking::flush(shared)).await;
+        shared.close();
+        let _ = timeout(FAREWELL, join(shared.quic.wait_all_draining(), parking::all_ended(shared))).await;
+        shared.events.finish().await;
     }
 
     pub(crate) fn shared(&self) -> &Arc<Shared> {

@@ -6,13 +6,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use cs_identity::NodeId;
-use noq::{Connection, RecvStream, SendStream, VarInt};
+use noq::{Connection, RecvStream, SendStream};
 use tokio::sync::{Mutex as AsyncMutex, mpsc, watch};
 use tokio::task::JoinSet;
 
 use super::event::SendRefused;
 use super::pace::Pace;
-use crate::wire::{DecodeError, Lane, LaneBuffer, StreamKind, encode_length};
+use crate::wire::{DecodeError, Lane, LaneBuffer, PARK_STREAM, ParkMessage, StreamKind, encode_length};
 
 /// Streams that share the bulk messages. Eight fill 320 Mbit/s at a round trip of 200 ms. The
 /// window of each is only 1 MiB. With a larger one, slow start can overshoot on a fast path with a
@@ -70,6 +70,20 @@ impl Lanes {
         let queue = slot.get_or_insert_with(|| self.start(lane, queued, writers));
         queued.fetch_add(length, Ordering::Relaxed);
         queue.send(message).map_err(|_| SendRefused::Gone)
+    }
+
+    /// Returns whether nothing is queued, and the session is not ending.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.queued() == [0; 4] && !self.lock().closed
+    }
+
+    /// Sends Resume. [`Self::finish`] waits for it too, because the peer reads no lane before it.
+    pub(crate) fn send_resume(&self, id: u64) {
+        let connection = self.connection.clone();
+        self.lock().writers.spawn(async move {
+            // An error means that the connection has ended, which others report.
+            let _ = send_park(&connection, ParkMessage::Resume { id }).await;
+        });
     }
 
     /// Accepts no more messages, and waits until the peer has acknowledged all, or the connection
@@ -179,7 +193,7 @@ impl Writer {
             Some(stream) => stream,
             None => {
                 let priority = LINK_PRIORITY - 1 - self.lane as i32;
-                stream.insert(open(&self.connection, StreamKind::Lane(self.lane), priority).await?)
+                stream.insert(open(&self.connection, StreamKind::Lane(self.lane).to_byte(), priority).await?)
             }
         };
         let length = messages.iter().map(Bytes::len).sum();
@@ -197,24 +211,34 @@ impl Writer {
     }
 }
 
-async fn open(connection: &Connection, kind: StreamKind, priority: i32) -> Result<SendStream, SendRefused> {
+async fn open(connection: &Connection, kind: u8, priority: i32) -> Result<SendStream, SendRefused> {
     let mut stream = connection.open_uni().await.map_err(|_| SendRefused::Gone)?;
     stream.set_priority(priority).map_err(|_| SendRefused::Gone)?;
-    stream.write_all(&[kind.to_byte()]).await.map_err(|_| SendRefused::Gone)?;
+    stream.write_all(&[kind]).await.map_err(|_| SendRefused::Gone)?;
     Ok(stream)
 }
 
 /// Opens the stream of signals, with the priority of control messages.
 pub(crate) async fn open_signals(connection: &Connection) -> Result<SendStream, SendRefused> {
-    open(connection, StreamKind::Signal, LINK_PRIORITY - 1).await
+    open(connection, StreamKind::Signal.to_byte(), LINK_PRIORITY - 1).await
 }
 
 /// Sends one link message on a stream of its own.
 pub(crate) async fn send_link(connection: &Connection, message: &[u8]) -> Result<(), SendRefused> {
-    let mut stream = open(connection, StreamKind::Link, LINK_PRIORITY).await?;
+    let mut stream = open(connection, StreamKind::Link.to_byte(), LINK_PRIORITY).await?;
     let framed = [&encode_length(message.len()), message].concat();
     stream.write_all(&framed).await.map_err(|_| SendRefused::Gone)?;
     stream.finish().map_err(|_| SendRefused::Gone)
+}
+
+/// Sends a message about parking, and waits until the peer stops its stream (TP-55).
+pub(crate) async fn send_park(connection: &Connection, message: ParkMessage) -> Result<(), SendRefused> {
+    let mut bytes = Vec::new();
+    message.encode(&mut bytes);
+    let mut stream = open(connection, PARK_STREAM, LINK_PRIORITY).await?;
+    // This fails if the peer has stopped the stream after its first byte.
+    let _ = stream.write_all(&[&encode_length(bytes.len())[..], &bytes].concat()).await;
+    stream.stopped().await.map(drop).map_err(|_| SendRefused::Gone)
 }
 
 /// Reads an incoming stream message by message.
@@ -227,17 +251,12 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
-    /// Reads the kind of a stream. Returns `None` if the stream ended, or this version does not
-    /// know the kind.
-    pub(crate) async fn accept(mut stream: RecvStream) -> Option<(StreamKind, RecvStream)> {
+    /// Reads the kind of a stream. Returns `None` if the stream ended.
+    pub(crate) async fn accept(mut stream: RecvStream) -> Option<(u8, RecvStream)> {
         let mut first = [0];
         stream.read_exact(&mut first).await.ok()?;
         let [first] = first;
-        let kind = StreamKind::from_byte(first);
-        if kind.is_none() {
-            let _ = stream.stop(VarInt::from_u32(0));
-        }
-        kind.map(|kind| (kind, stream))
+        Some((first, stream))
     }
 
     /// `limit`: most bytes of a message.

@@ -19,7 +19,7 @@ use super::endpoint::{Shared, entropy};
 use super::report::{CandidateKind, How, Outcome, RelayCredentials, Via};
 use super::routes::is_route;
 use super::signal::{self, SignalFault};
-use super::{dial, nat, punching};
+use super::{dial, nat, parking, punching};
 use crate::punch::{CheckKey, PunchConfig, is_allowed};
 use crate::wire::{Candidate, CandidateSource, Connect, MAX_CANDIDATES};
 
@@ -257,7 +257,7 @@ async fn open_path(shared: Arc<Shared>, link: Arc<Link>, addr: SocketAddr) {
 /// Returns the session with a node that forwards signals, and dials it if necessary.
 async fn link_to(shared: &Arc<Shared>, via: &Via) -> Option<Arc<Link>> {
     let mut ups = shared.ups.subscribe();
-    let known = shared.peers().link_with(&via.node).cloned();
+    let known = timeout(REACH_VIA, parking::link_with(shared, &via.node)).await.ok()?;
     if known.is_some() || via.addrs.is_empty() {
         return known;
     }

@@ -30,6 +30,7 @@ mod names;
 mod nat;
 mod outlets;
 mod pace;
+mod parking;
 mod peers;
 mod punching;
 mod reach;

@@ -75,6 +75,13 @@ impl Ways {
         self.lock().in_use.map(PathId::from)
     }
 
+    /// Returns the path in use, if it is direct and uses a bound socket.
+    pub(crate) fn plain_path(&self, connection: &Connection) -> Option<PathReport> {
+        let addr = canonical(connection.path(self.in_use()?)?.remote_address().ok()?);
+        let report = self.reports(connection).into_iter().next()?;
+        (report.kind == PathKind::Direct && !is_route(addr)).then_some(PathReport { addr, ..report })
+    }
+
     /// Returns all paths, with the one in use first.
     pub(crate) fn reports(&self, connection: &Connection) -> Vec<PathReport> {
         let known = self.lock();

@@ -40,6 +40,8 @@ use crate::wire::NatHint;
 
 /// Servers that are asked for this node's outside address before candidates are sent.
 const SERVERS_MAX: usize = 3;
+/// Peers of parked sessions that are considered as servers.
+const PARKED_MAX: usize = 16;
 /// Time limit for their answers.
 const OBSERVE: Duration = Duration::from_millis(600);
 /// Sockets that show whether the NAT counts ports in steps.
@@ -239,7 +241,8 @@ fn servers(shared: &Shared) -> Vec<SocketAddr> {
     // A peer behind a relay can be reached only through that relay.
     let straight = links.filter(|link| !link.ways.is_relayed());
     let peers = straight.map(|link| shared.remote_of(&link.connection));
-    choose(relays.chain(peers))
+    let parked = shared.peers().parking.addrs(PARKED_MAX);
+    choose(relays.chain(peers).chain(parked))
 }
 
 /// Returns the first suitable servers, and does not look at the rest.

@@ -13,8 +13,10 @@ use tokio::time::{Instant, timeout};
 
 use super::connection::Link;
 use super::endpoint::{Shared, entropy};
+use super::event::SendRefused;
 use super::lanes::{Reader, open_signals};
 use super::meet;
+use super::peers::Item;
 use super::rpc::unix_ms;
 use crate::rpc::{
     Call, CallId, RateLimiter, ReplayFault, ReplayWindow, call_of_answer, open_request, seal_request,
@@ -62,15 +64,15 @@ impl SignalLane {
         Self { connection, queue: OnceLock::new(), budget, started: Instant::now() }
     }
 
-    /// Queues a signal. Returns `false` if there is no room. Must run inside a tokio runtime.
-    fn send(&self, message: SignalMessage) -> bool {
+    /// Queues a signal. Fails if there is no room. Must run inside a tokio runtime.
+    pub(crate) fn send(&self, message: SignalMessage) -> Result<(), SendRefused> {
         // The writer ends with the connection.
         let queue = self.queue.get_or_init(|| {
             let (queue, receiver) = mpsc::channel(QUEUE);
             tokio::spawn(write(self.connection.clone(), receiver));
             queue
         });
-        queue.try_send(message).is_ok()
+        queue.try_send(message).map_err(|_| SendRefused::Gone)
     }
 
     fn admit(&self) -> bool {
@@ -150,7 +152,15 @@ pub(crate) async fn read(shared: &Arc<Shared>, link: &Arc<Link>, stream: RecvStr
             Ok(SignalMessage::NoWay { id }) => no_way(shared, id),
             Err(_) => return false,
         }
+        link.delivered.add();
     }
+}
+
+/// Queues a signal to the peer of `link`, whose session may be parked by now. Returns `false` if
+/// there is no room.
+fn send(shared: &Shared, link: &Link, signal: SignalMessage) -> bool {
+    let (mut peers, signal) = (shared.peers(), Item::Signal(signal));
+    if link.is_up() { peers.send(link.session(), signal) } else { link.send(signal) }.is_ok()
 }
 
 /// Forwards a signal, if there is a session with its target.
@@ -159,15 +169,14 @@ fn pass(shared: &Arc<Shared>, link: &Arc<Link>, to: [u8; 32], id: u32, bytes: Ve
     if to == *shared.me.as_bytes() {
         return receive(shared, link, from, id, bytes);
     }
-    let peers = shared.peers();
-    let addressee = NodeId::from_bytes(&to).ok().and_then(|node| peers.link_with(&node).cloned());
-    drop(peers);
-    let passed = link.admit_signal()
-        && addressee.is_some_and(|other| other.signals.send(SignalMessage::Passed { from, id, bytes }));
+    let target = NodeId::from_bytes(&to).ok().and_then(|node| shared.peers().session_with(&node));
+    let signal = Item::Signal(SignalMessage::Passed { from, id, bytes });
+    let passed =
+        link.admit_signal() && target.is_some_and(|target| shared.peers().send(target, signal).is_ok());
     if passed {
         shared.tally.signals_passed.add();
     } else {
-        link.signals.send(SignalMessage::NoWay { id });
+        send(shared, link, SignalMessage::NoWay { id });
     }
 }
 
@@ -200,7 +209,7 @@ fn receive(shared: &Arc<Shared>, link: &Arc<Link>, from: [u8; 32], id: u32, byte
     let (shared, link) = (shared.clone(), link.clone());
     tokio::spawn(async move {
         if let Some(bytes) = serve(&shared, &link, &bytes).await {
-            link.signals.send(SignalMessage::Pass { to: from, id, bytes });
+            send(&shared, &link, SignalMessage::Pass { to: from, id, bytes });
         }
         shared.signals.served.fetch_sub(1, Ordering::Relaxed);
     });
@@ -281,7 +290,7 @@ async fn ask_once(
         state.waiting.insert(call.id(), Waiting { id, answer });
         id
     };
-    if !link.signals.send(SignalMessage::Pass { to: *peer.as_bytes(), id, bytes }) {
+    if !send(shared, link, SignalMessage::Pass { to: *peer.as_bytes(), id, bytes }) {
         return Err(SignalFault::Refused);
     }
     let datagram = answered.await.map_err(|_| SignalFault::Refused)?.ok_or(SignalFault::NoWay)?;

@@ -22,7 +22,7 @@ use super::config::BindError;
 use super::counters::Tally;
 use super::outlets::{Outlets, Way};
 use super::routes::{Arrived, Routes, is_route};
-use crate::wire::{Datagram, classify};
+use crate::wire::{Datagram, ParkDatagram, classify};
 
 /// Datagrams other than QUIC that may wait for their task.
 const SIDE_QUEUE: usize = 512;
@@ -155,7 +155,8 @@ impl SharedSocket {
     }
 
     fn hand_over(&self, kind: Datagram, from: SocketAddr, to: SocketAddr, datagram: &[u8]) {
-        if kind == Datagram::Unknown || datagram.len() > SIDE_BYTES_MAX {
+        let is_unknown = kind == Datagram::Unknown && ParkDatagram::from_bytes(datagram).is_err();
+        if is_unknown || datagram.len() > SIDE_BYTES_MAX {
             self.tally.garbage.add();
             return;
         }
@@ -377,6 +378,21 @@ impl DatagramSender {
     /// the address that it asked.
     pub(crate) fn send_from(&self, source: Option<IpAddr>, destination: SocketAddr, datagram: Vec<u8>) {
         let _ = self.0.try_send((source, destination, datagram));
+    }
+
+    /// Sends like [`Self::send_from`], but waits if the queue is full.
+    pub(crate) async fn send_or_wait(
+        &self,
+        source: Option<IpAddr>,
+        destination: SocketAddr,
+        datagram: Vec<u8>,
+    ) {
+        let _ = self.0.send((source, destination, datagram)).await;
+    }
+
+    /// Waits until the queue is empty.
+    pub(crate) async fn flush(&self) {
+        let _ = self.0.reserve_many(OUT_QUEUE).await;
     }
 }
 

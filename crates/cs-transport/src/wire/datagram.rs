@@ -13,7 +13,7 @@ pub enum Datagram {
     RpcAnswer,
     /// Data on a TURN channel (RFC 8656 section 12).
     Channel,
-    /// An unknown protocol. The datagram is counted and dropped.
+    /// Any other datagram. It is dropped, unless it is a [`ParkDatagram`](super::ParkDatagram).
     Unknown,
 }
 

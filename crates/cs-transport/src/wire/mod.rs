@@ -7,6 +7,7 @@ mod ask;
 mod datagram;
 mod handshake;
 mod link;
+mod parking;
 mod rpc;
 mod signal;
 
@@ -15,6 +16,7 @@ pub(crate) use datagram::QUIC_MARK;
 pub use datagram::{Datagram, classify};
 pub use handshake::{Frame, FrameKind, Hello, MAX_FRAME, append_aes, names_aes};
 pub use link::{Lane, LaneBuffer, LinkMessage, MAX_LINK_MESSAGE, MAX_MESSAGE, StreamKind, encode_length};
+pub use parking::{Notice, PARK_STREAM, ParkDatagram, ParkMessage, Proposal, SEALED_NOTICE};
 pub use rpc::{
     ANSWER_OVERHEAD, Answer, MAX_DATAGRAM, MAX_RPC, REQUEST_OVERHEAD, Request, answer_len, request_len,
 };

@@ -7,6 +7,7 @@ mod early;
 mod hostile;
 mod moves;
 mod nat_model;
+mod parking;
 mod paths;
 mod properties;
 mod proxy;

@@ -1,5 +1,7 @@
 //! The connections, sessions and dials of an endpoint, by peer.
 
+mod parked;
+
 use core::net::SocketAddr;
 use core::ops::Bound;
 use std::collections::BTreeMap;
@@ -9,10 +11,13 @@ use cs_identity::NodeId;
 use noq::Connection;
 use tokio::sync::{mpsc, oneshot};
 
-use super::connection::Link;
+use self::parked::Parking;
+pub(crate) use self::parked::{DATAGRAM_MAX, Item};
+use super::connection::{CloseCode, Link};
 use super::event::{DialId, SessionId};
 use crate::arbiter::{Arbiter, Verdict};
 use crate::few::Few;
+use crate::registry::Registry;
 
 /// Peers without a connection whose last decision is remembered.
 const MEMORY: usize = 16_384;
@@ -21,7 +26,9 @@ const MEMORY: usize = 16_384;
 pub(crate) struct Peers {
     me: NodeId,
     by_node: BTreeMap<NodeId, Entry>,
+    /// The sessions that are not parked.
     sessions: BTreeMap<SessionId, Arc<Link>>,
+    pub(crate) parking: Parking,
     /// The next number for a connection, dial or decision.
     next: u64,
     connections: usize,
@@ -29,6 +36,7 @@ pub(crate) struct Peers {
 
 #[derive(Debug)]
 struct Entry {
+    /// Knows a session by the number of its first connection, so parking changes nothing for it.
     arbiter: Arbiter<u64>,
     links: Few<u64, Connection>,
     dial: Option<Pending>,
@@ -53,8 +61,9 @@ pub(crate) struct Begun {
 }
 
 impl Peers {
-    pub(crate) fn new(me: NodeId) -> Self {
-        Self { me, by_node: BTreeMap::new(), sessions: BTreeMap::new(), next: 0, connections: 0 }
+    pub(crate) fn new(me: NodeId, registry: Registry) -> Self {
+        let parking = Parking::new(registry);
+        Self { me, by_node: BTreeMap::new(), sessions: BTreeMap::new(), parking, next: 0, connections: 0 }
     }
 
     pub(crate) fn number(&mut self) -> u64 {
@@ -83,7 +92,7 @@ impl Peers {
 
     /// Notes that this node has lost the local address of a connection.
     pub(crate) fn stranded(&mut self, link: &Link) {
-        self.entry(link.peer.node).arbiter.handle_stranded(link.id);
+        self.entry(link.peer.node).arbiter.handle_stranded(link.session().0);
     }
 
     pub(crate) fn link_with(&self, peer: &NodeId) -> Option<&Arc<Link>> {
@@ -128,45 +137,64 @@ impl Peers {
         pending
     }
 
-    /// Notes a complete handshake, and decides what becomes of the connection.
+    /// Notes a complete handshake.
+    pub(crate) fn opened(&mut self, link: &Link) {
+        self.connections += 1;
+        self.entry(link.peer.node).links.insert(link.session().0, link.connection.clone());
+    }
+
+    /// Decides what becomes of a new connection.
     pub(crate) fn connected(&mut self, link: &Arc<Link>) -> Outcome {
         let next = self.number();
-        self.connections += 1;
         let entry = self.entry(link.peer.node);
-        entry.links.insert(link.id, link.connection.clone());
-        let verdict = entry.arbiter.handle_connected(link.id, link.dialled, link.peer.incarnation, next);
+        let verdict =
+            entry.arbiter.handle_connected(link.session().0, link.dialled, link.peer.incarnation, next);
         self.settle(link, verdict)
     }
 
     pub(crate) fn offered(&mut self, link: &Arc<Link>, seen: u64) -> Outcome {
+        if link.is_released() {
+            return self.settle(link, Verdict::Wait);
+        }
         let next = self.number();
         let arbiter = &mut self.entry(link.peer.node).arbiter;
-        let verdict = arbiter.handle_offer(link.id, link.peer.incarnation, seen, next);
+        let verdict = arbiter.handle_offer(link.session().0, link.peer.incarnation, seen, next);
         self.settle(link, verdict)
     }
 
     pub(crate) fn decided(&mut self, link: &Arc<Link>, number: u64) -> Outcome {
+        if link.is_released() {
+            return self.settle(link, Verdict::Wait);
+        }
         let arbiter = &mut self.entry(link.peer.node).arbiter;
-        let verdict = arbiter.handle_decide(link.id, link.peer.incarnation, number);
+        let verdict = arbiter.handle_decide(link.session().0, link.peer.incarnation, number);
         self.settle(link, verdict)
     }
 
-    /// Notes the end of a connection.
-    pub(crate) fn closed(&mut self, link: &Link) {
+    /// Notes the end of a connection. `may_be_parked`: the peer may have accepted a proposal.
+    pub(crate) fn closed(&mut self, link: &Link, may_be_parked: bool) {
         self.connections -= 1;
-        self.sessions.remove(&link.session());
-        if let Some(entry) = self.by_node.get_mut(&link.peer.node) {
-            entry.links.remove(link.id);
-            entry.arbiter.handle_closed(link.id);
+        self.proposal_closed(link, may_be_parked);
+        if !link.is_released() {
+            self.sessions.remove(&link.session());
+            if let Some(entry) = self.by_node.get_mut(&link.peer.node) {
+                entry.links.remove(link.session().0);
+                entry.arbiter.handle_closed(link.session().0);
+            }
         }
-        if self.by_node.len() > MEMORY {
-            self.by_node.retain(|_, entry| !entry.links.is_empty() || entry.dial.is_some());
+        if self.by_node.len() > MEMORY + self.connections + self.parking.len() {
+            self.by_node.retain(|_, entry| {
+                !entry.links.is_empty() || entry.dial.is_some() || entry.arbiter.current().is_some()
+            });
         }
     }
 
     fn settle(&mut self, link: &Arc<Link>, verdict: Verdict<u64>) -> Outcome {
         let mut outcome = Outcome { verdict, replaced: None, dialled: None };
         if let Verdict::Decide { replaced, .. } | Verdict::Follow { replaced } = verdict {
+            if let Some(old) = replaced {
+                self.parking.close(SessionId(old), CloseCode::Replaced as u64);
+            }
             self.sessions.insert(link.session(), link.clone());
             let entry = self.entry(link.peer.node);
             outcome.replaced = replaced.and_then(|old| entry.links.get(old).cloned());
