@@ -99,6 +99,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "transport_handshake", run: transport::handshake, seeds: transport::handshake_seeds },
     Target { name: "transport_link", run: transport::link, seeds: transport::link_seeds },
     Target { name: "transport_nat_pmp", run: transport::nat_pmp, seeds: transport::nat_pmp_seeds },
+    Target { name: "transport_parking", run: transport::parking, seeds: transport::parking_seeds },
     Target { name: "transport_pcp", run: transport::pcp, seeds: transport::pcp_seeds },
     Target { name: "transport_punch", run: paths::punch, seeds: paths::punch_seeds },
     Target { name: "transport_rpc", run: transport::rpc, seeds: transport::rpc_seeds },

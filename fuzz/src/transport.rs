@@ -14,8 +14,8 @@ use cs_transport::stun::{
     answer_binding, binding_request, read_binding_answer,
 };
 use cs_transport::wire::{
-    Answer, Frame, FrameKind, Hello, Lane, LaneBuffer, LinkMessage, MAX_LINK_MESSAGE, Request, StreamKind,
-    append_aes, classify, encode_length, names_aes,
+    Answer, Frame, FrameKind, Hello, Lane, LaneBuffer, LinkMessage, MAX_LINK_MESSAGE, Notice, ParkDatagram,
+    ParkMessage, Proposal, Request, StreamKind, append_aes, classify, encode_length, names_aes,
 };
 
 use crate::laws::{bytes_of, one_encoding};
@@ -80,6 +80,26 @@ pub fn link_seeds() -> Vec<Vec<u8>> {
     let lane = [framed(b"first"), framed(b"second")].concat();
     let stream = |kind: StreamKind, piece: u8, body: &[u8]| [&[kind.to_byte(), piece], body].concat();
     vec![stream(StreamKind::Link, 255, &link), stream(StreamKind::Lane(Lane::Bulk), 2, &lane)]
+}
+
+/// Decodes a message about parking, a datagram of a parked session, and its plaintext.
+pub fn parking(bytes: &[u8]) -> bool {
+    one_encoding(bytes, ParkMessage::from_bytes, |message| bytes_of(|out| message.encode(out)))
+        | one_encoding(bytes, ParkDatagram::from_bytes, |datagram| bytes_of(|out| datagram.encode(out)))
+        | one_encoding(bytes, Notice::from_bytes, |notice| bytes_of(|out| notice.encode(out)))
+}
+
+/// Both messages, both datagrams, and a notice.
+pub fn parking_seeds() -> Vec<Vec<u8>> {
+    let (id, token) = (7, [1; 16]);
+    let proposal = Proposal { id, token, lifetime_ms: 30_000, sent: 2, delivered: 3 };
+    vec![
+        bytes_of(|out| ParkMessage::Park(proposal).encode(out)),
+        bytes_of(|out| ParkMessage::Resume { id }.encode(out)),
+        bytes_of(|out| ParkDatagram::Sealed { to_hub: true, id, counter: 1, sealed: [2; 25] }.encode(out)),
+        bytes_of(|out| ParkDatagram::Reset { id, token }.encode(out)),
+        bytes_of(|out| Notice::Close { code: 3 }.encode(out)),
+    ]
 }
 
 /// Reads a datagram of sealed RPC, both as a sealed one and as plaintext.
