@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 use cs_identity::{NodeId, SecretKey};
 use cs_transport::mapping::is_global;
@@ -15,6 +16,10 @@ use crate::driver::options::Options;
 
 /// The port of HTTPS. Hubs relay on it over TCP for networks that block everything else.
 const RELAY_TCP_PORT: u16 = 443;
+
+/// Hubs and bootstrap nodes park sessions that are idle this long (cs-transport, TP-55). Members of
+/// a space exchange summaries more often, so their edits do not wait for a handshake.
+const PARK_AFTER: Duration = Duration::from_secs(45);
 
 /// Binds the sockets. Hubs and bootstrap nodes relay for others. A hub also relays over TCP, if the
 /// port is free and this user may use it. If the machine has two public addresses, it also helps
@@ -32,7 +37,10 @@ pub(crate) async fn bind(secret: &SecretKey, options: &Options) -> Result<(Endpo
                 extras.over_tcp = false;
             }
             Err(_) if extras.alternate.is_some() => extras.alternate = None,
-            bound => return bound,
+            bound => {
+                let limit = (options.is_hub || options.is_bootstrap).then_some(PARK_AFTER);
+                return bound.inspect(|(endpoint, _)| endpoint.park_idle(limit));
+            }
         }
     }
 }
