@@ -9,6 +9,7 @@ mod addresses;
 mod allocation;
 mod allocations;
 mod ask;
+mod batches;
 mod carrier;
 mod change;
 mod choice;

@@ -18,6 +18,7 @@ use socket2::{Domain, Protocol, Socket, Type};
 use tokio::sync::mpsc;
 
 use super::addresses::{canonical, mapped, mapped_ip};
+use super::batches::Joining;
 use super::config::BindError;
 use super::counters::Tally;
 use super::outlets::{Outlets, Way};
@@ -97,8 +98,7 @@ impl SharedSocket {
     }
 
     pub(crate) fn sender(&self) -> SharedSender {
-        let (time, ways) = self.outlets.senders();
-        SharedSender { ways, time, outlets: self.outlets.clone(), routes: self.routes.clone() }
+        SharedSender::new(&self.outlets, &self.routes)
     }
 
     /// Removes datagrams other than QUIC from a received buffer. It holds several datagrams if the
@@ -216,7 +216,7 @@ fn bind_one(address: SocketAddr, dual: bool) -> io::Result<(Bound, UdpSocket)> {
 
 impl AsyncUdpSocket for SharedSocket {
     fn create_sender(&self) -> Pin<Box<dyn UdpSender>> {
-        Box::pin(self.sender())
+        Box::pin(Joining::new(self.sender()))
     }
 
     fn poll_recv(
@@ -292,7 +292,18 @@ pub(crate) struct SharedSender {
     routes: Arc<Routes>,
 }
 
+impl Clone for SharedSender {
+    fn clone(&self) -> Self {
+        Self::new(&self.outlets, &self.routes)
+    }
+}
+
 impl SharedSender {
+    fn new(outlets: &Arc<Outlets>, routes: &Arc<Routes>) -> Self {
+        let (time, ways) = outlets.senders();
+        Self { ways, time, outlets: outlets.clone(), routes: routes.clone() }
+    }
+
     fn way(&mut self, destination: SocketAddr, source: Option<IpAddr>) -> Option<&mut Way> {
         let destination = canonical(destination);
         let source = source.map(|ip| ip.to_canonical());
