@@ -133,13 +133,15 @@ pub struct LaneBuffer {
     length: [u8; 4],
     length_read: usize,
     body: Vec<u8>,
+    /// The length of the longest complete message.
+    longest: usize,
 }
 
 impl LaneBuffer {
     /// `limit`: most bytes of a message.
     #[must_use]
     pub fn new(limit: usize) -> Self {
-        Self { limit, length: [0; 4], length_read: 0, body: Vec::new() }
+        Self { limit, length: [0; 4], length_read: 0, body: Vec::new(), longest: 0 }
     }
 
     /// Reads from `input` until a message is complete, and returns it. The rest stays in `input`.
@@ -163,8 +165,9 @@ impl LaneBuffer {
         let (now, rest) = input.split_at(missing.min(input.len()));
         if self.body.capacity() < self.body.len() + now.len() {
             // The buffer doubles, up to the length of the message. So it grows with the received
-            // bytes, and not with the announced length.
-            self.body.reserve_exact(missing.min(now.len().max(self.body.len())));
+            // bytes, and not with the announced length. Growing copies the bytes, so it starts with
+            // a length that the peer has really sent before.
+            self.body.reserve_exact(missing.min(now.len().max(self.body.len()).max(self.longest)));
         }
         self.body.extend_from_slice(now);
         *input = rest;
@@ -172,6 +175,7 @@ impl LaneBuffer {
             return Ok(None);
         }
         self.length_read = 0;
+        self.longest = self.longest.max(length);
         Ok(Some(core::mem::take(&mut self.body)))
     }
 }
@@ -186,6 +190,15 @@ mod tests {
         let mut input: &[u8] = &[0, 0x10, 0, 1];
         assert_eq!(buffer.read(&mut input), Err(DecodeError::TooLong));
         assert_eq!(buffer.body.capacity(), 0);
+    }
+
+    #[test]
+    fn tp_8_a_buffer_starts_with_the_length_of_an_earlier_message() {
+        let mut buffer = LaneBuffer::new(MAX_MESSAGE);
+        let stream = [&encode_length(500)[..], &[0; 500], &encode_length(MAX_MESSAGE), &[0]].concat();
+        let mut input = &stream[..];
+        assert_eq!([buffer.read(&mut input), buffer.read(&mut input)], [Ok(Some(vec![0; 500])), Ok(None)]);
+        assert_eq!(buffer.body.capacity(), 500);
     }
 
     /// TP-6.
