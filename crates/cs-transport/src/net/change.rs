@@ -28,8 +28,10 @@ use super::endpoint::Shared;
 use super::event::Event;
 use super::routes::is_route;
 
-/// Interval at which this machine's addresses are read. Each read takes 20 µs.
+/// Interval at which the clocks are compared. Without notices, the addresses are read as often.
 const LOOK: Duration = Duration::from_secs(2);
+/// Interval at which the addresses are read despite notices, which some sandboxes never send.
+const LOOK_ANYWAY: Duration = Duration::from_secs(30);
 /// Related changes are reported within this time, and handled together. Only Linux reports them.
 #[cfg(target_os = "linux")]
 const SETTLE: Duration = Duration::from_millis(20);
@@ -87,19 +89,21 @@ fn is_stranded(link: &Link, here: &BTreeSet<IpAddr>) -> bool {
 
 /// Watches for changes of the network until the endpoint is dropped.
 pub(crate) async fn watch(shared: Weak<Shared>) {
+    let (mut slept, mut news, mut read_at) = (Slept::start(), News::listen(), Instant::now());
     let mut before = addresses();
     if let Some(shared) = shared.upgrade() {
         let _ = shared.reach.moved(before.clone());
     }
-    let (mut slept, mut news) = (Slept::start(), News::listen());
     loop {
-        tokio::select! {
-            () = news.came() => {}
-            () = sleep(LOOK) => {}
-        }
+        let has_news = news.came_within(LOOK).await;
         let Some(shared) = shared.upgrade() else { return };
+        let has_slept = slept.has_slept();
+        if !has_news && !has_slept && read_at.elapsed() < LOOK_ANYWAY {
+            continue;
+        }
+        read_at = Instant::now();
         let now = addresses();
-        if now != before || slept.has_slept() {
+        if now != before || has_slept {
             before = now;
             changed(&shared);
         }
@@ -127,14 +131,20 @@ impl News {
     }
 
     /// Waits for a notice, and for those that follow it. Their content is ignored, because the
-    /// addresses are read again.
-    async fn came(&mut self) {
-        let Some(socket) = &self.0 else { return core::future::pending().await };
+    /// addresses are read again. Returns `false` if the addresses stayed the same for `limit`.
+    async fn came_within(&mut self, limit: Duration) -> bool {
+        let Some(socket) = &self.0 else {
+            sleep(limit).await;
+            return true;
+        };
         let mut buffer = [0; 8192];
         // An error means that the socket's buffer overflowed.
-        let _ = socket.recv(&mut buffer).await;
+        if tokio::time::timeout(limit, socket.recv(&mut buffer)).await.is_err() {
+            return false;
+        }
         sleep(SETTLE).await;
         while socket.try_recv(&mut buffer).is_ok() {}
+        true
     }
 }
 
@@ -144,8 +154,9 @@ impl News {
         Self()
     }
 
-    async fn came(&mut self) {
-        core::future::pending().await
+    async fn came_within(&mut self, limit: Duration) -> bool {
+        sleep(limit).await;
+        true
     }
 }
 
