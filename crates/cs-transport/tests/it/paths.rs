@@ -13,6 +13,7 @@ use cs_transport::net::{
     DialFault, Event, How, Lane, Outcome, PathKind, PathReport, Relay, RelayConfig, RelayCredentials,
     RelayState, RelayTransport, SessionId, Via,
 };
+use cs_transport::stun::{AttributeKind, Builder, Class, Message, Method};
 use cs_transport::turn::ServerConfig;
 use tokio::net::UdpSocket;
 
@@ -396,4 +397,33 @@ async fn tp_38_a_direct_path_replaces_the_relay_until_it_dies() {
     println!("all that was under way arrived after {:?}", closed.elapsed());
     four.endpoint.send(there, Lane::Urgent, Bytes::from_static(b"back")).expect("it is up");
     assert_eq!(six.next_message().await, "back");
+}
+
+#[tokio::test(start_paused = true)]
+async fn tp_39_a_relay_is_asked_for_ipv6_after_440_and_from_another_port_after_437() {
+    let (node, relay) = (Node::new(92).await, UdpSocket::bind("127.0.0.1:0").await.unwrap());
+    let credentials = RelayCredentials::Node(SecretKey::from_bytes([93; 32]).node_id());
+    node.endpoint.set_relays(vec![Relay {
+        addr: relay.local_addr().unwrap(),
+        transport: RelayTransport::Udp,
+        credentials,
+    }]);
+    let mut buffer = [0; 1500];
+    // The virtual clock advances in small steps, so that answers arrive before the time-outs.
+    for _ in 0..6000 {
+        let received = tokio::time::timeout(Duration::from_millis(10), relay.recv_from(&mut buffer)).await;
+        let Ok(Ok((length, from))) = received else { continue };
+        let request = Message::from_bytes(&buffer[..length]).unwrap();
+        let family = request.attribute(AttributeKind::REQUESTED_ADDRESS_FAMILY);
+        let code =
+            match (request.method() == Method::ALLOCATE, family.is_some_and(|family| family.value[0] == 2)) {
+                (true, true) if from != node.addr => return,
+                (true, false) => 40,
+                _ => 37,
+            };
+        let refusal = Builder::new(Class::Error, request.method(), request.transaction())
+            .attribute(AttributeKind::ERROR_CODE, &[0, 0, 4, code]);
+        relay.send_to(&refusal.finish(), from).await.unwrap();
+    }
+    panic!("no request for IPv6 came from another port");
 }
