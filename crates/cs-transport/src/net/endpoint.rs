@@ -309,8 +309,8 @@ impl Endpoint {
     }
 
     /// Parks sessions that peers dial from now on, when they have been idle for one to two times
-    /// `limit`. With more than 64 connections, a new session is parked within a second of silence.
-    /// `None`, the default, parks no sessions.
+    /// `limit`. With more than 32 connections, a new session has a limit of 0.2 s and four round
+    /// trips. `None`, the default, parks no sessions.
     ///
     /// A parked session has no connection, and takes less than 1 kB. It keeps its ID and its channel
     /// binding, and parking causes no event. When either side uses the session, it connects again.

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use cs_identity::NodeId;
 use futures::future::{join, join_all};
-use noq::{Connection, RecvStream};
+use noq::{Connection, PathId, RecvStream};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::config::EndpointConfig;
@@ -18,10 +18,11 @@ use super::lanes::{Reader, send_park};
 use crate::registry::{End, Output, Role};
 use crate::wire::{MAX_LINK_MESSAGE, ParkMessage, Proposal};
 
-/// With more connections than this, a new session is parked after [`CROWDED_IDLE`]. When a hub
-/// starts, all its clients arrive within seconds, and their connections would take much memory.
-const CROWDED: usize = 64;
-const CROWDED_IDLE: Duration = Duration::from_millis(500);
+/// With more connections than this, a new session is parked early. When a hub starts, all its
+/// clients arrive within seconds, and their connections would take much memory.
+const CROWDED: usize = 32;
+/// The idle limit of such a session, in addition to four round trips.
+const CROWDED_IDLE: Duration = Duration::from_millis(200);
 /// Pause between two dials that resume the same session.
 const REDIAL_AFTER: Duration = Duration::from_secs(1);
 
@@ -55,9 +56,10 @@ pub(crate) async fn when_idle(shared: &Shared, link: &Arc<Link>) {
     let mut is_new = !link.is_resumed();
     while let Some(limit) = shared.policy.idle_limit() {
         let is_urgent = is_new && shared.peers().connections() > CROWDED;
+        let rtt = link.connection.rtt(PathId::ZERO).unwrap_or_default();
         let before = activity(&link.connection);
         tokio::select! {
-            () = sleep(if is_urgent { limit.min(CROWDED_IDLE) } else { limit }) => {}
+            () = sleep(if is_urgent { limit.min(CROWDED_IDLE + rtt * 4) } else { limit }) => {}
             _ = link.connection.closed() => return,
         }
         if activity(&link.connection) == before {

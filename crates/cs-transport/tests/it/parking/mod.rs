@@ -194,11 +194,11 @@ async fn tp_55_a_crowded_hub_parks_new_sessions_early() {
     let mut hub = Node::new(1).await;
     hub.endpoint.park_idle(Some(Duration::from_secs(3600)));
     let mut clients = Vec::new();
-    for seed in 2..=66 {
+    for seed in 2..=34 {
         let mut client = Node::new(seed).await;
         clients.push((connected(&mut client, &mut hub).await.1, client));
     }
-    until(|| hub.endpoint.is_parked(clients[64].0)).await;
+    until(|| hub.endpoint.is_parked(clients[32].0)).await;
     assert!(!hub.endpoint.is_parked(clients[0].0));
 }
 
