@@ -83,8 +83,8 @@ pub(crate) fn streams() {
         let plural = if streams == 1 { "" } else { "s" };
         let name = |what| format!("{streams} stream{plural}, {what}");
         let rows = [
-            (name("bare QUIC with Noise"), bare, chacha, CHACHA20),
             (name("bare QUIC with Noise"), bare, aes, AES),
+            (name("endpoint, messages of 256 KiB"), node, aes, AES),
             (name("endpoint, messages of 256 KiB"), node, chacha, CHACHA20),
         ];
         for (row, ours, theirs, peer) in rows {

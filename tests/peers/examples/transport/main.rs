@@ -2,15 +2,16 @@
 //! handshakes and first answers. Also measures sealed requests, and the cost of idle peers and
 //! hostile datagrams.
 //!
-//! `transport [PART]` runs only `streams`, `requests`, `handshakes`, `early`, `sealed`, `idle` or
-//! `hostile`. Each side has its own thread and runtime, so that its CPU time can be measured. The
-//! contestants take turns, and the results are medians.
+//! `transport [PART]` runs only `streams`, `requests`, `handshakes`, `early`, `sealed`, `idle`,
+//! `parked` or `hostile`. Each side has its own thread and runtime, so that its CPU time can be
+//! measured. The contestants take turns, and the results are medians.
 
 mod contest;
 mod hostile;
 mod idle;
 mod keys;
 mod ours;
+mod parked;
 mod sealed;
 mod side;
 mod stack;
@@ -19,8 +20,11 @@ mod tls;
 fn main() {
     let mut arguments = std::env::args().skip(1);
     let part = arguments.next().unwrap_or_default();
-    if part == idle::CHILD {
-        return idle::hold(arguments);
+    match &*part {
+        idle::CHILD => return idle::hold(arguments),
+        parked::HUB => return parked::hub(),
+        parked::CLIENTS => return parked::clients(arguments),
+        _ => {}
     }
     for (name, run) in [
         ("streams", contest::streams as fn()),
@@ -29,6 +33,7 @@ fn main() {
         ("early", contest::early),
         ("sealed", sealed::run),
         ("idle", idle::run),
+        ("parked", parked::run),
         ("hostile", hostile::run),
     ] {
         if name.contains(&part) {
