@@ -179,7 +179,7 @@ impl Peers {
         let (session, peer) = (link.session(), link.peer);
         let is_free = link.is_up()
             && link.connection.close_reason().is_none()
-            && self.lasting_session_with(&peer.node) == Some(session)
+            && self.session_with(&peer.node) == Some(session)
             && self.sessions.contains_key(&session)
             && link.lanes.is_idle()
             && !self.parking.questions.contains_key(&peer.node);
