@@ -8,26 +8,27 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use cs_identity::{NodeId, SecretKey};
-use noq::{Connection, Incoming, PathId, SendDatagramError, TokioRuntime, VarInt};
+use futures::future::join;
+use noq::{Connection, PathId, TokioRuntime, VarInt};
 use tokio::sync::{Semaphore, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
+use super::accept::accept_all;
 use super::addresses::{canonical, reachable};
 use super::allocations::Allocations;
-use super::ask::{self, ASKS, AskError};
+use super::ask::{self, AskError};
 use super::change;
-use super::cids::ConnectionIds;
 use super::config::{BindError, EndpointConfig};
-use super::connection;
+use super::connection::{APPLICATION, CloseCode};
 use super::counters::{Counters, Tally};
 use super::datagrams;
 use super::dial;
-use super::event::{self, DialId, EventSender, Events, RpcToken, SendRefused, SessionId, Slot};
-use super::handshakes::{Admission, HANDSHAKES_MAX, Handshakes, Place};
-use super::lanes::BULK_STREAMS;
+use super::event::{self, DialId, EventSender, Events, RpcToken, SendRefused, SessionEnd, SessionId, Slot};
+use super::handshakes::Handshakes;
 use super::outlets::Outlets;
 use super::pace::{Pace, Rates};
-use super::peers::Peers;
+use super::parking::{self, Policy};
+use super::peers::{DATAGRAM_MAX, Item, Peers};
 use super::punching::Attempts;
 use super::reach::Reach;
 use super::relay::{self, RelayService};
@@ -35,38 +36,19 @@ use super::report::{NatReport, PathReport, Relay, Tried, Via};
 use super::routes::Routes;
 use super::rpc::{self, Calls, RpcError, unix_ms};
 use super::servers::{self, Servers, TurnServer};
+use super::settings::{self, client, quic, transport};
 use super::signal::Signals;
 use super::socket::{DatagramSender, SharedSocket};
 use super::stun::{self, Bindings};
 use crate::LocalKey;
-use crate::quic::{ClientCrypto, CongestionConfig, Entropy, QUIC_VERSION, ResetKey, ServerCrypto, TokenKey};
+use crate::quic::{ClientCrypto, Entropy, ServerCrypto, lasting_key};
+use crate::registry::Registry;
 use crate::turn::Offer;
 use crate::turn::server::ServerCounters as RelayCounters;
-use crate::wire::{Answer, EARLY_WINDOW, Lane, MAX_MESSAGE};
+use crate::wire::{Answer, Lane, MAX_MESSAGE};
 
-/// Bytes in flight on one stream. `BULK_STREAMS` has the reason.
-const STREAM_WINDOW: u32 = 1 << 20;
-/// Bytes in flight on one connection (TP-9). All bulk streams can be full, and the other lanes
-/// still have room.
-pub(crate) const WINDOW: u32 = STREAM_WINDOW * 12;
-/// Bytes of unread datagrams a session may hold (TP-19).
-const DATAGRAMS: usize = 32 << 10;
 /// Peers whose Diffie-Hellman product is cached. The cache takes 800 kB.
 const KNOWN_PEERS: usize = 4096;
-/// Streams that a peer may have open, for lanes, link messages and signals.
-const STREAMS: u32 = 16;
-/// Paths that a session may have at a time: one through a relay, one for each address family, and
-/// one that replaces another.
-const PATHS: u32 = 4;
-/// Interval between two stateless resets. When a hub restarts, all its clients then learn of it
-/// within one keep-alive interval.
-const RESETS: Duration = Duration::from_micros(500);
-/// Time limit for an accepted handshake.
-const HANDSHAKE: Duration = Duration::from_secs(10);
-/// How long QUIC keeps the state of a failed handshake: three probe time-outs (RFC 9000 section
-/// 10.2). Each is one second, because no round trip was measured. The handshake keeps its place
-/// that long, which bounds the memory that failures cost.
-const REMAINS: Duration = Duration::from_secs(3);
 /// How long a shutdown waits for peers to acknowledge the data that was sent.
 const FLUSH: Duration = Duration::from_secs(5);
 /// How long a shutdown waits until the close packets are sent.
@@ -82,7 +64,7 @@ struct Handle(Arc<Shared>);
 
 impl Drop for Handle {
     fn drop(&mut self) {
-        self.0.quic.close(VarInt::from_u32(0), b"");
+        self.0.close();
     }
 }
 
@@ -113,20 +95,31 @@ pub(crate) struct Shared {
     pub(crate) servers: Servers,
     /// Limits the dials that follow a silence.
     pub(crate) redials: Arc<Semaphore>,
-    /// Counts new sessions, and wakes the tasks that wait for one.
+    pub(crate) policy: Policy,
+    /// Wakes the tasks that wait for a session to begin, to be resumed or to end.
     pub(crate) ups: watch::Sender<u64>,
     /// The limits of outgoing bulk messages.
     pub(crate) sending: Arc<Pace>,
     /// The limits of incoming bulk messages.
     pub(crate) receiving: Pace,
     peers: Mutex<Peers>,
-    handshakes: Arc<Handshakes>,
-    connections: usize,
+    pub(crate) handshakes: Arc<Handshakes>,
+    pub(crate) connections: usize,
 }
 
 impl Shared {
     pub(crate) fn peers(&self) -> MutexGuard<'_, Peers> {
         self.peers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn sessions_changed(&self) {
+        self.ups.send_modify(|count| *count += 1);
+    }
+
+    /// Ends all sessions, and accepts no more.
+    fn close(&self) {
+        self.quic.close(VarInt::from_u32(CloseCode::ShutDown as u32), b"");
+        self.peers().parking.close_all(CloseCode::ShutDown as u64);
     }
 
     /// Notes that `by` sees this node at `seen`. A relay that does not know its own outside address
@@ -191,7 +184,7 @@ impl Endpoint {
         let early_client = client(crypto().with_early(Arc::new(unix_ms)), &Arc::new(silent));
         let client = client(crypto(), &transport);
         let server = ServerCrypto::new(local_key.clone(), incarnation, source).with_early(ask::gate());
-        let server = self::server(server, &transport)?;
+        let server = settings::server(server, &transport)?;
         let (endpoint, runtime) = (quic(&config.secret), Arc::new(TokioRuntime));
         let quic = noq::Endpoint::new_with_abstract_socket(endpoint, Some(server), Box::new(socket), runtime);
         let quic = quic.map_err(|source| BindError::Socket { address: first(&local), source })?;
@@ -226,15 +219,17 @@ impl Endpoint {
             allocations: Allocations::default(),
             servers: Servers::default(),
             redials: Arc::new(Semaphore::new(dial::REDIALS)),
+            policy: Policy::new(&config),
             ups: watch::Sender::new(0),
             sending: Arc::new(Pace::new()),
             receiving: Pace::new(),
-            peers: Mutex::new(Peers::new(me)),
+            peers: Mutex::new(Peers::new(me, Registry::new(lasting_key(&config.secret, b"parking")))),
             handshakes: Arc::new(Handshakes::new(config.unvalidated_handshakes)),
             connections: config.connections,
         });
         tokio::spawn(change::watch(Arc::downgrade(&shared)));
         tokio::spawn(accept_all(shared.clone()));
+        tokio::spawn(parking::drive(shared.clone()));
         let since_ms = unix_ms().saturating_sub(1);
         tokio::spawn(datagrams::run(shared.clone(), side, config.requests_per_second, since_ms));
         Ok((Self(Arc::new(Handle(shared))), receiver))
@@ -276,11 +271,10 @@ impl Endpoint {
     /// # Errors
     /// [`SendRefused`]. Nothing is queued then.
     pub fn send(&self, session: SessionId, lane: Lane, message: Bytes) -> Result<(), SendRefused> {
-        let link = self.shared().peers().session(session).cloned().ok_or(SendRefused::Gone)?;
         if message.len() > MAX_MESSAGE {
             return Err(SendRefused::TooLong);
         }
-        link.lanes.send(lane, message)
+        self.shared().peers().send(session, Item::Message(lane, message))
     }
 
     /// Limits the rate of messages on the bulk lane, from now on and for every session. Without a
@@ -301,15 +295,34 @@ impl Endpoint {
     /// Returns the same as [`Self::queued`] for each lane, in the order of [`Lane::ALL`].
     #[must_use]
     pub fn queued_by_lane(&self, session: SessionId) -> [usize; 4] {
-        self.shared().peers().session(session).map_or([0; 4], |link| link.lanes.queued())
+        let peers = self.shared().peers();
+        peers.session(session).map_or_else(|| peers.parking.queued(session), |link| link.lanes.queued())
     }
 
     /// Ends a session at once, and sends `reason` to the peer. Queued messages are lost.
     pub fn close(&self, session: SessionId, reason: u32) {
-        let link = self.shared().peers().session(session).cloned();
-        if let Some(link) = link {
-            link.close(reason);
+        let (mut peers, code) = (self.shared().peers(), APPLICATION | u64::from(reason));
+        match peers.session(session) {
+            Some(link) => link.end(SessionEnd::ClosedHere(reason), code),
+            None => peers.parking.close(session, code),
         }
+    }
+
+    /// Parks sessions that peers dial from now on, when they have been idle for one to two times
+    /// `limit`. With more than 32 connections, a new session has a limit of 0.2 s and four round
+    /// trips. `None`, the default, parks no sessions.
+    ///
+    /// A parked session has no connection, and takes less than 1 kB. It keeps its ID and its channel
+    /// binding, and parking causes no event. When either side uses the session, it connects again.
+    /// That delays the first message by one round trip from the dialler, or by two from this side.
+    pub fn park_idle(&self, limit: Option<Duration>) {
+        self.shared().policy.set_idle_limit(limit);
+    }
+
+    /// Returns whether a session is parked now. See [`Self::park_idle`].
+    #[must_use]
+    pub fn is_parked(&self, session: SessionId) -> bool {
+        self.shared().peers().parking.session(session).is_some_and(|parked| parked.link.is_none())
     }
 
     /// Asks `peer` at `addr` by one sealed datagram, and repeats it with growing pauses until
@@ -367,12 +380,7 @@ impl Endpoint {
     /// # Errors
     /// [`SendRefused`].
     pub fn send_datagram(&self, session: SessionId, datagram: Bytes) -> Result<(), SendRefused> {
-        let link = self.shared().peers().session(session).cloned().ok_or(SendRefused::Gone)?;
-        link.connection.send_datagram(datagram).map_err(|error| match error {
-            SendDatagramError::TooLarge => SendRefused::TooLong,
-            SendDatagramError::UnsupportedByPeer | SendDatagramError::Disabled => SendRefused::NoDatagrams,
-            SendDatagramError::ConnectionLost(_) => SendRefused::Gone,
-        })
+        self.shared().peers().send(session, Item::Datagram(datagram))
     }
 
     /// Returns the most bytes that [`Self::send_datagram`] accepts now. This is about 1,150, and
@@ -380,7 +388,11 @@ impl Endpoint {
     /// peer accepts no datagrams.
     #[must_use]
     pub fn max_datagram(&self, session: SessionId) -> Option<usize> {
-        self.shared().peers().session(session)?.connection.max_datagram_size()
+        let peers = self.shared().peers();
+        match peers.session(session) {
+            Some(link) => link.connection.max_datagram_size(),
+            None => peers.parking.session(session).map(|_| DATAGRAM_MAX),
+        }
     }
 
     /// Asks a STUN server from which address it sees this endpoint, and repeats the request until
@@ -460,11 +472,14 @@ impl Endpoint {
     }
 
     /// Returns the paths of a session, with the one in use first. The list is empty if the session
-    /// has ended.
+    /// has ended. A parked session reports its last path.
     #[must_use]
     pub fn paths(&self, session: SessionId) -> Vec<PathReport> {
-        let link = self.shared().peers().session(session).cloned();
-        link.map(|link| link.ways.reports(&link.connection)).unwrap_or_default()
+        let peers = self.shared().peers();
+        match peers.session(session) {
+            Some(link) => link.ways.reports(&link.connection),
+            None => peers.parking.session(session).map(|parked| parked.path).into_iter().collect(),
+        }
     }
 
     /// Returns the addresses that were tried since the last dial to `peer`, and each result. It
@@ -511,117 +526,17 @@ impl Endpoint {
     /// Waits up to 5 s until peers have acknowledged all queued data, then closes every session.
     /// [`Events`] end after that.
     pub async fn shutdown(&self) {
-        let sessions = self.shared().peers().all_sessions();
-        let flush = futures::future::join_all(sessions.iter().map(|link| link.lanes.finish()));
-        let _ = timeout(FLUSH, flush).await;
-        self.shared().quic.close(VarInt::from_u32(0), b"");
-        let _ = timeout(FAREWELL, self.shared().quic.wait_all_draining()).await;
-        self.shared().events.finish().await;
+        let shared = self.shared();
+        let _ = timeout(FLUSH, parking::flush(shared)).await;
+        shared.close();
+        let _ = timeout(FAREWELL, join(shared.quic.wait_all_draining(), parking::all_ended(shared))).await;
+        shared.events.finish().await;
     }
 
     pub(crate) fn shared(&self) -> &Arc<Shared> {
         let Handle(shared) = &*self.0;
         shared
     }
-}
-
-async fn accept_all(shared: Arc<Shared>) {
-    while let Some(incoming) = shared.quic.accept().await {
-        if shared.peers().connections() >= shared.connections {
-            shared.tally.refused.add();
-            incoming.refuse();
-            continue;
-        }
-        match shared.handshakes.admit(incoming.remote_address(), incoming.remote_address_validated()) {
-            Admission::Ignore => {
-                shared.tally.ignored.add();
-                incoming.ignore();
-            }
-            Admission::Retry => {
-                shared.tally.retries.add();
-                let _ = incoming.retry();
-            }
-            Admission::Accept(place) => {
-                tokio::spawn(accept(shared.clone(), incoming, place));
-            }
-        }
-    }
-}
-
-async fn accept(shared: Arc<Shared>, incoming: Incoming, place: Place) {
-    let accepted = incoming.accept().ok().and_then(|connecting| connecting.into_0rtt().ok());
-    // A forged first message leaves no state, but it costs a multiplication. It keeps its place for
-    // a while, which limits how many there can be.
-    let Some((connection, complete)) = accepted else { return sleep(REMAINS).await };
-    let handshake = ask::handshake(&shared, &connection, complete);
-    let completed = tokio::select! {
-        completed = timeout(HANDSHAKE, handshake) => completed.ok().flatten(),
-        () = place.displaced() => {
-            shared.tally.displaced.add();
-            None
-        }
-    };
-    if completed.is_none() {
-        connection.close(VarInt::from_u32(0), b"");
-        drop(connection);
-        return sleep(REMAINS).await;
-    }
-    drop(place);
-    // A separate task, because the large state of the handshake is freed when this one ends.
-    tokio::spawn(connection::run(shared, connection, false));
-}
-
-/// Returns the settings that all connections share: the version, and the lasting keys (TP-49).
-fn quic(secret: &SecretKey) -> noq::EndpointConfig {
-    let mut config = noq::EndpointConfig::new(Arc::new(ResetKey::of(secret)));
-    config.supported_versions(vec![QUIC_VERSION]).grease_quic_bit(false).min_reset_interval(RESETS);
-    let ids = ConnectionIds::new(secret);
-    config.cid_generator(Arc::new(move || Box::new(ids.clone())));
-    config
-}
-
-/// Returns windows and stream limits (TP-6, TP-9, TP-18, TP-19), and the probing of paths (TP-50).
-fn transport(config: &EndpointConfig) -> Result<noq::TransportConfig, BindError> {
-    let mut transport = noq::TransportConfig::default();
-    let idle = config.idle_timeout.try_into().map_err(|_| BindError::OutOfRange("idle_timeout"))?;
-    debug_assert!(BULK_STREAMS as u32 * STREAM_WINDOW < WINDOW, "bulk leaves room for the other lanes");
-    transport
-        .max_idle_timeout(Some(idle))
-        .keep_alive_interval(Some(config.keep_alive).filter(|interval| !interval.is_zero()))
-        .max_concurrent_multipath_paths(PATHS)
-        .default_path_max_idle_timeout(Some(config.idle_timeout))
-        .default_path_keep_alive_interval(Some(config.keep_alive).filter(|interval| !interval.is_zero()))
-        .max_concurrent_bidi_streams(VarInt::from_u32(ASKS))
-        .max_concurrent_uni_streams(VarInt::from_u32(STREAMS))
-        .stream_receive_window(VarInt::from_u32(STREAM_WINDOW))
-        .receive_window(VarInt::from_u32(EARLY_WINDOW))
-        .send_window(WINDOW.into())
-        .mtu_discovery_config(Some(noq::MtuDiscoveryConfig::default()))
-        .congestion_controller_factory(Arc::new(CongestionConfig::default()))
-        .datagram_receive_buffer_size(Some(DATAGRAMS))
-        .datagram_send_buffer_size(DATAGRAMS)
-        .send_observed_address_reports(true)
-        .receive_observed_address_reports(true);
-    Ok(transport)
-}
-
-fn client(crypto: ClientCrypto, transport: &Arc<noq::TransportConfig>) -> noq::ClientConfig {
-    let mut config = noq::ClientConfig::new(Arc::new(crypto));
-    config.version(QUIC_VERSION).transport_config(transport.clone());
-    config
-}
-
-fn server(
-    crypto: ServerCrypto,
-    transport: &Arc<noq::TransportConfig>,
-) -> Result<noq::ServerConfig, BindError> {
-    let mut config = noq::ServerConfig::new(Arc::new(crypto), Arc::new(TokenKey::new(entropy()?)));
-    config
-        .transport_config(transport.clone())
-        .max_incoming(HANDSHAKES_MAX)
-        .incoming_buffer_size(16 << 10)
-        .incoming_buffer_size_total(8 << 20);
-    Ok(config)
 }
 
 /// Returns random bytes from the operating system.

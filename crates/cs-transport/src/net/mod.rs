@@ -4,10 +4,12 @@
 //! [`Endpoint::bind`] returns a handle and a stream of [`Event`]s. Each address has one UDP socket
 //! for all protocols. PROTOCOL.md limits the memory and work that a peer can cause (TP-9, TP-13).
 
+mod accept;
 mod addresses;
 mod allocation;
 mod allocations;
 mod ask;
+mod batches;
 mod carrier;
 mod change;
 mod choice;
@@ -29,6 +31,7 @@ mod names;
 mod nat;
 mod outlets;
 mod pace;
+mod parking;
 mod peers;
 mod punching;
 mod reach;
@@ -37,6 +40,7 @@ mod report;
 mod routes;
 mod rpc;
 mod servers;
+mod settings;
 mod sightings;
 mod signal;
 mod socket;

@@ -18,11 +18,12 @@ use socket2::{Domain, Protocol, Socket, Type};
 use tokio::sync::mpsc;
 
 use super::addresses::{canonical, mapped, mapped_ip};
+use super::batches::Joining;
 use super::config::BindError;
 use super::counters::Tally;
 use super::outlets::{Outlets, Way};
 use super::routes::{Arrived, Routes, is_route};
-use crate::wire::{Datagram, classify};
+use crate::wire::{Datagram, ParkDatagram, classify};
 
 /// Datagrams other than QUIC that may wait for their task.
 const SIDE_QUEUE: usize = 512;
@@ -97,8 +98,7 @@ impl SharedSocket {
     }
 
     pub(crate) fn sender(&self) -> SharedSender {
-        let (time, ways) = self.outlets.senders();
-        SharedSender { ways, time, outlets: self.outlets.clone(), routes: self.routes.clone() }
+        SharedSender::new(&self.outlets, &self.routes)
     }
 
     /// Removes datagrams other than QUIC from a received buffer. It holds several datagrams if the
@@ -155,7 +155,8 @@ impl SharedSocket {
     }
 
     fn hand_over(&self, kind: Datagram, from: SocketAddr, to: SocketAddr, datagram: &[u8]) {
-        if kind == Datagram::Unknown || datagram.len() > SIDE_BYTES_MAX {
+        let is_unknown = kind == Datagram::Unknown && ParkDatagram::from_bytes(datagram).is_err();
+        if is_unknown || datagram.len() > SIDE_BYTES_MAX {
             self.tally.garbage.add();
             return;
         }
@@ -215,7 +216,7 @@ fn bind_one(address: SocketAddr, dual: bool) -> io::Result<(Bound, UdpSocket)> {
 
 impl AsyncUdpSocket for SharedSocket {
     fn create_sender(&self) -> Pin<Box<dyn UdpSender>> {
-        Box::pin(self.sender())
+        Box::pin(Joining::new(self.sender()))
     }
 
     fn poll_recv(
@@ -291,7 +292,18 @@ pub(crate) struct SharedSender {
     routes: Arc<Routes>,
 }
 
+impl Clone for SharedSender {
+    fn clone(&self) -> Self {
+        Self::new(&self.outlets, &self.routes)
+    }
+}
+
 impl SharedSender {
+    fn new(outlets: &Arc<Outlets>, routes: &Arc<Routes>) -> Self {
+        let (time, ways) = outlets.senders();
+        Self { ways, time, outlets: outlets.clone(), routes: routes.clone() }
+    }
+
     fn way(&mut self, destination: SocketAddr, source: Option<IpAddr>) -> Option<&mut Way> {
         let destination = canonical(destination);
         let source = source.map(|ip| ip.to_canonical());
@@ -377,6 +389,21 @@ impl DatagramSender {
     /// the address that it asked.
     pub(crate) fn send_from(&self, source: Option<IpAddr>, destination: SocketAddr, datagram: Vec<u8>) {
         let _ = self.0.try_send((source, destination, datagram));
+    }
+
+    /// Sends like [`Self::send_from`], but waits if the queue is full.
+    pub(crate) async fn send_or_wait(
+        &self,
+        source: Option<IpAddr>,
+        destination: SocketAddr,
+        datagram: Vec<u8>,
+    ) {
+        let _ = self.0.send((source, destination, datagram)).await;
+    }
+
+    /// Waits until the queue is empty.
+    pub(crate) async fn flush(&self) {
+        let _ = self.0.reserve_many(OUT_QUEUE).await;
     }
 }
 
