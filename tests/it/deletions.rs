@@ -4,6 +4,8 @@
 use crate::stories::{file, path, put, world_of};
 use cs_node::api::{Access, HeldDeletion, Reply, Request};
 use cs_tests::sim::World;
+
+use cs_node::folder::Vfs;
 use std::time::Duration;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -155,4 +157,16 @@ fn a_decision_about_some_paths_includes_the_files_that_belong_to_them() {
     assert_eq!(decide(false, "db-wal"), (true, [0, 10, 2], 2), "the database comes back with its journal");
     assert_eq!(decide(true, "x"), (false, [0, 10, 2], 2), "nothing is held back there any more");
     assert_eq!(decide(true, "y"), (true, [0, 0, 2], 2));
+}
+
+#[test]
+fn a_repository_that_is_held_back_keeps_its_empty_directories() {
+    let mut world = pair(46, &names(".git/objects/", 20));
+    world.edit(0, "/d", &[".git/refs"], |vfs| vfs.make_dir(&path(".git/refs")).unwrap());
+    world.run_for(20 * SECOND).unwrap();
+    remove(&mut world, 0, ".git");
+    world.run_for(20 * SECOND).unwrap();
+    world.ask(1, Request::Deletions { space: None, accept: false }).unwrap().unwrap();
+    world.run_for(20 * SECOND).unwrap();
+    assert!(world.directory(0, "/d").unwrap().stat(&path(".git/refs")).is_ok());
 }

@@ -17,6 +17,8 @@ mod hubs;
 mod keeper_faults;
 mod keeper_swarms;
 mod keeping;
+
+mod last_copies;
 mod laws;
 mod leaving;
 mod logs;

@@ -360,7 +360,7 @@ fn joined_with_old_files(seed: u64, ours: Ours) -> World {
     world
 }
 
-fn join_with(world: &mut World, joins: usize, ours: Ours) {
+pub(crate) fn join_with(world: &mut World, joins: usize, ours: Ours) {
     let invite = Request::Invite { space: None, access: Access::Write, expires_s: 60, history: None };
     let Reply::Invited(invited) = world.ask(0, invite).unwrap().unwrap() else { panic!("no invitation") };
     let join = Request::JoinWith {

@@ -35,6 +35,10 @@ pub struct Safety {
     /// Some of the files that neither a keeper nor another device has, at most
     /// [`Safety::EXAMPLES`]. Empty if another device has a part of them: it does not report which.
     pub examples: Vec<String>,
+
+    /// Why the folder could not be checked. It may then have files that are not counted here.
+    #[serde(default)]
+    pub unchecked: Option<String>,
 }
 
 impl Safety {
@@ -44,7 +48,7 @@ impl Safety {
     /// Returns whether no file would be lost with this device.
     #[must_use]
     pub fn is_safe(&self) -> bool {
-        self.only_here == 0
+        self.only_here == 0 && self.unchecked.is_none()
     }
 
     /// Counts a file that keepers have confirmed.

@@ -586,6 +586,12 @@ pub enum Request {
     HealthOfAll,
     /// Returns the node's network: its NAT, mapped port, relays, and the paths of its sessions.
     Net,
+    /// Searches the whole folder for changes. A running node answers when it has taken them.
+    Scan {
+        /// The space, by its name or ID.
+        space: Option<String>,
+    },
+
     /// Returns the name of this device, and how new devices can find it.
     ThisDevice,
 

@@ -57,9 +57,13 @@ pub(crate) async fn invite(client: &Client, space: Option<String>, expires_s: u6
 
 /// `cosync safe`.
 pub(crate) async fn safe(client: &Client, command: Command) -> Result<(), Problem> {
-    let only = if let Command::Safe { path, .. } = &command { path.clone() } else { None };
-    let reply = client.ask(request::of(command)?).await?;
-    if let (Reply::Safe(Safety { files: 0, .. }), Some(path)) = (&reply, only) {
+    let request = request::of(command)?;
+    let Request::Safe { space, path: only } = request.clone() else { unreachable!("the request of `safe`") };
+    // The next request reports what is wrong with the space or its folder.
+    let _ =
+        live::patiently(client.out, "scanning the folder", client.line().ask(Request::Scan { space })).await;
+    let reply = client.ask(request).await?;
+    if let (Reply::Safe(Safety { files: 0, unchecked: None, .. }), Some(path)) = (&reply, only) {
         return Err(Problem::new(
             ProblemCode::NotFound,
             format!("There is no file at `{path}`."),
@@ -68,6 +72,12 @@ pub(crate) async fn safe(client: &Client, command: Command) -> Result<(), Proble
     }
     client.out.reply(&reply)?;
     match &reply {
+        Reply::Safe(Safety { unchecked: Some(why), .. }) => Err(Problem::new(
+            ProblemCode::Failed,
+            format!("The folder could not be checked for new files. {why}"),
+            "`cosync status` shows when it works again.",
+        )),
+
         Reply::Safe(safety) if !safety.is_safe() => Err(Problem::new(
             ProblemCode::Failed,
             format!("{} may be only on this device.", count(safety.only_here, "file", "files")),

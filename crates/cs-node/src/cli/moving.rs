@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cs_node::api::{Problem, ProblemCode, Reply, Request, Space};
-use cs_node::folder::RESERVED;
+use cs_node::folder::{DirVfs, RESERVED, count_old_files};
 
 use crate::cli::client::Client;
 use crate::cli::live::{self, Live};
@@ -139,6 +139,9 @@ fn rename(from: &Path, to: &Path) -> Result<(), Problem> {
     })
 }
 
+/// The directory of old versions in [`RESERVED`].
+const KEPT: &str = "kept";
+
 /// `cosync leave`.
 pub(crate) async fn leave(
     client: &Client,
@@ -168,30 +171,43 @@ pub(crate) async fn leave(
         }
     };
     live::patiently(client.out, "waiting for cosync to close the folder", ended).await;
-    let left = remove_empty(&folder).map_err(|error| {
+    let (left, old) = remove_empty(&folder).map_err(|error| {
         let what = format!("{} could not be deleted: {}.", folder.display(), place::plain(&error));
         let hint = "This device has left the space. Delete the rest of the folder yourself.";
         Problem::new(ProblemCode::Folder, what, hint)
     })?;
-    let message = match left {
-        0 => format!("This device has left `{}`, and {} is deleted.", space.name, folder.display()),
-        left => format!(
-            "This device has left `{}`. {} in {}, changed meanwhile or never synced.",
-            space.name,
-            count(left, "file stays", "files stay"),
-            folder.display()
-        ),
-    };
-    client.out.reply(&Reply::Done { message })
+    let (mut message, dir) = (format!("This device has left `{}`", space.name), folder.display());
+    if left + old == 0 {
+        message.push_str(&format!(", and {dir} is deleted"));
+    }
+    if left > 0 {
+        let files = count(left, "file stays", "files stay");
+        message.push_str(&format!(". {files} in {dir}, changed meanwhile or never synced"));
+    }
+    if old > 0 {
+        let versions = count(old, "old version stays", "old versions stay");
+        message.push_str(&format!(
+            ". {versions} in {dir}/{RESERVED}/{KEPT}, since no other device may have them. The file `list` \
+             there names them. Delete that directory if you do not need them"
+        ));
+    }
+    client.out.reply(&Reply::Done { message: message + "." })
 }
 
-/// Removes the private directory of the node and all empty directories. Returns how many files are
-/// left.
-fn remove_empty(folder: &Path) -> io::Result<u64> {
-    match std::fs::remove_dir_all(folder.join(RESERVED)) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => remove_empty_dirs(folder),
+/// Removes all empty directories, and the private files of the node except old versions. Returns how
+/// many files and old versions are left.
+fn remove_empty(folder: &Path) -> io::Result<(u64, u64)> {
+    let old = DirVfs::open(folder).map(|vfs| count_old_files(&vfs)).map_err(io::Error::other)?;
+    let mut private = 0;
+    for entry in std::fs::read_dir(folder.join(RESERVED)).into_iter().flatten() {
+        let entry = entry?;
+        match entry.file_type()?.is_dir() {
+            true if old > 0 && entry.file_name() == KEPT => private = remove_empty_dirs(&entry.path())?,
+            true => std::fs::remove_dir_all(entry.path())?,
+            false => std::fs::remove_file(entry.path())?,
+        }
     }
+    Ok((remove_empty_dirs(folder)?.saturating_sub(private), old as u64))
 }
 
 fn remove_empty_dirs(dir: &Path) -> io::Result<u64> {
@@ -222,19 +238,23 @@ mod tests {
     }
 
     #[test]
-    fn only_empty_directories_and_what_the_node_kept_go() {
+    fn files_and_old_versions_stay_and_everything_else_goes() {
         let temp = tempfile::tempdir().unwrap();
         let folder = temp.path().join("folder");
         for dir in ["a/b/c", "d", ".cosync/kept"] {
             std::fs::create_dir_all(folder.join(dir)).unwrap();
         }
-        std::fs::write(folder.join(".cosync/kept/1"), "old").unwrap();
-        std::fs::write(folder.join("a/b/new"), "text").unwrap();
-        assert_eq!(remove_empty(&folder).unwrap(), 1);
+        let old = folder.join(".cosync/kept/0000000000000001");
+        for file in [&old, &folder.join("a/b/new"), &folder.join(".cosync/folder")] {
+            std::fs::write(file, "text").unwrap();
+        }
+        assert_eq!(remove_empty(&folder).unwrap(), (1, 1));
+        std::fs::remove_file(old).unwrap();
+        assert_eq!(remove_empty(&folder).unwrap(), (1, 0));
         assert!(folder.join("a/b/new").exists() && !folder.join("d").exists());
         assert!(!folder.join("a/b/c").exists() && !folder.join(".cosync").exists());
         std::fs::remove_file(folder.join("a/b/new")).unwrap();
-        assert_eq!(remove_empty(&folder).unwrap(), 0);
+        assert_eq!(remove_empty(&folder).unwrap(), (0, 0));
         assert!(!folder.exists());
     }
 }

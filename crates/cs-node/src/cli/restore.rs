@@ -88,7 +88,9 @@ fn restored(path: &str, arrival: &Arrival, now_ms: u64) -> String {
     };
     match arrival.files_elsewhere {
         0 => what,
-        _ => format!("{what} This device does not keep the content: `cosync fetch` brings it here."),
+        _ => format!(
+            "{what} This device does not keep the content: `cosync fetch` brings it here, if another device still has it."
+        ),
     }
 }
 

@@ -29,6 +29,7 @@ pub(crate) fn is_question(request: &Request) -> bool {
         | Request::Doctor { .. }
         | Request::Net
         | Request::ThisDevice
+        | Request::Scan { .. }
         | Request::Health
         | Request::Logs { .. }
         | Request::Safe { .. }

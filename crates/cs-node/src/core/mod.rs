@@ -292,6 +292,11 @@ impl<D: Disk> NodeCore<D> {
         self.node.set_utc_offset(seconds);
     }
 
+    /// Returns the space with this name, if its folder works.
+    pub(crate) fn find_ready(&self, named: Option<&str>) -> Option<SpaceId> {
+        self.node.find_ready(named).ok()
+    }
+
     /// Sets whether the driver announces this node in the local network. The default is `true`.
     pub fn set_on_lan(&mut self, is_on_lan: bool) {
         self.node.discovery.is_on_lan = is_on_lan;

@@ -395,6 +395,11 @@ impl Node {
             self.cx.healed(Trouble::Index, Of::Me);
         }
         self.stop_if_broken();
+
+        // A device that leaves waits for keepers, and for the files of documents.
+        for space in self.spaces.values_mut().filter(|space| space.freeing.jobs.is_leaving()) {
+            space.free_on(&mut self.cx);
+        }
         let statements = self.spaces.values().map(|s| s.graph.len()).sum::<usize>() + self.spaces.len();
         if statements != self.statements_seen {
             self.statements_seen = statements;

@@ -12,6 +12,7 @@ use std::time::Duration;
 use cs_identity::{OpId, SpaceId};
 
 use crate::core::guests::overlaps;
+use crate::driver::Answer;
 use crate::driver::clock::unix_ms;
 use crate::driver::lookout::{Due, Lookout};
 use crate::driver::turns::{Turn, Turns};
@@ -35,6 +36,9 @@ pub(crate) enum News {
     Event(FolderEvent, Vec<(RelPath, Access)>),
     /// Paths whose old versions were removed.
     Purged(Vec<RelPath>),
+
+    /// The scan that a client waits for has ended. Its changes were reported before.
+    Scanned(Answer),
     /// What a person should know, and whether the system reports changes in the folder.
     Notice { text: Option<String>, is_watched: bool },
 }
@@ -78,6 +82,9 @@ enum Told {
     Protect(BTreeSet<OpId>),
     /// Reports changes that the watcher saw.
     Seen(Dirty),
+
+    /// Scans the whole folder for a client.
+    Scan(Answer),
     Close,
 }
 
@@ -155,6 +162,13 @@ impl Folders {
         }
     }
 
+    /// Scans a whole folder. [`News::Scanned`] follows.
+    pub(crate) fn scan(&self, space: &SpaceId, answer: Answer) {
+        if let Some(folder) = self.open.get(space) {
+            let _ = folder.sender.send(Told::Scan(answer));
+        }
+    }
+
     pub(crate) fn close(&mut self, space: &SpaceId) {
         if let Some(thread) = self.end(space) {
             self.closing.insert(*space, thread);
@@ -188,7 +202,7 @@ fn serve(
     turns: &Turns,
     news: &NewsSender,
 ) {
-    let mut reporter = Reporter { space: opening.space, news, held: Vec::new() };
+    let mut reporter = Reporter { space: opening.space, news, held: Vec::new(), clients: Vec::new() };
     let mut folder = match open(home, opening) {
         Ok(folder) => folder,
         Err(error) => return reporter.report(opening_failed(&opening.dir, error)),
@@ -212,7 +226,7 @@ fn serve(
         loop {
             match told.try_recv() {
                 Ok(Told::Close) | Err(TryRecvError::Disconnected) => return,
-                Ok(told) => take(told, &mut agent, &mut lookout),
+                Ok(told) => take(told, &mut agent, &mut lookout, &mut reporter),
                 Err(TryRecvError::Empty) => break,
             }
         }
@@ -245,7 +259,7 @@ fn serve(
         let rest = agent.rests_until().map(|at| Duration::from_millis(at.saturating_sub(unix_ms())));
         match told.recv_timeout(rest.map_or(lookout.wait(), |rest| rest.min(lookout.wait()))) {
             Ok(Told::Close) | Err(RecvTimeoutError::Disconnected) => return,
-            Ok(told) => take(told, &mut agent, &mut lookout),
+            Ok(told) => take(told, &mut agent, &mut lookout, &mut reporter),
             Err(RecvTimeoutError::Timeout) => agent.look_again(unix_ms()),
         }
         match lookout.check() {
@@ -277,8 +291,12 @@ impl Notices {
     }
 }
 
-fn take(told: Told, agent: &mut Agent<DirVfs>, lookout: &mut Lookout) {
+fn take(told: Told, agent: &mut Agent<DirVfs>, lookout: &mut Lookout, reporter: &mut Reporter) {
     match told {
+        Told::Scan(client) => {
+            agent.command(FolderCommand::Scan { scope: None });
+            reporter.clients.push(client);
+        }
         Told::Do(command) => agent.command(command),
         Told::Expect(access) => agent.expect_access(access),
         Told::Purge(paths) => agent.purge(paths),
@@ -302,6 +320,9 @@ struct Reporter<'a> {
     space: SpaceId,
     news: &'a NewsSender,
     held: Vec<FolderEvent>,
+
+    /// The clients that wait for the end of a scan.
+    clients: Vec<Answer>,
 }
 
 impl Reporter<'_> {
@@ -317,6 +338,12 @@ impl Reporter<'_> {
         for event in std::mem::take(&mut self.held) {
             let chosen = agent.chosen_access(&event);
             self.send(event, chosen);
+        }
+
+        while !agent.is_scanning()
+            && let Some(client) = self.clients.pop()
+        {
+            let _ = self.news.blocking_send((self.space, News::Scanned(client)));
         }
     }
 

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use crate::folder::{Debounce, Dirty, WatchError, Watcher};
 use crate::system::is_remote;
 
-/// Interval of full scans, in case the watcher missed something. A scan costs one `stat` for each
-/// file.
+/// The longest interval of full scans. They find what the system does not report: writes through a
+/// memory map, or through a new hard link elsewhere. A scan costs one `stat` for each file.
 const RESCAN_INTERVAL: Duration = Duration::from_secs(10 * 60);
 
 /// Interval of scans if the system cannot watch the folder, or if other machines write to its disk.
@@ -19,6 +19,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Scans take at most a tenth of the time.
 const POLL_FACTOR: u32 = 10;
+
+/// A watched folder is scanned more often if that takes at most 0.02 % of the time.
+const RESCAN_FACTOR: u32 = 5_000;
 
 /// What must be scanned now, whether or not changes were seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,7 +65,8 @@ impl<'a> Lookout<'a> {
             is_remote: false,
             checked_at: Instant::now(),
             looked_at: Instant::now(),
-            look_took: None,
+            // The first scan also reads files, so its duration says little about later ones.
+            look_took: Some(Duration::ZERO),
         };
         lookout.renew();
         lookout
@@ -102,7 +106,11 @@ impl<'a> Lookout<'a> {
         let is_moved = identity(&self.dir) != self.watched;
         let polls = self.is_remote || self.watcher.is_err();
         let took = self.look_took.unwrap_or_default();
-        let interval = if polls { POLL_INTERVAL.max(took * POLL_FACTOR) } else { RESCAN_INTERVAL };
+        let interval = if polls {
+            POLL_INTERVAL.max(took * POLL_FACTOR)
+        } else {
+            RESCAN_INTERVAL.min(took * RESCAN_FACTOR)
+        };
         let is_due = is_moved || self.looked_at.elapsed() >= interval;
         if is_moved || is_due && self.watcher.is_err() {
             self.renew();

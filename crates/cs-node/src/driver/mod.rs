@@ -20,6 +20,8 @@ mod lan;
 mod lookout;
 mod metered;
 mod options;
+
+mod requests;
 mod router;
 mod serving;
 mod sockets;
@@ -78,7 +80,8 @@ pub enum StartError {
 }
 
 /// A request, and the sender for its answer.
-pub(crate) type Asked = (Request, oneshot::Sender<Result<Reply, Problem>>);
+pub(crate) type Asked = (Request, Answer);
+pub(crate) type Answer = oneshot::Sender<Result<Reply, Problem>>;
 
 /// The most requests that wait for the core.
 const REQUESTS: usize = 64;
@@ -401,6 +404,10 @@ impl Driver {
                 self.core.note_access(&space, chosen);
                 self.input(Input::Folder { space, event });
             }
+            News::Scanned(answer) => {
+                drop(answer.send(Ok(Reply::Done { message: "The folder was scanned.".into() })))
+            }
+
             News::Purged(paths) => self.core.note_purged(self.clock.now(), &space, &paths),
             News::Notice { text, is_watched } => self.core.set_folder_notice(&space, text, is_watched),
         }
@@ -409,19 +416,6 @@ impl Driver {
     fn number(&mut self) -> u64 {
         self.next += 1;
         self.next
-    }
-
-    fn on_asked(&mut self, (request, answer): Asked) {
-        if answer.is_closed() && !matches!(request, Request::Stop) {
-            // The client has given up on this answer, and may have sent another request.
-            return;
-        }
-        let id = self.number();
-        if matches!(request, Request::Net | Request::Health | Request::Doctor { .. }) {
-            self.look_at_network();
-        }
-        self.answers.insert(id, answer);
-        self.input(Input::Command { id, request });
     }
 
     fn on_arrived(&mut self, arrived: Arrived) {

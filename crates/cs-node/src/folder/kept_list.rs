@@ -18,7 +18,7 @@ use super::index::SourceId;
 use super::record::{Kept, Place};
 use super::source::kept_path;
 use super::vfs::{Kind, Rename, Stat, Vfs, VfsError, VfsFile};
-use super::{Folder, FolderError, KEPT, RelPath, own};
+use super::{Folder, FolderError, KEPT, RelPath, own, shows_document};
 
 /// The list is rewritten if more than this many bytes are about files that are gone.
 const MAX_SLACK: u64 = 1 << 20;
@@ -128,7 +128,7 @@ impl<F: Vfs> Folder<F> {
             let blobs: Vec<_> = full.blobs.iter().map(|(chunk, _)| *chunk).collect();
             return Ok(self.index.remove_source(source, &full.list, &blobs)?);
         };
-        let known = self.read_list().remove(&former);
+        let known = read_list(&self.vfs).remove(&former);
         let (kept_unix_ms, versions, path) = known.unwrap_or_else(|| {
             let since = u64::try_from(stat.ctime_ns.max(stat.mtime_ns) / 1_000_000).unwrap_or(0);
             (since, Vec::new(), kept_path(source))
@@ -140,19 +140,29 @@ impl<F: Vfs> Folder<F> {
         self.unsynced = true;
         Ok(())
     }
+}
 
-    fn read_list(&self) -> BTreeMap<SourceId, Line> {
-        let read = || {
-            let file = self.vfs.open(&kept_list())?;
-            let size = usize::try_from(file.stat()?.size).unwrap_or(usize::MAX).min(MAX_LIST);
-            let mut text = vec![0; size];
-            let read = file.read_at(0, &mut text)?;
-            text.truncate(read);
-            Ok::<_, VfsError>(text)
-        };
-        let text = read().unwrap_or_default();
-        text.split(|byte| *byte == b'\n').filter_map(parse).collect()
-    }
+/// Returns how many old versions of files a folder keeps. Those of documents are left out, since
+/// every member has their history.
+pub fn count_old_files(vfs: &impl Vfs) -> usize {
+    let list = read_list(vfs);
+    let is_file =
+        |source: &SourceId| list.get(source).is_none_or(|(_, versions, _)| !shows_document(versions));
+    let found = vfs.list(Some(&own(&[KEPT]))).unwrap_or_default();
+    found.iter().filter_map(|(name, _)| number(name)).filter(is_file).count()
+}
+
+fn read_list(vfs: &impl Vfs) -> BTreeMap<SourceId, Line> {
+    let read = || {
+        let file = vfs.open(&kept_list())?;
+        let size = usize::try_from(file.stat()?.size).unwrap_or(usize::MAX).min(MAX_LIST);
+        let mut text = vec![0; size];
+        let read = file.read_at(0, &mut text)?;
+        text.truncate(read);
+        Ok::<_, VfsError>(text)
+    };
+    let text = read().unwrap_or_default();
+    text.split(|byte| *byte == b'\n').filter_map(parse).collect()
 }
 
 /// Longest list that is read, for a hundred thousand versions.

@@ -106,6 +106,8 @@ pub use ignore::{IGNORE_FILE, RESERVED};
 use index::SourceId;
 pub use index::{Index, IndexError, Materialised};
 pub use kept::KeptVersion;
+
+pub use kept_list::count_old_files;
 pub use mem::{Fault, MemFile, MemVfs};
 pub use mem_index::MemIndexFile;
 pub use path::RelPath;

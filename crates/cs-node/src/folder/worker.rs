@@ -36,6 +36,9 @@ pub struct Agent<F: Vfs> {
     unanswered: usize,
     /// Paths with a reported problem.
     troubled: BTreeSet<RelPath>,
+
+    /// The number of warnings about old versions when problems were last reported.
+    warnings: usize,
     /// Paths whose content is removed from this device only, each with the Unix time in
     /// milliseconds until which that is allowed.
     freeing: BTreeMap<RelPath, u64>,
@@ -67,6 +70,7 @@ impl<F: Vfs> Agent<F> {
             staged: 0,
             unanswered: 0,
             troubled: BTreeSet::new(),
+            warnings: 0,
             freeing: BTreeMap::new(),
             untold: None,
             purging: BTreeSet::new(),
@@ -144,6 +148,11 @@ impl<F: Vfs> Agent<F> {
     /// Whether the next step may begin a scan, which reads the ignore file again.
     pub fn begins_scan(&self) -> bool {
         self.scan.is_none() && self.scope.is_some()
+    }
+
+    /// Whether a scan of the whole folder may be waiting or under way.
+    pub(crate) fn is_scanning(&self) -> bool {
+        self.scan.is_some() || self.scope == Some(Scope::All)
     }
 
     /// The same as [`Folder::set_outer_rules`].
@@ -232,6 +241,10 @@ impl<F: Vfs> Agent<F> {
             self.flush(unix_ms, tell)?;
             return Ok(true);
         }
+        if self.warnings != self.folder.keeping.warned.len() {
+            self.tell_problems(tell);
+        }
+
         self.scan_on(unix_ms, tell)
     }
 
@@ -300,6 +313,7 @@ impl<F: Vfs> Agent<F> {
             }
         }
         self.troubled = paths;
+        self.warnings = self.folder.keeping.warned.len();
     }
 
     fn carry_out(
@@ -484,7 +498,9 @@ pub(crate) fn failed(error: FolderError) -> FolderEvent {
         FolderError::MarkerMissing => {
             "Put the right folder back. If this is the right one, run `cosync share DIR` to continue with it."
         }
-        FolderError::OtherFolder => "Put the right folder back in its place.",
+        FolderError::OtherFolder => {
+            "Put the right folder back. If this is the right one, its file `.cosync/folder` is damaged: remove that."
+        }
         FolderError::Replaced => "It is read again in a moment, and syncing continues.",
         FolderError::Disk(_) => "Make room, or check the disk. Syncing then continues.",
         FolderError::Index(IndexError::Corrupt) => {
@@ -500,6 +516,12 @@ pub(crate) fn failed(error: FolderError) -> FolderEvent {
 
 /// The beginning of the text for a file without room on the disk.
 pub(crate) const DISK_FULL: &str = "the disk is full";
+
+/// Returns whether a path with this trouble may hold content that was never read.
+pub(crate) fn may_hide_content(trouble: &str) -> bool {
+    let harmless = [Why::Special, Why::Ignored, Why::LinkedAway, Why::LastCopy, Why::OldVersion];
+    !harmless.into_iter().any(|why| advice(why) == trouble)
+}
 
 /// Returns why a path cannot be synced, with advice for the user.
 fn advice(why: Why) -> String {

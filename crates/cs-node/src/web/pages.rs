@@ -172,7 +172,7 @@ fn card(space: &Space, rate: Rate, safety: Option<&Safety>) -> Markup {
 
 fn safe_or_not(safety: &Safety) -> Markup {
     html! {
-        @if safety.files == 0 {}
+        @if safety.files == 0 || safety.unchecked.is_some() {}
         @else if safety.is_safe() { p.good { "Safe: everything is also on another device." } }
         @else { p.bad { (count(safety.only_here, "file", "files")) " may be only on this device." } }
     }

@@ -266,6 +266,19 @@ fn a_short_code_is_offered_only_by_a_node_that_can_be_found_by_it() {
 }
 
 #[test]
+fn safe_finds_a_change_that_the_system_did_not_report() {
+    let lab = Lab::new();
+    let (a, b) = pair(&lab, &[]);
+    let notes = std::path::Path::new(a.space()["folder"].as_str().unwrap()).join("notes");
+    std::fs::write(&notes, "old").unwrap();
+    until("the file is safe", || (a.run(&["safe", "notes"]).code == 0).then_some(()));
+    b.json(&["down"]);
+    std::fs::hard_link(notes, lab.path("other name")).unwrap();
+    std::fs::write(lab.path("other name"), "only here").unwrap();
+    assert_eq!(a.run(&["safe"]).code, 1);
+}
+
+#[test]
 fn status_calls_this_device_by_the_name_that_the_user_gave_it() {
     let lab = Lab::new();
     let (a, _b) = pair(&lab, &[]);

@@ -204,6 +204,8 @@ impl Node {
             Request::Relocate { space, from, to } => self.relocate(space.as_deref(), from, to),
             Request::Purge { space, path } => self.purge(space.as_deref(), path),
             Request::Purges { space } => self.purges(space.as_deref()),
+            Request::Scan { space } => self.scan(space.as_deref()),
+
             Request::ThisDevice => Ok(self.this_device()),
 
             Request::Net => Ok(Reply::Net(Box::new(self.net()))),

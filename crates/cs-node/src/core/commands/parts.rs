@@ -9,6 +9,7 @@ use crate::core::node::Node;
 use crate::core::parts::jobs::Goal;
 use crate::core::ports::CommandId;
 use crate::core::space::{FolderState, Space};
+use crate::folder::FolderCommand;
 use crate::folder::RelPath;
 
 impl Node {
@@ -91,12 +92,29 @@ impl Node {
                     "Connect another device and wait until it has everything; or leave without `--delete-files`.",
                 ));
             }
-            let provers = space.provers();
-            let is_backed = space.devices_with_everything().iter().any(|device| !provers.contains(device));
-            space.free(&mut self.cx, command, Goal::Leave(is_backed));
+            let mine = space.summary();
+if safety.files > 0 && !space.linked_members().any(|link| link.is_level(&mine)) {
+return Err(Problem::new(ProblemCode::Forbidden,
+"No connected device or keeper has all changes. So nothing is deleted, and the device stays in the space.",
+"Connect another device and wait until it has everything; or leave without `--delete-files`."));
+}
+space.free(&mut self.cx, command, Goal::Leave);
             Ok(())
         });
         begun.err().map(Err)
+    }
+
+    /// Returns the space with this name, if its folder works.
+    pub(crate) fn find_ready(&self, named: Option<&str>) -> Result<SpaceId, Problem> {
+        let id = self.find(named)?;
+        self.spaces[&id].folder_is_ready().map(|()| id)
+    }
+
+    /// Begins a scan. The driver of a running node does this itself, since it can wait for the end.
+    pub(crate) fn scan(&mut self, named: Option<&str>) -> Answer {
+        let id = self.find_ready(named)?;
+        self.spaces[&id].tell_folder(&mut self.cx, FolderCommand::Scan { scope: None });
+        done("The folder is being scanned.".to_owned())
     }
 
     /// Deletes paths on all devices, for `rm`.
@@ -141,7 +159,7 @@ fn too_many() -> Problem {
 
 impl Space {
     /// Returns a problem if the folder cannot remove anything now.
-    fn folder_is_ready(&self) -> Result<(), Problem> {
+    pub(crate) fn folder_is_ready(&self) -> Result<(), Problem> {
         let (what, hint) = match &self.files.state {
             FolderState::Ready if !self.files.joining.is_asking() => return Ok(()),
             FolderState::None => {

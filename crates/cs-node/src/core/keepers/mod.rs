@@ -170,13 +170,13 @@ fn shard_name(segment: &Segment, shard: usize) -> [u8; 32] {
 pub(crate) struct Keepers {
     offers: BTreeMap<NodeId, Offer>,
     questions: Questions,
-    confirmed: Confirmed,
+    pub(crate) confirmed: Confirmed,
     sending: Sending,
     /// The last result of [`Space::risk`].
     risk: Cell<Option<(report::State, report::Risk)>>,
     /// When this device next checks whether a keeper is lost, or a renewal is due.
     renew_at: Option<Duration>,
-    storing: Storing,
+    pub(crate) storing: Storing,
     reading: Reading,
     mending: Mending,
     scrubbing: Scrubbing,

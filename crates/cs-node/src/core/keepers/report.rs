@@ -63,6 +63,8 @@ impl Space {
         }
         // If another device has a part of the files, nobody here knows which ones.
         safety.only_here = alone.len() as u64 + lacking.unwrap_or(0).min(unkept.len() as u64);
+        safety.unchecked =
+            self.folder_is_ready().err().filter(|_| self.files.dir.is_some()).map(|problem| problem.message);
         safety.examples = alone.into_iter().take(Safety::EXAMPLES).map(show).collect();
         safety.keepers = self.all_keepers().iter().map(|id| self.keeper(id)).collect();
         safety
@@ -90,7 +92,7 @@ impl Space {
         let state = State {
             summary: self.summary(),
             others: (self.has_level_keeper(), self.least_lacking()),
-            own_changes: self.drafts.len() + self.files.refused.len(),
+            own_changes: self.own_changes().len(),
             answers: self.keepers.confirmed.changes,
             hour: cx.unix_ms() / HOUR_MS,
         };
@@ -112,17 +114,23 @@ impl Space {
         old.map(|head| head.content.size()).sum()
     }
 
-    /// Returns the files that this device changed and has not shared, with their sizes. They wait
-    /// for a signature, or this device has no right to share them, or they lost in a conflict.
-    /// Other devices fetch only the side that wins.
+    /// Returns the paths with content that other members may lack although they have all operations:
+    ///
+    /// - Edits that wait for a signature, that this device may not share, or that it could not read.
+    /// - Files that others deleted, and whose deletion is held back here.
+    /// - Sides that lost a conflict, unless their author is connected. Others fetch only the winner.
     fn own_changes(&self) -> BTreeMap<&RelPath, Totals> {
         let refused = self.files.refused.iter().map(|(path, size)| (path, *size));
         let drafts = self.drafts.iter().map(|(_, draft)| (draft.path(), draft.size()));
         let lost = self.tree.conflicts().iter().filter_map(|path| {
-            let side = self.tree.node(path)?.losers().find(|side| self.is_own(&side.author))?;
+            let side = self.tree.node(path)?.losers().find(|side| !self.links.contains_key(&side.author))?;
             Some((path, Totals::of(&side.content)))
         });
-        refused.chain(drafts).chain(lost).filter(|(_, size)| size.files > 0).collect()
+        let others = self
+            .unread_paths()
+            .chain(self.held_deletions())
+            .map(|path| (path, Totals { files: 1, bytes: 0 }));
+        others.chain(refused).chain(drafts).chain(lost).filter(|(_, size)| size.files > 0).collect()
     }
 
     /// Returns how many files the other device with the most content lacks. `None` if no other

@@ -39,6 +39,7 @@ impl Space {
         let Some(segment) = self.keepers.scrubbing.rest.pop_front() else {
             if self.keepers.scrubbing.has_lost {
                 self.compare_soon(cx.now);
+                self.report_loss(cx);
             }
             return;
         };

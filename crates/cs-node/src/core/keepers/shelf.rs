@@ -32,7 +32,7 @@ const SHARDS: &[u8] = b"shelf/shards/";
 /// stored here again. The space's ID and the segment's name follow.
 const PURGED: &[u8] = b"shelf/purged/";
 
-/// The key prefix of the number of segments that were lost for good. The space's ID follows.
+/// The key prefix of the number of losses. The space's ID follows.
 const LOSSES: &[u8] = b"shelf/losses/";
 
 /// The key prefix of the number of offers to a member (NODE-38). The IDs of the space and the
@@ -78,7 +78,7 @@ fn today(cx: &Context) -> u32 {
 pub(crate) struct Shelf {
     vault: Box<dyn AnyVault>,
     place: u64,
-    /// The number of segments that were lost for good.
+    /// How often shards were lost here, or could not be rebuilt.
     losses: u64,
     /// Objects of which only some parts have arrived: at most one from each peer.
     arriving: BTreeMap<NodeId, Arriving>,
@@ -169,7 +169,7 @@ impl Space {
         }
     }
 
-    /// Notes that nobody can rebuild a segment. Members get the new number of losses, and then look
+    /// Notes that shards were lost here. Members get the new number of losses, and then look
     /// for missing contents.
     pub(crate) fn report_loss(&mut self, cx: &mut Context) {
         let losses = cx.store.count(&[LOSSES, self.id.as_bytes()].concat()) + 1;

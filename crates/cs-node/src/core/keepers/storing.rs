@@ -157,6 +157,14 @@ impl Space {
         self.store_soon(now);
     }
 
+    /// The same at once. A version counts as confirmed again only if connected keepers have it now.
+    pub(crate) fn confirm_again(&mut self, cx: &mut Context) {
+        self.look_for_all(cx.now);
+        self.keepers.storing.sweep = None;
+        self.keepers.storing.search_by(cx.now);
+        self.store_more(cx);
+    }
+
     fn end_search(&mut self) {
         self.keepers.storing.search = Search::Over;
         self.drop_batch();

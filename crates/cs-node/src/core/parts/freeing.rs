@@ -10,8 +10,8 @@
 //! From the question for a promise until the removal, this device itself gives no promise for the
 //! file. Otherwise two devices with the last copies could rely on each other, and both remove them.
 //!
-//! A device that leaves the space skips the proofs: the summaries of others show that they have
-//! everything. Keepers cannot read the content, so they give no proofs and no promises.
+//! Keepers cannot read the content, so they give no proofs and no promises. They count only for a
+//! device that leaves the space, which asks them about all files first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -215,7 +215,7 @@ impl Space {
 
     /// Returns the connected devices that can prove what they have. Those that have everything come
     /// first.
-    pub(crate) fn provers(&self) -> Vec<NodeId> {
+    fn provers(&self) -> Vec<NodeId> {
         let mine = self.summary();
         let able = self.links.iter().filter(|(_, link)| link.can(ABILITY_FREEING));
         let mut able: Vec<_> = able.filter(|(_, link)| link.rights.contains(Rights::READ)).collect();
@@ -253,12 +253,7 @@ impl Space {
             }
             return;
         }
-        if is_leaving {
-            // Their summaries showed that they have everything. They only have to promise to keep
-            // it.
-            file.holders.extend(next.into_iter().map(|device| (device, Holder::Proved)));
-            return;
-        }
+
         file.holders.extend(next.iter().map(|device| (*device, Holder::Asked(cx.now))));
         if file.number == 0 {
             file.number = number;

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use cs_identity::OpId;
+use cs_identity::{OpId, Rights};
 
 use crate::api::{Freed, Reply, Stays};
 use crate::core::context::Context;
@@ -19,6 +19,9 @@ use crate::core::space::files::tree::Node;
 use crate::core::space::report::show;
 use crate::folder::{Content, RelPath};
 
+use crate::core::space::link::Link;
+use crate::wire::ABILITY_FREEING;
+
 /// The most files that are freed at once, and their bytes. Other devices read as much at once for
 /// this device.
 const AT_ONCE: usize = 32;
@@ -29,9 +32,8 @@ const BYTES_AT_ONCE: u64 = 64 << 20;
 pub(crate) enum Goal {
     /// Everything at and below these paths, once this many other devices have it.
     Paths(Vec<RelPath>, usize),
-    /// Everything, before this device leaves the space. `true` if a device that can promise nothing
-    /// has all of it.
-    Leave(bool),
+    /// Everything, before this device leaves the space.
+    Leave,
 }
 
 #[derive(Debug)]
@@ -54,7 +56,7 @@ impl Jobs {
     }
 
     pub(crate) fn is_leaving(&self) -> bool {
-        self.0.front().is_some_and(|job| matches!(job.goal, Goal::Leave(_)))
+        self.0.front().is_some_and(|job| matches!(job.goal, Goal::Leave))
     }
 
     pub(crate) fn note_freed(&mut self, bytes: u64) {
@@ -85,6 +87,9 @@ impl Space {
     /// Frees content, and answers the command at the end.
     pub(crate) fn free(&mut self, cx: &mut Context, command: CommandId, goal: Goal) {
         let (parts, left, freed) = (None, VecDeque::new(), Freed::default());
+        if matches!(goal, Goal::Leave) {
+            self.confirm_again(cx);
+        }
         self.freeing.jobs.0.push_back(Job { command, goal, parts, left, freed });
         self.free_on(cx);
     }
@@ -94,11 +99,15 @@ impl Space {
         let Some(Job { goal, .. }) = self.freeing.jobs.0.front().filter(|job| job.parts.is_none()) else {
             return false;
         };
+        if matches!(goal, Goal::Leave) && !self.keepers.storing.is_search_over() {
+            return false;
+        }
+
         let before = self.tree.parts().clone();
         let mut after = before.clone();
         let mut paths: BTreeSet<RelPath> = BTreeSet::new();
         match goal {
-            Goal::Leave(_) => {
+            Goal::Leave => {
                 after = Parts::nothing();
                 paths.extend(self.tree.iter().map(|(path, _)| path.clone()));
             }
@@ -161,10 +170,12 @@ impl Space {
         Ok(node.winner().map(|winner| (winner.id, winner.content.clone())))
     }
 
-    /// Whether a file is safe with a member that can promise nothing. Used when this device leaves.
     pub(crate) fn is_backed(&self, path: &RelPath) -> bool {
-        let is_whole = matches!(self.freeing.jobs.0.front().map(|job| &job.goal), Some(Goal::Leave(true)));
-        is_whole || self.tree.node(path).is_some_and(|node| self.confirmation(node).is_some())
+        let mine = self.summary();
+        let is_old = |link: &&Link| link.rights.contains(Rights::READ) && !link.can(ABILITY_FREEING);
+        let version = self.tree.node(path).and_then(Node::winner);
+        self.links.values().filter(is_old).any(|link| link.in_sync(&mine))
+            || version.is_some_and(|version| !self.keepers.confirmed.is_open(&version.id))
     }
 
     /// Answers the first job if it is done.
@@ -174,7 +185,7 @@ impl Space {
         }
         let job = self.freeing.jobs.0.pop_front_if(|job| job.parts.is_some() && job.left.is_empty());
         let Some(Job { command, goal, parts, freed, .. }) = job else { return false };
-        let is_leaving = matches!(goal, Goal::Leave(_));
+        let is_leaving = matches!(goal, Goal::Leave);
         if is_leaving && freed.is_safe() {
             self.say_goodbye(cx);
         } else if is_leaving || freed.files == 0 && !freed.stays.is_empty() {

@@ -22,10 +22,17 @@ impl Space {
     /// before the folder joined the space.
     pub(crate) fn take_found_text(&mut self, cx: &mut Context, change: LocalChange, value: Option<Value>) {
         let now = self.document(cx, &change.path).ok().and_then(|document| document.value(Path::root()));
-        let ours = self.files.joining.ours;
-        let is_chosen = now.is_none() || now == value || ours == Some(Ours::Mine);
+        let is_old = || value.as_ref().is_some_and(|value| self.has_had(cx, &change.path, &[], value));
+        let ours = match self.files.joining.ours.or(self.files.joining.ours_before) {
+            Some(_) if is_old() => Ours::Theirs,
+            ours => ours.unwrap_or(Ours::Keep),
+        };
+        if ours == Ours::Ask {
+            return self.files.joining.documents.push((change, value));
+        }
+        let is_chosen = now.is_none() || now == value || ours == Ours::Mine;
         let with_news = |value: &Value| self.with_news(cx, &change.path, now.as_ref()?, value);
-        let both = value.as_ref().filter(|_| !is_chosen && ours.is_none()).and_then(with_news);
+        let both = value.as_ref().filter(|_| !is_chosen && ours == Ours::Keep).and_then(with_news);
         let result = match (&value, &both) {
             (Some(value), _) if is_chosen => self.put(cx, &change.path, value).map(drop),
             (_, Some(both)) => self.put(cx, &change.path, both).map(drop),
@@ -34,7 +41,7 @@ impl Space {
                 let _ = self.take_local_changes(cx, vec![change]);
                 return;
             }
-            (Some(_), _) if ours == Some(Ours::Theirs) => Ok(()),
+            (Some(_), _) if ours == Ours::Theirs => Ok(()),
             _ => {
                 let name = change.content.refs().first().map_or([0; 32], |chunk| chunk.id);
                 self.keep_beside(cx, &change.path, &OpId::from_bytes(name), change.content.clone()).map(drop)

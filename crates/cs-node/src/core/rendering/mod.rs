@@ -128,6 +128,14 @@ impl Rendering {
             .min()
     }
 
+    /// Returns the files whose edits are being read.
+    pub(crate) fn edits(&self) -> impl Iterator<Item = &RelPath> {
+        self.jobs
+            .iter()
+            .filter(|(_, job)| matches!(job, Job::Reading { edit: Some(_), .. }))
+            .map(|(path, _)| path)
+    }
+
     /// Whether the folder must leave a path as it is for now.
     pub(crate) fn holds(&self, path: &RelPath) -> bool {
         matches!(self.jobs.get(path), Some(Job::Writing { .. }))
@@ -161,6 +169,7 @@ impl Space {
             self.rendering.due.insert(path);
         }
         self.end_late_jobs(cx);
+        self.files.joining.ours_before.take_if(|_| self.rendering.edits().next().is_none());
         let rendering = &mut self.rendering;
         let is_ready = self.files.state == FolderState::Ready && !self.files.joining.is_asking();
         let is_full = rendering.jobs.is_empty() && rendering.due.len() >= MAX_JOBS;

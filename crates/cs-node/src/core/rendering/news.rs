@@ -80,8 +80,6 @@ impl Space {
                 // Paths below it had no room until now.
                 self.files.stuck.retain(|below| !path.holds(below));
                 self.settle(cx);
-                // A device that is leaving has waited for this.
-                self.free_on(cx);
             }
         }
         true

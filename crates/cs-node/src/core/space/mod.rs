@@ -29,7 +29,7 @@ mod forks;
 mod history;
 pub(crate) mod holders;
 pub(crate) mod keys;
-mod link;
+pub(crate) mod link;
 mod live;
 mod logs;
 mod members;

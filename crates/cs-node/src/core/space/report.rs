@@ -118,7 +118,7 @@ impl Space {
 
     /// Returns what this device reports to others about its folder.
     pub(crate) fn holding(&self) -> Holding {
-        let (known, lacking) = (self.tree.totals().files, self.tree.lacking().files);
+        let (known, lacking) = (self.tree.totals().files, self.files_lacking());
         let is_full = || self.files.troubles.values().take(100).any(|why| why.starts_with(DISK_FULL));
         let trouble = match self.files.state {
             FolderState::None => NO_FOLDER,
@@ -200,7 +200,7 @@ impl Space {
     }
 
     /// Returns the links to members. A revoked device can stay connected, and is never in sync.
-    fn linked_members(&self) -> impl Iterator<Item = &Link> {
+    pub(crate) fn linked_members(&self) -> impl Iterator<Item = &Link> {
         self.links.values().filter(|l| l.rights.contains(Rights::RELAY))
     }
 

@@ -76,7 +76,7 @@ impl Space {
             control: short(self.control.fingerprint()),
             operations: short(self.operations.fingerprint()),
             // A change that does not count yet is not in the folder either.
-            pending: self.tree.lacking().files + self.early.len() as u64,
+            pending: self.files_lacking() + self.early.len() as u64,
             scanning: self.files.is_scanning(),
             holding: Some(self.holding()),
         }
@@ -98,10 +98,12 @@ impl Space {
 
     /// Sends the summaries that are due, gives up what takes too long, and begins reconciliations.
     pub(crate) fn on_sync_timeout(&mut self, cx: &mut Context) {
-        let (mine, is_due) = (self.summary(), self.summary_at <= cx.now);
+        let is_due = self.summary_at <= cx.now;
         if is_due {
+            self.count_altered(cx.now);
             self.summary_at = cx.now + SUMMARY_INTERVAL;
         }
+        let mine = self.summary();
         let peers: Vec<NodeId> = self.links.keys().copied().collect();
         for peer in peers {
             if is_due {

@@ -64,7 +64,7 @@ pub(crate) struct Theirs<'a> {
     pub(crate) batch: Batch,
     /// Files and links whose content has no other copy, and what belongs together with them.
     pub(crate) lost: Vec<&'a RelPath>,
-    /// Directories, and content that has another copy.
+    /// Other directories, and content that has another copy.
     pub(crate) harmless: Vec<&'a RelPath>,
 }
 
@@ -101,8 +101,13 @@ impl<'a> Sorted<'a> {
         let lost: BTreeSet<RelPath> =
             ordinary.iter().filter(|(.., entry)| is_lost(entry)).map(|(whole, ..)| whole.clone()).collect();
         for (whole, path, entry) in ordinary {
-            let is_lost = entry.data().is_some() && lost.contains(&whole);
-            let amount = if is_lost { Amount { files: 1, bytes: entry.size() } } else { Amount::default() };
+            // A repository also needs its empty directories.
+            let is_lost = lost.contains(&whole);
+            let amount = if is_lost && entry.data().is_some() {
+                Amount { files: 1, bytes: entry.size() }
+            } else {
+                Amount::default()
+            };
             let batch = Batch::of(entry.seen_at, amount);
             match sorted.authors.get_mut(&entry.author) {
                 Some(theirs) => theirs.batch.join(batch),

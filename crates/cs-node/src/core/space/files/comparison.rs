@@ -14,6 +14,8 @@
 
 use std::time::Duration;
 
+use cs_crdt::Value;
+
 use cs_identity::OpId;
 
 use crate::api::{Comparison, Ours};
@@ -37,6 +39,11 @@ pub(crate) struct Joining {
     pub(crate) ours: Option<Ours>,
     /// The changes that the first scan found. Only used while the user is asked.
     found: Vec<LocalChange>,
+
+    /// The same for files that differ from a document, with their values.
+    pub(crate) documents: Vec<(LocalChange, Option<Value>)>,
+    /// The user's choice, while files of documents from the first scan are still being read.
+    pub(crate) ours_before: Option<Ours>,
     /// When the user's answer is no longer awaited.
     pub(crate) decide_at: Option<Duration>,
     pub(crate) ignore_file: IgnoreFile,
@@ -171,17 +178,21 @@ impl Space {
             self.files.joining.decide_at = Some(cx.now + ANSWER_LIMIT);
         } else if self.files.joining.ours.is_some() {
             cx.store.remove_local(&[JOINING, self.id.as_bytes()].concat());
-            self.files.joining.ours = None;
+            self.files.joining.ours_before = self.files.joining.ours.take();
         }
     }
 
     /// Returns the result of the comparison, for the user who is asked.
     pub(crate) fn comparison(&self, cx: &Context) -> Comparison {
-        let mut comparison =
-            Comparison { is_complete: self.files.state == FolderState::Ready, ..Comparison::default() };
-        for change in &self.files.joining.found {
+        let mut comparison = Comparison {
+            is_complete: self.files.state == FolderState::Ready && self.rendering.edits().next().is_none(),
+            ..Comparison::default()
+        };
+        let files = self.files.joining.found.iter().map(|change| (change, self.compared(cx, change)));
+        let documents = self.files.joining.documents.iter().map(|(change, _)| (change, Compared::Differs));
+        for (change, compared) in files.chain(documents) {
             let is_dir = change.content == Content::Dir;
-            match self.compared(cx, change) {
+            match compared {
                 _ if is_dir => {}
                 Compared::Version(versions) => {
                     let winning = self.tree.node(&change.path).map(|node| node.winning());
@@ -219,6 +230,9 @@ impl Space {
         self.join_folder(cx, ours);
         self.doubt_ignore_file();
         self.take_found(cx, ours, found)?;
+        for (change, value) in std::mem::take(&mut self.files.joining.documents) {
+            self.take_found_text(cx, change, value);
+        }
         if self.files.state == FolderState::Ready {
             if self.scans_again(cx) {
                 self.files.state = FolderState::Scanning;

@@ -100,6 +100,9 @@ pub(crate) struct Files {
     /// Paths that this device changed without the right to do so, and what the folder has there.
     /// The change stays until another version comes, or the user reverts it.
     pub(crate) refused: BTreeMap<RelPath, Totals>,
+
+    /// How many files of the space the folder lacks because of these changes.
+    altered: u64,
     /// Paths like those in `refused`, for which another version has come. The change is among the
     /// old versions.
     pub(crate) replaced: BTreeSet<RelPath>,
@@ -136,6 +139,7 @@ impl Files {
             stuck: BTreeSet::new(),
             begun: BTreeSet::new(),
             refused: BTreeMap::new(),
+            altered: 0,
             replaced: BTreeSet::new(),
             unwritten: BTreeSet::new(),
             notice: None,
@@ -246,10 +250,12 @@ impl Space {
                 cx.trouble(Trouble::Folder, Of::Space(self.id));
                 self.files.state = FolderState::Failed(why);
                 self.files.reopen_at = Some(cx.now + REOPEN_AFTER);
+                self.changed(cx.now);
             }
             FolderEvent::Dirty { scope } => self.tell_folder(cx, FolderCommand::Scan { scope }),
             FolderEvent::Scanned => {
                 self.files.edited.clear();
+                self.count_altered(cx.now);
                 self.files.noted_failure = None;
                 cx.healed(Trouble::Folder, Of::Space(self.id));
                 if self.files.state == FolderState::Scanning && !self.scans_again(cx) {

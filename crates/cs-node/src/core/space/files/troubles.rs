@@ -3,12 +3,16 @@
 
 use std::collections::BTreeSet;
 
+use std::time::Duration;
+
 use cs_identity::OpId;
 
 use crate::core::context::Context;
+
 use crate::core::space::files::tree::{Node, Totals};
-use crate::core::space::files::{Files, TROUBLE_RETRY};
+use crate::core::space::files::{Files, FolderState, TROUBLE_RETRY};
 use crate::core::space::{Fault, Space};
+use crate::folder::worker::may_hide_content;
 use crate::folder::{Content, FolderCommand, RelPath};
 
 impl Files {
@@ -26,6 +30,39 @@ impl Files {
 }
 
 impl Space {
+    /// Returns how many files this device knows of and could not give to another one.
+    pub(crate) fn files_lacking(&self) -> u64 {
+        let known = self.tree.totals().files;
+        match self.files.state {
+            FolderState::Failed(_) => known,
+            _ => known.min(self.tree.lacking().files + self.files.altered),
+        }
+    }
+
+    /// Counts the files that were changed or removed here without the right to do so.
+    pub(crate) fn count_altered(&mut self, now: Duration) {
+        let settled = self
+            .files
+            .refused
+            .keys()
+            .filter_map(|path| self.tree.node(path))
+            .filter(|node| node.is_settled());
+        let altered = settled.filter_map(Node::winner).map(|winner| Totals::of(&winner.content).files).sum();
+        if std::mem::replace(&mut self.files.altered, altered) != altered {
+            self.changed(now);
+        }
+    }
+
+    /// Returns the paths that may hold content which no operation describes. They cannot be read, or
+    /// their edit is not accepted yet.
+    pub(crate) fn unread_paths(&self) -> impl Iterator<Item = &RelPath> {
+        let is_unread = |(path, why): &(&RelPath, &String)| {
+            may_hide_content(why) && self.tree.node(path).is_none_or(Node::is_settled)
+        };
+        let troubled = self.files.troubles.iter().filter(is_unread).map(|(path, _)| path);
+        troubled.chain(&self.files.unwritten).chain(self.rendering.edits())
+    }
+
     /// Handles a path that the folder cannot read or update. It is tried again later.
     pub(crate) fn on_trouble(&mut self, cx: &mut Context, path: RelPath, why: String) {
         let has_nothing_left = self.tree.node(&path).is_some_and(Node::has_nothing_left);

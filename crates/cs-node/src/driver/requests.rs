@@ -1,0 +1,25 @@
+//! Hands the requests of clients to the core.
+
+use crate::api::Request;
+use crate::core::Input;
+use crate::driver::{Asked, Driver};
+
+impl Driver {
+    pub(super) fn on_asked(&mut self, (request, answer): Asked) {
+        if answer.is_closed() && !matches!(request, Request::Stop) {
+            // The client has given up on this answer, and may have sent another request.
+            return;
+        }
+        if let Request::Scan { space } = &request
+            && let Some(space) = self.core.find_ready(space.as_deref())
+        {
+            return self.folders.scan(&space, answer);
+        }
+        if matches!(request, Request::Net | Request::Health | Request::Doctor { .. }) {
+            self.look_at_network();
+        }
+        let id = self.number();
+        self.answers.insert(id, answer);
+        self.input(Input::Command { id, request });
+    }
+}
