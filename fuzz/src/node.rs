@@ -62,6 +62,8 @@ pub fn message_seeds() -> Vec<Vec<u8>> {
             abilities: Some(1),
             name: Some("laptop".into()),
             serves: Some(true),
+
+            is_spare: None,
         },
         Message::Open { space, credentials: vec![vec![3; 40].into()] },
         Message::Summary {

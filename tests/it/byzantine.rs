@@ -312,6 +312,7 @@ fn a_copied_disk_is_reported_and_stays_reported() {
         abilities: None,
         name: None,
         serves: None,
+        is_spare: None,
     };
     assert!(!cloned_by_doctor(&mut world, 0));
     assert!(world.inject(1, 0, hello.to_bytes()));

@@ -24,6 +24,8 @@ mod leaving;
 mod logs;
 mod machines;
 mod merging;
+
+mod neighbours;
 mod parts;
 mod pausing;
 mod purging;

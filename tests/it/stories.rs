@@ -22,7 +22,7 @@ pub(crate) fn file(world: &World, node: usize, name: &str) -> Option<Vec<u8>> {
 }
 
 /// Shares the folder of a node.
-fn share(world: &mut World, node: usize) -> Invited {
+pub(crate) fn share(world: &mut World, node: usize) -> Invited {
     let request = Request::Share {
         folder: "/d".into(),
         name: None,
@@ -34,13 +34,13 @@ fn share(world: &mut World, node: usize) -> Invited {
     invited
 }
 
-fn invite(world: &mut World, node: usize, access: Access) -> Invited {
+pub(crate) fn invite(world: &mut World, node: usize, access: Access) -> Invited {
     let request = Request::Invite { space: None, access, expires_s: 3_600, history: None };
     let Reply::Invited(invited) = world.ask(node, request).unwrap().unwrap() else { panic!("no invitation") };
     invited
 }
 
-fn join(ticket: String) -> Request {
+pub(crate) fn join(ticket: String) -> Request {
     Request::Join { ticket, folder: Some("/d".into()), limit_s: None }
 }
 

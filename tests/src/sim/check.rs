@@ -456,6 +456,8 @@ fn unrest(space: &api::Space, members: usize) -> Option<String> {
     if space.state != resting {
         return Some(format!("{:?}, {} files wanted", space.state, space.files_wanted));
     }
+    // In a large space, a device lists only those that it is meant to be connected to (NODE-39).
+    let others = if others < 16 { others } else { space.devices.len() as u64 };
     if space.connected != others || space.in_sync_with != others {
         return Some(format!(
             "of {others} others {} connected, {} in sync",

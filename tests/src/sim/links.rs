@@ -239,8 +239,9 @@ impl World {
 fn without_abilities(bytes: Vec<u8>) -> Vec<u8> {
     match Message::from_bytes(&bytes) {
         Ok(Message::Hello { version, addrs, tags, claim, heard, unix_ms, name, serves, .. }) => {
-            let abilities = None;
-            Message::Hello { version, addrs, tags, claim, heard, unix_ms, abilities, name, serves }.to_bytes()
+            let (abilities, is_spare) = (None, None);
+            Message::Hello { version, addrs, tags, claim, heard, unix_ms, abilities, name, serves, is_spare }
+                .to_bytes()
         }
         _ => bytes,
     }

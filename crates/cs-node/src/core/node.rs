@@ -67,6 +67,9 @@ pub(crate) struct Node {
     pub(crate) serving: Serving,
     pub(crate) health: Health,
     pub(crate) together: Together,
+
+    /// When neighbours are next chosen. `None` without a large space.
+    pub(crate) neighbours_at: Option<Duration>,
     pub(crate) limits: Limits,
     /// The number of statements when the list of wanted peers was last made.
     pub(crate) statements_seen: usize,
@@ -112,6 +115,7 @@ impl Node {
             serving: Serving::default(),
             health: Health::default(),
             together: Together::default(),
+            neighbours_at: None,
             statements_seen: 0,
             lost_statements,
             commit_retry_at: None,
@@ -297,6 +301,7 @@ impl Node {
             self.renew_limits();
         }
         self.on_health_timeout();
+        self.on_neighbours_timeout();
         self.on_together_timeout();
         self.end_gatherings();
         self.on_copying_timeout();
@@ -371,6 +376,7 @@ impl Node {
             .chain(self.copying.timeout())
             .chain(self.health.keep_at)
             .chain(self.together.timeout())
+            .chain(self.neighbours_at)
             .chain(self.limits.renew_at)
             .chain(self.pause_ends_at())
             .chain(self.gatherings.iter().map(|gathering| gathering.until))
@@ -416,6 +422,7 @@ impl Node {
                 wanted.extend(self.discovery.remembered(&self.cx));
             }
             self.discovery.want(&mut self.cx, wanted, circles);
+            self.order_neighbours();
             self.mind_role();
         }
         for found in self.discovery.drain(&mut self.cx) {

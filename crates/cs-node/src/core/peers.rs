@@ -19,6 +19,7 @@ use crate::core::commands::folder_problem;
 use crate::core::joining::invitations::Invitation;
 use crate::core::joining::{Joining, Means};
 use crate::core::network::serving::places;
+use crate::core::network::sparing::Need;
 use crate::core::node::Node;
 use crate::core::ports::{Event, Output, SessionId};
 use crate::core::space::keys::Keyring;
@@ -42,6 +43,7 @@ pub(crate) struct Peer {
     pub(crate) clock: Option<TheirClock>,
     /// The bytes that it has sent since they were last counted for `health`.
     pub(crate) received: u64,
+    pub(crate) need: Need,
 }
 
 impl Node {
@@ -57,7 +59,16 @@ impl Node {
         }
         self.peers.insert(
             peer,
-            Peer { session, addr, exporter, tags: Vec::new(), abilities: 0, clock: None, received: 0 },
+            Peer {
+                session,
+                addr,
+                exporter,
+                tags: Vec::new(),
+                abilities: 0,
+                clock: None,
+                received: 0,
+                need: Need::default(),
+            },
         );
         self.discovery.connected(&mut self.cx, peer, addr);
         self.cx.event(Event::PeerUp(peer));
@@ -112,7 +123,7 @@ impl Node {
 
     /// Sends a peer our addresses and the tags of our spaces. Members of a common space get more.
     pub(crate) fn say_hello(&mut self, peer: NodeId) {
-        let Some(Peer { session, exporter, .. }) = self.peers.get(&peer) else { return };
+        let Some(Peer { session, exporter, need, .. }) = self.peers.get(&peer) else { return };
         let tags = self.spaces.values().filter(|s| !s.paused).flat_map(|s| s.tag(exporter)).collect();
         let addrs = self.discovery.addrs.iter().take(MAX_ADDRS).copied().collect();
         let is_member = self.spaces.values().any(|space| space.is_member(&peer));
@@ -128,8 +139,19 @@ impl Node {
         );
         let name = self.cx.name.clone().filter(|_| is_member);
         let serves = (is_member && self.serves(&peer)).then_some(true);
-        let hello =
-            Message::Hello { version: VERSION, addrs, tags, claim, heard, unix_ms, abilities, name, serves };
+        let is_spare = need.is_spare_here.then_some(true);
+        let hello = Message::Hello {
+            version: VERSION,
+            addrs,
+            tags,
+            claim,
+            heard,
+            unix_ms,
+            abilities,
+            name,
+            serves,
+            is_spare,
+        };
         self.cx.send(*session, Lane::Control, &hello);
     }
 
@@ -194,9 +216,21 @@ impl Node {
 
     fn take_message(&mut self, peer: NodeId, message: Message) -> Result<(), Fault> {
         match message {
-            Message::Hello { version, addrs, tags, claim, heard, unix_ms, abilities, name, serves } => {
+            Message::Hello {
+                version,
+                addrs,
+                tags,
+                claim,
+                heard,
+                unix_ms,
+                abilities,
+                name,
+                serves,
+                is_spare,
+            } => {
                 if let Some(known) = self.peers.get_mut(&peer) {
                     known.abilities = abilities.unwrap_or(0);
+                    known.need.is_spare_there = is_spare == Some(true);
                 }
                 self.on_hello(peer, version, &addrs, &tags);
                 if self.spaces.values().any(|space| space.is_member(&peer)) {

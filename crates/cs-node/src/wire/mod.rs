@@ -133,6 +133,10 @@ pub enum Message {
         /// (NODE-23).
         #[n(8)]
         serves: Option<bool>,
+
+        /// Whether the sender does not need this session (NODE-39).
+        #[n(9)]
+        is_spare: Option<bool>,
     },
     /// Opens a space that both sides named, with the statements that prove the sender's rights
     /// (NODE-3).

@@ -81,6 +81,7 @@ fn messages() -> impl Strategy<Value = Message> {
                 Message::Hello {
                     name,
                     serves,
+                    is_spare: serves.map(|serves| !serves),
                     unix_ms,
                     abilities,
                     version,
@@ -187,6 +188,7 @@ fn lists_beyond_their_bound_or_of_broken_entries_are_refused() {
         abilities,
         name: None,
         serves: None,
+        is_spare: None,
     };
     assert_eq!(Message::from_bytes(&hello.to_bytes()), Err(DecodeError::TooMany));
 }

@@ -43,6 +43,9 @@ pub(crate) struct Together {
     /// The ID of this device's person, and the number of that person's devices if there are
     /// several.
     person: Option<(SpaceId, u64)>,
+
+    /// The devices of that person.
+    pub(crate) own_devices: BTreeSet<NodeId>,
     /// When the trees next follow the changes of connected devices.
     place_at: Option<Duration>,
 }
@@ -130,12 +133,19 @@ impl Node {
         let (person, mut own) = self.own_devices();
         let person = SpaceId::from_bytes(*person.as_bytes());
         self.together.person = (own.len() > 1).then_some((person, own.len() as u64));
+        self.together.own_devices.clone_from(&own);
         own.retain(|device| peers.values().any(|reporting| reporting.contains(device)));
         peers.insert(person, own);
         peers.retain(|_, peers| !peers.is_empty());
         self.together.trees.retain(|id, _| peers.contains_key(id));
         for (id, peers) in peers {
-            let place = Place::of(me, &peers, &hubs);
+            // In a large space, only the anchor is connected to all devices.
+            let anchor = self
+                .spaces
+                .get(&id)
+                .and_then(|space| space.neighbours.anchor)
+                .map(|anchor| BTreeSet::from([anchor]));
+            let place = Place::of(me, &peers, anchor.as_ref().unwrap_or(&hubs));
             let new = || new_tree(self.cx.unix_ms(), me, now, self.cx.random());
             let tree = self.together.trees.entry(id).or_insert_with(new);
             let gone: Vec<NodeId> =

@@ -30,6 +30,9 @@ const MAX_BYTES: u64 = three_way::MAX_SIZE as u64;
 /// How long a question waits for devices that are receiving content themselves.
 const NEWS: Duration = Duration::from_secs(5);
 
+/// How long it waits in a large space, in which all devices must be dialled first.
+const DIAL_ALL: Duration = Duration::from_secs(15);
+
 /// A question that waits for contents.
 #[derive(Debug)]
 pub(crate) struct Question {
@@ -96,6 +99,13 @@ fn compared(mut difference: Difference, rule: Rule, from: &[u8], to: &[u8]) -> R
         difference.places = places.map(|(place, from, to)| DifferentPlace::new(place, from, to)).collect();
     }
     Reply::Difference(Box::new(difference))
+}
+
+impl super::Merging {
+    /// Whether a question waits for content that no connected device has.
+    pub(crate) fn has_lost_question(&self) -> bool {
+        self.questions.iter().any(|question| question.lost_at.is_some())
+    }
 }
 
 impl Space {
@@ -215,7 +225,13 @@ impl Space {
         }
         // Another device may be receiving the content just now.
         let receives = |link: &Link| link.theirs.is_some_and(|theirs| theirs.pending > 0);
-        let patience = if self.links.values().any(receives) { NEWS } else { Duration::ZERO };
+        let patience = if self.neighbours.is_large() {
+            DIAL_ALL
+        } else if self.links.values().any(receives) {
+            NEWS
+        } else {
+            Duration::ZERO
+        };
         for mut question in std::mem::take(&mut self.merging.questions) {
             let is_lost = self.is_lost(&question.reading);
             question.lost_at = is_lost.then(|| question.lost_at.unwrap_or(cx.now + patience));

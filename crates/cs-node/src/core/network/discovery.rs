@@ -99,6 +99,9 @@ pub(crate) struct Discovery {
     known: BTreeMap<NodeId, Known>,
     pub(crate) connected: BTreeSet<NodeId>,
     wanted: BTreeSet<NodeId>,
+
+    /// The members of large spaces that are not dialled (NODE-39).
+    pub(crate) distant: BTreeSet<NodeId>,
     /// The members of each space. Only members of a common space may learn of each other.
     circles: Vec<BTreeSet<NodeId>>,
     pub(crate) hubs: Hubs,
@@ -160,6 +163,7 @@ impl Discovery {
             asked: Asked::default(),
             connected: BTreeSet::new(),
             wanted: BTreeSet::new(),
+            distant: BTreeSet::new(),
             circles: Vec::new(),
             hubs,
             public,
@@ -374,14 +378,11 @@ impl Discovery {
         cx.push(Output::Dial { peer, addrs, via });
     }
 
-    /// Returns the peers that must be connected and are not: members of spaces, and hubs of this
-    /// node.
     fn sought(&self) -> impl Iterator<Item = NodeId> {
-        let homes = self.hubs.homes().map(|hub| hub.id).filter(|hub| !self.wanted.contains(hub));
-        self.wanted
-            .difference(&self.connected)
-            .copied()
-            .chain(homes.filter(|hub| !self.connected.contains(hub)))
+        let is_near = |id: &NodeId| self.wanted.contains(id) && !self.distant.contains(id);
+        let homes = self.hubs.homes().map(|hub| hub.id).filter(move |hub| !is_near(hub));
+        let near = self.wanted.difference(&self.distant).copied();
+        near.chain(homes).filter(|id| !self.connected.contains(id))
     }
 
     /// Returns the peers that are being dialled, or should be.

@@ -21,6 +21,8 @@ pub(crate) mod public_hubs;
 pub(crate) mod relays;
 pub(crate) mod serving;
 
+pub(crate) mod sparing;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -23,7 +23,7 @@ impl Space {
         // Two devices may have the same name.
         let mut missed = BTreeSet::new();
         let mut devices = 0;
-        for device in self.other_devices() {
+        for device in self.other_devices().filter(|id| !self.is_out_of_sight(id)) {
             devices += 1;
             let name = cx.called(&device);
             match (holders.get(&device), self.links.get(&device)) {

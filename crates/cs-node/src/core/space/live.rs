@@ -180,8 +180,10 @@ impl Space {
                 GossipOutput::Event(GossipEvent::Shunned { peer }) => {
                     cx.event(Event::GossipIgnored { peer });
                 }
-                // The node keeps a session with every member that it can reach, whatever the gossip
-                // machine wants.
+                // The node chooses its sessions itself. Gossip must use the links that exist.
+                GossipOutput::Connect { peer } if self.is_out_of_sight(&peer) => {
+                    let _ = self.gossip.handle_input(cx.now, GossipInput::PeerDown { peer });
+                }
                 GossipOutput::Connect { .. } | GossipOutput::Disconnect { .. } | GossipOutput::Event(_) => {}
             }
         }

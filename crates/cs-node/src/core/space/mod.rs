@@ -7,6 +7,8 @@
 //!   something that they name. `body` is the content of an operation.
 //! - **Agreement with peers**: `live` spreads new changes by gossip. `sync` finds what either side
 //!   lacks. `link` has the state of one connected peer, and `seen` the last state of each member.
+
+//!   `neighbours` chooses the peers in a large space.
 //! - **Own edits**: `writing` signs them. `drafts` keeps them while this device may not sign.
 //! - **Rights and keys**: `members`, `keys`. `ending` has the access that ends by itself.
 //! - **Keys that are used on two machines**: `logs` finds forked logs, `forks` rescues their
@@ -39,6 +41,8 @@ mod orphans;
 mod past;
 pub(crate) mod report;
 mod seen;
+
+mod neighbours;
 mod settings;
 mod spare_keys;
 mod statements;
@@ -79,6 +83,8 @@ use crate::core::space::keys::Keyring;
 use crate::core::space::logs::Logs;
 use crate::core::space::orphans::Orphans;
 use crate::core::space::seen::Seen;
+
+use crate::core::space::neighbours::Neighbours;
 use crate::core::space::spare_keys::SpareKeys;
 use crate::core::space::waiting::Waiting;
 use crate::wire::Message;
@@ -154,6 +160,7 @@ pub(crate) struct Space {
     spare_keys: SpareKeys,
     /// The last summary of each member. It stays when the member disconnects.
     pub(crate) seen: Seen,
+    pub(crate) neighbours: Neighbours,
     gossip: Gossip,
     control: reconcile::Index,
     operations: reconcile::Index,
@@ -218,6 +225,7 @@ impl Space {
             vouching: Vouching::default(),
             spare_keys: SpareKeys::default(),
             seen: Seen::default(),
+            neighbours: Neighbours::default(),
             gossip,
             control: reconcile::Index::default(),
             operations: reconcile::Index::default(),

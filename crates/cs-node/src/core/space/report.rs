@@ -132,7 +132,7 @@ impl Space {
     /// Returns what each other member has by its last summary. Those that lack something come
     /// first.
     pub(crate) fn devices(&self, cx: &Context) -> Vec<api::DeviceHolding> {
-        let readers = self.other_devices();
+        let readers = self.other_devices().filter(|id| !self.is_out_of_sight(id));
         let mut devices: Vec<api::DeviceHolding> = readers.map(|node| self.device(cx, &node)).collect();
         devices.sort_by_key(|device| device.complete);
         devices
@@ -159,7 +159,11 @@ impl Space {
             complete: self.drafts.len() == 0 && theirs.is_some_and(|theirs| theirs.is_complete(&mine)),
             files: holding.map(|holding| holding.files),
             known: holding.map(|holding| holding.known),
-            trouble: holding.and_then(|holding| trouble(holding.trouble)).map(str::to_owned),
+            trouble: self
+                .is_out_of_sight(node)
+                .then_some("syncs through other devices")
+                .or_else(|| trouble(holding?.trouble))
+                .map(str::to_owned),
             seen_unix_ms: if link.is_some() { Some(cx.unix_ms()) } else { seen.map(|seen| seen.unix_ms) },
         }
     }

@@ -1,0 +1,102 @@
+//! In a large space each device has few sessions, and still gets everything (NODE-39).
+
+use std::time::Duration;
+
+use cs_node::api::{Access, Reply, Request};
+use cs_tests::sim::{Weather, World};
+
+use crate::stories::{file, invite, join, put, share};
+
+const SECOND: Duration = Duration::from_secs(1);
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// Returns a space of 24 devices, or of `COSYNC_MEMBERS`. Device 0 manages it.
+fn large(seed: u64) -> World {
+    let devices = std::env::var("COSYNC_MEMBERS").map_or(24, |number| number.parse().unwrap());
+    let mut world = World::new(seed, devices, Weather::default());
+    world.run_for(3 * SECOND).unwrap();
+    put(&mut world, 0, "films/first", b"hello");
+    share(&mut world, 0);
+    for node in 1..devices {
+        let invited = invite(&mut world, 0, Access::Write);
+        world.ask(node, join(invited.invitation)).unwrap().unwrap();
+    }
+    world.run_for(2 * MINUTE).unwrap();
+    world
+}
+
+/// Returns the devices that are connected to this one.
+fn peers(world: &mut World, node: usize) -> Vec<usize> {
+    let Some(Ok(Reply::Status(status))) = world.ask_now(node, Request::Status) else { panic!("no answer") };
+    (0..world.len())
+        .filter(|other| status.peers.iter().any(|peer| peer.node == world.id(*other).to_string()))
+        .collect()
+}
+
+fn assert_few_sessions(world: &mut World) {
+    for node in 1..world.len() {
+        let peers = peers(world, node);
+        assert!(peers.len() <= 7, "n{node}: {peers:?}");
+    }
+}
+
+/// Writes a file, and waits until all running devices have it.
+fn spread(world: &mut World, author: usize, name: &str, limit: Duration) {
+    put(world, author, name, name.as_bytes());
+    let begun = world.now();
+    while let Some(node) =
+        (0..world.len()).find(|node| world.is_up(*node) && file(world, *node, name).is_none())
+    {
+        assert!(world.now() < begun + limit, "n{node} lacks {name}");
+        world.run_for(SECOND / 20).unwrap();
+    }
+    println!("{name} is everywhere after {:?}", world.now() - begun);
+}
+
+#[test]
+fn edits_and_health_pass_through_neighbours() {
+    let mut world = large(1);
+    (0..10).for_each(|author| spread(&mut world, author, &format!("by {author}"), 5 * SECOND));
+    world.run_for(2 * MINUTE).unwrap();
+    assert_few_sessions(&mut world);
+    let Some(Ok(Reply::HealthOfAll { spaces })) = world.ask_now(5, Request::HealthOfAll) else {
+        panic!("no answer")
+    };
+    assert_eq!(spaces[0].covered, world.len() as u64);
+}
+
+#[test]
+fn devices_find_each_other_when_all_their_neighbours_fail() {
+    let mut world = large(2);
+    let gone = [peers(&mut world, 1), peers(&mut world, 2)].concat();
+    let gone: Vec<usize> = (0..world.len()).filter(|node| gone.contains(node) && *node != 1).collect();
+    gone.iter().for_each(|node| world.cut_power(*node));
+    spread(&mut world, 1, "alone", 2 * MINUTE);
+    gone.iter().for_each(|node| world.start_after(*node, SECOND));
+    world.run_for(3 * MINUTE).unwrap();
+    spread(&mut world, 1, "together", 5 * SECOND);
+    assert_few_sessions(&mut world);
+}
+
+#[test]
+fn content_that_no_neighbour_keeps_is_fetched_from_a_distant_device() {
+    let mut world = large(3);
+    let near = peers(&mut world, 1);
+    let distant: Vec<usize> = (2..world.len()).filter(|node| !near.contains(node)).collect();
+    for node in (0..world.len()).filter(|node| ![1, distant[0]].contains(node)) {
+        world.ask(node, Request::Skip { space: None, paths: vec!["films".into()] }).unwrap().unwrap();
+    }
+    put(&mut world, 1, "films/new", b"a film");
+    world.run_for(MINUTE / 2).unwrap();
+    assert!(file(&world, distant[0], "films/new").is_some());
+    world.run_for(MINUTE).unwrap();
+    world.kill(distant[0]);
+    let reader = *distant.iter().rev().find(|node| !peers(&mut world, 1).contains(node)).unwrap();
+    world
+        .ask(reader, Request::Content { space: None, path: "films/new".into(), version: None })
+        .unwrap()
+        .unwrap();
+    world.start_after(distant[0], SECOND);
+    world.run_for(2 * MINUTE).unwrap();
+    assert_few_sessions(&mut world);
+}
