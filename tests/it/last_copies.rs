@@ -11,7 +11,7 @@ use crate::keeper_swarms::objects;
 use crate::keeping::{content, safety, world_with};
 use crate::set_back::join_with;
 
-use crate::stories::{file, path, put, world_of};
+use crate::stories::{file, invite, path, put, world_of};
 
 const WHILE: Duration = Duration::from_secs(20);
 
@@ -40,10 +40,11 @@ fn a_device_that_is_away_does_not_count_for_one_that_leaves() {
 fn a_reader_that_has_just_removed_a_file_does_not_count_for_a_device_that_leaves() {
     let (mut world, _) = world_of(2, &[Access::Write, Access::Read]);
     world.kill(0);
+    put(&mut world, 1, "film", &content(1, 9_000));
     world.run_for(4 * WHILE).unwrap();
-    remove(&mut world, 2, "a/first");
+    remove(&mut world, 2, "film");
     assert!(!leaves(&mut world, 1));
-    assert!(file(&world, 1, "a/first").is_some());
+    assert!(file(&world, 1, "film").is_some());
 }
 
 #[test]
@@ -127,4 +128,37 @@ fn the_choice_at_a_join_also_holds_for_files_of_documents() {
             }
         }
     }
+}
+
+#[test]
+fn ignored_files_are_not_shared_by_a_device_that_keeps_a_part_or_frees_or_leaves() {
+    let (mut world, _) = world_of(8, &[]);
+    world.add_machine();
+    world.run_for(WHILE).unwrap();
+    let (ticket, only) = (invite(&mut world, 0, Access::Write).invitation, vec!["a".into()]);
+    let join = Request::JoinWith {
+        ticket,
+        folder: "/d".into(),
+        limit_s: None,
+        ours: Ours::Keep,
+        only,
+        listed: false,
+    };
+    world.ask(1, join).unwrap().unwrap();
+    world.run_for(WHILE).unwrap();
+    put(&mut world, 0, ".cosyncignore", b"*.key\n");
+    world.run_for(WHILE).unwrap();
+    let operations = world.spaces(0)[0].operations;
+    put(&mut world, 1, "a/secret.key", b"private");
+    world
+        .ask(1, Request::Free { space: None, paths: vec![".cosyncignore".into()], copies: 1 })
+        .unwrap()
+        .unwrap();
+    put(&mut world, 1, "a/other.key", b"private");
+    world.run_for(WHILE).unwrap();
+    world.ask(1, Request::LeaveEmpty { space: None }).unwrap().unwrap();
+    put(&mut world, 1, "a/last.key", b"private");
+    world.run_for(WHILE).unwrap();
+    assert!(world.spaces(1).is_empty());
+    assert_eq!(world.spaces(0)[0].operations, operations);
 }

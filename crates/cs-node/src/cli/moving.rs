@@ -187,7 +187,7 @@ pub(crate) async fn leave(
     if old > 0 {
         let versions = count(old, "old version stays", "old versions stay");
         message.push_str(&format!(
-            ". {versions} in {dir}/{RESERVED}/{KEPT}, since no other device may have them. The file `list` \
+            ". {versions} in {dir}/{RESERVED}/{KEPT}, since other devices may lack old versions. The file `list` \
              there names them. Delete that directory if you do not need them"
         ));
     }

@@ -126,11 +126,14 @@ impl Space {
             let side = self.tree.node(path)?.losers().find(|side| !self.links.contains_key(&side.author))?;
             Some((path, Totals::of(&side.content)))
         });
-        let others = self
-            .unread_paths()
-            .chain(self.held_deletions())
-            .map(|path| (path, Totals { files: 1, bytes: 0 }));
-        others.chain(refused).chain(drafts).chain(lost).filter(|(_, size)| size.files > 0).collect()
+        let unread = self.unread_paths().map(|path| (path, Totals { files: 1, bytes: 0 }));
+        unread
+            .chain(self.held_contents())
+            .chain(refused)
+            .chain(drafts)
+            .chain(lost)
+            .filter(|(_, size)| size.files > 0)
+            .collect()
     }
 
     /// Returns how many files the other device with the most content lacks. `None` if no other

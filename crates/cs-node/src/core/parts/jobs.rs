@@ -15,6 +15,7 @@ use crate::core::parts::Parts;
 use crate::core::parts::freeing::File;
 use crate::core::ports::{CommandId, Output};
 use crate::core::space::Space;
+use crate::core::space::files::ignoring::is_ignore_file;
 use crate::core::space::files::tree::Node;
 use crate::core::space::report::show;
 use crate::folder::{Content, RelPath};
@@ -126,7 +127,8 @@ impl Space {
             self.render_documents(cx);
         }
         if let Some(job) = self.freeing.jobs.0.front_mut() {
-            (job.parts, job.left) = (Some((before, after)), paths.into_iter().collect());
+            let (last, others): (Vec<_>, Vec<_>) = paths.into_iter().partition(is_ignore_file);
+            (job.parts, job.left) = (Some((before, after)), others.into_iter().chain(last).collect());
         }
         true
     }
@@ -139,9 +141,21 @@ impl Space {
             if self.freeing.files.len() >= AT_ONCE || bytes >= BYTES_AT_ONCE {
                 return goes_on;
             }
-            let next = self.freeing.jobs.0.front_mut().and_then(|job| job.left.pop_front());
-            let Some(path) = next else { return goes_on };
+            let is_last = self.freeing.files.is_empty();
+            let Some(job) = self.freeing.jobs.0.front_mut() else { return goes_on };
+            let Some(path) = job.left.pop_front_if(|path| is_last || !is_ignore_file(path)) else {
+                return goes_on;
+            };
             goes_on = true;
+            // The ignore file goes only when it is certain that this device leaves.
+            if is_ignore_file(&path) && !(matches!(job.goal, Goal::Leave) && job.freed.is_safe()) {
+                self.freeing.jobs.note_stays(
+                    &path,
+                    "without it, ignored files would be shared".to_owned(),
+                    false,
+                );
+                continue;
+            }
             match self.freeable(&path) {
                 Ok(None) => {}
                 Ok(Some((version, content))) => {

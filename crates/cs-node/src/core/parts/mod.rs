@@ -35,6 +35,7 @@ pub(crate) use crate::core::parts::promises::Promises;
 
 use crate::core::context::Context;
 use crate::core::space::Space;
+use crate::core::space::files::ignoring::is_ignore_file;
 use crate::folder::{RelPath, is_within};
 
 /// The most bytes of all paths together. They fit into one fact of the store, with room to spare.
@@ -67,8 +68,12 @@ impl Parts {
         }
     }
 
-    /// Whether this device keeps a path. It also keeps the directories above a kept path.
+    /// Whether this device keeps a path. It also keeps the directories above a kept path, and the
+    /// ignore file: without that, it would share the files that the space ignores.
     pub(crate) fn keeps(&self, path: &RelPath) -> bool {
+        if is_ignore_file(path) && self.0.values().any(|is_kept| *is_kept) {
+            return true;
+        }
         self.0.is_empty() || self.rule(path).1 || self.below(path.as_bytes()).any(|(_, is_kept)| is_kept)
     }
 

@@ -28,6 +28,7 @@ use crate::core::space::deletions::doomed::{Doomed, Sorted};
 use crate::core::space::deletions::guard::{Amount, Guard, PATIENCE, QUIET, Verdict};
 use crate::core::space::deletions::together::whole;
 use crate::core::space::files::tree::Head;
+use crate::core::space::files::tree::Totals;
 use crate::core::space::report::show;
 use crate::core::space::{Fault, FolderState, Space};
 use crate::folder::{Content, FileVersion, RelPath};
@@ -147,6 +148,13 @@ impl Space {
     /// Returns the deletions that wait for a person.
     pub(crate) fn held_deletions(&self) -> impl Iterator<Item = &RelPath> {
         self.files.deletions.held.iter().filter(|path| self.tree.unsettled().contains(*path))
+    }
+
+    /// Returns these paths with the size of what the folder holds there.
+    pub(crate) fn held_contents(&self) -> impl Iterator<Item = (&RelPath, Totals)> {
+        self.held_deletions().filter_map(|path| {
+            Some((path, Totals::of(self.files.deletions.doomed.get(path)?.content.as_ref()?)))
+        })
     }
 
     /// Loads the state of the last run.

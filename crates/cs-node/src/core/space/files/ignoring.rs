@@ -28,7 +28,7 @@ pub(crate) struct IgnoreFile {
     tries: u8,
 }
 
-fn is_ignore_file(path: &RelPath) -> bool {
+pub(crate) fn is_ignore_file(path: &RelPath) -> bool {
     path.as_bytes() == IGNORE_FILE.as_bytes()
 }
 

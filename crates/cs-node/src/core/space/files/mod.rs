@@ -13,7 +13,7 @@ mod access;
 mod asking;
 pub(crate) mod comparison;
 pub(crate) mod fetch;
-mod ignoring;
+pub(crate) mod ignoring;
 pub(crate) mod made;
 pub(crate) mod reader;
 mod serving;
@@ -377,6 +377,12 @@ impl Space {
         cx: &mut Context,
         changes: Vec<LocalChange>,
     ) -> Result<(), Fault> {
+        if self.freeing.jobs.is_leaving() || self.ends_at.is_some() {
+            // Nobody could fetch these files, and the ignore file may be gone already.
+            changes.iter().for_each(|change| self.read_again(cx, &change.path));
+            return Ok(());
+        }
+
         if let Some(ours) = self.files.joining.ours {
             return self.take_found(cx, ours, changes);
         }
