@@ -312,7 +312,7 @@ impl Endpoint {
     /// `limit`. With more than 32 connections, a new session has a limit of 0.2 s and four round
     /// trips. `None`, the default, parks no sessions.
     ///
-    /// A parked session has no connection, and takes less than 1 kB. It keeps its ID and its channel
+    /// A parked session has no connection, and takes about 1 kB. It keeps its ID and its channel
     /// binding, and parking causes no event. When either side uses the session, it connects again.
     /// That delays the first message by one round trip from the dialler, or by two from this side.
     pub fn park_idle(&self, limit: Option<Duration>) {
