@@ -3,12 +3,14 @@
 //! The hub and its clients are real endpoints with the default timers, in processes of their own.
 //! At the end, the hub sends a message to each client, and waits for the answer.
 
+use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use cs_identity::NodeId;
 use cs_peers::{Better, Row, cpu_time};
-use cs_transport::net::{Endpoint, Event, Events, Lane, SessionId};
+use cs_transport::net::{Endpoint, Event, Events, Lane, SessionEnd, SessionId};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::idle::resident;
@@ -39,30 +41,27 @@ pub(crate) fn run() {
 
 pub(crate) fn hub() {
     runtime().block_on(async {
-        let (hub, mut events) = ours::node(|_| {}).await;
+        let (hub, events) = ours::node(|_| {}).await;
         hub.park_idle(Some(PARK_AFTER));
         let empty = resident() as f64;
         let arguments = [hub.local_addrs()[0].to_string(), hub.node_id().to_string()];
         let groups = std::thread::spawn(move || [(); PEERS / GROUP].map(|()| start_group(&arguments)));
-        let mut sessions = Vec::new();
-        while sessions.len() < PEERS {
-            if let Event::Up { session, .. } = next(&mut events).await {
-                sessions.push(session);
-            }
-        }
-        while !sessions.iter().all(|session| hub.is_parked(*session)) {
-            pass(&mut events, Duration::from_secs(1)).await;
+        let mut clients = Clients { events, sessions: BTreeMap::new(), dialled: 0 };
+        while clients.sessions.values().filter(|session| hub.is_parked(**session)).count() + clients.dialled
+            < PEERS
+        {
+            pass(&mut clients, Duration::from_secs(1)).await;
         }
         let before = cpu_time();
-        pass(&mut events, IDLE).await;
+        pass(&mut clients, IDLE).await;
         let (load, full) = ((cpu_time() - before).div_duration_f64(IDLE), resident() as f64);
         let row = |metric, unit, value| Row::new("10,000 parked peers", metric, unit, Better::Less, value);
         Row { goal: Some(20.0), ..row("resident memory above an empty hub", "MB", (full - empty) / 1e6) }
             .print();
         Row { goal: Some(5.0), ..row("CPU of the hub", "% of a core", load * 100.0) }.print();
         let mut times = Vec::new();
-        for session in sessions {
-            times.push(echo(&hub, &mut events, session).await.as_secs_f64() * 1e3);
+        for session in clients.sessions.clone().into_values() {
+            times.push(echo(&hub, &mut clients, session).await.as_secs_f64() * 1e3);
             hub.close(session, 0);
         }
         row("message to a peer and its answer", "ms", median(times)).print();
@@ -73,28 +72,48 @@ pub(crate) fn hub() {
     });
 }
 
-/// Returns the next event. No session may end by itself.
-async fn next(events: &mut Events) -> Event {
-    let event = events.recv().await.expect("the endpoint lives");
-    if let Event::Down { why, .. } = event {
-        assert_eq!(why, cs_transport::net::SessionEnd::ClosedHere(0));
-    }
-    event
+/// The events of the hub, and its session with each client.
+struct Clients {
+    events: Events,
+    sessions: BTreeMap<NodeId, SessionId>,
+    /// Sessions that the hub dialled. They are never parked.
+    dialled: usize,
 }
 
-async fn pass(events: &mut Events, time: Duration) {
+impl Clients {
+    /// Returns the next event. On a busy machine, a client with a connection can be silent for
+    /// seconds. The hub then dials it (TP-50). No session may end in any other way.
+    async fn next(&mut self) -> Event {
+        let event = self.events.recv().await.expect("the endpoint lives");
+        match event {
+            Event::Up { peer, dialled: Some(_), session, .. } => {
+                eprintln!("the hub has dialled the silent client {peer}");
+                self.sessions.insert(peer, session);
+                self.dialled += 1;
+            }
+            Event::Up { peer, session, .. } => _ = self.sessions.insert(peer, session),
+            Event::Down { why, .. } => {
+                assert!(matches!(why, SessionEnd::ClosedHere(_) | SessionEnd::Replaced), "{why:?}")
+            }
+            _ => {}
+        }
+        event
+    }
+}
+
+async fn pass(clients: &mut Clients, time: Duration) {
     let _ = timeout(time, async {
         loop {
-            next(events).await;
+            clients.next().await;
         }
     })
     .await;
 }
 
-async fn echo(hub: &Endpoint, events: &mut Events, session: SessionId) -> Duration {
+async fn echo(hub: &Endpoint, clients: &mut Clients, session: SessionId) -> Duration {
     let began = Instant::now();
     hub.send(session, Lane::Urgent, "hello".into()).expect("the session lives");
-    while !matches!(next(events).await, Event::Message { session: from, .. } if from == session) {}
+    while !matches!(clients.next().await, Event::Message { session: from, .. } if from == session) {}
     began.elapsed()
 }
 
