@@ -7,9 +7,10 @@
 //! adds a tenth to the round trip.
 //!
 //! *Death.* If packets were sent, and nothing is heard for a round trip and 40 ms, the path is
-//! probed. If nothing is heard for as long again, it is dead. The only path is never closed.
+//! probed. If the probe gets no answer within the same time, the path is dead. The only path is
+//! never closed.
 //!
-//! The peer acknowledges packets on the path that it uses. So a path that stands by counts as dead
+//! The peer acknowledges packets on the path that it uses. So a standby path counts as dead
 //! only if something was heard on the path in use since the probe.
 //!
 //! Data in flight on a dead path is sent again after both sides have closed it, and three probe
@@ -29,7 +30,7 @@ const FLOOR: Duration = Duration::from_millis(40);
 const GAIN: Duration = Duration::from_millis(10);
 /// It must have been faster for this long, so that a single measurement changes nothing.
 const STEADY: Duration = Duration::from_secs(1);
-/// A direct path that loses more of 1,000 packets than this counts as relayed.
+/// A direct path counts as relayed above this loss, in packets per 1,000.
 const LOSSY_PERMILLE: u32 = 200;
 /// Weight of a new measurement of loss, in eighths.
 const LOSS_WEIGHT: u32 = 2;

@@ -56,6 +56,19 @@ const FAREWELL: Duration = Duration::from_secs(1);
 
 /// A node on the network. Clones are cheap and share its sessions. Dropping the last one closes all
 /// sessions.
+///
+/// ```no_run
+/// use cs_transport::net::{Endpoint, EndpointConfig, Event, Lane};
+///
+/// # async fn example(secret: cs_identity::SecretKey) -> Result<(), Box<dyn std::error::Error>> {
+/// let (endpoint, mut events) = Endpoint::bind(EndpointConfig::new(secret)).await?;
+/// while let Some(event) = events.recv().await {
+///     if let Event::Up { session, .. } = event {
+///         endpoint.send(session, Lane::Urgent, "hello".into())?;
+///     }
+/// }
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Endpoint(Arc<Handle>);
 

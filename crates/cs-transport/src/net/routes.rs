@@ -63,7 +63,8 @@ struct Way {
     relay: Option<SocketAddr>,
 }
 
-/// Notifies the monitor of a path that something was sent on it, once after each [`SendAlert::arm`].
+/// Notifies the monitor of a path that something was sent on it, once after each
+/// [`SendAlert::arm`].
 #[derive(Debug, Default)]
 pub(crate) struct SendAlert {
     is_armed: AtomicBool,

@@ -20,3 +20,9 @@ mod tls;
 mod turn;
 mod vectors;
 mod world;
+
+/// Reports that a test could not run here. The harness would hide a `println!` of a test that passes.
+fn skip(why: &str) {
+    use std::io::Write;
+    let _ = writeln!(std::io::stdout(), "\nskipped: {why}");
+}

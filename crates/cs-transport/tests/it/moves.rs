@@ -43,7 +43,7 @@ async fn a_session_continues_when_the_port_of_its_dialler_changes() {
     assert_eq!(node.message().await.1, "same session");
 }
 
-/// A router before a node that others dial. Its outside address can change.
+/// A router in front of a node that others dial. Its outside address can change.
 struct Router {
     outside: SocketAddr,
     renumber: mpsc::Sender<()>,

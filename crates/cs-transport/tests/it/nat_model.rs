@@ -9,7 +9,7 @@ use cs_transport::wire::{Candidate, CandidateSource, NatHint};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-/// The kind of a router, as in lab/README.md. `Public` has no NAT.
+/// The kind of a router, as in tests/README.md. `Public` has no NAT.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Public,

@@ -312,7 +312,7 @@ impl Apart {
         let six = SocketAddr::from(([0u16, 0, 0, 0, 0, 0, 0, 1], 0));
         let four = SocketAddr::from(([127, 0, 0, 1], 0));
         if std::net::UdpSocket::bind(six).is_err() {
-            println!("no IPv6 on this machine: nothing to check");
+            crate::skip("no IPv6 on this machine");
             return None;
         }
         let mut hub = Node::with(seed, |config| {

@@ -438,7 +438,7 @@ async fn one_endpoint_serves_both_address_families() {
         config.listen = vec![([127, 0, 0, 1], 0).into(), ([0, 0, 0, 0, 0, 0, 0, 1u16], 0).into()];
     };
     let Ok(_) = std::net::UdpSocket::bind("[::1]:0") else {
-        println!("no IPv6 on this machine: nothing to check");
+        crate::skip("no IPv6 on this machine");
         return;
     };
     let (mut one, mut two) = (Node::with(1, both).await, Node::with(2, both).await);
@@ -537,7 +537,7 @@ async fn nodes_on_one_link_find_each_other_by_mdns() {
     let (Ok(mut listener), Ok(announcer)) =
         (LanDiscovery::start(one, None, &[]), LanDiscovery::start(two, Some(4242), &[("role", "test")]))
     else {
-        println!("no mDNS on this machine: nothing to check");
+        crate::skip("no mDNS on this machine");
         return;
     };
     let found = async {
@@ -549,7 +549,7 @@ async fn nodes_on_one_link_find_each_other_by_mdns() {
         }
     };
     let Ok((addrs, txt)) = tokio::time::timeout(PATIENCE / 4, found).await else {
-        println!("multicast does not pass on this machine: nothing to check");
+        crate::skip("multicast does not pass on this machine");
         return;
     };
     assert!(!addrs.is_empty() && addrs.iter().all(|addr| addr.port() == 4242), "{addrs:?}");
