@@ -14,6 +14,9 @@ const PACKAGE: &str = "cs-node";
 /// The arguments that build its program.
 const PROGRAM: [&str; 5] = ["build", "--package", PACKAGE, "--bin", "cosync"];
 
+/// The same with the features that tests and examples turn on, so that nothing is built again.
+const AS_TESTED: [&str; 5] = ["build", "--workspace", "--examples", "--bin", "cosync"];
+
 /// The shells, with the names of the files from which they read completions.
 const COMPLETIONS: [(&str, &str); 3] = [("bash", "cosync"), ("zsh", "_cosync"), ("fish", "cosync.fish")];
 
@@ -30,7 +33,8 @@ pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> Result<(), Fai
             "needs cargo-deb and dpkg: `cargo install cargo-deb --locked`, on a system that has dpkg",
         ));
     }
-    process::must(cargo().args(PROGRAM).args(["--profile", profile]))?;
+    let build = if profile == "release" { PROGRAM } else { AS_TESTED };
+    process::must(cargo().args(build).args(["--profile", profile]))?;
     write_papers(&workspace.target.join(dir))?;
     let package = workspace.target.join("debian/cosync.deb");
     let make = ["--package", PACKAGE, "--profile", profile, "--no-build", "--output"];
