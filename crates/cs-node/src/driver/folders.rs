@@ -203,14 +203,11 @@ fn serve(
     news: &NewsSender,
 ) {
     let mut reporter = Reporter { space: opening.space, news, held: Vec::new(), clients: Vec::new() };
-    let mut folder = match open(home, opening) {
+    let mut folder = match open(home, opening).and_then(|mut folder| folder.keep_bases().map(|()| folder)) {
         Ok(folder) => folder,
         Err(error) => return reporter.report(opening_failed(&opening.dir, error)),
     };
     folder.set_kept_limit(kept_limit);
-    if let Err(error) = folder.keep_bases() {
-        return reporter.report(opening_failed(&opening.dir, error));
-    }
     let mut agent = Agent::new(folder, &mut |event| reporter.report(event));
     reporter.release(&mut agent);
     let see = move |dirty| drop(own.send(Told::Seen(dirty)));
@@ -237,11 +234,7 @@ fn serve(
         let worked = agent.step(unix_ms(), &mut |event| reporter.report(event));
         drop(turn);
         reporter.release(&mut agent);
-        let purged = agent.take_purged();
-        if !purged.is_empty() {
-            // There is no receiver when the node ends.
-            let _ = news.blocking_send((opening.space, News::Purged(purged)));
-        }
+
         if worked {
             continue;
         }
@@ -328,7 +321,7 @@ struct Reporter<'a> {
 impl Reporter<'_> {
     fn report(&mut self, event: FolderEvent) {
         if self.held.is_empty() && !matches!(event, FolderEvent::Changed { .. }) {
-            self.send(event, Vec::new());
+            self.send(News::Event(event, Vec::new()));
         } else {
             self.held.push(event);
         }
@@ -337,19 +330,24 @@ impl Reporter<'_> {
     fn release(&mut self, agent: &mut Agent<DirVfs>) {
         for event in std::mem::take(&mut self.held) {
             let chosen = agent.chosen_access(&event);
-            self.send(event, chosen);
+            self.send(News::Event(event, chosen));
+        }
+
+        let purged = agent.take_purged();
+        if !purged.is_empty() {
+            self.send(News::Purged(purged));
         }
 
         while !agent.is_scanning()
             && let Some(client) = self.clients.pop()
         {
-            let _ = self.news.blocking_send((self.space, News::Scanned(client)));
+            self.send(News::Scanned(client));
         }
     }
 
-    fn send(&self, event: FolderEvent, chosen: Vec<(RelPath, Access)>) {
+    fn send(&self, news: News) {
         // There is no receiver when the node ends.
-        let _ = self.news.blocking_send((self.space, News::Event(event, chosen)));
+        let _ = self.news.blocking_send((self.space, news));
     }
 }
 

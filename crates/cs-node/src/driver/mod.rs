@@ -228,7 +228,6 @@ impl Driver {
         };
         let mut core = NodeCore::new(config, secret, store, clock.now(), Box::new(random));
         core.set_index_state(recovery.index);
-
         core.set_on_lan(options.lan);
         core.set_name(&rustix::system::uname().nodename().to_string_lossy());
         core.set_utc_offset(utc_offset_s());

@@ -5,7 +5,7 @@ use crate::core::Input;
 use crate::driver::{Asked, Driver};
 
 impl Driver {
-    pub(super) fn on_asked(&mut self, (request, answer): Asked) {
+    pub(crate) fn on_asked(&mut self, (request, answer): Asked) {
         if answer.is_closed() && !matches!(request, Request::Stop) {
             // The client has given up on this answer, and may have sent another request.
             return;

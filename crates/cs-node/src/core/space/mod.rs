@@ -43,6 +43,8 @@ pub(crate) mod report;
 mod seen;
 
 mod neighbours;
+
+mod findings;
 mod settings;
 mod spare_keys;
 mod statements;

@@ -241,29 +241,9 @@ impl Space {
                 self.files.desk = Desk::default();
                 self.scan_first(cx);
             }
-            FolderEvent::Failed { why } => {
-                // The folder is opened again every few seconds. One line in the log is enough.
-                if self.files.noted_failure.as_ref() != Some(&why) {
-                    self.files.noted_failure = Some(why.clone());
-                    cx.event(Event::FolderFailed { space: self.id, why: why.clone() });
-                }
-                cx.trouble(Trouble::Folder, Of::Space(self.id));
-                self.files.state = FolderState::Failed(why);
-                self.files.reopen_at = Some(cx.now + REOPEN_AFTER);
-                self.changed(cx.now);
-            }
+            FolderEvent::Failed { why } => self.folder_failed(cx, why),
             FolderEvent::Dirty { scope } => self.tell_folder(cx, FolderCommand::Scan { scope }),
-            FolderEvent::Scanned => {
-                self.files.edited.clear();
-                self.count_altered(cx.now);
-                self.files.noted_failure = None;
-                cx.healed(Trouble::Folder, Of::Space(self.id));
-                if self.files.state == FolderState::Scanning && !self.scans_again(cx) {
-                    self.files.state = FolderState::Ready;
-                    self.joined_folder(cx);
-                    self.changed(cx.now);
-                }
-            }
+            FolderEvent::Scanned => self.scanned(cx),
             FolderEvent::Changed { changes } => self.take_local_changes(cx, changes)?,
             FolderEvent::Applied { path, versions } => {
                 let is_merge = self.announce_merge(cx, &path, &versions);
@@ -301,6 +281,30 @@ impl Space {
         }
         self.settle(cx);
         Ok(())
+    }
+
+    fn folder_failed(&mut self, cx: &mut Context, why: String) {
+        // The folder is opened again every few seconds. One line in the log is enough.
+        if self.files.noted_failure.as_ref() != Some(&why) {
+            self.files.noted_failure = Some(why.clone());
+            cx.event(Event::FolderFailed { space: self.id, why: why.clone() });
+            self.changed(cx.now);
+        }
+        cx.trouble(Trouble::Folder, Of::Space(self.id));
+        self.files.state = FolderState::Failed(why);
+        self.files.reopen_at = Some(cx.now + REOPEN_AFTER);
+    }
+
+    fn scanned(&mut self, cx: &mut Context) {
+        self.files.edited.clear();
+        self.count_altered(cx.now);
+        self.files.noted_failure = None;
+        cx.healed(Trouble::Folder, Of::Space(self.id));
+        if self.files.state == FolderState::Scanning && !self.scans_again(cx) {
+            self.files.state = FolderState::Ready;
+            self.joined_folder(cx);
+            self.changed(cx.now);
+        }
     }
 
     /// Fetches the chunks that the folder lacks for a path.

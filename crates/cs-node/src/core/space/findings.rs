@@ -1,0 +1,203 @@
+//! Explains the state of a space for `doctor`, with advice.
+
+use cs_identity::Rights;
+
+use crate::api::{self, Level};
+use crate::core::clocks::WAITS_FOR_CLOCK;
+use crate::core::commands::counted;
+use crate::core::context::Context;
+use crate::core::space::report::{FORKED, REFUSED, REPLACED, show};
+use crate::core::space::{FolderState, Space};
+
+impl Space {
+    /// Returns what `doctor` reports about the space.
+    pub(crate) fn findings(&self, cx: &Context) -> Vec<api::Finding> {
+        let mut findings = Findings { subject: self.name.clone(), said: Vec::new() };
+        self.folder_findings(&mut findings);
+        self.access_findings(cx, &mut findings);
+        self.sync_findings(cx, &mut findings);
+        self.peer_findings(cx, &mut findings);
+        if findings.said.is_empty() {
+            findings.say(Level::Fine, "All is well.".into(), None);
+        }
+        findings.said
+    }
+
+    fn folder_findings(&self, findings: &mut Findings) {
+        if self.paused {
+            findings.say(
+                Level::Waiting,
+                "Syncing is paused.".into(),
+                Some("`cosync resume` continues the sync."),
+            );
+        }
+        if let FolderState::Failed(why) = &self.files.state {
+            findings.say(Level::Problem, why.clone(), None);
+        }
+        if let Some(notice) = &self.files.notice {
+            findings.say(Level::Waiting, notice.clone(), None);
+        }
+        for (path, why) in self.files.troubles.iter().take(20) {
+            findings.say(Level::Problem, format!("{}: {why}", show(path)), None);
+        }
+        for path in self.files.refused.keys().take(20) {
+            findings.say(Level::Waiting, format!("{}: {REFUSED}.", show(path)), None);
+        }
+        for path in self.files.replaced.iter().take(20) {
+            findings.say(Level::Waiting, format!("{}: {REPLACED}.", show(path)), None);
+        }
+        for (path, why) in self.hidden_documents().take(20) {
+            findings.say(Level::Waiting, format!("{}: {why}.", show(path)), None);
+        }
+        let held = self.held_deletions().count() as u64;
+        if held > 0 {
+            let finding = format!(
+                "{} held back: much would be lost, and the content has no other copy.",
+                counted(held, "deletion by others is", "deletions by others are")
+            );
+            let advice = "`cosync deletions list` names them; `cosync deletions accept` deletes here \
+                          too, `cosync deletions restore` brings them back everywhere.";
+            findings.say(Level::Waiting, finding, Some(advice));
+        }
+        if self.count_conflicts() > 0 {
+            let finding =
+                format!("Files that were changed on two devices at once: {}.", self.count_conflicts());
+            findings.say(Level::Waiting, finding, Some("`cosync conflicts` lists them."));
+        }
+    }
+
+    fn access_findings(&self, cx: &Context, findings: &mut Findings) {
+        let mine = self.rights_of(cx, &cx.me);
+        if let Some([why, advice]) = self.lost_access(cx) {
+            findings.say(Level::Problem, why.into(), Some(advice));
+        } else if self.keeps.is_some() {
+            let finding = "This device stores the space for others, and cannot read it.";
+            findings.say(Level::Fine, finding.into(), None);
+            let rebuilt = self.rebuilt_shards();
+            if rebuilt > 0 {
+                let finding = format!(
+                    "It has rebuilt {} that other keepers lost.",
+                    counted(rebuilt, "piece", "pieces")
+                );
+                findings.say(Level::Fine, finding, None);
+            }
+        } else if !mine.contains(Rights::WRITE) {
+            findings.say(Level::Fine, "This device may read only; its own edits stay here.".into(), None);
+        }
+        for who in self.forked(cx) {
+            let whose = if who == cx.me { "This device".to_owned() } else { cx.called(&who) };
+            findings.say(
+                Level::Problem,
+                format!("{whose}: {FORKED} What both sides wrote is kept, as conflicts where they differ."),
+                Some("After a restored backup, do nothing. Otherwise `cosync revoke` it, and let its owner join again."),
+            );
+        }
+    }
+
+    fn sync_findings(&self, cx: &Context, findings: &mut Findings) {
+        if self.linked_members().next().is_none() && !self.paused {
+            let others = self.members_without_spare_keys().count().saturating_sub(1);
+            let (finding, advice) = match others {
+                0 => ("No other device has this space yet.", "`cosync invite` adds one."),
+                _ => ("No other device is connected.", "Start cosync on another device of the space."),
+            };
+            findings.say(Level::Waiting, finding.into(), Some(advice));
+        }
+        if let Some(notice) = self.stranded_notice() {
+            findings.say(
+                Level::Waiting,
+                notice,
+                Some(
+                    "It comes when a device that has it is back. If none has it any more, `cosync restore PATH` \
+                     brings back the version before.",
+                ),
+            );
+        }
+        if self.drafts.len() > 0 {
+            let (why, advice) = if cx.is_ahead {
+                (WAITS_FOR_CLOCK, "They are safe here, and shared once the wrong clock is corrected.")
+            } else if self.linked_members().next().is_some() {
+                (
+                    "this device still compares with the others what it has",
+                    "They are safe here, and shared after that.",
+                )
+            } else {
+                (
+                    "this device has connected to no other one since it started",
+                    "They are safe here, and shared as soon as one is connected.",
+                )
+            };
+            let drafts = counted(self.drafts.len() as u64, "change is", "changes are");
+            let finding = format!("{drafts} not shared yet, since {why}.");
+            findings.say(Level::Waiting, finding, Some(advice));
+        }
+        if let Some(notice) = self.early_notice() {
+            findings.say(
+                Level::Waiting,
+                notice,
+                Some("If this device's clock is behind, correct it. They then count at once."),
+            );
+        }
+        if self.waiting.len() > 0 {
+            findings.say(
+                Level::Waiting,
+                format!(
+                    "{} for earlier ones, which are missing.",
+                    counted(self.waiting.len() as u64, "change waits", "changes wait")
+                ),
+                None,
+            );
+        }
+        if !self.sealed.is_empty() && self.keeps.is_none() {
+            findings.say(
+                Level::Waiting,
+                format!(
+                    "{} be read here: the key is missing.",
+                    counted(self.sealed.len() as u64, "change cannot", "changes cannot")
+                ),
+                None,
+            );
+        }
+    }
+
+    fn peer_findings(&self, cx: &Context, findings: &mut Findings) {
+        let summary = self.summary();
+        for (peer, link) in &self.links {
+            let state = if link.rights.contains(Rights::RELAY) && !link.rights.contains(Rights::READ) {
+                "keeps the space for its devices".to_owned()
+            } else if !link.rights.contains(Rights::READ) {
+                "has no access, and is sent nothing".to_owned()
+            } else if link.theirs.is_some_and(|theirs| theirs.scanning) {
+                "is scanning its folder".to_owned()
+            } else if self.is_in_sync(link, &summary) {
+                "has everything".to_owned()
+            } else if link.is_level(&summary) {
+                "knows of every change".to_owned()
+            } else if link.is_owed() {
+                "is sending what is missing here".to_owned()
+            } else {
+                "has other changes than this device".to_owned()
+            };
+            let pending = link.theirs.map_or(0, |theirs| theirs.lacking());
+            let files = if pending > 0 {
+                format!(", and waits for the content of {}", counted(pending, "file", "files"))
+            } else {
+                String::new()
+            };
+            findings.say(Level::Fine, format!("{} {state}{files}.", cx.called(peer)), None);
+        }
+    }
+}
+
+/// The findings of `doctor` about one space.
+struct Findings {
+    subject: String,
+    said: Vec<api::Finding>,
+}
+
+impl Findings {
+    fn say(&mut self, level: Level, finding: String, advice: Option<&str>) {
+        let (subject, advice) = (self.subject.clone(), advice.map(str::to_owned));
+        self.said.push(api::Finding { level, subject, finding, advice });
+    }
+}
