@@ -35,17 +35,15 @@ pub(crate) const TEMPLATE: &str = "\
 # Settings of cosync on this device. Options on the command line override them.
 #
 # [node]
-# listen = [\"[::]:4040\"]                 # default: every interface, with a port that stays the
-# same bootstrap = [\"ID@host.example:4040\"]   # devices to look for others through relays =
-# [\"ID@host.example:4040\"]      # hubs, or TURN servers: \"USER:PASSWORD@HOST:PORT[/tcp|/tls]\"
-# relay-command = \"cat /run/turn.json\"   # a command that prints TURN servers; run again before
-# their credentials expire lan = true                             # find devices on the local
-# network port-mapping = true                    # ask the router for a port role = \"auto\"
-# # helps devices of your spaces to connect, if others can reach it; \"member\" (never),
-#                                        # \"hub\" (helps all devices) or \"bootstrap\" (also
-#                                        introduces new devices)
-# old-versions = \"auto\"                  # their room in each folder: a tenth of the free space,
-# or a size such as \"20 GB\"
+# listen = [\"[::]:4040\"]                 # default: every interface, with a port that stays the same
+# bootstrap = [\"ID@host.example:4040\"]   # devices to look for others through
+# relays = [\"ID@host.example:4040\"]      # hubs, or TURN servers: \"USER:PASSWORD@HOST:PORT[/tcp|/tls]\"
+# relay-command = \"cat /run/turn.json\"   # a command that prints TURN servers; run again before their credentials expire
+# lan = true                             # find devices on the local network
+# port-mapping = true                    # ask the router for a port
+# role = \"auto\"                          # helps devices of your spaces to connect, if others can reach it; \"member\" (never),
+#                                        # \"hub\" (helps all devices) or \"bootstrap\" (also introduces new devices)
+# old-versions = \"auto\"                  # their room in each folder: a tenth of the free space, or a size such as \"20 GB\"
 ";
 
 /// The settings of the node.
