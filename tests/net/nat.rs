@@ -5,9 +5,9 @@ use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::time::Duration;
 
-use cs_node::api::Access;
+use cs_node::api::{Access, Reply, Request};
 use cs_tests::internet::{Home, Host, Internet, Kind};
-use cs_tests::real::{Node, Setup, until};
+use cs_tests::real::{Node, Setup, until, until_every};
 
 use crate::lab::{LIMIT, Lab, arrives, become_equal};
 use crate::matrix::{self, net};
@@ -228,7 +228,7 @@ fn a_device_behind_a_router_joins_a_public_one() {
 struct Homes {
     homes: [Home; 2],
     nodes: [Node; 2],
-    _hub: Node,
+    hub: Node,
     _public: Host,
 }
 
@@ -238,7 +238,7 @@ impl Homes {
         let homes = [internet.home(kinds[0], 1)?, internet.home(kinds[1], 1)?];
         let (hub, contact) = hub(lab, &public);
         let node = |at: usize| node(lab, ["a", "b"][at], &homes[at].hosts()[0], &contact);
-        Some(Self { nodes: [node(0), node(1)], homes, _hub: hub, _public: public })
+        Some(Self { nodes: [node(0), node(1)], homes, hub, _public: public })
     }
 
     /// Makes `a` share and `b` join by the invitation. Then the path from `b` to `a` must be
@@ -403,4 +403,22 @@ fn where_udp_is_blocked_joining_and_sync_use_tcp() {
     sync(&lab, &a, &b);
     let relays = net(&a).expect("it answers").relays;
     assert!(relays.iter().any(|relay| relay.transport == "tcp" && relay.state == "allocated"), "{relays:?}");
+}
+
+/// TP-55, TP-57.
+#[test]
+fn devices_behind_routers_meet_through_a_hub_that_has_parked_their_sessions() {
+    let Some(internet) = Internet::new() else { return };
+    let lab = Lab::new();
+    let Some(homes) = Homes::new(&internet, &lab, [Kind::Port, Kind::Port]) else { return };
+    let parked = until_every(Duration::from_secs(1), 3 * LIMIT, || {
+        let Ok(Reply::Findings { findings }) =
+            homes.hub.ask(&Request::Doctor { subject: Some("net".into()) })
+        else {
+            return None;
+        };
+        findings.into_iter().find(|one| one.finding.starts_with("2 idle sessions are parked"))
+    });
+    assert!(parked.is_some(), "the hub keeps its connections");
+    sync(&lab, &homes.nodes[0], &homes.nodes[1]);
 }

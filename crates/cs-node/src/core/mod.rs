@@ -297,6 +297,11 @@ impl<D: Disk> NodeCore<D> {
         self.node.find_ready(named).ok()
     }
 
+    /// Sets how many sessions the transport has parked, for `doctor`.
+    pub(crate) fn set_parked(&mut self, sessions: usize) {
+        self.node.parked = sessions;
+    }
+
     /// Sets whether the driver announces this node in the local network. The default is `true`.
     pub fn set_on_lan(&mut self, is_on_lan: bool) {
         self.node.discovery.is_on_lan = is_on_lan;

@@ -70,6 +70,9 @@ pub(crate) struct Node {
 
     /// When neighbours are next chosen. `None` without a large space.
     pub(crate) neighbours_at: Option<Duration>,
+
+    /// How many sessions the transport has parked.
+    pub(crate) parked: usize,
     pub(crate) limits: Limits,
     /// The number of statements when the list of wanted peers was last made.
     pub(crate) statements_seen: usize,
@@ -116,6 +119,7 @@ impl Node {
             health: Health::default(),
             together: Together::default(),
             neighbours_at: None,
+            parked: 0,
             statements_seen: 0,
             lost_statements,
             commit_retry_at: None,

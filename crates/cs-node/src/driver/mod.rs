@@ -499,6 +499,8 @@ impl Driver {
             paths: paths.collect(),
             tried: tried.collect(),
         };
+        self.core
+            .set_parked(self.numbers.keys().filter(|session| self.endpoint.is_parked(**session)).count());
         self.input(Input::Network(Box::new(network)));
     }
 

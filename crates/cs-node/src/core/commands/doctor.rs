@@ -29,6 +29,7 @@ impl Node {
             findings.push(self.network_finding());
             findings.extend(relays::findings(&self.network.nat.relays));
             findings.extend(self.metered_finding());
+            findings.extend(self.parked_finding());
         }
         if asked("clock") {
             findings.extend(self.clock_findings());

@@ -201,6 +201,18 @@ impl Node {
         Finding { level, subject: "net".to_owned(), finding, advice }
     }
 
+    pub(crate) fn parked_finding(&self) -> Option<Finding> {
+        let sessions = counted(self.parked as u64, "idle session is", "idle sessions are");
+        let finding =
+            format!("{sessions} parked to save memory. A parked session continues when it is needed.");
+        (self.parked > 0).then(|| Finding {
+            level: Level::Fine,
+            subject: "net".to_owned(),
+            finding,
+            advice: None,
+        })
+    }
+
     fn path_in_use(&self, addr: SocketAddr, paths: &[PathReport]) -> String {
         let Some(path) = paths.iter().find(|path| path.in_use) else {
             return format!("Connected at {addr}; everything is encrypted end to end.");
