@@ -51,6 +51,9 @@ fn main() {
         if trace.name == made::LIST {
             let each = ours[6] * 1e3 / trace.end.items.len() as f64;
             Row { goal: Some(100.0), ..Row::new(trace.name, "heap", "B/item", Better::Less, each) }.print();
+
+            // yrs runs out of memory with this trace. The other lists are for comparison.
+            continue;
         }
         beside::<Diamond>(&trace, &ours);
         beside::<Yrs>(&trace, &ours);
