@@ -131,18 +131,18 @@ fn the_choice_at_a_join_also_holds_for_files_of_documents() {
 }
 
 #[test]
-fn ignored_files_are_not_shared_by_a_device_that_keeps_a_part_or_frees_or_leaves() {
+fn ignored_files_are_not_shared_by_a_device_that_only_lists_or_frees_or_leaves() {
     let (mut world, _) = world_of(8, &[]);
     world.add_machine();
     world.run_for(WHILE).unwrap();
-    let (ticket, only) = (invite(&mut world, 0, Access::Write).invitation, vec!["a".into()]);
+    let (ticket, only) = (invite(&mut world, 0, Access::Write).invitation, Vec::new());
     let join = Request::JoinWith {
         ticket,
         folder: "/d".into(),
         limit_s: None,
         ours: Ours::Keep,
         only,
-        listed: false,
+        listed: true,
     };
     world.ask(1, join).unwrap().unwrap();
     world.run_for(WHILE).unwrap();

@@ -99,4 +99,13 @@ fn content_that_no_neighbour_keeps_is_fetched_from_a_distant_device() {
     world.start_after(distant[0], SECOND);
     world.run_for(2 * MINUTE).unwrap();
     assert_few_sessions(&mut world);
+    // The first attempt dials the other devices.
+    for _ in 0..2 {
+        world
+            .ask(1, Request::Free { space: None, paths: vec!["films/new".into()], copies: 1 })
+            .unwrap()
+            .unwrap();
+        world.run_for(10 * SECOND).unwrap();
+    }
+    assert_eq!(file(&world, 1, "films/new"), None);
 }

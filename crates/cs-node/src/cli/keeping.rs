@@ -81,7 +81,7 @@ pub(crate) async fn safe(client: &Client, command: Command) -> Result<(), Proble
         Reply::Safe(safety) if !safety.is_safe() => Err(Problem::new(
             ProblemCode::Failed,
             format!("{} may be only on this device.", count(safety.only_here, "file", "files")),
-            "Connect another device, or have another machine store the space: `cosync invite --keeper`.",
+            "Settle what `cosync status` reports. Connect another device, or add a keeper: `cosync invite --keeper`.",
         )),
         _ => Ok(()),
     }

@@ -160,7 +160,10 @@ pub(crate) fn holding(device: &DeviceHolding, now_ms: u64) -> String {
             )
         }
         (_, Some(_), Some(_)) => "lacks the newest changes".to_owned(),
-        _ => "has not reported what it has".to_owned(),
+        _ => match &device.trouble {
+            Some(why) => return safe(why),
+            None => "has not reported what it has".to_owned(),
+        },
     };
     if let Some(trouble) = &device.trouble {
         text.push_str(&format!(", {}", safe(trouble)));

@@ -118,12 +118,16 @@ impl Space {
     ///
     /// - Edits that wait for a signature, that this device may not share, or that it could not read.
     /// - Files that others deleted, and whose deletion is held back here.
-    /// - Sides that lost a conflict, unless their author is connected. Others fetch only the winner.
+    /// - Sides that lost a conflict, if their author is this device or away. Others fetch only the
+    ///   winner.
     fn own_changes(&self) -> BTreeMap<&RelPath, Totals> {
         let refused = self.files.refused.iter().map(|(path, size)| (path, *size));
         let drafts = self.drafts.iter().map(|(_, draft)| (draft.path(), draft.size()));
         let lost = self.tree.conflicts().iter().filter_map(|path| {
-            let side = self.tree.node(path)?.losers().find(|side| !self.links.contains_key(&side.author))?;
+            let side =
+                self.tree.node(path)?.losers().find(|side| {
+                    !self.links.contains_key(&side.author) && !self.is_out_of_sight(&side.author)
+                })?;
             Some((path, Totals::of(&side.content)))
         });
         let unread = self.unread_paths().map(|path| (path, Totals { files: 1, bytes: 0 }));
@@ -140,7 +144,7 @@ impl Space {
     /// device knew all changes when it was last seen.
     fn least_lacking(&self) -> Option<u64> {
         let mine = self.summary();
-        let seen = self.other_devices().filter_map(|device| Some(self.seen.of(&device)?.summary()));
+        let seen = self.devices_in_sight().filter_map(|device| Some(self.seen.of(&device)?.summary()));
         let level = seen.filter(|theirs| theirs.is_level_with(&mine) && !theirs.scanning);
         level.map(|theirs| theirs.lacking()).min()
     }

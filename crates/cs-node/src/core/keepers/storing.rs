@@ -256,11 +256,11 @@ impl Space {
     /// Makes a batch of the next files of the search.
     fn take_files_after(&mut self, cx: &mut Context, last: Option<RelPath>) {
         let (mut batch, mut later) = (Batch::default(), None);
-        let is_sweep = self.keepers.storing.sweep.is_some();
+        let needs_all = self.keepers.storing.sweep.is_some() || self.freeing.jobs.is_leaving();
         for (path, node) in self.tree.after(last.as_ref()) {
             let Some(head) = self.unconfirmed(node) else { continue };
             let age = Duration::from_millis(cx.unix_ms().abs_diff(head.unix_ms()));
-            if head.author != cx.me && age < OTHERS_AFTER && !is_sweep {
+            if head.author != cx.me && age < OTHERS_AFTER && !needs_all {
                 later = Some(later.unwrap_or(OTHERS_AFTER).min(OTHERS_AFTER - age));
             } else if !self.add_to_batch(cx, &mut batch, path, head) {
                 break;

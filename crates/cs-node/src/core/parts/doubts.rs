@@ -23,7 +23,7 @@ impl Space {
         // Two devices may have the same name.
         let mut missed = BTreeSet::new();
         let mut devices = 0;
-        for device in self.other_devices().filter(|id| !self.is_out_of_sight(id)) {
+        for device in self.devices_in_sight() {
             devices += 1;
             let name = cx.called(&device);
             match (holders.get(&device), self.links.get(&device)) {
@@ -53,6 +53,10 @@ impl Space {
             let who = counted.join(" and ");
             doubts.insert(0, format!("only {who} may have it, and {copies} copies are wanted"));
         }
+        if devices < self.other_devices().count() {
+            doubts.push("more devices are being dialled, so try again in 10 s".to_owned());
+        }
+
         match devices {
             0 => "no other device is in this space".to_owned(),
             _ if doubts.is_empty() => "no other device has it".to_owned(),

@@ -385,6 +385,7 @@ impl Space {
         self.release_holders(cx, version);
         let Some(file) = self.freeing.files.remove(&version) else { return };
         let is_changed = why.is_some();
+        self.neighbours.needs_all |= !is_changed;
         let why = why.unwrap_or_else(|| self.who_lacks(cx, file.copies, &file.holders));
         self.freeing.jobs.note_stays(&file.path, why, is_changed);
     }

@@ -87,11 +87,13 @@ impl Jobs {
 impl Space {
     /// Frees content, and answers the command at the end.
     pub(crate) fn free(&mut self, cx: &mut Context, command: CommandId, goal: Goal) {
+        let is_leaving = matches!(goal, Goal::Leave);
         let (parts, left, freed) = (None, VecDeque::new(), Freed::default());
-        if matches!(goal, Goal::Leave) {
+
+        self.freeing.jobs.0.push_back(Job { command, goal, parts, left, freed });
+        if is_leaving {
             self.confirm_again(cx);
         }
-        self.freeing.jobs.0.push_back(Job { command, goal, parts, left, freed });
         self.free_on(cx);
     }
 
@@ -100,7 +102,9 @@ impl Space {
         let Some(Job { goal, .. }) = self.freeing.jobs.0.front().filter(|job| job.parts.is_none()) else {
             return false;
         };
-        if matches!(goal, Goal::Leave) && !self.keepers.storing.is_search_over() {
+        let has_all = |link: &Link| link.rights.contains(Rights::READ) && link.in_sync(&self.summary());
+        let needs_keepers = matches!(goal, Goal::Leave) && !self.links.values().any(has_all);
+        if needs_keepers && !self.keepers.storing.is_search_over() {
             return false;
         }
 
@@ -109,7 +113,7 @@ impl Space {
         let mut paths: BTreeSet<RelPath> = BTreeSet::new();
         match goal {
             Goal::Leave => {
-                after = Parts::nothing();
+                after = Parts::leaving();
                 paths.extend(self.tree.iter().map(|(path, _)| path.clone()));
             }
             Goal::Paths(named, _) => {

@@ -36,7 +36,7 @@ pub(crate) use crate::core::parts::promises::Promises;
 use crate::core::context::Context;
 use crate::core::space::Space;
 use crate::core::space::files::ignoring::is_ignore_file;
-use crate::folder::{RelPath, is_within};
+use crate::folder::{IGNORE_FILE, RelPath, is_within};
 
 /// The most bytes of all paths together. They fit into one fact of the store, with room to spare.
 const MAX_BYTES: usize = 512 << 10;
@@ -51,6 +51,11 @@ impl Parts {
     /// Keeps no path.
     pub(crate) fn nothing() -> Self {
         Self(BTreeMap::from([(ByteVec::from(Vec::new()), false)]))
+    }
+
+    /// Keeps not even the ignore file.
+    pub(crate) fn leaving() -> Self {
+        Self(["", IGNORE_FILE].map(|part| (part.as_bytes().to_vec().into(), false)).into())
     }
 
     /// Keeps only these paths.
@@ -71,8 +76,8 @@ impl Parts {
     /// Whether this device keeps a path. It also keeps the directories above a kept path, and the
     /// ignore file: without that, it would share the files that the space ignores.
     pub(crate) fn keeps(&self, path: &RelPath) -> bool {
-        if is_ignore_file(path) && self.0.values().any(|is_kept| *is_kept) {
-            return true;
+        if is_ignore_file(path) {
+            return *self != Self::leaving();
         }
         self.0.is_empty() || self.rule(path).1 || self.below(path.as_bytes()).any(|(_, is_kept)| is_kept)
     }

@@ -37,6 +37,9 @@ pub(crate) struct Neighbours {
     pub(crate) anchor: Option<NodeId>,
     /// Since when content is missing that no connected device has.
     lacks_since: Option<Duration>,
+
+    /// Whether a command has failed for which distant devices could have helped.
+    pub(crate) needs_all: bool,
 }
 
 /// A search for the first device in a list that answers.
@@ -102,8 +105,8 @@ impl Space {
         let found: Vec<_> =
             self.neighbours.searches.iter_mut().map(|search| search.step(is_connected)).collect();
         self.neighbours.anchor = found.first().map(|anchor| anchor.unwrap_or(cx.me));
-        if self.merging.has_lost_question() {
-            // A person waits for this content.
+        if std::mem::take(&mut self.neighbours.needs_all) || self.merging.has_lost_question() {
+            // A person waits, so there is no time to be patient.
             self.neighbours.lacks_since = Some(Duration::ZERO);
         } else if self.files.stranded.is_empty() {
             self.neighbours.lacks_since = None;
@@ -119,6 +122,11 @@ impl Space {
         let all = searches.last().filter(|_| !needs_all).into_iter().flat_map(|ring| &ring.order);
         *distant = all.copied().collect();
         searches.iter().flat_map(Search::dialled).for_each(|id| _ = distant.remove(id));
+    }
+
+    /// Returns the other devices that are connected, or would be if they ran.
+    pub(crate) fn devices_in_sight(&self) -> impl Iterator<Item = NodeId> {
+        self.other_devices().filter(|id| !self.is_out_of_sight(id))
     }
 
     /// Whether this device knows nothing recent about another one, since it does not dial it.

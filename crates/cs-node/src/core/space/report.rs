@@ -132,7 +132,7 @@ impl Space {
     /// Returns what each other member has by its last summary. Those that lack something come
     /// first.
     pub(crate) fn devices(&self, cx: &Context) -> Vec<api::DeviceHolding> {
-        let readers = self.other_devices().filter(|id| !self.is_out_of_sight(id));
+        let readers = self.devices_in_sight();
         let mut devices: Vec<api::DeviceHolding> = readers.map(|node| self.device(cx, &node)).collect();
         devices.sort_by_key(|device| device.complete);
         devices
@@ -142,7 +142,7 @@ impl Space {
         let mine = self.summary();
         let link = self.links.get(node);
         let seen = self.seen.of(node);
-        let theirs = seen.map(|seen| seen.summary());
+        let theirs = seen.filter(|_| !self.is_out_of_sight(node)).map(|seen| seen.summary());
         let said = theirs.and_then(|theirs| theirs.holding);
         // Older nodes only report how many files they wait for. That number fits our total only if
         // both know the same files.
@@ -200,7 +200,7 @@ impl Space {
         let is_complete = |node: &NodeId| {
             self.drafts.len() == 0 && self.seen.of(node).is_some_and(|seen| seen.summary().is_complete(&mine))
         };
-        self.other_devices().filter(is_complete).collect()
+        self.devices_in_sight().filter(is_complete).collect()
     }
 
     /// Returns the links to members. A revoked device can stay connected, and is never in sync.
