@@ -110,8 +110,12 @@ impl Memory {
     /// Waits for the next deadline, and runs the timers that are due. Call this when no message is
     /// under way.
     fn wait(&mut self) {
-        let next =
-            self.nodes.iter().filter_map(|node| node.dht.poll_timeout()).min().expect("every node has a timer");
+        let next = self
+            .nodes
+            .iter()
+            .filter_map(|node| node.dht.poll_timeout())
+            .min()
+            .expect("every node has a timer");
         std::thread::sleep(next.saturating_sub(self.began.elapsed()));
         let now = self.began.elapsed();
         for index in 0..self.nodes.len() {
