@@ -261,7 +261,7 @@ impl Archive {
         self.read(|store| store.local(key))?
     }
 
-    /// Returns a local fact that is a number of 8 bytes, or 0 if there is none.
+    /// Returns the counter that is stored under this key. A missing counter is 0.
     pub(crate) fn count(&self, key: &[u8]) -> u64 {
         self.local(key).and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_le_bytes)
     }

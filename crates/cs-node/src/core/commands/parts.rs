@@ -9,8 +9,7 @@ use crate::core::node::Node;
 use crate::core::parts::jobs::Goal;
 use crate::core::ports::CommandId;
 use crate::core::space::{FolderState, Space};
-use crate::folder::FolderCommand;
-use crate::folder::RelPath;
+use crate::folder::{FolderCommand, RelPath};
 
 impl Node {
     /// Sets whether paths are kept on this device, for `want` and `skip`.
@@ -93,12 +92,14 @@ impl Node {
                 ));
             }
             let mine = space.summary();
-if safety.files > 0 && !space.linked_members().any(|link| link.is_level(&mine)) {
-return Err(Problem::new(ProblemCode::Forbidden,
-"No connected device or keeper has all changes. So nothing is deleted, and the device stays in the space.",
-"Connect another device and wait until it has everything; or leave without `--delete-files`."));
-}
-space.free(&mut self.cx, command, Goal::Leave);
+            if safety.files > 0 && !space.linked_members().any(|link| link.is_level(&mine)) {
+                return Err(Problem::new(
+                    ProblemCode::Forbidden,
+                    "No connected device or keeper has all changes. So nothing is deleted, and the device stays in the space.",
+                    "Connect another device and wait until it has everything; or leave without `--delete-files`.",
+                ));
+            }
+            space.free(&mut self.cx, command, Goal::Leave);
             Ok(())
         });
         begun.err().map(Err)

@@ -17,10 +17,9 @@ use crate::core::ports::{CommandId, Output};
 use crate::core::space::Space;
 use crate::core::space::files::ignoring::is_ignore_file;
 use crate::core::space::files::tree::Node;
+use crate::core::space::link::Link;
 use crate::core::space::report::show;
 use crate::folder::{Content, RelPath};
-
-use crate::core::space::link::Link;
 use crate::wire::ABILITY_FREEING;
 
 /// The most files that are freed at once, and their bytes. Other devices read as much at once for

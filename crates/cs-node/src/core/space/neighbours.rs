@@ -51,7 +51,7 @@ struct Search {
 }
 
 impl Search {
-    /// Returns the first connected device within reach. If there is none, doubles the reach.
+    /// Returns the first dialled device that is connected. Without one, twice as many are dialled.
     fn step(&mut self, is_connected: impl Fn(&NodeId) -> bool) -> Option<NodeId> {
         let found = self.dialled().position(is_connected);
         self.reach = found.map_or((self.reach * 2).max(1).min(self.order.len()), |at| at + 1);
