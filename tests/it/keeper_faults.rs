@@ -185,3 +185,61 @@ fn the_side_of_a_conflict_that_only_this_device_has_is_not_called_safe() {
     assert_eq!(conflicts(&mut world, 0).len(), 1);
     assert_eq!(safety(&mut world, None).examples, ["photo"]);
 }
+
+#[test]
+fn segments_of_a_revoked_device_are_still_repaired() {
+    let mut world = world_with(12, 3);
+    world.run_for(5 * SECOND).unwrap();
+    put(&mut world, 1, "film", &content(1, 1_000_000));
+    until_kept(&mut world, "film");
+    world.ask(0, Request::Revoke { space: None, node: world.id(1).to_string() }).unwrap().unwrap();
+    let next = add_machine(&mut world);
+    keep(&mut world, next);
+    world.run_for(60 * SECOND).unwrap();
+    (0..3).for_each(|node| world.kill(node));
+    world.run_for(3 * HOUR).unwrap();
+    assert!(used(&world, next) > 500_000, "{}", used(&world, next));
+}
+
+#[test]
+fn a_repair_that_ends_late_is_still_reported() {
+    let mut world = world_with(13, 3);
+    world.run_for(HOUR).unwrap();
+    [1, 2].into_iter().for_each(|node| world.kill(node));
+    put(&mut world, 0, "film", &content(1, 1_000_000));
+    assert_eq!(until_kept(&mut world, "film").may_be_lost, Some(0));
+    // The keeper is back, but cannot get its shard from the others for a while.
+    [(2, 3), (3, 2), (2, 4), (4, 2)].into_iter().for_each(|(from, to)| world.cut(from, to));
+    world.start_after(2, SECOND);
+    world.run_for(HOUR / 3).unwrap();
+    world.heal();
+    world.run_for(HOUR).unwrap();
+    assert_eq!(safety(&mut world, Some("film")).may_be_lost, Some(1));
+}
+
+#[test]
+fn what_another_device_stored_is_sent_again_if_it_cannot_be_read_back() {
+    let mut world = world_with(14, 1);
+    world.run_for(300 * SECOND).unwrap();
+    put(&mut world, 1, "film", &content(1, 1_000_000));
+    world.run_for(20 * SECOND).unwrap();
+    for (disk, name) in world.vaults(2).iter().flat_map(objects) {
+        let object = disk.open(&name).unwrap();
+        if let size @ 1_000_000.. = object.size().unwrap() {
+            object.write_at(0, &vec![0; size as usize]).unwrap();
+        }
+    }
+    until_kept(&mut world, "film");
+    assert!(used(&world, 2) > 2_000_000, "{}", used(&world, 2));
+}
+
+#[test]
+fn a_stricter_policy_also_holds_for_what_keepers_have_already() {
+    let (mut world, film) = world_with_film(15, 4);
+    let (name, value) = ("redundancy".into(), "2+2".into());
+    world.ask(0, Request::SetPolicy { space: None, name, value, path: None }).unwrap().unwrap();
+    world.run_for(60 * SECOND).unwrap();
+    assert_eq!(safety(&mut world, Some("film")).may_be_lost, Some(2));
+    [2, 3].into_iter().for_each(|keeper| world.kill(keeper));
+    assert!(comes_back(&mut world, &film, 30 * SECOND));
+}

@@ -154,6 +154,9 @@ pub struct FoundChunk {
     /// Number of shards that are always enough to read the segment.
     #[n(3)]
     pub enough: u8,
+    /// Number of shards of the complete segment.
+    #[n(4)]
+    pub total: Option<u8>,
 }
 
 /// The result of storing an object.

@@ -7,8 +7,13 @@ fn keeping() -> impl Strategy<Value = Keeping> {
     let bytes = || proptest::collection::vec(any::<u8>(), 1..64).prop_map(ByteVec::from);
     let key = || any::<[u8; 32]>().prop_map(Key32);
     let found = (key(), key(), any::<(u64, u8)>());
-    let found =
-        found.prop_map(|(name, segment, (shards, enough))| FoundChunk { name, segment, shards, enough });
+    let found = found.prop_map(|(name, segment, (shards, enough))| FoundChunk {
+        name,
+        segment,
+        shards,
+        enough,
+        total: enough.checked_add(2),
+    });
     prop_oneof![
         any::<(u64, u64, u64, u64, Option<u64>)>().prop_map(|(room, free, place, losses, number)| {
             Keeping::Offer { number, room, free, place, losses }

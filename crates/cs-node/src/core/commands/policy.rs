@@ -66,6 +66,7 @@ impl Node {
             }
         };
         space.change_policy(&mut self.cx, path.as_ref(), change)?;
+        space.renew_now(&mut self.cx);
         done(match path {
             Some(path) => format!("The {name} of `{}` is {value} from now on.", show(&path)),
             None => format!("The {name} of the space is {value} from now on."),

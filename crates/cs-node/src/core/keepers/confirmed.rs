@@ -29,6 +29,9 @@ const RELIED_ON: &[u8] = b"kept-losses/";
 /// The time that keepers have to spread their shards, after a keeper came or was lost.
 const DOUBT_AFTER: Duration = Duration::from_secs(10 * 60);
 
+/// The wait doubles this often, to about two days. After that, only the weekly renewal asks.
+const DOUBTS: u32 = 8;
+
 const MINUTE_MS: u64 = 60_000;
 
 /// The records of a space.
@@ -39,6 +42,8 @@ pub(crate) struct Confirmed {
     pub(crate) changes: u64,
     /// When records with little redundancy are doubted.
     pub(crate) doubt_at: Option<Duration>,
+    /// How often that was done since keepers last changed. Each time doubles the wait.
+    doubts: u32,
 }
 
 /// The answer of the keepers about one version.
@@ -68,7 +73,8 @@ impl Confirmed {
     }
 
     pub(crate) fn doubt_soon(&mut self, now: Duration) {
-        self.doubt_at.get_or_insert(now + DOUBT_AFTER);
+        let at = now + DOUBT_AFTER;
+        (self.doubt_at, self.doubts) = (Some(self.doubt_at.map_or(at, |planned| planned.min(at))), 0);
     }
 }
 
@@ -103,7 +109,10 @@ impl Space {
         let records = &mut self.keepers.confirmed.records;
         if let Some(spare) = spare {
             let minute = u32::try_from(cx.unix_ms() / MINUTE_MS).unwrap_or(u32::MAX);
-            records.insert(short(version), Record { spare, minute, is_doubted: false });
+            if records.insert(short(version), Record { spare, minute, is_doubted: false }).is_none() {
+                // A keeper that missed its shard gets it from the others later.
+                self.keepers.confirmed.doubt_at.get_or_insert(cx.now + DOUBT_AFTER);
+            }
             cx.store.put_local(&key, &[&[spare][..], &minute.to_le_bytes()].concat());
         } else if records.remove(&short(version)).is_some() {
             cx.store.remove_local(&key);
@@ -170,16 +179,19 @@ impl Space {
         doubted.into_keys().for_each(|version| cx.store.remove_local(&self.record_key(version)));
     }
 
-    /// Asks again about the versions that could have more shards with the present keepers.
+    /// Asks again about the versions that could have more shards with the present keepers. Keepers
+    /// do not report the end of a repair, so this is repeated while there are such versions.
     pub(crate) fn on_confirmed_timeout(&mut self, cx: &Context) {
-        let is_due = self.keepers.confirmed.doubt_at.take_if(|at| *at <= cx.now).is_some();
-        // Without the answer of a keeper, its shards would seem to be missing.
-        if !is_due || !self.expected_back(cx).is_empty() {
+        if self.keepers.confirmed.doubt_at.take_if(|at| *at <= cx.now).is_none() {
             return;
         }
-        let possible = self.possible_spare();
-        for record in self.keepers.confirmed.records.values_mut() {
-            record.is_doubted |= usize::from(record.spare) < possible;
+        let (possible, are_all_here) = (self.possible_spare(), self.expected_back(cx).is_empty());
+        let Confirmed { records, doubt_at, doubts, .. } = &mut self.keepers.confirmed;
+        *doubts += 1;
+        for record in records.values_mut().filter(|record| usize::from(record.spare) < possible) {
+            // Without the answer of a keeper, its shards would seem to be missing.
+            record.is_doubted |= are_all_here;
+            *doubt_at = (*doubts <= DOUBTS).then(|| cx.now + DOUBT_AFTER * (1 << *doubts));
         }
         self.store_soon(cx.now);
     }

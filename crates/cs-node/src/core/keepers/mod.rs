@@ -19,12 +19,14 @@
 //! | `packing` | a device | finds what is in use, and packs half-empty segments again |
 //! | `clearing` | a device | removes the chunks of a purged path from keepers |
 //! | `storing` | a device | finds the contents that keepers lack |
+//! | `answers` | a device | chooses the segment that it relies on for a chunk |
 //! | `sending` | a device | packs them into segments, and sends their shards |
 //! | `confirmed` | a device | knows which versions the keepers have confirmed |
 //! | `reading` | a device | fetches chunks from keepers, and computes missing shards from others |
 //! | `report` | a device | finds what would be lost with this device |
 //! | `questions` | both | matches answers with questions, and gives up silent keepers |
 
+mod answers;
 mod clearing;
 mod confirmed;
 mod mending;

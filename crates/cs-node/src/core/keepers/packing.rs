@@ -1,9 +1,9 @@
 //! Goes through all files, to find the segments in use and to repack some of them.
 //!
-//! A renewal does so once a week, and repacks segments of which less than half is in use. A purge
-//! repacks all segments that have chunks of the purged path. To repack a segment, this module marks
-//! its chunks as missing. So `storing` sends those in use in new segments, and the old segment is
-//! not renewed.
+//! A renewal repacks segments of which less than half is in use, and those with less redundancy
+//! than a policy asks for. A purge repacks all segments that have chunks of the purged path. To
+//! repack a segment, this module marks its chunks as missing. So `storing` sends those in use in
+//! new segments, and the old segment is not renewed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,6 +25,8 @@ pub(crate) struct Sweep {
     holders: BTreeMap<Segment, NodeId>,
     /// The segments whose chunks count as missing.
     pub(crate) emptied: BTreeSet<Segment>,
+    /// Segments in use whose code survives fewer losses than the policy of a file asks for.
+    pub(crate) weak: BTreeSet<Segment>,
     /// Segments whose size was asked for.
     unweighed: usize,
     /// The bytes of each half-empty segment, and those in use.
@@ -89,6 +91,7 @@ impl Space {
         }
         match sweep.step {
             Step::Finding => {
+                sweep.emptied.append(&mut sweep.weak);
                 // A segment with more bytes than this cannot be half empty.
                 let is_small = |(_, bytes): &(&Segment, &u64)| **bytes < MAX_SEGMENT as u64 / 2;
                 let small = sweep.in_use.iter().filter(is_small);

@@ -70,6 +70,8 @@ struct Sought {
     checked_by: Option<Arc<SegmentInfo>>,
     /// Whether a read has given wrong bytes.
     is_suspect: bool,
+    /// The segment that is being checked, if the chunk is read only for that.
+    sample_of: Option<Segment>,
 }
 
 /// One piece of a chunk. It is read directly from one source, or computed from several: the same
@@ -101,10 +103,11 @@ impl Part {
 }
 
 impl Reading {
-    fn forget(&mut self, chunk: &ChunkId) {
-        if let Some(sought) = self.chunks.remove(chunk) {
-            sought.secrets.keys().for_each(|name| _ = self.names.remove(name));
-        }
+    /// Ends the reading of a chunk. Returns its segment if it was a sample.
+    fn forget(&mut self, chunk: &ChunkId) -> Option<Segment> {
+        let sought = self.chunks.remove(chunk)?;
+        sought.secrets.keys().for_each(|name| _ = self.names.remove(name));
+        sought.sample_of
     }
 
     /// Chooses the segment that a chunk is read from: the one with the most shards to spare.
@@ -170,6 +173,12 @@ impl Space {
         }
     }
 
+    /// Reads a chunk from one segment, only to check that segment.
+    pub(crate) fn read_sample(&mut self, cx: &mut Context, segment: Segment, pair: (OpId, ChunkId)) {
+        self.read_from_keepers(cx, &[pair]);
+        self.keepers.reading.chunks.entry(pair.1).and_modify(|sought| sought.sample_of = Some(segment));
+    }
+
     /// Takes a keeper's answer about which chunks it has.
     pub(crate) fn found_to_read(
         &mut self,
@@ -184,7 +193,7 @@ impl Space {
             let Some(sought) = reading.names.get(&name).and_then(|id| reading.chunks.get_mut(id)) else {
                 continue;
             };
-            if sought.places.len() < PLACES {
+            if sought.places.len() < PLACES && sought.sample_of.is_none_or(|only| only == segment) {
                 sought.places.insert(segment, (name, found.enough));
             }
             reading.holders.entry(segment).or_default().insert(from, found.shards);
@@ -203,7 +212,7 @@ impl Space {
     fn begin_chunk(&mut self, cx: &mut Context, chunk: ChunkId) {
         let reading = &mut self.keepers.reading;
         let Some((name, segment)) = reading.best_place(&chunk) else {
-            return self.not_at_keepers(cx, chunk);
+            return self.end_chunk(cx, chunk, None);
         };
         let Some(info) = reading.infos.get(&segment).cloned() else {
             if self.keepers.questions.any(|question| matches!(question, Question::Info(of) if *of == segment))
@@ -364,8 +373,7 @@ impl Space {
             sought.secrets.get(&sought.place?.0)?.open(&self.keys.storage()?.1, &chunk, &sealed).ok()
         };
         if let Some(data) = open() {
-            self.keepers.reading.forget(&chunk);
-            self.on_chunk(cx, *KEEPERS, chunk, Some(data));
+            self.end_chunk(cx, chunk, Some(data));
         } else if std::mem::replace(&mut sought.is_suspect, true) {
             // The keepers sent what the maker of the segment has signed, and that is wrong.
             self.try_other_segment(cx, chunk);
@@ -393,11 +401,15 @@ impl Space {
         self.begin_chunk(cx, chunk);
     }
 
-    /// Gives up a chunk that the connected keepers do not have.
-    fn not_at_keepers(&mut self, cx: &mut Context, chunk: ChunkId) {
-        self.keepers.reading.forget(&chunk);
-        self.files.fetch.holders.drop_sources(&chunk);
-        self.on_chunk(cx, *KEEPERS, chunk, None);
+    /// Hands a chunk on. `None` means that the connected keepers do not have it.
+    fn end_chunk(&mut self, cx: &mut Context, chunk: ChunkId, data: Option<Vec<u8>>) {
+        if data.is_none() {
+            self.files.fetch.holders.drop_sources(&chunk);
+        }
+        match self.keepers.reading.forget(&chunk) {
+            Some(segment) => self.sampled(cx, segment, data.is_some()),
+            None => self.on_chunk(cx, *KEEPERS, chunk, data),
+        }
     }
 
     /// Forgets which shards a keeper has, after it disconnected.

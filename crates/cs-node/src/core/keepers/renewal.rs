@@ -32,6 +32,13 @@ impl Space {
         }
     }
 
+    /// Makes a renewal due now, so that stored content gets the redundancy of a new policy.
+    pub(crate) fn renew_now(&mut self, cx: &mut Context) {
+        cx.store.remove_local(&[RENEWED, self.id.as_bytes()].concat());
+        // The keepers must have the policy first, or they do not count as up to date.
+        self.keepers.renew_at = Some(cx.now + Duration::from_secs(5));
+    }
+
     pub(crate) fn on_renewal_timeout(&mut self, cx: &mut Context) {
         if self.keepers.renew_at.take_if(|at| *at <= cx.now).is_none() {
             return;
@@ -74,6 +81,7 @@ impl Space {
     fn renew_segments(&mut self, cx: &mut Context, in_use: &[Segment]) {
         // These are the records of versions that were replaced.
         self.forget_doubted(cx);
+        self.retain_sound(cx, in_use);
         cx.store.put_local(&[RENEWED, self.id.as_bytes()].concat(), &cx.unix_ms().to_le_bytes());
         let pages = in_use.len().div_ceil(MAX_NAMES).max(1);
         for keeper in self.connected_keepers() {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use cs_crypto::sealed::SealedChunk;
 use cs_erasure::AnyCode;
 use cs_identity::{NodeId, OpId, Signed};
-use cs_store::segment::{CodedSegment, Coding, Label, Packer, Segment, object_name};
+use cs_store::segment::{CodedSegment, Coding, Label, MAX_SEGMENT, Packer, Segment, object_name};
 use cs_transport::wire::Lane;
 
 use crate::core::context::Context;
@@ -141,6 +141,7 @@ impl Space {
         let coded = coded.expect("the shards have the lengths that the code asks for");
         let info = Signed::sign(&cx.secret, coded.info.clone());
         let id = info.id();
+        self.note_sound(cx, &object_name(&id, Some(0)));
         let placed = self.places(cx, &info, &object_name(&id, Some(0)), &vec![Vec::new(); coding.total()]);
         for (_, keeper) in &placed {
             self.send_object(cx, *keeper, Lane::Normal, object_name(&id, None), info.bytes());
@@ -161,6 +162,13 @@ impl Space {
         } else {
             AnyCode::for_nodes(self.keepers_with_room(bytes))
         }
+    }
+
+    /// Returns how many losses a policy asks for. 0 if too few connected keepers have room for that.
+    pub(crate) fn survival_by_policy(&self, wanted: Wanted) -> u8 {
+        let able = self.keepers_with_room(MAX_SEGMENT as u64);
+        let possible = wanted.filter(|(data, parity)| usize::from(*data) + usize::from(*parity) <= able);
+        possible.map_or(0, |(_, parity)| parity as u8)
     }
 
     /// Takes a keeper's answer about an object: stored, or why not.

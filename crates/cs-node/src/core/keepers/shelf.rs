@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cs_identity::{BlindPath, NodeId, Rights, Signed, Unverified};
+use cs_identity::{NodeId, Rights, Signed, Unverified};
 use cs_shard::Zone;
 use cs_store::segment::{MAX_SEGMENT, SegmentInfo, object_name, parse_name};
 use cs_store::vault::VaultError;
@@ -315,8 +315,14 @@ impl Space {
     fn find(&self, cx: &Context, name: [u8; 32]) -> Vec<FoundChunk> {
         let segments = Some(self.segments_of(cx, &name)).filter(|segments| !segments.is_empty());
         let found = |segment: Segment| {
-            let Row { shards, enough, .. } = self.shards_here(cx, &segment)?;
-            Some(FoundChunk { name: name.into(), segment: segment.into(), shards, enough })
+            let Row { shards, enough, total, .. } = self.shards_here(cx, &segment)?;
+            Some(FoundChunk {
+                name: name.into(),
+                segment: segment.into(),
+                shards,
+                enough,
+                total: Some(total),
+            })
         };
         segments.unwrap_or_else(|| vec![name]).into_iter().filter_map(found).collect()
     }
@@ -360,11 +366,11 @@ impl Space {
 
     fn keep_info(&mut self, cx: &mut Context, object: [u8; 32], bytes: &[u8]) -> Result<(), Outcome> {
         let info = Signed::<SegmentInfo>::from_bytes(bytes).map_err(|_| Outcome::Refused)?;
-        let rights = self.graph.rights(&info.maker, &BlindPath::root(), cx.unix_ms());
+
         let is_purged = cx.store.local(&[PURGED, self.id.as_bytes(), &object[..31]].concat()).is_some();
         if object_name(&info.id(), None) != object
             || info.space != self.id
-            || !rights.contains(Rights::WRITE)
+            || !self.was_writer(&info.maker)
             || is_purged
         {
             return Err(Outcome::Refused);
@@ -384,6 +390,14 @@ impl Space {
             cx.store.put_local(&[CHUNK, self.id.as_bytes(), &chunk.name].concat(), &segments.concat());
         }
         Ok(())
+    }
+
+    /// Whether a member ever had the right to write. The segments of a revoked member stay in use,
+    /// and must be repaired like all others.
+    fn was_writer(&self, member: &NodeId) -> bool {
+        let mut grants = self.graph.statements().filter_map(|statement| statement.action.as_grant());
+        self.graph.root() == Some(*member)
+            || grants.any(|grant| grant.holder == *member && grant.rights.contains(Rights::WRITE))
     }
 
     fn keep_shard(

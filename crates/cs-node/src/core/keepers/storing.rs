@@ -15,6 +15,7 @@ use cs_identity::{NodeId, OpId, Rights};
 
 use crate::core::context::Context;
 use crate::core::health::healing::{Of, Trouble};
+use crate::core::keepers::answers::Looked;
 use crate::core::keepers::packing::Sweep;
 use crate::core::keepers::sending::Wanted;
 use crate::core::keepers::{Question, Segment};
@@ -46,6 +47,8 @@ pub(crate) struct Storing {
     /// Until then, keepers are only asked, and get no chunks.
     rests_until: Duration,
     batch: Option<Batch>,
+    /// Segments of which a sample could not be read back.
+    unsound: BTreeSet<Segment>,
     /// Set while this device searches the keepers for all files, to find the segments in use.
     pub(crate) sweep: Option<Sweep>,
 }
@@ -76,6 +79,8 @@ struct Batch {
     page: BTreeMap<ChunkId, Looked>,
     /// How many keepers have not answered.
     unanswered: usize,
+    /// The segments of which a sample is being read back.
+    samples: BTreeSet<Segment>,
     /// The chunks that the folder reads.
     reading: BTreeSet<ChunkId>,
     until: Duration,
@@ -91,37 +96,6 @@ struct File {
     is_sent: bool,
 }
 
-/// A chunk that keepers are asked for, with the files that have it, and the answers so far.
-struct Looked {
-    chunk: ChunkRef,
-    files: Vec<usize>,
-    segments: BTreeMap<Segment, Held>,
-}
-
-/// The shards of a segment that keepers have.
-#[derive(Default)]
-struct Held {
-    /// One shard of each keeper, as a bit. Further shards of a keeper do not count, since they
-    /// would be lost together.
-    shards: BTreeMap<NodeId, u64>,
-    enough: u8,
-}
-
-impl Looked {
-    /// Returns a segment with enough shards, and how many of them may be lost. Segments that are
-    /// packed again do not count.
-    fn readable(&self, sweep: Option<&Sweep>) -> Option<(u8, Segment)> {
-        let spare = |(segment, held): (&Segment, &Held)| {
-            let shards = held.shards.values().fold(0, |all, shard| all | shard).count_ones() as u8;
-            Some((shards.checked_sub(held.enough.max(1))?, *segment))
-        };
-        let stays = |(_, segment): &(u8, Segment)| sweep.is_none_or(|sweep| !sweep.emptied.contains(segment));
-        // Every device chooses the same segment. Others with the same chunks are then no longer
-        // renewed, and keepers remove them in time.
-        self.segments.iter().filter_map(spare).filter(stays).max()
-    }
-}
-
 impl Storing {
     pub(crate) fn timeout(&self) -> Option<Duration> {
         let search = self.search_at.filter(|_| self.search == Search::Over);
@@ -135,6 +109,13 @@ impl Storing {
     /// Sends no further chunks before this time.
     pub(crate) fn rest(&mut self, until: Duration) {
         self.rests_until = until;
+    }
+
+    /// Returns the segment to rely on for a chunk, and how many of its shards may be lost.
+    fn choose(&self, looked: &Looked) -> Option<(u8, Segment)> {
+        let is_emptied =
+            |segment: &Segment| self.sweep.as_ref().is_some_and(|it| it.emptied.contains(segment));
+        looked.readable(|segment| !self.unsound.contains(segment) && !is_emptied(segment))
     }
 
     fn search_by(&mut self, at: Duration) {
@@ -205,7 +186,7 @@ impl Space {
     fn storing_step(&mut self, cx: &mut Context) -> bool {
         let (storing, sending) = (&mut self.keepers.storing, &mut self.keepers.sending);
         match (&mut storing.batch, &storing.search) {
-            (Some(batch), _) if batch.unanswered > 0 || !batch.reading.is_empty() => {
+            (Some(batch), _) if batch.unanswered + batch.samples.len() + batch.reading.len() > 0 => {
                 if batch.until > cx.now {
                     return false;
                 }
@@ -355,9 +336,7 @@ impl Space {
         for found in chunks {
             if let Some(looked) = batch.names.get(&found.name.0).and_then(|id| batch.page.get_mut(id)) {
                 storing.sweep.iter_mut().for_each(|sweep| sweep.note_holder(found.segment.0, from));
-                let held = looked.segments.entry(found.segment.0).or_default();
-                held.shards.insert(from, found.shards & found.shards.wrapping_neg());
-                held.enough = held.enough.max(found.enough);
+                looked.note(from, found);
             }
         }
         batch.unanswered -= 1;
@@ -366,20 +345,59 @@ impl Space {
             self.skip_batch(cx.now);
             self.store_soon(cx.now);
         } else if batch.unanswered == 0 {
-            self.read_missing(cx);
+            self.read_samples(cx);
         }
         self.store_more(cx);
+    }
+
+    /// Reads a random chunk back from each segment of the page that is new to this device.
+    fn read_samples(&mut self, cx: &mut Context) {
+        let storing = &self.keepers.storing;
+        let Some(batch) = &storing.batch else { return };
+        let start = cx.random();
+        let page = batch.page.range(start..).chain(batch.page.range(..start));
+        let sample = |(chunk, looked): (&ChunkId, &Looked)| {
+            Some((storing.choose(looked)?.1, (batch.files[*looked.files.first()?].version, *chunk)))
+        };
+        let mut samples: BTreeMap<_, _> = page.filter_map(sample).collect();
+        samples.retain(|segment, _| !self.is_sound(cx, segment));
+        if samples.is_empty() {
+            return self.read_missing(cx);
+        }
+        if let Some(batch) = &mut self.keepers.storing.batch {
+            batch.samples = samples.keys().copied().collect();
+        }
+        samples.into_iter().for_each(|(segment, pair)| self.read_sample(cx, segment, pair));
+    }
+
+    /// Takes the result of reading a sample back.
+    pub(crate) fn sampled(&mut self, cx: &mut Context, segment: Segment, is_sound: bool) {
+        if is_sound {
+            self.note_sound(cx, &segment);
+        } else {
+            self.keepers.storing.unsound.insert(segment);
+            cx.trouble(Trouble::Copies, Of::Space(self.id));
+        }
+        let Some(batch) = &mut self.keepers.storing.batch else { return };
+        if batch.samples.remove(&segment) && batch.samples.is_empty() {
+            // Chunks of a segment that failed may be in another one too.
+            self.read_samples(cx);
+            self.store_more(cx);
+        }
     }
 
     /// Notes what the keepers have of a page, and reads the other chunks if they can be sent.
     fn read_missing(&mut self, cx: &mut Context) {
         let may_write = self.rights_of(cx, &cx.me).contains(Rights::WRITE);
+        let Some(mut batch) = self.keepers.storing.batch.take() else { return };
+        let least = self.survival_by_policy(batch.wanted);
         let storing = &mut self.keepers.storing;
-        let Some(mut batch) = storing.batch.take() else { return };
         batch.names.clear();
         let mut missing = Vec::new();
         for looked in std::mem::take(&mut batch.page).into_values() {
-            let (spare, segment) = looked.readable(storing.sweep.as_ref()).unzip();
+            let (spare, segment) = storing.choose(&looked).unzip();
+            let weak = segment.filter(|it| looked.segments[it].survives.is_some_and(|losses| losses < least));
+            storing.sweep.iter_mut().for_each(|sweep| sweep.weak.extend(weak));
             looked.files.iter().for_each(|at| batch.files[*at].spare = batch.files[*at].spare.min(spare));
             storing.sweep.iter_mut().for_each(|sweep| sweep.note(&looked.chunk, segment));
             missing.extend(spare.is_none().then_some(looked));

@@ -4,7 +4,7 @@
 //! version may have to come from devices that still keep it.
 
 use cs_identity::control::Verdict;
-use cs_identity::{NodeId, OpId, Rights};
+use cs_identity::{NodeId, OpId};
 
 use crate::api;
 use crate::core::context::Context;
@@ -45,7 +45,7 @@ impl Space {
 
     /// Returns how much of a path, and of everything below it, is in the folder.
     pub(crate) fn arrival(&self, path: &RelPath) -> api::Arrival {
-        let has_source = self.links.values().any(|link| link.rights.contains(Rights::READ));
+        let has_source = self.connected_devices() > 0 || self.keepers_as_peer().is_some();
         let mut arrival = api::Arrival::default();
         for (below, node) in self.tree.below(path) {
             let Some(Content::File { size, mtime_ns, .. }) = node.winner().map(|winner| &winner.content)

@@ -1,0 +1,82 @@
+//! Decides from the answers of keepers which segment a device relies on for a chunk (NODE-38).
+//!
+//! A segment must have enough shards. If another member made it, this device also reads one chunk
+//! of it back, once. If that *sample* fails, the chunks of the segment count as missing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cs_identity::NodeId;
+
+use crate::core::context::Context;
+use crate::core::keepers::Segment;
+use crate::core::space::Space;
+use crate::folder::ChunkRef;
+use crate::wire::FoundChunk;
+
+/// The key prefix of segments that this device made or sampled. The space's ID and the segment's
+/// name follow.
+const SOUND: &[u8] = b"kept-sound/";
+
+/// A chunk that keepers are asked for, and the answers so far.
+pub(crate) struct Looked {
+    pub(crate) chunk: ChunkRef,
+    /// The positions in the batch of the files that have it.
+    pub(crate) files: Vec<usize>,
+    pub(crate) segments: BTreeMap<Segment, Held>,
+}
+
+/// The shards of a segment that keepers have.
+#[derive(Default)]
+pub(crate) struct Held {
+    /// One shard of each keeper, as a bit. Further shards of a keeper do not count, since they
+    /// would be lost together.
+    shards: BTreeMap<NodeId, u64>,
+    enough: u8,
+    /// How many losses the complete segment survives.
+    pub(crate) survives: Option<u8>,
+}
+
+impl Looked {
+    pub(crate) fn note(&mut self, keeper: NodeId, found: &FoundChunk) {
+        let held = self.segments.entry(found.segment.0).or_default();
+        held.shards.insert(keeper, found.shards & found.shards.wrapping_neg());
+        held.enough = held.enough.max(found.enough);
+        held.survives = held.survives.max(found.total.map(|total| total.saturating_sub(found.enough)));
+    }
+
+    /// Returns a segment with enough shards, and how many of them may be lost.
+    pub(crate) fn readable(&self, counts: impl Fn(&Segment) -> bool) -> Option<(u8, Segment)> {
+        let spare = |(segment, held): (&Segment, &Held)| {
+            let shards = held.shards.values().fold(0, |all, shard| all | shard).count_ones() as u8;
+            Some((shards.checked_sub(held.enough.max(1))?, *segment))
+        };
+        // Every device chooses the same segment. Others with the same chunks are then no longer
+        // renewed, and keepers remove them in time.
+        self.segments.iter().filter(|(segment, _)| counts(segment)).filter_map(spare).max()
+    }
+}
+
+impl Space {
+    fn sound_key(&self, segment: &[u8]) -> Vec<u8> {
+        [SOUND, self.id.as_bytes(), segment].concat()
+    }
+
+    /// Whether this device has made or sampled a segment.
+    pub(crate) fn is_sound(&self, cx: &Context, segment: &Segment) -> bool {
+        cx.store.local(&self.sound_key(segment)).is_some()
+    }
+
+    pub(crate) fn note_sound(&self, cx: &mut Context, segment: &Segment) {
+        cx.store.put_local(&self.sound_key(segment), &[]);
+    }
+
+    /// Removes the notes about segments that are no longer in use.
+    pub(crate) fn retain_sound(&self, cx: &mut Context, in_use: &[Segment]) {
+        let in_use: BTreeSet<&Segment> = in_use.iter().collect();
+        for (key, _) in cx.store.local_prefix(&self.sound_key(&[])) {
+            if key.last_chunk().is_none_or(|segment: &Segment| !in_use.contains(segment)) {
+                cx.store.remove_local(&key);
+            }
+        }
+    }
+}
