@@ -31,6 +31,7 @@ mod pausing;
 mod purging;
 mod regressions;
 mod rendering;
+mod revoking;
 mod sabotage;
 mod segments;
 mod set_back;

@@ -111,6 +111,10 @@ impl World {
     }
 
     pub(crate) fn send(&mut self, node: usize, session: u64, lane: Lane, bytes: Vec<u8>) {
+        if bytes.len() > cs_transport::MAX_MESSAGE {
+            // The transport refuses it.
+            return self.blame(Violation::Unbounded { node, bytes: bytes.len() });
+        }
         let now = self.now();
         let Some((to, at)) = self.network.send(now, session, node, lane, bytes.len()) else { return };
         let queued = self.network.sessions[&session].queued.into_iter().max().unwrap_or(0);

@@ -168,15 +168,12 @@ impl Node {
     /// Opens the spaces that both sides named in their hellos.
     fn open_common(&mut self, peer: NodeId) {
         let Some(Peer { session, exporter, tags, abilities, .. }) = self.peers.get(&peer) else { return };
-        let me = self.cx.me;
         self.together.place_soon(self.cx.now);
         for space in self.spaces.values_mut().filter(|s| !s.paused) {
             if space.links.contains_key(&peer) || !tags.contains(&space.tag(exporter)) {
                 continue;
             }
-            let credentials =
-                space.graph.credentials(&me).iter().map(|s| s.bytes().to_vec().into()).collect();
-            self.cx.send(*session, Lane::Control, &Message::Open { space: space.id.into(), credentials });
+
             space.link_up(&mut self.cx, peer, *session, *abilities);
             if space.rights_of(&self.cx, &peer).is_empty() {
                 space.tell_revoked(&mut self.cx, peer);
@@ -258,8 +255,13 @@ impl Node {
             Message::Code { rendezvous, hello } => self.on_code(peer, &rendezvous, &hello),
             Message::CodeAnswer { answer } => self.on_code_answer(peer, &answer),
             Message::CodeProof { proof } => self.on_code_proof(peer, &proof),
-            Message::Welcome { space, name, statements, proof } => {
-                self.on_welcome(peer, space_of(space), name, &statements, &proof);
+            Message::Welcome { space, name, statements, proof, has_more } => {
+                let Some(join) = self.joins.iter_mut().find(|join| join.concerns(&peer)) else {
+                    return Ok(());
+                };
+                if let Some(all) = join.collect(peer, statements, has_more == Some(true))? {
+                    self.on_welcome(peer, space_of(space), name, &all, &proof);
+                }
             }
             Message::Recover { space, proof } => self.on_recover(peer, space_of(space), &proof),
             Message::Refused { why } => self.on_refused(peer, why),
@@ -351,10 +353,8 @@ impl Node {
         // A keeper does not learn the name of the space.
         let name = invitation.access().map_or_else(String::new, |_| space.name.clone());
         self.invitations.use_up(&mut self.cx, invitation, peer);
-        let statements: Vec<ByteVec> = space.statements().map(ByteVec::from).collect();
-        let message = Message::Welcome { space: id.into(), name, statements, proof };
         if let Some(Peer { session, .. }) = self.peers.get(&peer) {
-            self.cx.send(*session, Lane::Control, &message);
+            space.welcome(&name, &proof).iter().for_each(|part| self.cx.send(*session, Lane::Control, part));
         }
         // The hello to a member has more fields than the one to a stranger.
         self.say_hello(peer);

@@ -332,6 +332,9 @@ pub enum Message {
         #[n(3)]
         #[cbor(with = "minicbor::bytes")]
         proof: Vec<u8>,
+        /// Whether another `Welcome` follows with further statements.
+        #[n(4)]
+        has_more: Option<bool>,
     },
     /// A message to or from a keeper (NODE-20). Only for nodes with [`ABILITY_KEEPING`].
     #[n(16)]

@@ -125,7 +125,7 @@ fn messages() -> impl Strategy<Value = Message> {
         (any::<[u8; 16]>(), any::<[u8; 32]>())
             .prop_map(|(invitation, proof)| Message::Redeem { invitation, proof }),
         (key(), ".{0,9}", items(), bytes()).prop_map(|(space, name, statements, proof)| {
-            Message::Welcome { space, name, statements, proof }
+            Message::Welcome { space, has_more: name.is_empty().then_some(true), name, statements, proof }
         }),
         (key(), any::<(u64, bool)>(), proptest::option::of(any::<(u64, u64, u8)>())).prop_map(
             |(space, (pending, scanning), holding)| Message::Summary {

@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use cs_crypto::invite::{AwaitingProof, Code, Joiner, Meeting};
 use cs_identity::NodeId;
+use minicbor::bytes::ByteVec;
 
 use crate::api::{Ours, Problem, ProblemCode};
 use crate::core::context::Context;
@@ -25,6 +26,7 @@ use crate::core::joining::recovery::Recovering;
 use crate::core::keepers::Keeps;
 use crate::core::parts::Parts;
 use crate::core::ports::CommandId;
+use crate::core::space::Fault;
 use crate::ticket::Ticket;
 use crate::wire::{Message, Refusal};
 
@@ -80,6 +82,8 @@ pub(crate) struct Joining {
     /// The number of proofs that each peer got.
     proofs: BTreeMap<NodeId, usize>,
     last: Option<Refusal>,
+    /// The first parts of a welcome, and their sender.
+    welcome: Option<(NodeId, Vec<ByteVec>)>,
 }
 
 impl Joining {
@@ -103,6 +107,7 @@ impl Joining {
             stage,
             proofs: BTreeMap::new(),
             last: None,
+            welcome: None,
         }
     }
 
@@ -234,6 +239,27 @@ impl Joining {
                 None
             }
         }
+    }
+
+    /// Takes the statements in a part of a welcome. Returns all of them after the last part.
+    pub(crate) fn collect(
+        &mut self,
+        peer: NodeId,
+        part: Vec<ByteVec>,
+        has_more: bool,
+    ) -> Result<Option<Vec<ByteVec>>, Fault> {
+        /// Bounds the memory that a false inviter can take.
+        const MAX_BYTES: usize = 64 << 20;
+        let mut all = self.welcome.take().filter(|(from, _)| *from == peer).map_or_else(Vec::new, |it| it.1);
+        all.extend(part);
+        if all.iter().map(|bytes| size_of::<ByteVec>() + bytes.len()).sum::<usize>() > MAX_BYTES {
+            return Err(Fault::Flood);
+        }
+        if !has_more {
+            return Ok(Some(all));
+        }
+        self.welcome = Some((peer, all));
+        Ok(None)
     }
 
     /// Takes a welcome. Returns `true` if it is from the peer that was asked. With a code, that

@@ -11,7 +11,6 @@ use std::path::PathBuf;
 use cs_identity::control::Action;
 use cs_identity::{BlindPath, NodeId, Rights, SecretKey, Signed, SpaceId};
 use cs_transport::wire::Lane;
-use minicbor::bytes::ByteVec;
 
 use crate::api::{Access, Ours, Problem, ProblemCode, Reply};
 use crate::core::commands::Answer;
@@ -157,14 +156,10 @@ impl Node {
         };
         let space =
             self.spaces.get(&id).filter(|space| proof.is_some_and(|proof| manages(space, &proof.key)));
-        let message = match space {
-            Some(space) => {
-                let statements: Vec<ByteVec> = space.statements().map(ByteVec::from).collect();
-                Message::Welcome { space: id.into(), name: String::new(), statements, proof: Vec::new() }
-            }
-            None => Message::Refused { why: Refusal::Unknown },
-        };
-        self.cx.send(*session, Lane::Control, &message);
+        let refusal = || vec![Message::Refused { why: Refusal::Unknown }];
+        for message in space.map_or_else(refusal, |space| space.welcome("", &[])) {
+            self.cx.send(*session, Lane::Control, &message);
+        }
     }
 }
 

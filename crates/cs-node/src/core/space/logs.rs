@@ -40,7 +40,13 @@ impl Logs {
 
     /// Whether any operation of an author is known.
     pub(crate) fn has_author(&self, author: &NodeId) -> bool {
-        self.ends.range((*author, [0; 16])..=(*author, [0xff; 16])).next().is_some()
+        self.ends_of(author).next().is_some()
+    }
+
+    /// Returns the last operation of an author in each document, ascending by document.
+    pub(crate) fn ends_of(&self, author: &NodeId) -> impl Iterator<Item = (DocumentId, Mark)> {
+        let ends = self.ends.range((*author, [0; 16])..=(*author, [0xff; 16]));
+        ends.map(|((_, document), end)| (*document, *end))
     }
 
     /// Returns the documents that have an odd log.

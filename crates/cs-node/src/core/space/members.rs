@@ -9,11 +9,12 @@
 //! if it may not read older content. If two managers act at the same time, a reader may be left
 //! without a key. Another manager then repairs that (NODE-15).
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cs_identity::control::{Action, DataFrontier, DocumentId, Frontier, Mark, Statement};
-use cs_identity::{Area, BlindPath, NodeId, OpId, Rights, SecretKey};
+use cs_identity::control::{
+    Action, DataFrontier, DocumentId, Frontier, MAX_FRONTIER_DOCUMENTS, Mark, Statement,
+};
+use cs_identity::{Area, BlindPath, NodeId, OpId, Rights, SecretKey, Signed};
 use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
 
@@ -176,6 +177,30 @@ impl Space {
         self.rotate(cx)
     }
 
+    /// Sends a peer the statements that prove this device's rights (NODE-3).
+    pub(crate) fn show_credentials(&self, cx: &mut Context, peer: NodeId) {
+        let mut parts = in_parts(self.graph.credentials(&cx.me)).into_iter();
+        self.send_open(cx, peer, parts.next().unwrap_or_default());
+        parts.for_each(|credentials| self.send_open(cx, peer, credentials));
+    }
+
+    pub(crate) fn send_open(&self, cx: &mut Context, peer: NodeId, credentials: Vec<ByteVec>) {
+        self.send(cx, peer, Lane::Control, &Message::Open { space: self.id.into(), credentials });
+    }
+
+    /// Returns the messages that give a new device all statements, in causal order (NODE-7).
+    pub(crate) fn welcome(&self, name: &str, proof: &[u8]) -> Vec<Message> {
+        let parts = in_parts(self.graph.statements());
+        let message = |(left, statements): (usize, Vec<ByteVec>)| Message::Welcome {
+            space: self.id.into(),
+            name: name.to_owned(),
+            statements,
+            proof: proof.to_vec(),
+            has_more: (left > 0).then_some(true),
+        };
+        (0..parts.len()).rev().zip(parts).map(message).collect()
+    }
+
     /// Sends a revoked device the statements that revoked it. It gets nothing else, and would not
     /// know why.
     pub(crate) fn tell_revoked(&self, cx: &mut Context, who: NodeId) {
@@ -187,9 +212,8 @@ impl Space {
             .graph
             .statements()
             .filter(|s| matches!(&s.action, Action::Cut { grant, .. } if is_theirs(grant)));
-        let credentials: Vec<ByteVec> = cuts.map(|s| s.bytes().to_vec().into()).collect();
-        if !credentials.is_empty() {
-            self.send(cx, who, Lane::Control, &Message::Open { space: self.id.into(), credentials });
+        for credentials in in_parts(cuts) {
+            self.send_open(cx, who, credentials);
         }
     }
 
@@ -293,15 +317,18 @@ impl Space {
     }
 
     /// Returns how much of a device's work still counts after its grants are cut: everything that
-    /// this node has now.
+    /// this node has now. If a list of that is too long or incomplete, the time decides (NODE-41).
     fn frontier_of(&self, cx: &Context, who: &NodeId) -> Vec<(NodeId, Frontier)> {
-        let mut ends: BTreeMap<DocumentId, Mark> = BTreeMap::new();
-        for operation in cx.store.operations(&self.id).iter().filter(|o| o.author == *who) {
-            let mark = Mark { seq: operation.seq, id: operation.id() };
-            let end = ends.entry(operation.document).or_insert(mark);
-            *end = (*end).max(mark);
-        }
-        vec![(*who, self.graph.frontier_of(who, DataFrontier::Listed(ends.into_iter().collect())))]
+        let ends: Vec<(DocumentId, Mark)> = self.logs.ends_of(who).collect();
+        let data = if ends.len() <= MAX_FRONTIER_DOCUMENTS {
+            DataFrontier::Listed(ends)
+        } else {
+            // The device's clock may be ahead of this one.
+            let last = ends.iter().filter_map(|(_, end)| self.stored_operation(cx, &end.id));
+            let times = last.filter(|last| !cx.is_future(last.clock)).map(|last| last.unix_ms());
+            DataFrontier::ClaimedBefore(times.fold(cx.unix_ms(), u64::max) + 1)
+        };
+        vec![(*who, self.graph.frontier_of(who, data))]
     }
 
     /// Signs a control statement with this device's key, takes it, and sends it to peers.
@@ -323,4 +350,25 @@ impl Space {
         self.spread_statement(cx, signed.bytes());
         Ok(())
     }
+}
+
+/// Divides statements into lists that each fit into a message.
+fn in_parts<'a>(statements: impl IntoIterator<Item = &'a Signed<Statement>>) -> Vec<Vec<ByteVec>> {
+    /// Leaves room for the other fields of a message of 1 MiB.
+    const MAX_BYTES: usize = 1000 << 10;
+    /// The most bytes that CBOR adds to each statement.
+    const FRAME: usize = 5;
+    let (mut parts, mut room) = (Vec::<Vec<ByteVec>>::new(), 0);
+    for statement in statements {
+        let (size, bytes) = (statement.bytes().len() + FRAME, statement.bytes().to_vec().into());
+        match parts.last_mut().filter(|_| size <= room) {
+            Some(part) => part.push(bytes),
+            None => {
+                parts.push(vec![bytes]);
+                room = MAX_BYTES;
+            }
+        }
+        room = room.saturating_sub(size);
+    }
+    parts
 }

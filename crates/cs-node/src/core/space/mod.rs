@@ -244,11 +244,6 @@ impl Space {
         }
     }
 
-    /// Returns all statements, each after those that it names.
-    pub(crate) fn statements(&self) -> impl Iterator<Item = Vec<u8>> {
-        self.graph.statements().map(|s| s.bytes().to_vec())
-    }
-
     /// Pauses or resumes the sync. A paused space has no links, so no peer waits for an answer
     /// (NODE-2). A pause ends at `until`, if that is given.
     pub(crate) fn set_paused(&mut self, cx: &mut Context, paused: bool, until: Option<u64>) {

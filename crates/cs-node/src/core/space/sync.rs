@@ -372,6 +372,11 @@ impl Space {
                 Set::Operations => self.readable_operation(cx, &peer, &id),
             };
             size += bytes.as_ref().map_or(0, Vec::len);
+            if size > 3 * MAX_BATCH && !batch.is_empty() {
+                // A long statement fits into a message only alone.
+                ids.push_front(id);
+                break;
+            }
             batch.extend(bytes.map(ByteVec::from));
         }
         batch
@@ -447,6 +452,7 @@ impl Space {
     /// Creates the link to a peer with which the space was just opened.
     pub(crate) fn link_up(&mut self, cx: &mut Context, peer: NodeId, session: u64, abilities: u64) {
         self.links.insert(peer, Link::new(session, abilities, cx.me < peer, cx.now));
+        self.show_credentials(cx, peer);
         // The peer may lack much. Until it has caught up, no delay of an edit can be measured.
         self.delays.forget();
         self.await_endorsements(cx);
