@@ -65,7 +65,7 @@ pub fn message_seeds() -> Vec<Vec<u8>> {
 
             is_spare: None,
         },
-        Message::Open { space, credentials: vec![vec![3; 40].into()] },
+        Message::Open { space, credentials: vec![vec![3; 40].into()], interest: Some(vec![1; 17].into()) },
         Message::Summary {
             space,
             control: [4; 16],

@@ -14,6 +14,7 @@ mod health;
 mod holders;
 mod holdings;
 mod hubs;
+mod interests;
 mod keeper_faults;
 mod keeper_swarms;
 mod keeping;

@@ -39,7 +39,7 @@ fn a_device_that_joined_for_one_part_gets_that_part_and_costs_the_others_nothing
         limit_s: None,
         ours: Ours::default(),
         only: paths(&["photos/2026/"]),
-        listed: false,
+        listed: true,
     };
     ask(&mut world, node, join);
     let all = |world: &World, node| {

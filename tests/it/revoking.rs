@@ -15,7 +15,7 @@ fn write_and_revoke(world: &mut World, node: usize, files: usize) {
     world.ask(0, Request::Skip { space: None, paths: vec!["a".into()] }).unwrap().unwrap();
     let before = world.spaces(0)[0].files;
     world.edit(node, "/d", &["a"], |vfs| {
-        (0..files).for_each(|n| vfs.put(&path(&format!("a/{node}/{}/{n}", n / 100)), b""));
+        (0..files).for_each(|n| assert!(vfs.put(&path(&format!("a/{node}/{}/{n}", n / 100)), b"")));
     });
     world.run_for(WHILE).unwrap();
     world.ask(0, Request::Revoke { space: None, node: world.id(node).to_string() }).unwrap().unwrap();

@@ -111,7 +111,7 @@ impl World {
     }
 
     pub(crate) fn send(&mut self, node: usize, session: u64, lane: Lane, bytes: Vec<u8>) {
-        if bytes.len() > cs_transport::MAX_MESSAGE {
+        if bytes.len() > cs_transport::wire::MAX_MESSAGE {
             // The transport refuses it.
             return self.blame(Violation::Unbounded { node, bytes: bytes.len() });
         }
@@ -143,7 +143,14 @@ impl World {
         if self.machines[node].is_first_version && is_new(&bytes) {
             self.blame(Violation::NotUnderstood { node });
         }
+        self.machines[node].received += bytes.len() as u64;
         self.input(node, Input::Message { session: id, peer, bytes: &bytes });
+    }
+
+    /// Returns the bytes of all messages that a machine has received in sessions.
+    #[must_use]
+    pub fn received(&self, node: usize) -> u64 {
+        self.machines[node].received
     }
 
     /// Delivers delayed messages at once and in order.
@@ -158,6 +165,7 @@ impl World {
             let Some(bytes) = session.held[end].pop_front() else { return };
             session.queued[end] -= bytes.len();
             let peer = self.machines[session.ends[1 - end]].id;
+            self.machines[node].received += bytes.len() as u64;
             self.input(node, Input::Message { session: id, peer, bytes: &bytes });
         }
     }

@@ -48,6 +48,8 @@ pub(crate) struct Machine {
     pub(crate) is_hidden: bool,
     /// Whether its core takes no messages, while its sessions stay open.
     pub(crate) is_hung: bool,
+    /// The bytes of all messages that it has received in sessions.
+    pub(crate) received: u64,
 }
 
 /// The disks of a keeper. The process opens them when it needs them.
@@ -96,6 +98,7 @@ impl Machine {
             is_hub: false,
             is_hidden: false,
             is_hung: false,
+            received: 0,
         }
     }
 

@@ -72,11 +72,12 @@ pub enum Request {
         /// The paths whose content this device fetches. An empty list means everything.
         #[serde(default)]
         only: Vec<String>,
-        /// Whether all other paths are only listed, even if `only` is empty.
+        /// Whether it lists all other paths. If `only` is empty, it then fetches nothing.
         #[serde(default)]
         listed: bool,
     },
-    /// Fetches the content of these paths and keeps it in the folder.
+    /// Fetches the content of these paths and keeps it in the folder. Without paths, a device that
+    /// joined with `only` lists the whole space from now on.
     Want {
         /// The space, by its name or ID.
         space: Option<String>,

@@ -240,7 +240,7 @@ fn refuse_nothing(reply: &Reply, named: Option<String>) -> Result<(), Problem> {
         Reply::Entries { entries } if entries.is_empty() => Err(Problem::new(
             ProblemCode::NotFound,
             format!("There is nothing at `{path}`."),
-            "`cosync ls` lists what there is.",
+            "`cosync ls` lists what there is. After `join --only`, run `cosync want --listed` first.",
         )),
         Reply::Conflicts { conflicts } if conflicts.is_empty() => Err(Problem::new(
             ProblemCode::NotFound,

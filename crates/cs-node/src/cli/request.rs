@@ -27,7 +27,7 @@ pub(crate) fn of(command: Command) -> Result<Request, Problem> {
         Command::Deletions { space, command } => deletions(space.space, command),
         Command::Invitations { withdraw: Some(code), .. } => Request::Withdraw { code: tidy(&code) },
         Command::Invitations { space, .. } => Request::Invitations { space: space.space },
-        Command::Want { space, paths } => Request::Want { space: space.space, paths },
+        Command::Want { space, paths, .. } => Request::Want { space: space.space, paths },
         Command::Skip { space, paths, .. } => Request::Skip { space: space.space, paths },
         Command::Rm { space, paths } => Request::Delete { space: space.space, paths },
         Command::Rename { space, name } => Request::Rename { space: space.space, name },

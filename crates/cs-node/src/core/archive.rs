@@ -214,10 +214,15 @@ impl Archive {
 
     /// Returns the operations at and below a path, in the same order.
     pub(crate) fn operations_under(&self, space: &SpaceId, prefix: &BlindPath) -> Vec<Signed<Operation>> {
-        let ids = self.read(|store| store.operations(space, prefix));
-        let mut all: Vec<_> = ids.into_iter().flatten().filter_map(|id| self.operation(&id)).collect();
+        let mut all: Vec<_> =
+            self.ids_under(space, prefix).iter().filter_map(|id| self.operation(id)).collect();
         all.sort_by_key(|operation| (operation.clock, operation.id()));
         all
+    }
+
+    /// Returns the IDs of the operations at and below a path, by document and then by clock.
+    pub(crate) fn ids_under(&self, space: &SpaceId, prefix: &BlindPath) -> Vec<OpId> {
+        self.read(|store| store.operations(space, prefix)).unwrap_or_default()
     }
 
     /// Returns the operations of one document, each after those that it names.

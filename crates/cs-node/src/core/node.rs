@@ -17,7 +17,7 @@ use cs_transport::wire::Lane;
 
 use crate::api::{Problem, ProblemCode};
 use crate::core::archive::Archive;
-use crate::core::commands::Creating;
+use crate::core::commands::{Creating, Deferred};
 use crate::core::context::{Context, Entropy};
 use crate::core::copying::Copying;
 use crate::core::full_disk;
@@ -82,6 +82,7 @@ pub(crate) struct Node {
     pub(crate) is_disk_full: bool,
     /// Open commands that change nothing. Their answers need no write.
     pub(crate) questions: BTreeSet<CommandId>,
+    pub(crate) deferred: Vec<Deferred>,
     pub(crate) gatherings: Vec<Gathering>,
     pub(crate) copying: Copying,
     /// The latest time at which this node stops, after it was asked to stop.
@@ -125,6 +126,7 @@ impl Node {
             commit_retry_at: None,
             is_disk_full: false,
             questions: BTreeSet::new(),
+            deferred: Vec::new(),
             gatherings: Vec::new(),
             copying: Copying::default(),
             leave_until: None,
@@ -264,7 +266,7 @@ impl Node {
                 if full_disk::is_question(&request) {
                     self.questions.insert(id);
                 }
-                self.command(id, request);
+                self.take_request(id, request);
             }
             Input::WallClock { unix_ms } => {
                 self.set_wall_clock(unix_ms);
@@ -383,6 +385,7 @@ impl Node {
             .chain(self.neighbours_at)
             .chain(self.limits.renew_at)
             .chain(self.pause_ends_at())
+            .chain(self.deferred.iter().map(|one| one.until))
             .chain(self.gatherings.iter().map(|gathering| gathering.until))
             .min()
     }
@@ -405,6 +408,7 @@ impl Node {
             self.cx.healed(Trouble::Index, Of::Me);
         }
         self.stop_if_broken();
+        self.run_deferred();
 
         // A device that leaves waits for keepers, and for the files of documents.
         for space in self.spaces.values_mut().filter(|space| space.freeing.jobs.is_leaving()) {

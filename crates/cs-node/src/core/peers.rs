@@ -25,8 +25,8 @@ use crate::core::ports::{Event, Output, SessionId};
 use crate::core::space::keys::Keyring;
 use crate::core::space::{Fault, Files, Space};
 use crate::wire::{
-    ABILITY_FREEING, ABILITY_HEALTH, ABILITY_KEEPING, ABILITY_LOGS, ABILITY_PURGING, ABILITY_SPARE_KEYS,
-    Key32, MAX_ADDRS, Message, Refusal, VERSION,
+    ABILITY_FREEING, ABILITY_HEALTH, ABILITY_INTEREST, ABILITY_KEEPING, ABILITY_LOGS, ABILITY_PURGING,
+    ABILITY_SPARE_KEYS, Key32, MAX_ADDRS, Message, Refusal, VERSION,
 };
 
 /// A connected peer.
@@ -135,7 +135,8 @@ impl Node {
                 | ABILITY_SPARE_KEYS
                 | ABILITY_LOGS
                 | ABILITY_PURGING
-                | ABILITY_HEALTH,
+                | ABILITY_HEALTH
+                | ABILITY_INTEREST,
         );
         let name = self.cx.name.clone().filter(|_| is_member);
         let serves = (is_member && self.serves(&peer)).then_some(true);
@@ -409,7 +410,7 @@ impl Node {
         id: SpaceId,
         name: String,
         statements: &[ByteVec],
-        Joining { folder, keeps, parts, means, .. }: Joining,
+        Joining { folder, keeps, parts, only, means, .. }: Joining,
     ) -> Result<bool, Problem> {
         if self.spaces.get(&id).is_some_and(|space| space.ends_at.is_some()) {
             self.end_space(id);
@@ -454,6 +455,9 @@ impl Node {
             // Such a space has no folder.
             space.keeps = keeps;
             space.open_shelf(&mut self.cx);
+        }
+        if is_new {
+            space.begin_scope(&mut self.cx, &only);
         }
         let joining = folder.filter(|_| !is_keeper && space.files.dir.is_none());
         let opens = joining.is_some();

@@ -37,6 +37,9 @@ pub const MAX_NAME: usize = 64;
 /// Most space tags in a `Hello`.
 pub const MAX_SPACES: usize = 1024;
 
+/// Most bytes of the interest in an `Open`: about 250 paths of two names.
+pub const MAX_INTEREST: usize = 8 << 10;
+
 /// Ability of the sender of a `Hello`: it understands [`Message::Keeping`].
 pub const ABILITY_KEEPING: u64 = 1;
 
@@ -51,6 +54,10 @@ pub const ABILITY_LOGS: u64 = 8;
 
 /// Ability of the sender of a `Hello`: it understands [`Message::Health`].
 pub const ABILITY_HEALTH: u64 = 64;
+
+/// Ability of the sender of a `Hello`: it heeds the interest in [`Message::Open`].
+pub const ABILITY_INTEREST: u64 = 128;
+
 /// Ability of the sender of a `Hello`: it understands [`Message::Purging`] and [`Keeping::Purge`].
 pub const ABILITY_PURGING: u64 = 32;
 
@@ -148,6 +155,9 @@ pub enum Message {
         /// The statements from the genesis of the space to the sender's grant, in causal order.
         #[n(1)]
         credentials: Vec<ByteVec>,
+        /// The blinded prefixes whose operations the sender wants (NODE-40). `None` for all.
+        #[n(2)]
+        interest: Option<ByteVec>,
     },
     /// Summarises what the sender has. Equal fingerprints mean equal sets (NODE-8).
     #[n(13)]
@@ -542,6 +552,7 @@ impl Message {
                     && tags.len() <= 16 * MAX_SPACES
                     && tags.len() % 16 == 0
             }
+            Self::Open { interest: Some(interest), .. } => interest.len() <= MAX_INTEREST,
             Self::Want { ids, .. } => ids.len() <= 32 * MAX_IDS && ids.len() % 32 == 0,
             Self::Keeping { what, .. } => what.is_within_limits(),
             Self::Purging { notes, .. } => notes.len() <= MAX_NOTES,

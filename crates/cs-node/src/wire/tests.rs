@@ -96,7 +96,11 @@ fn messages() -> impl Strategy<Value = Message> {
                     heard: heard.map(ByteVec::from),
                 }
             }),
-        (key(), items()).prop_map(|(space, credentials)| Message::Open { space, credentials }),
+        (key(), items()).prop_map(|(space, credentials)| Message::Open {
+            space,
+            interest: credentials.first().cloned(),
+            credentials
+        }),
         (key(), set(), items(), any::<bool>()).prop_map(|(space, set, items, done)| Message::Answer {
             space,
             set,

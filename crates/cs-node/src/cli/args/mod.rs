@@ -231,9 +231,12 @@ pub(crate) enum Command {
     Want {
         #[command(flatten)]
         space: InSpace,
-        /// Paths as `cosync ls` prints them
-        #[arg(required = true, add = complete::paths())]
+        /// Paths from the top of the space
+        #[arg(required_unless_present = "listed", add = complete::paths())]
         paths: Vec<String>,
+        /// After `join --only`: get the names of all other files, without their content
+        #[arg(long, conflicts_with = "paths")]
+        listed: bool,
     },
     /// Leave files and directories on the other devices; `ls` still lists them
     Skip {
@@ -511,7 +514,7 @@ impl Command {
             | Self::Revert { space, path }
             | Self::Cat { space, path }
             | Self::Diff { space, path, .. } => (space, vec![path]),
-            Self::Want { space, paths }
+            Self::Want { space, paths, .. }
             | Self::Skip { space, paths, .. }
             | Self::Free { space, paths, .. }
             | Self::Fetch { space, paths }

@@ -63,8 +63,7 @@ pub(crate) struct Join {
     /// The rest of a code that was typed with blanks
     #[arg(hide = true)]
     pub(crate) more: Vec<String>,
-    /// Fetch only this file or directory, as `cosync ls` prints it; the rest is listed. May be
-    /// repeated
+    /// Sync only this file or directory; `cosync want` adds others later. May be repeated
     #[arg(long, value_name = "PATH", requires = "dir")]
     pub(crate) only: Vec<String>,
     /// List everything and fetch nothing, except `--only`; `cosync fetch` fetches it later

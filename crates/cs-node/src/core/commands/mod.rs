@@ -14,9 +14,11 @@ mod places;
 mod policy;
 mod purging;
 mod sharing;
+mod widening;
 
 pub(crate) use documents::written;
 pub(crate) use sharing::{Creating, Terms};
+pub(crate) use widening::Deferred;
 
 use std::path::PathBuf;
 
@@ -45,12 +47,11 @@ impl Node {
             }
             Request::InviteWith(invite) => self.invite_with(id, invite),
             Request::Join { ticket, folder, limit_s } => {
-                let folder = folder.map(|folder| (folder, Ours::default(), None));
-                self.join(id, &ticket, folder, limit_s)
+                let folder = folder.map(|folder| (folder, Ours::default()));
+                self.join(id, &ticket, folder, (Vec::new(), false), limit_s)
             }
             Request::JoinWith { ticket, folder, limit_s, ours, only, listed } => {
-                let only = (listed || !only.is_empty()).then_some(only);
-                self.join(id, &ticket, Some((folder, ours, only)), limit_s)
+                self.join(id, &ticket, Some((folder, ours)), (only, listed), limit_s)
             }
             Request::Keep { ticket, room, dir, place, limit_s } => {
                 let (dir, place) = (dir.unwrap_or_default().into_bytes(), place.unwrap_or_default());
@@ -205,9 +206,7 @@ impl Node {
             Request::Purge { space, path } => self.purge(space.as_deref(), path),
             Request::Purges { space } => self.purges(space.as_deref()),
             Request::Scan { space } => self.scan(space.as_deref()),
-
             Request::ThisDevice => Ok(self.this_device()),
-
             Request::Net => Ok(Reply::Net(Box::new(self.net()))),
             Request::Stop => Ok(self.leave()),
             Request::Share { .. }
@@ -300,17 +299,16 @@ impl Node {
         &mut self,
         command: CommandId,
         ticket: &str,
-        folder: Option<(String, Ours, Option<Vec<String>>)>,
+        folder: Option<(String, Ours)>,
+        (only, is_listed): (Vec<String>, bool),
         limit_s: Option<u64>,
     ) -> Option<Answer> {
-        let (folder, only) = folder.map(|(dir, ours, only)| ((PathBuf::from(dir), ours), only)).unzip();
+        let folder = folder.map(|(dir, ours)| (PathBuf::from(dir), ours));
         if let Some(problem) = folder.as_ref().and_then(|(dir, _)| self.overlap(dir)) {
             return Some(Err(problem));
         }
-        let only: Option<Result<Vec<RelPath>, Problem>> =
-            only.flatten().map(|only| only.into_iter().map(rel_path).collect());
-        let parts = match only.transpose() {
-            Ok(only) => only.map_or_else(Parts::default, |only| Parts::only(&only)),
+        let only: Vec<RelPath> = match only.into_iter().map(rel_path).collect() {
+            Ok(only) => only,
             Err(problem) => return Some(Err(problem)),
         };
         let means = match parse_means(ticket) {
@@ -321,7 +319,12 @@ impl Node {
             return Some(Err(problem));
         }
         let mut joining = Joining::new(command, means, folder, self.cx.now, limit_s);
-        joining.parts = parts;
+        if is_listed || !only.is_empty() {
+            joining.parts = Parts::only(&only);
+        }
+        if !is_listed {
+            joining.only = only;
+        }
         self.joins.push(joining);
         self.begin_join(command);
         None

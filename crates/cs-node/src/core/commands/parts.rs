@@ -31,6 +31,7 @@ impl Node {
         let has_some = |path: &RelPath| space.tree.below(path).any(|(_, node)| !node.on_disk.is_empty());
         let is_dir = |path: &RelPath| space.tree.below(path).nth(1).is_some();
         let message = match (is_kept, paths.iter().any(has_some)) {
+            (true, _) if paths.is_empty() => "`cosync ls` now lists the whole space.",
             (true, _) => "Its content is on its way.",
             (false, true) if paths.iter().any(is_dir) => {
                 "New files in it are not fetched. Those in the folder stay in sync."

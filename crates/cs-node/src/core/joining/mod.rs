@@ -27,6 +27,7 @@ use crate::core::keepers::Keeps;
 use crate::core::parts::Parts;
 use crate::core::ports::CommandId;
 use crate::core::space::Fault;
+use crate::folder::RelPath;
 use crate::ticket::Ticket;
 use crate::wire::{Message, Refusal};
 
@@ -77,6 +78,8 @@ pub(crate) struct Joining {
     pub(crate) keeps: Option<Keeps>,
     /// The parts of the space that this device keeps.
     pub(crate) parts: Parts,
+    /// The only paths that it lists. Empty if it lists all.
+    pub(crate) only: Vec<RelPath>,
     pub(crate) deadline: Duration,
     stage: Stage,
     /// The number of proofs that each peer got.
@@ -103,6 +106,7 @@ impl Joining {
             folder,
             keeps: None,
             parts: Parts::default(),
+            only: Vec::new(),
             deadline: now + limit,
             stage,
             proofs: BTreeMap::new(),

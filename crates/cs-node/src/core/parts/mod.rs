@@ -1,9 +1,9 @@
 //! Lets a device keep only parts of a space (NODE-24), and remove content that others have
 //! (NODE-26).
 //!
-//! [`Parts`] records for path prefixes whether this device keeps the content. It has all operations
-//! in any case, so it still lists every file. Content that is not kept here is never fetched, and
-//! its absence is not a deletion.
+//! [`Parts`] records for path prefixes whether this device keeps the content. Content that is not
+//! kept here is never fetched, and its absence is not a deletion. The device still lists such
+//! files, if its `interest` covers their operations.
 //!
 //! - `jobs` carries out `cosync free` and the freeing before `leave`.
 //! - `freeing` removes a file once other devices have proved that they have it. `pass` reads a file
@@ -18,6 +18,7 @@
 
 mod doubts;
 pub(crate) mod freeing;
+pub(crate) mod interest;
 pub(crate) mod jobs;
 mod moved;
 mod pass;

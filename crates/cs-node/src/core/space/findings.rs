@@ -173,6 +173,8 @@ impl Space {
                 "has everything".to_owned()
             } else if link.is_level(&summary) {
                 "knows of every change".to_owned()
+            } else if !self.scope.is_within(link) {
+                "keeps only a part of the space".to_owned()
             } else if link.is_owed() {
                 "is sending what is missing here".to_owned()
             } else {

@@ -10,7 +10,9 @@ use std::time::Duration;
 use cs_gossip::reconcile;
 use cs_identity::{NodeId, OpId, Rights};
 
+use crate::core::parts::interest::Interest;
 use crate::core::ports::SessionId;
+use crate::core::space::scope::Common;
 use crate::wire::{Holding, Set};
 
 /// The summary of what a device has. Two fingerprints are equal if the sets behind them are.
@@ -59,8 +61,12 @@ pub(crate) struct Link {
     /// Whether the gossip machine uses this link.
     pub(crate) gossiping: bool,
     pub(crate) theirs: Option<Summary>,
-    /// How many files this node still waited for, by the last summary that it sent.
-    pub(crate) told_pending: u64,
+    /// The paths whose operations the peer wants.
+    pub(crate) interest: Interest,
+    /// `None` if both sides want all operations.
+    pub(crate) common: Option<Common>,
+    /// The last summary that this node sent, and when.
+    pub(crate) told: Option<(Summary, Duration)>,
     /// The value of `names_heard` when this node last sent the names of other members to the peer.
     pub(crate) told_names: Option<u64>,
     /// The members whose names it has sent.
@@ -118,7 +124,9 @@ impl Link {
             rights: Rights::NONE,
             gossiping: false,
             theirs: None,
-            told_pending: 0,
+            interest: Interest::default(),
+            common: None,
+            told: None,
             told_names: None,
             named: BTreeSet::new(),
             differs_since: None,
@@ -139,6 +147,11 @@ impl Link {
     /// Whether the peer named an ability in its hello.
     pub(crate) fn can(&self, ability: u64) -> bool {
         self.abilities & ability != 0
+    }
+
+    /// Lets the next difference begin a reconciliation at once, since gossip will not end it.
+    pub(crate) fn hurry(&mut self) {
+        (self.is_urgent, self.compared_with) = (true, None);
     }
 
     /// Whether this node waits for anything from the peer.

@@ -15,7 +15,7 @@ use minicbor::{Decode, Encode};
 
 use crate::core::context::Context;
 use crate::core::ports::Event;
-use crate::core::space::{Fault, Space};
+use crate::core::space::{Fault, Link, Space};
 use crate::wire::Message;
 
 /// The longest operation in bytes that is gossiped. A summary follows each change at once, so
@@ -62,7 +62,7 @@ impl Space {
         if bytes.len() > MAX_LIVE || self.gossip.publish(cx.now, lane, payload()).is_err() {
             // It is too large, or the queue is full. A reconciliation brings it after the next
             // summary.
-            self.links.values_mut().for_each(|link| (link.is_urgent, link.compared_with) = (true, None));
+            self.links.values_mut().for_each(Link::hurry);
         }
         self.pump_gossip(cx);
     }
@@ -99,7 +99,9 @@ impl Space {
         let rights = self.rights_of(cx, &peer);
         let Some(link) = self.links.get_mut(&peer) else { return };
         let before = std::mem::replace(&mut link.rights, rights);
-        let may = rights.contains(Rights::RELAY);
+        self.review_common(cx, peer);
+        let Some(link) = self.links.get_mut(&peer) else { return };
+        let may = rights.contains(Rights::RELAY) && link.common.is_none();
         if may != link.gossiping {
             link.gossiping = may;
             let input = if may { GossipInput::PeerUp { peer } } else { GossipInput::PeerDown { peer } };
@@ -181,7 +183,10 @@ impl Space {
                     cx.event(Event::GossipIgnored { peer });
                 }
                 // The node chooses its sessions itself. Gossip must use the links that exist.
-                GossipOutput::Connect { peer } if self.is_out_of_sight(&peer) => {
+                GossipOutput::Connect { peer }
+                    if self.is_out_of_sight(&peer)
+                        || self.links.get(&peer).is_some_and(|it| it.common.is_some()) =>
+                {
                     let _ = self.gossip.handle_input(cx.now, GossipInput::PeerDown { peer });
                 }
                 GossipOutput::Connect { .. } | GossipOutput::Disconnect { .. } | GossipOutput::Event(_) => {}

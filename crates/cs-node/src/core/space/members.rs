@@ -179,13 +179,14 @@ impl Space {
 
     /// Sends a peer the statements that prove this device's rights (NODE-3).
     pub(crate) fn show_credentials(&self, cx: &mut Context, peer: NodeId) {
-        let mut parts = in_parts(self.graph.credentials(&cx.me)).into_iter();
+        let mut parts = in_parts(&self.graph.credentials(&cx.me)).into_iter();
         self.send_open(cx, peer, parts.next().unwrap_or_default());
         parts.for_each(|credentials| self.send_open(cx, peer, credentials));
     }
 
     pub(crate) fn send_open(&self, cx: &mut Context, peer: NodeId, credentials: Vec<ByteVec>) {
-        self.send(cx, peer, Lane::Control, &Message::Open { space: self.id.into(), credentials });
+        let interest = (!self.scope.wanted.is_whole()).then(|| self.scope.wanted.to_bytes().into());
+        self.send(cx, peer, Lane::Control, &Message::Open { space: self.id.into(), credentials, interest });
     }
 
     /// Returns the messages that give a new device all statements, in causal order (NODE-7).
@@ -320,7 +321,7 @@ impl Space {
     /// this node has now. If a list of that is too long or incomplete, the time decides (NODE-41).
     fn frontier_of(&self, cx: &Context, who: &NodeId) -> Vec<(NodeId, Frontier)> {
         let ends: Vec<(DocumentId, Mark)> = self.logs.ends_of(who).collect();
-        let data = if ends.len() <= MAX_FRONTIER_DOCUMENTS {
+        let data = if ends.len() <= MAX_FRONTIER_DOCUMENTS && self.scope.known.is_whole() {
             DataFrontier::Listed(ends)
         } else {
             // The device's clock may be ahead of this one.

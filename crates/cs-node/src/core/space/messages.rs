@@ -6,6 +6,7 @@
 use cs_identity::NodeId;
 
 use crate::core::context::Context;
+use crate::core::parts::interest::Interest;
 use crate::core::space::{Fault, Space, Summary};
 use crate::wire::Message;
 
@@ -17,7 +18,11 @@ impl Space {
         message: Message,
     ) -> Result<(), Fault> {
         match message {
-            Message::Open { credentials, .. } => {
+            Message::Open { credentials, interest, .. } => {
+                let interest =
+                    interest.map_or(Some(Interest::default()), |bytes| Interest::from_bytes(&bytes));
+                let interest = interest.ok_or(Fault::Malformed)?;
+                self.links.entry(peer).and_modify(|link| link.interest = interest);
                 for statement in &credentials {
                     self.take_statement(cx, statement)?;
                 }

@@ -8,7 +8,7 @@
 //! - **Agreement with peers**: `live` spreads new changes by gossip. `sync` finds what either side
 //!   lacks. `link` has the state of one connected peer, and `seen` the last state of each member.
 
-//!   `neighbours` chooses the peers in a large space.
+//!   `neighbours` chooses the peers in a large space, and `scope` the operations for each peer.
 //! - **Own edits**: `writing` signs them. `drafts` keeps them while this device may not sign.
 //! - **Rights and keys**: `members`, `keys`. `ending` has the access that ends by itself.
 //! - **Keys that are used on two machines**: `logs` finds forked logs, `forks` rescues their
@@ -27,6 +27,7 @@ pub(crate) mod documents;
 pub(crate) mod drafts;
 mod ending;
 pub(crate) mod files;
+mod findings;
 mod forks;
 mod history;
 pub(crate) mod holders;
@@ -36,15 +37,13 @@ mod live;
 mod logs;
 mod members;
 mod messages;
+mod neighbours;
 mod operations;
 mod orphans;
 mod past;
 pub(crate) mod report;
+mod scope;
 mod seen;
-
-mod neighbours;
-
-mod findings;
 mod settings;
 mod spare_keys;
 mod statements;
@@ -163,6 +162,7 @@ pub(crate) struct Space {
     /// The last summary of each member. It stays when the member disconnects.
     pub(crate) seen: Seen,
     pub(crate) neighbours: Neighbours,
+    pub(crate) scope: scope::Scope,
     gossip: Gossip,
     control: reconcile::Index,
     operations: reconcile::Index,
@@ -228,6 +228,7 @@ impl Space {
             spare_keys: SpareKeys::default(),
             seen: Seen::default(),
             neighbours: Neighbours::default(),
+            scope: scope::Scope::default(),
             gossip,
             control: reconcile::Index::default(),
             operations: reconcile::Index::default(),

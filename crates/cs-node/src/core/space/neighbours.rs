@@ -101,7 +101,9 @@ impl Space {
 
     /// Goes on with the searches. Devices had a few seconds to answer since the last call.
     pub(crate) fn choose_neighbours(&mut self, cx: &Context) {
-        let is_connected = |id: &NodeId| self.links.get(id).is_some_and(|link| link.theirs.is_some());
+        let is_connected = |id: &NodeId| {
+            self.links.get(id).is_some_and(|link| link.theirs.is_some() && self.scope.is_within(link))
+        };
         let found: Vec<_> =
             self.neighbours.searches.iter_mut().map(|search| search.step(is_connected)).collect();
         self.neighbours.anchor = found.first().map(|anchor| anchor.unwrap_or(cx.me));

@@ -142,6 +142,7 @@ impl Space {
     fn note_stored(&mut self, cx: &mut Context, operation: &Signed<Operation>) {
         self.operations.insert_at(*operation.id().as_bytes(), operation.clock);
         self.recent.note(operation);
+        self.note_in_scope(cx, operation);
         cx.observe(&self.device_of(&operation.author), operation.clock);
     }
 
@@ -227,10 +228,13 @@ impl Space {
         }
     }
 
-    /// Whether this device has read everything that it stores: nothing is unreadable, waiting or
+    /// Whether this device has read the whole space: nothing is left out, unreadable, waiting or
     /// unsigned.
     pub(crate) fn has_opened_all(&self) -> bool {
-        self.sealed.is_empty() && self.waiting.len() == 0 && self.drafts.len() == 0
+        self.scope.known.is_whole()
+            && self.sealed.is_empty()
+            && self.waiting.len() == 0
+            && self.drafts.len() == 0
     }
 
     /// Decrypts an operation. `None` if no key here opens it, or if the path in its content is not
@@ -277,6 +281,7 @@ impl Space {
         }
         self.take_keys(cx);
         self.load_spare_keys(cx);
+        self.load_scope(cx);
         let operations = cx.store.operations(&self.id);
         for operation in &operations {
             self.note_stored(cx, operation);

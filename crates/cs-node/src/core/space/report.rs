@@ -52,6 +52,7 @@ pub(crate) const REPLACED: &str = "another device changed it, so your change, wh
 pub(crate) const FULL_DISK: u8 = 1;
 pub(crate) const FOLDER_FAILED: u8 = 2;
 const NO_FOLDER: u8 = 3;
+const ONLY_A_PART: u8 = 4;
 
 fn trouble(code: u8) -> Option<&'static str> {
     match code {
@@ -59,6 +60,7 @@ fn trouble(code: u8) -> Option<&'static str> {
         FULL_DISK => Some("disk full"),
         FOLDER_FAILED => Some("its folder cannot be used"),
         NO_FOLDER => Some("keeps no folder"),
+        ONLY_A_PART => Some("keeps only a part"),
         _ => Some("in trouble: `cosync doctor` there says more"),
     }
 }
@@ -124,6 +126,7 @@ impl Space {
             FolderState::None => NO_FOLDER,
             FolderState::Failed(_) => FOLDER_FAILED,
             _ if lacking > 0 && is_full() => FULL_DISK,
+            _ if !self.scope.wanted.is_whole() => ONLY_A_PART,
             _ => 0,
         };
         Holding { files: known - lacking, known, trouble }
@@ -150,7 +153,10 @@ impl Space {
             let known = self.tree.totals().files;
             Holding { files: known.saturating_sub(theirs.pending), known, trouble: 0 }
         });
-        let holding = said.or(guess);
+        let holding = said.or(guess).map(|holding| match holding.trouble {
+            ONLY_A_PART => Holding { known: holding.known.max(self.tree.totals().files), ..holding },
+            _ => holding,
+        });
         api::DeviceHolding {
             node: node.to_string(),
             name: None,
@@ -180,12 +186,12 @@ impl Space {
         self.links.values().filter(|link| link.rights.contains(Rights::READ)).count()
     }
 
-    /// Whether every connected device has everything. `None` if none is connected.
+    /// Whether every connected device has everything, if it wants that. `None` if none is connected.
     pub(crate) fn all_have_everything(&self) -> Option<bool> {
         let mine = self.summary();
         let mut devices = self.links.values().filter(|link| link.rights.contains(Rights::READ)).peekable();
         devices.peek()?;
-        Some(devices.all(|link| self.is_in_sync(link, &mine)))
+        Some(devices.filter(|link| self.scope.is_within(link)).all(|link| self.is_in_sync(link, &mine)))
     }
 
     /// Whether a connected device has everything that this one has. Drafts are on this device

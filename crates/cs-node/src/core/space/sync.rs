@@ -22,6 +22,7 @@ use minicbor::bytes::ByteVec;
 
 use crate::core::context::Context;
 use crate::core::health::healing::{Of, Trouble};
+use crate::core::parts::interest::Interest;
 use crate::core::space::link::{Link, Reconciling, Summary};
 use crate::core::space::operations::Taken;
 use crate::core::space::{Fault, Space};
@@ -56,12 +57,21 @@ const RECONCILIATION: reconcile::Config =
 /// The most bytes of operations in one message. The last one may exceed it.
 const MAX_BATCH: usize = 256 << 10;
 
-/// Shortens a fingerprint of 40 bytes to 16. Nobody can search for a collision without the
-/// operations themselves.
-fn short(fingerprint: reconcile::Fingerprint) -> [u8; 16] {
+/// Returns the fingerprint of a set in 16 bytes. Nobody can search for a collision without the
+/// operations themselves. Equal sets of different interests have different fingerprints.
+fn short(set: &reconcile::Index, interest: Option<&Interest>) -> [u8; 16] {
+    let mut hasher = blake3::Hasher::new_derive_key("cosync 2026 summary of a set");
+    hasher.update(&set.fingerprint().to_bytes());
+    hasher.update(&interest.filter(|it| !it.is_whole()).map(Interest::to_bytes).unwrap_or_default());
     let mut out = [0; 16];
-    out.copy_from_slice(&blake3::derive_key("cosync 2026 summary of a set", &fingerprint.to_bytes())[..16]);
+    hasher.finalize_xof().fill(&mut out);
     out
+}
+
+/// Returns this node's summary with only the operations that a peer wants too.
+fn for_link(mine: Summary, link: &Link) -> Summary {
+    let common = link.common.as_ref().map(|common| short(&common.operations, Some(&common.interest)));
+    Summary { operations: common.unwrap_or(mine.operations), ..mine }
 }
 
 /// Returns how long the summaries of a link may differ before this node reconciles.
@@ -73,8 +83,8 @@ impl Space {
     /// Returns the summary that this node sends to its peers.
     pub(crate) fn summary(&self) -> Summary {
         Summary {
-            control: short(self.control.fingerprint()),
-            operations: short(self.operations.fingerprint()),
+            control: short(&self.control, None),
+            operations: short(&self.operations, Some(&self.scope.wanted)),
             // A change that does not count yet is not in the folder either.
             pending: self.files_lacking() + self.early.len() as u64,
             scanning: self.files.is_scanning(),
@@ -131,7 +141,15 @@ impl Space {
 
     fn send_summary(&mut self, cx: &mut Context, peer: NodeId, summary: Summary) {
         let Some(link) = self.links.get_mut(&peer).filter(|link| !link.rights.is_empty()) else { return };
-        link.told_pending = summary.pending;
+        let summary = for_link(summary, link);
+        let is_known = |(told, at): (Summary, Duration)| {
+            Summary { holding: summary.holding, ..told } == summary && cx.now < at + SUMMARY_INTERVAL
+        };
+        if !self.scope.is_within(link) && link.told.is_some_and(is_known) {
+            // Only paths have changed that the peer does not want.
+            return;
+        }
+        link.told = Some((summary, cx.now));
         let names = self.untold_names(cx, &peer);
         let message = Message::Summary {
             space: self.id.into(),
@@ -149,7 +167,7 @@ impl Space {
     /// again when a later summary shows that less is missing (NODE-5).
     pub(crate) fn tell_what_is_pending(&mut self, cx: &mut Context, peer: NodeId) {
         let pending = self.summary().pending;
-        if self.links.get(&peer).is_some_and(|link| link.told_pending < pending) {
+        if self.links.get(&peer).is_some_and(|link| link.told.map_or(0, |(told, _)| told.pending) < pending) {
             self.send_summary(cx, peer, self.summary());
         }
     }
@@ -180,10 +198,10 @@ impl Space {
     fn compare(&mut self, cx: &mut Context, peer: NodeId, mine: Summary) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(theirs) = link.theirs else { return };
-        if link.is_level(&mine) {
+        if link.is_level(&for_link(mine, link)) {
             (link.differs_since, link.is_urgent) = (None, false);
             cx.healed(Trouble::Answers, Of::Member(self.id, peer));
-            return self.learnt_past(cx);
+            return self.caught_up_with(cx, &peer);
         }
         let since = *link.differs_since.get_or_insert(cx.now);
         let busy = link.is_owed() || link.reconciling.keys().any(|(_, mine)| *mine);
@@ -207,16 +225,18 @@ impl Space {
         let seed = cx.random();
         self.reconciliations += 1;
         let number = self.reconciliations;
-        let machine = reconcile::Session::initiate(RECONCILIATION, self.set(set), seed);
+        let machine = reconcile::Session::initiate(RECONCILIATION, self.compared_with(&peer, set), seed);
         let Some(link) = self.links.get_mut(&peer) else { return };
         link.reconciling.insert((set, true), Reconciling::new(number, machine, cx.now));
         self.pump(cx, peer, set, true);
     }
 
-    pub(crate) fn set(&self, set: Set) -> &reconcile::Index {
-        match set {
-            Set::Control => &self.control,
-            Set::Operations => &self.operations,
+    /// Returns the part of a set that is compared with a peer.
+    fn compared_with(&self, peer: &NodeId, set: Set) -> &reconcile::Index {
+        match (set, self.links.get(peer).and_then(|link| link.common.as_ref())) {
+            (Set::Control, _) => &self.control,
+            (Set::Operations, None) => &self.operations,
+            (Set::Operations, Some(common)) => &common.operations,
         }
     }
 
@@ -231,10 +251,8 @@ impl Space {
         body: &[u8],
     ) -> Result<(), Fault> {
         let seed = cx.random();
-        let index = match set {
-            Set::Control => &self.control,
-            Set::Operations => &self.operations,
-        };
+        // The clone shares its content with the original.
+        let index = &self.compared_with(&peer, set).clone();
         let Some(link) = self.links.get_mut(&peer) else { return Ok(()) };
         if !link.rights.contains(Rights::RELAY) {
             return Ok(());
@@ -423,8 +441,8 @@ impl Space {
             let has_all = pulled && done && set == Set::Operations && fault.is_ok();
             if pulled && !done && brought {
                 self.pull(cx, peer, set);
-            } else if has_all {
-                self.learnt_past(cx);
+            } else if has_all && !self.scope.is_growing() {
+                self.caught_up_with(cx, &peer);
             }
         }
         self.ask(cx, peer);

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use cs_identity::OpId;
+use cs_identity::{BlindPath, OpId};
 
 use crate::core::context::Context;
 use crate::core::space::Space;
@@ -26,6 +26,8 @@ pub(crate) struct IgnoreFile {
     /// When the folder's answer is no longer awaited. `None` if no attempt is under way.
     pub(crate) until: Option<Duration>,
     tries: u8,
+    /// Whether the folder has paths whose versions this device does not get (NODE-40).
+    has_strays: bool,
 }
 
 pub(crate) fn is_ignore_file(path: &RelPath) -> bool {
@@ -93,6 +95,15 @@ impl Space {
     /// Whether a joining folder must be scanned again, since the first scan did not have the
     /// space's ignore file. Begins that scan.
     pub(crate) fn scans_again(&mut self, cx: &mut Context) -> bool {
+        if self.files.joining.ignore_file.has_strays {
+            // It may be an old copy of the whole space. The scan is repeated with all versions.
+            self.files.joining.ignore_file = IgnoreFile::default();
+            self.widen(cx, [BlindPath::root()]);
+            self.forgot_past();
+        }
+        if self.scope.is_growing() && self.waits_to_look(cx) {
+            return true;
+        }
         let ignore_file = &self.files.joining.ignore_file;
         let is_due = self.files.joining.ours.is_some() && !ignore_file.is_settled;
         if is_due && ignore_file.until.is_none() {
@@ -110,8 +121,11 @@ impl Space {
 
     /// Returns the changes that can be compared now. The folder reports the others again in the
     /// next scan.
-    pub(crate) fn comparable(&self, cx: &mut Context, changes: Vec<LocalChange>) -> Vec<LocalChange> {
-        if self.files.joining.ignore_file.is_settled {
+    pub(crate) fn comparable(&mut self, cx: &mut Context, changes: Vec<LocalChange>) -> Vec<LocalChange> {
+        let has_strays = !changes.iter().all(|change| self.is_in_scope(&change.path));
+        let ignore_file = &mut self.files.joining.ignore_file;
+        ignore_file.has_strays |= has_strays;
+        if ignore_file.is_settled && !ignore_file.has_strays {
             return changes;
         }
         let (now, later): (Vec<_>, Vec<_>) =
