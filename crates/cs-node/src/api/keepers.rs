@@ -39,6 +39,9 @@ pub struct Safety {
     /// Why the folder could not be checked. It may then have files that are not counted here.
     #[serde(default)]
     pub unchecked: Option<String>,
+    /// Whether the space has an ignore file. The files that it names are not checked.
+    #[serde(default)]
+    pub ignores: bool,
 }
 
 impl Safety {

@@ -90,6 +90,9 @@ pub(crate) async fn safe(client: &Client, command: Command) -> Result<(), Proble
 /// Returns the text that says what would be lost with this device.
 pub(crate) fn text(safety: &Safety) -> String {
     let mut text = format!("{}, {}\n", count(safety.files, "file", "files"), size(safety.bytes));
+    if safety.ignores {
+        text.push_str("Files that `.cosyncignore` names are not synced, and were not checked.\n");
+    }
     if safety.holdings.is_empty() {
         text.push_str("No other device has this space: `cosync invite` adds one.\n");
     }

@@ -27,8 +27,7 @@ const RESCAN_FACTOR: u32 = 5_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Due {
     Nothing,
-    /// Files that have other names (hard links). The system reports a change only for the name
-    /// through which it was made. That name may be outside of the folder.
+    /// Files that may change without a report ([`Agent::scan_linked`](crate::Agent::scan_linked)).
     Linked,
     Everything,
 }

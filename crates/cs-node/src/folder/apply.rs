@@ -11,8 +11,8 @@ use super::vfs::{Kind, Rename, Stat, Vfs, VfsError};
 use super::{Access, Folder, FolderError, IGNORE_FILE, RelPath, marker};
 
 /// The shortest time between two renewals of the marker. An older copy of the directory is
-/// recognised if it was made before the last renewal.
-const MARK_INTERVAL_MS: u64 = 60_000;
+/// recognised if it was made before the last renewal. Some disks round times to two seconds.
+const MARK_INTERVAL_MS: u64 = 3_000;
 
 /// The result of [`Folder::apply`].
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -1,7 +1,7 @@
 //! Adds pauses between reads of a file that changes all the time, so that reading takes at most a
 //! tenth of the time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use super::vfs::Vfs;
 use super::{Folder, RelPath};
@@ -18,6 +18,9 @@ const REST_MIN_MS: u64 = 1000;
 /// Longest pause. It also applies if the clock is set back, so that the file is read again.
 const REST_MAX_MS: u64 = 10 * 60 * 1000;
 
+/// The number of files in [`Busy::recent`].
+const RECENT: usize = 32;
+
 /// The pause of a file, in Unix milliseconds.
 #[derive(Clone, Copy, Debug)]
 struct Rest {
@@ -29,12 +32,19 @@ struct Rest {
 #[derive(Debug, Default)]
 pub(crate) struct Busy {
     rests: BTreeMap<RelPath, Rest>,
+    /// The files that were read last, the oldest first.
+    pub(crate) recent: VecDeque<RelPath>,
 }
 
 impl Busy {
     /// Notes that a file was read from `began` to `now`. `is_stable` is true if it did not change
     /// meanwhile.
     pub(crate) fn was_read(&mut self, path: &RelPath, began: u64, now: u64, is_stable: bool) {
+        self.recent.retain(|known| known != path);
+        self.recent.push_back(path.clone());
+        if self.recent.len() > RECENT {
+            self.recent.pop_front();
+        }
         let took = now.saturating_sub(began);
         if is_stable && took < SHORT_MS {
             self.rests.remove(path);

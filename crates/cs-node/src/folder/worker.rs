@@ -470,11 +470,13 @@ impl<F: Vfs> Agent<F> {
         }
     }
 
-    /// Scans the files that have other names, through which they may have changed unnoticed. Call
-    /// this every few seconds. It costs one `stat` for each of these files.
+    /// Scans the files that may have changed unnoticed: those with other names, and those that were
+    /// edited last, which a program may have mapped into memory. Call this every few seconds. It
+    /// costs one `stat` for each of these files.
     pub fn scan_linked(&mut self) {
-        let linked: Vec<RelPath> = self.folder.linked.values().flatten().take(LINKED_MAX).cloned().collect();
-        linked.into_iter().for_each(|path| self.want_scan(Some(path)));
+        let linked = self.folder.linked.values().flatten().take(LINKED_MAX);
+        let paths: Vec<RelPath> = linked.chain(&self.folder.busy.recent).cloned().collect();
+        paths.into_iter().for_each(|path| self.want_scan(Some(path)));
     }
 
     /// Removes old versions that exceed their limits. Call this every few minutes.

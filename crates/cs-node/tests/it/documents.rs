@@ -49,3 +49,19 @@ fn a_document_is_edited_as_a_file_and_a_json_file_as_a_document() {
     until("the deletion", || (!copy.join("done.json").exists()).then_some(()));
     assert_eq!(b.problem(&["get", "done.json"])["exit_code"], 3);
 }
+
+/// NODE-27.
+#[test]
+fn the_file_of_a_private_document_is_private_on_all_devices() {
+    use std::os::unix::fs::PermissionsExt;
+    let lab = Lab::new();
+    let (a, b) = (lab.node("a"), lab.node("b"));
+    b.join(&a.share(&lab.folder("mine", &[]), &[])["invitation"], &lab.path("theirs"));
+    a.json(&["put", "keys.json", "[1]"]);
+    let [mine, theirs] = ["mine/keys.json", "theirs/keys.json"].map(|name| lab.path(name));
+    until("both files", || (mine.exists() && theirs.exists()).then_some(()));
+    for (from, to, mode) in [(&mine, &theirs, 0o600), (&theirs, &mine, 0o640)] {
+        fs::set_permissions(from, fs::Permissions::from_mode(mode)).unwrap();
+        until("the same mode", || (to.metadata().ok()?.permissions().mode() & 0o777 == mode).then_some(()));
+    }
+}

@@ -14,7 +14,7 @@ use crate::core::keepers::confirmed::Record;
 use crate::core::space::files::tree::{Node, Totals};
 use crate::core::space::report::show;
 use crate::core::space::{Space, Summary};
-use crate::folder::{Content, RelPath, is_reserved};
+use crate::folder::{Content, IGNORE_FILE, RelPath, is_reserved};
 
 const HOUR_MS: u64 = 60 * 60 * 1000;
 
@@ -65,6 +65,7 @@ impl Space {
         safety.only_here = alone.len() as u64 + lacking.unwrap_or(0).min(unkept.len() as u64);
         safety.unchecked =
             self.folder_is_ready().err().filter(|_| self.files.dir.is_some()).map(|problem| problem.message);
+        safety.ignores = RelPath::new(IGNORE_FILE).is_ok_and(|path| self.tree.has(&path));
         safety.examples = alone.into_iter().take(Safety::EXAMPLES).map(show).collect();
         safety.keepers = self.all_keepers().iter().map(|id| self.keeper(id)).collect();
         safety

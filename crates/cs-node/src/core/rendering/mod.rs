@@ -15,6 +15,7 @@
 //! | `edits` | turns an edit of such a file into a change of the document |
 //! | `found` | takes a text when nobody knows what it was made from |
 //! | `places` | finds documents that can have no file, because something else is in its place |
+//! | `readers` | keeps private files private on all devices |
 //! | `text` | writes and reads JSON values |
 //! | `sides` | shows documents as versions, and decides conflicts in them |
 //! | `files` | lets `get`, `put` and `set` work on JSON files that are not documents |
@@ -29,6 +30,7 @@ mod files;
 mod found;
 mod news;
 mod places;
+mod readers;
 mod shown;
 mod sides;
 mod text;
@@ -48,7 +50,7 @@ use crate::core::rendering::shown::Shown;
 use crate::core::space::drafts::Edit;
 use crate::core::space::files::made::Made;
 use crate::core::space::{FolderState, Space};
-use crate::folder::{ChunkKey, Content, FolderCommand, LocalChange, RelPath};
+use crate::folder::{Access, ChunkKey, Content, FolderCommand, LocalChange, RelPath};
 use crate::json;
 
 /// The most files that are read and written for documents at once. It bounds the memory for many
@@ -86,6 +88,7 @@ pub(crate) struct Rendering {
     /// Files of documents that were deleted just now, with their values. If one appears under
     /// another name, the document was renamed.
     left: Vec<Left>,
+    readers: readers::Readers,
 }
 
 /// The deleted file of a document.
@@ -146,6 +149,15 @@ impl Rendering {
         self.shown.contains_key(path)
     }
 
+    /// Returns who may read the file of a document that is being placed, if a user chose that.
+    pub(crate) fn readers_of(&self, path: &RelPath) -> Option<Access> {
+        self.readers
+            .of
+            .get(path)
+            .copied()
+            .filter(|_| matches!(self.jobs.get(path), Some(Job::Placing { .. })))
+    }
+
     /// Forgets what the folder holds. It reports that again when it is opened.
     fn forget_folder(&mut self) {
         self.shown.clear();
@@ -166,6 +178,9 @@ impl Space {
         for path in self.documents.take_changed() {
             self.outlive_deletion(cx, &path);
             self.note_conflict(cx, &path);
+            if path == readers::document() {
+                self.heed_readers(cx);
+            }
             self.rendering.due.insert(path);
         }
         self.end_late_jobs(cx);
@@ -264,8 +279,9 @@ impl Space {
         let Some(value) = self.settled_value(cx, path) else { return };
         let Some(key) = self.keys.chunk_key().map(ChunkKey::new) else { return };
         let text = text::rewrite(old.unwrap_or_default(), &json::from_document(&value));
+        let has_same_readers = !self.rendering.readers.changed.remove(path);
         let before = self.rendering.shown.get(path).map(|shown| &shown.content);
-        if let (Some(content), true) = (before.cloned(), old == Some(text.as_slice())) {
+        if let (Some(content), true) = (before.cloned(), has_same_readers && old == Some(text.as_slice())) {
             return self.confirm_text(cx, path, content, &value);
         }
         let exec = matches!(before, Some(Content::File { exec: true, .. }));
@@ -295,6 +311,7 @@ impl Space {
 
     /// Notes that the folder holds a text with the value `value` of a document.
     fn confirm_text(&mut self, cx: &mut Context, path: &RelPath, content: Content, value: &Value) {
+        self.share_readers(cx, path);
         let shown = self.describe(cx, path, value, content.clone());
         self.confirm(cx, path, content, vec![shown.id]);
         self.note_shown(cx, path, shown);

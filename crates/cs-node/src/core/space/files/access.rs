@@ -16,8 +16,9 @@ impl Space {
         if let Some(merged) = self.merging.placing(path) {
             return Some(self.tree.inherited_access(merged));
         }
-        let winner = self.tree.node(path)?.winner()?;
-        Some(self.tree.access(&winner.id))
+        self.rendering
+            .readers_of(path)
+            .or_else(|| Some(self.tree.access(&self.tree.node(path)?.winner()?.id)))
     }
 
     /// Whether an edit changes only the time or the [`Access`] of the newest version. Such an edit

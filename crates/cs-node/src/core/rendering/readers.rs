@@ -1,0 +1,68 @@
+//! Keeps the file of a private document private on all devices (NODE-27).
+//!
+//! A version of a file has its [`Access`]. A change of a document has no room for that, so one more
+//! document maps paths to `owner`, `group` or `everybody`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cs_crdt::Value;
+
+use crate::core::context::Context;
+use crate::core::space::Space;
+use crate::core::space::report::show;
+use crate::folder::{Access, RelPath, own};
+
+const WORDS: [(&str, Access); 3] =
+    [("owner", Access::Owner), ("group", Access::Group), ("everybody", Access::Everybody)];
+
+/// The users of a machine who may read the files of documents.
+#[derive(Default)]
+pub(crate) struct Readers {
+    pub(crate) of: BTreeMap<RelPath, Access>,
+    /// Files that must be placed again for their readers, even if the text is the same.
+    pub(crate) changed: BTreeSet<RelPath>,
+}
+
+pub(crate) fn document() -> RelPath {
+    own(&[b"readers"])
+}
+
+impl Space {
+    fn stated_readers(&mut self, cx: &Context) -> BTreeMap<String, Value> {
+        match self.document(cx, &document()).map(|document| document.to_json()) {
+            Ok(Value::Object(members)) => members,
+            _ => BTreeMap::new(),
+        }
+    }
+
+    /// Reads the document after it has changed.
+    pub(crate) fn heed_readers(&mut self, cx: &Context) {
+        for (path, word) in self.stated_readers(cx) {
+            let known = WORDS.iter().find(|(known, _)| word == Value::from(*known));
+            let (Ok(path), Some((_, access))) = (RelPath::new(path.as_bytes()), known) else { continue };
+            if self.rendering.readers.of.insert(path.clone(), *access) != Some(*access) {
+                self.rendering.readers.changed.insert(path.clone());
+                self.render_again(path);
+            }
+        }
+    }
+
+    /// Shares the readers of a file, if the user of this device has just chosen others.
+    pub(crate) fn share_readers(&mut self, cx: &mut Context, path: &RelPath) {
+        let Some((word, access)) = WORDS.iter().find(|(_, it)| self.files.chosen.get(path) == Some(it))
+        else {
+            return;
+        };
+        let before = self.rendering.readers.of.get(path).copied().unwrap_or_default();
+        // A copy from elsewhere, such as a memory stick, does not make a private file public.
+        if *access == before || *access < before && !self.rendering.is_shown(path) {
+            return;
+        }
+        let mut stated = self.stated_readers(cx);
+        stated.insert(show(path), Value::from(*word));
+        // On a device that may only read, the choice holds for its own file.
+        if self.put(cx, &document(), &Value::Object(stated)).is_ok() {
+            self.rendering.readers.of.insert(path.clone(), *access);
+        }
+    }
+}
