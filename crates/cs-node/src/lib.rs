@@ -20,3 +20,5 @@ pub use driver::{Driver, Handle, Options, StartError};
 pub use folder::worker::Agent;
 pub use home::Home;
 pub use names::{Named, NamedKind};
+#[doc(hidden)]
+pub use system::is_hangup_ignored;

@@ -198,7 +198,7 @@ impl Signals {
         Ok(Self {
             interrupt: catch(SignalKind::interrupt())?,
             terminate: catch(SignalKind::terminate())?,
-            hangup: if is_hangup_ignored() { None } else { Some(catch(SignalKind::hangup())?) },
+            hangup: if cs_node::is_hangup_ignored() { None } else { Some(catch(SignalKind::hangup())?) },
             way,
         })
     }
@@ -223,15 +223,6 @@ impl Signals {
             }
         }
     }
-}
-
-/// Returns whether this process ignores `SIGHUP`, by the lowest bit of `SigIgn`
-/// (proc_pid_status(5)).
-fn is_hangup_ignored() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let ignored = ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    ignored.is_some_and(|mask| mask & 1 == 1)
 }
 
 /// Reports damage that opening the store found.

@@ -82,3 +82,13 @@ pub(crate) fn copy_attributes(new: &OwnedFd, old: &OwnedFd) {
         }
     }
 }
+
+/// Returns whether this process ignores `SIGHUP`, by the lowest bit of `SigIgn`
+/// (proc_pid_status(5)).
+#[must_use]
+pub fn is_hangup_ignored() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let ignored = ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    ignored.is_some_and(|mask| mask & 1 == 1)
+}

@@ -22,9 +22,9 @@ use rustix::fs;
 use rustix::io::{Errno, Result};
 
 #[cfg(target_os = "linux")]
-pub(crate) use linux::*;
+pub use linux::*;
 #[cfg(not(target_os = "linux"))]
-pub(crate) use portable::*;
+pub use portable::*;
 
 use crate::folder::Rename;
 

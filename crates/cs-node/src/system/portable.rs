@@ -44,3 +44,9 @@ pub(crate) fn is_mounted(_: BorrowedFd<'_>, _: &OsStr) -> bool {
 
 /// Copies nothing: a replaced file loses its extended attributes and its access list.
 pub(crate) fn copy_attributes(_: &OwnedFd, _: &OwnedFd) {}
+
+/// Assumes that `SIGHUP` is not ignored. Only unsafe code could ask these systems.
+#[must_use]
+pub fn is_hangup_ignored() -> bool {
+    false
+}

@@ -41,24 +41,27 @@ pub(crate) fn outcome(reply: &Reply) -> Markup {
     match reply {
         Reply::Done { message } => html! { (safe(message)) },
         Reply::Joined { name, .. } => html! { "Joined " (safe(name)) ". Its content is on its way." },
-        Reply::Invited(invited) => html! {
-            "On the other device, run " code { "cosync join CODE DIR" } " with this code, or enter it in the page there. "
-            "It works once, and ends " (when(invited.expires_unix_ms + ROUNDING_MS, now_ms())) ":"
-            br; span.code { (invited.code) }
-            br; "From another network, scan this, or use the whole invitation:"
-            br; (qr(&invited.invitation))
-            br; code { (invited.invitation) }
-        },
         _ => html! { "Done." },
     }
 }
 
-/// Returns the instructions for a new keeper.
-pub(crate) fn keeper(invited: &Invited) -> Markup {
+/// Returns the instructions for a new device or keeper. The short code is left out if no device can
+/// find it.
+pub(crate) fn invitation(invited: &Invited, is_for_keeper: bool, is_found_by_code: bool) -> Markup {
+    let ends = when(invited.expires_unix_ms + ROUNDING_MS, now_ms());
     html! {
-        "On the machine that is to store the space, run this, with the room that it may take there. It works once, and ends "
-        (when(invited.expires_unix_ms + ROUNDING_MS, now_ms())) ":"
-        br; code { "cosync keep " (invited.code) " --room 200GB" }
+        @if is_for_keeper {
+            "On the machine that is to store the space, run " code { "cosync keep CODE --room 200GB" } ". "
+        } @else {
+            "On the other device, run " code { "cosync join CODE DIR" } ", or use the page there. "
+        }
+        "The code works once, and ends " (ends) ":"
+        @if is_found_by_code {
+            br; span.code { (invited.code) }
+            br; "From another network, scan this, or use the whole invitation:"
+        }
+        br; (qr(&invited.invitation))
+        br; code { (invited.invitation) }
     }
 }
 

@@ -203,7 +203,11 @@ async fn carry_out(State(shared): State<Arc<Shared>>, headers: HeaderMap, body: 
         Ok(request) => {
             let is_for_keeper = matches!(request, Request::InviteKeeper { .. });
             match shared.ask(request).await {
-                Ok(Reply::Invited(invited)) if is_for_keeper => (StatusCode::OK, actions::keeper(&invited)),
+                Ok(Reply::Invited(invited)) => {
+                    let device = shared.ask(Request::ThisDevice).await;
+                    let is_found = !matches!(device, Ok(Reply::ThisDevice { is_found_by_code: false, .. }));
+                    (StatusCode::OK, actions::invitation(&invited, is_for_keeper, is_found))
+                }
                 Ok(reply) => (StatusCode::OK, actions::outcome(&reply)),
                 Err(problem) => (StatusCode::CONFLICT, actions::problem(&problem)),
             }
