@@ -1,5 +1,5 @@
-//! Checks that the code of its crate and a test cite every numbered rule of a PROTOCOL.md, and that
-//! no other rule is cited.
+//! Checks that each numbered rule of a PROTOCOL.md is cited by code and by a test of its own crate.
+//! Also checks that every cited rule exists.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,10 +40,12 @@ pub(crate) fn check(tree: &Tree) -> Findings {
     findings.checked = rules.len();
     for (&(series, number), &(path, line)) in &rules {
         if !cited.code.contains(&(series, number)) {
-            findings.all.push(Finding::refused(path, line, format!("no code cites {series}-{number}")));
+            let what = format!("no code of this crate cites {series}-{number}");
+            findings.all.push(Finding::refused(path, line, what));
         }
         if !cited.tests.contains(&(series, number)) {
-            findings.all.push(Finding::refused(path, line, format!("no test cites {series}-{number}")));
+            let what = format!("no test of this crate cites {series}-{number}");
+            findings.all.push(Finding::refused(path, line, what));
         }
     }
     findings
@@ -90,7 +92,7 @@ fn citations<'a>(
 ) -> Citations<'a> {
     let mut cited = Citations::default();
     for file in tree.rust().iter().filter(|file| !file.path.starts_with("xtask/")) {
-        let home = crate_and_rest(file.path).map(|(name, _)| name);
+        let home = crate_of(file.path);
         for line in &file.lines {
             for rule in mentions(line.text) {
                 let Some((_, owner)) = SERIES.iter().find(|(series, _)| *series == rule.0) else { continue };
@@ -98,17 +100,23 @@ fn citations<'a>(
                     let what = format!("{}-{} is not a rule of {owner}", rule.0, rule.1);
                     findings.all.push(Finding::refused(file.path, line.number, what));
                 }
-                // Code that cites a rule must be in the rule's crate. A test may also be among the
-                // tests of the workspace.
-                if home == Some(owner) && !line.is_test {
-                    cited.code.insert(rule);
-                } else if line.is_test && home.is_none_or(|home| home == *owner) {
-                    cited.tests.insert(rule);
+                if home == Some(owner) {
+                    let set = if line.is_test { &mut cited.tests } else { &mut cited.code };
+                    set.insert(rule);
                 }
             }
         }
     }
     cited
+}
+
+/// Returns the crate for whose rules the citations in a file count. The workspace's `tests/` counts
+/// as cs-node, since the simulator there tests the node.
+fn crate_of(path: &str) -> Option<&str> {
+    if path.starts_with("tests/") {
+        return Some("cs-node");
+    }
+    crate_and_rest(path).map(|(name, _)| name)
 }
 
 /// Returns the rules that a line cites. `TP-3 to TP-5` and `TP-3 to 5` cite three.
@@ -174,9 +182,15 @@ mod tests {
 
     #[test]
     fn a_rule_without_code_is_refused() {
-        let files =
-            [RULES, ("crates/cs-dht/src/a.rs", "// DHT-1\n"), ("tests/it/a.rs", "// DHT-1 and DHT-2\n")];
-        assert_eq!(refusals(&files), ["error: crates/cs-dht/PROTOCOL.md:2: no code cites DHT-2"]);
+        let files = [
+            RULES,
+            ("crates/cs-dht/src/a.rs", "// DHT-1\n"),
+            ("crates/cs-dht/tests/it/a.rs", "// DHT-1 and DHT-2\n"),
+        ];
+        assert_eq!(
+            refusals(&files),
+            ["error: crates/cs-dht/PROTOCOL.md:2: no code of this crate cites DHT-2"]
+        );
     }
 
     #[test]
@@ -186,7 +200,10 @@ mod tests {
             ("crates/cs-dht/src/a.rs", "// DHT-1 to DHT-2\n"),
             ("crates/cs-dht/tests/it/a.rs", "// DHT-2\n"),
         ];
-        assert_eq!(refusals(&files), ["error: crates/cs-dht/PROTOCOL.md:1: no test cites DHT-1"]);
+        assert_eq!(
+            refusals(&files),
+            ["error: crates/cs-dht/PROTOCOL.md:1: no test of this crate cites DHT-1"]
+        );
     }
 
     #[test]
@@ -197,9 +214,29 @@ mod tests {
 
     #[test]
     fn a_citation_in_another_crate_does_not_count() {
-        let files =
-            [RULES, ("crates/cs-node/src/a.rs", "// DHT-1, DHT-2\n"), ("tests/a.rs", "// DHT-1, DHT-2\n")];
-        assert_eq!(refusals(&files).len(), 2);
+        let files = [
+            RULES,
+            ("crates/cs-node/src/a.rs", "// DHT-1, DHT-2\n"),
+            ("crates/cs-node/tests/a.rs", "// DHT-1, DHT-2\n"),
+        ];
+        assert_eq!(refusals(&files).len(), 4);
+    }
+
+    #[test]
+    fn tests_of_the_workspace_count_only_for_rules_of_the_node() {
+        let refusals_with_test_in = |path| {
+            refusals(&[
+                ("crates/cs-dht/PROTOCOL.md", "**DHT-1** a\n"),
+                ("crates/cs-dht/src/a.rs", "// DHT-1\n"),
+                ("crates/cs-node/PROTOCOL.md", "**NODE-1** a\n"),
+                ("crates/cs-node/src/a.rs", "// NODE-1\n"),
+                (path, "// DHT-1, NODE-1\n"),
+            ])
+        };
+        let dht = "error: crates/cs-dht/PROTOCOL.md:1: no test of this crate cites DHT-1";
+        let node = "error: crates/cs-node/PROTOCOL.md:1: no test of this crate cites NODE-1";
+        assert_eq!(refusals_with_test_in("tests/it/a.rs"), [dht]);
+        assert_eq!(refusals_with_test_in("fuzz/src/a.rs"), [dht, node]);
     }
 
     #[test]

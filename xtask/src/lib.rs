@@ -51,7 +51,7 @@ const TASKS: &[Task] = &[
     Task {
         name: "cites",
         arguments: "",
-        about: "check that code and a test cite each rule of a PROTOCOL.md",
+        about: "check that each rule of a PROTOCOL.md is cited by code and a test of its crate",
         takes: "a second",
         run: checks::cites,
     },
