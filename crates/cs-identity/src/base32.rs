@@ -28,7 +28,7 @@ fn encode(bytes: &[u8; 32]) -> [u8; LEN] {
     text
 }
 
-/// Why a text is not the one encoding of 32 bytes.
+/// Why a text is not the canonical encoding of 32 bytes.
 pub(crate) enum TextFault {
     Length,
     Alphabet,
@@ -36,8 +36,7 @@ pub(crate) enum TextFault {
     Padding,
 }
 
-/// Accepts the one encoding of a value and nothing else: no capitals, no padding characters, no
-/// stray bits.
+/// Accepts only the canonical encoding: no capitals, no padding characters, no stray bits.
 pub(crate) fn decode(text: &str) -> Result<[u8; 32], TextFault> {
     if text.len() != LEN {
         return Err(TextFault::Length);

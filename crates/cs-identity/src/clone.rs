@@ -16,7 +16,7 @@ use crate::signed::{Signable, Signed, SignedFault};
 use crate::wire::{self, DecodeError};
 
 /// A signed value with a place in a log of its signer. Sequence numbers go up by one. Each value
-/// except the first names the one before.
+/// except the first names its predecessor.
 pub trait Sequenced: Signable {
     /// Identifies the log among those of the signer. `None` if this value is alone in its log, and
     /// so contradicts no other.
@@ -25,7 +25,7 @@ pub trait Sequenced: Signable {
     /// The sequence number in the log.
     fn seq(&self) -> u64;
 
-    /// The value before in the log; `None` only for the first.
+    /// The ID of the previous value in the log; `None` only for the first.
     fn backlink(&self) -> Option<OpId>;
 }
 
@@ -43,10 +43,10 @@ pub struct CloneProof<T> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum CloneProofFault<E> {
-    /// One of the two is not a signed value.
+    /// One of the two parts is not a signed value.
     #[error("not two signed values: {0}")]
     Signed(SignedFault<E>),
-    /// Both values fit into one log.
+    /// The two values do not contradict each other.
     #[error("the two do not contradict each other")]
     NoContradiction,
 }
@@ -81,7 +81,7 @@ impl<T: Sequenced> CloneProof<T> {
         (&self.first, &self.second)
     }
 
-    /// Appends both values, each behind its length.
+    /// Appends both values, each preceded by its length.
     pub fn encode(&self, out: &mut Vec<u8>) {
         wire::put_bytes(out, self.first.bytes());
         wire::put_bytes(out, self.second.bytes());
@@ -133,7 +133,7 @@ pub struct StateClaim {
     pub device: NodeId,
     /// Counts the device's claims from 0.
     pub seq: u64,
-    /// The claim before; `None` for the first.
+    /// The ID of the previous claim; `None` for the first.
     pub backlink: Option<OpId>,
     /// The device's clock, in milliseconds since 1970.
     pub unix_ms: u64,
@@ -209,7 +209,7 @@ impl Sequenced for StateClaim {
 pub enum Observation {
     /// Newer than anything seen of the device.
     Newer,
-    /// The claim seen last.
+    /// The same as the last known claim.
     Known,
     /// Older than the last one seen. A device that sends it in a live session was restored from a
     /// backup. Its next claim will fork its log.
@@ -236,7 +236,7 @@ impl CloneWatch {
         Self { last: BTreeMap::new(), limit }
     }
 
-    /// Compares a claim with the last one of its device, and keeps the newer.
+    /// Compares a claim with the last one of its device, and keeps the newer claim.
     ///
     /// # Errors
     /// [`WatchFull`] for a device not seen before, when the limit is reached.

@@ -37,7 +37,7 @@ pub enum IdError {
 }
 
 impl NodeId {
-    /// Checks and takes a public key (rule ID-1). Costs about one field exponentiation (4 us).
+    /// Checks and takes a public key (rule ID-1). Costs about one field exponentiation.
     ///
     /// # Errors
     /// [`IdError::NotCanonical`], [`IdError::NotAPoint`] or [`IdError::SmallOrder`].
@@ -51,7 +51,7 @@ impl NodeId {
     }
 
     /// The X25519 public key of the same device (the birational map of RFC 7748, section 4.1).
-    /// Costs about 8 us.
+    /// Costs about two field exponentiations.
     pub fn to_x25519(&self) -> [u8; 32] {
         self.point().to_montgomery().to_bytes()
     }
@@ -62,8 +62,8 @@ impl NodeId {
         blake3::derive_key("CosmicSync 2026 cs-identity DHT position of a node", &self.0)
     }
 
-    /// Checks a signature over `message` in `domain` (rule ID-4). Costs about 40 us and a pass of
-    /// SHA-512.
+    /// Checks a signature over `message` in `domain` (rule ID-4). Costs a double scalar
+    /// multiplication and a pass of SHA-512.
     ///
     /// # Errors
     /// [`BadSignature`], without a reason.
@@ -85,7 +85,8 @@ impl NodeId {
     }
 }
 
-/// The point of an encoding that is canonical and of an order that is not small (rule ID-1).
+/// Decodes a point. Refuses encodings that are not canonical, and points of small order (rule
+/// ID-1).
 pub(crate) fn strict_point(bytes: &[u8; 32]) -> Result<EdwardsPoint, IdError> {
     if !is_canonical(bytes) {
         return Err(IdError::NotCanonical);
@@ -96,7 +97,7 @@ pub(crate) fn strict_point(bytes: &[u8; 32]) -> Result<EdwardsPoint, IdError> {
     if point.is_small_order() { Err(IdError::SmallOrder) } else { Ok(point) }
 }
 
-/// Whether the y coordinate is below the field's prime 2^255 - 19; the sign bit is free.
+/// Whether the y coordinate is below the field's prime 2^255 - 19; the sign bit is ignored.
 fn is_canonical(bytes: &[u8; 32]) -> bool {
     let [first, middle @ .., last] = bytes;
     *first < 0xed || last & 0x7f != 0x7f || middle.iter().any(|&byte| byte != 0xff)

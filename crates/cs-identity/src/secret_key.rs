@@ -29,8 +29,8 @@ impl SecretKey {
         NodeId::from_own_key(self.0.verifying_key().to_bytes())
     }
 
-    /// Signs `message` in `domain` (rule ID-3). Deterministic (RFC 8032), constant-time, about 20
-    /// us.
+    /// Signs `message` in `domain` (rule ID-3). Signing is deterministic (RFC 8032), and takes
+    /// constant time.
     pub fn sign(&self, domain: Domain, message: &[u8]) -> Signature {
         let signature = self.0.multipart_sign(&[&[domain.length()], domain.as_bytes(), message]);
         Signature::from_bytes(signature.to_bytes())

@@ -1,9 +1,9 @@
 //! Ed25519 signatures, checked singly or in batches, always with the same result.
 //!
 //! The equation has the cofactor 8 (rule ID-4). Without it, parts of small order in `R` or `A`
-//! cancel in one batch and not in another. Two replicas could then disagree about one operation.
-//! Signatures of honest signers are valid with and without it. Only the owner of a key can make one
-//! for which it matters.
+//! could cancel out in some batches and not in others. Two replicas could then disagree about one
+//! operation. Signatures of honest signers are valid with and without the cofactor. Only the owner
+//! of a key can make a signature whose validity depends on the cofactor.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -89,9 +89,9 @@ pub struct Claim<'a> {
 /// Checks many signatures at once: either all are valid, or at least one is not.
 ///
 /// The answer is the same as that of [`NodeId::verify`] on each (rule ID-4), up to a chance of
-/// 2^-128. No sender can influence it, since the coefficients are a hash of everything checked.
-/// From 8 claims on, this costs about half of single checks. After an `Err`, check each claim to
-/// find the invalid one.
+/// 2^-128. No sender can raise that chance, since the coefficients are a hash of everything
+/// checked. From 8 claims on, this costs about half as much as single checks. After an `Err`, check
+/// each claim to find the invalid one.
 ///
 /// # Errors
 /// [`BadSignature`] if any signature is invalid.
@@ -304,7 +304,7 @@ mod tests {
 
     /// ID-4: s + L in place of s, and R of small order.
     #[test]
-    fn a_second_encoding_of_a_signature_is_refused() {
+    fn a_non_canonical_signature_is_refused() {
         let key = SecretKey::from_bytes([3; 32]);
         let good = key.sign(DOMAIN, b"x");
         assert!(key.node_id().verify(DOMAIN, b"x", &good).is_ok());
@@ -328,10 +328,10 @@ mod tests {
         }
     }
 
-    /// ID-1: none of the encodings of the eight points of small order, nor a second encoding of a
-    /// good one, is an ID.
+    /// ID-1: points of small order are refused in every encoding. So are non-canonical encodings of
+    /// other points.
     #[test]
-    fn points_of_small_order_and_second_encodings_are_not_node_ids() {
+    fn points_of_small_order_and_non_canonical_encodings_are_not_node_ids() {
         use crate::node_id::IdError;
         for point in EIGHT_TORSION {
             assert_eq!(NodeId::from_bytes(point.compress().as_bytes()), Err(IdError::SmallOrder));

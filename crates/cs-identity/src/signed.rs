@@ -22,7 +22,7 @@ pub trait Signable: Sized {
     /// Maximum bytes of an encoded value, without the signature. Checked before decoding.
     const MAX_LEN: usize;
 
-    /// The node that must have signed the value. The value names it.
+    /// The node that must have signed the value. Its ID is part of the value.
     fn signer(&self) -> NodeId;
 
     /// Appends the value, without signature.
@@ -68,10 +68,10 @@ impl<E> From<BadSignature> for SignedFault<E> {
 }
 
 impl<T: Signable> Signed<T> {
-    /// Signs a value with the key it names.
+    /// Signs a value with the key of its signer.
     ///
     /// # Panics
-    /// If `value.signer()` is not the node of `key`. Only the caller can cause this, and no peer.
+    /// If `value.signer()` is not the node of `key`. Bytes from a peer cannot cause this.
     pub fn sign(key: &SecretKey, value: T) -> Self {
         assert!(value.signer() == key.node_id(), "a value is signed by the signer it names");
         let mut bytes = Vec::new();
@@ -147,15 +147,15 @@ impl<T: Signable> Unverified<T> {
     /// Checks the signature.
     ///
     /// # Errors
-    /// [`BadSignature`] if it does not hold.
+    /// [`BadSignature`] if it is invalid.
     pub fn verify(self) -> Result<Signed<T>, BadSignature> {
         let Claim { signer, domain, message, signature } = self.claim();
         signature::verify(&signer, domain, message, &signature)?;
         Ok(self.0)
     }
 
-    /// Checks many signatures for about half the price. If all are valid, one equation shows it.
-    /// Otherwise each is checked alone. The results are in the order of the input.
+    /// Checks many signatures as a batch, at about half the cost of single checks. If the batch
+    /// fails, each signature is checked alone. The results are in the order of the input.
     pub fn verify_all(batch: Vec<Self>) -> Vec<Result<Signed<T>, BadSignature>> {
         let claims: Vec<Claim<'_>> = batch.iter().map(Self::claim).collect();
         if signature::verify_batch(&claims).is_ok() {

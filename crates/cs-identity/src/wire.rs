@@ -18,7 +18,7 @@ pub enum DecodeError {
     /// Bytes are left over after the message.
     #[error("bytes are left over after the message")]
     TrailingBytes,
-    /// Not the one valid encoding of a value, such as a number that is too long or a list out of
+    /// Not the canonical encoding of a value, such as a number that is too long or a list out of
     /// order.
     #[error("not the canonical encoding")]
     NotCanonical,
@@ -135,10 +135,10 @@ pub fn put_within(out: &mut Vec<u8>, encode: impl FnOnce(&mut Vec<u8>)) {
     put_bytes(out, &bytes);
 }
 
-/// Takes a byte that must be the version understood here.
+/// Takes a byte that must be equal to `version`.
 ///
 /// # Errors
-/// [`DecodeError::Unsupported`] for another; [`DecodeError::Truncated`].
+/// [`DecodeError::Unsupported`] for another value; [`DecodeError::Truncated`].
 pub fn take_version(input: &mut &[u8], version: u8) -> Result<(), DecodeError> {
     if take_u8(input)? == version { Ok(()) } else { Err(DecodeError::Unsupported) }
 }

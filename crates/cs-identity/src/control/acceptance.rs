@@ -13,8 +13,8 @@ use crate::id::OpId;
 use crate::node_id::NodeId;
 use crate::path::BlindPath;
 
-/// Maximum number of cuts of one grant in a statement's past. One cut ends a grant, and a few more
-/// adjust the frontier. Each one adds to the cost of every later verdict under the grant.
+/// Maximum number of cuts of one grant in a statement's past. One cut ends a grant, and further
+/// cuts can narrow its frontier. Each cut adds to the cost of every later verdict under the grant.
 pub const MAX_CUTS_OF_A_GRANT: usize = 64;
 
 /// Maximum number of policies of one prefix in a statement's past. Every grant below the prefix is
@@ -29,7 +29,7 @@ pub enum StatementFault {
     /// It belongs to another space.
     #[error("it belongs to another space")]
     WrongSpace,
-    /// The backlink is not the author's statement with the number before.
+    /// The backlink does not name the author's statement with the previous sequence number.
     #[error("the backlink is not its author's previous statement")]
     BadBacklink,
     /// The claimed time is before that of the author's previous statement.
@@ -44,7 +44,7 @@ pub enum StatementFault {
     /// The parent grant belongs to someone else.
     #[error("the parent grant belongs to someone else")]
     NotHolder,
-    /// The grant reaches further than its parent in area, rights or depth.
+    /// The grant is wider than its parent in area, rights or depth.
     #[error("the grant is wider than its parent")]
     Widens,
     /// The claimed time is outside the parent grant's range.
@@ -93,8 +93,8 @@ impl Standing {
             Action::Recover { .. } => return self.judge_recovery(statement, past),
             Action::Guardians { .. } if self.root() == Some(author) => return Ok(()),
             Action::Guardians { .. } => return Err(StatementFault::NoAuthority),
-            // The graph accepts the genesis of its own space without this check. Any other is
-            // wrong.
+            // The graph accepts the genesis of its own space without this check. Any other genesis
+            // belongs to another space.
             Action::Genesis { .. } => return Err(StatementFault::WrongSpace),
             Action::Endorse { .. } => (Rights::WRITE, None),
             Action::Policy { prefix, .. } => (Rights::MANAGE, Some(prefix)),
@@ -178,8 +178,8 @@ impl Standing {
         if matches && past.contains(entry.position) { Ok(()) } else { Err(StatementFault::BadFrontier) }
     }
 
-    /// Whether `author` may cut `target`: the root, the holder of a grant in its chain, or a
-    /// manager of its whole prefix.
+    /// Whether `author` may cut `target`. The root may, and so may holders of a grant in its chain,
+    /// and managers of its whole prefix.
     fn may_cut(&self, author: NodeId, unix_ms: u64, past: &Past, target: At) -> bool {
         let view = View::Past(past);
         let held =
@@ -230,8 +230,8 @@ impl Standing {
     }
 }
 
-/// Checks a link of a chain (rule ID-12). The parent's holder must have made it, within the
-/// parent's time, and it must not be wider.
+/// Checks a grant against its parent (rule ID-12). The parent's holder must have signed it within
+/// the parent's time range. It must not be wider than the parent.
 pub(crate) fn check_link(
     author: &NodeId,
     unix_ms: u64,

@@ -12,8 +12,7 @@ use crate::wire::{self, DecodeError};
 /// The ID of a document inside its space.
 pub type DocumentId = [u8; 16];
 
-/// Maximum number of authors in the frontier of one cut: more than a space is expected to have
-/// members.
+/// Maximum number of authors in the frontier of one cut. Spaces are expected to have fewer members.
 pub const MAX_FRONTIER_AUTHORS: usize = 1024;
 /// Maximum number of documents in a frontier for one author. More would not fit into
 /// [`super::MAX_STATEMENT_BYTES`].
@@ -39,7 +38,8 @@ const POLICY: u8 = 4;
 const EPOCH: u8 = 5;
 const GUARDIANS: u8 = 6;
 const RECOVER: u8 = 7;
-/// Unknown kinds from here on are kept, and unknown ones below are refused (rule ID-11).
+/// The first optional kind. Unknown kinds from this number on are kept, and lower ones are refused
+/// (rule ID-11).
 const FIRST_OPTIONAL: u8 = 128;
 
 /// The content of a control statement.
@@ -54,7 +54,7 @@ pub enum Action {
     },
     /// Gives rights to a device.
     Grant {
-        /// The grant that this one is made from, held by the author; `None` if the root grants.
+        /// The grant that the author holds and passes on; `None` if the root grants.
         parent: Option<OpId>,
         /// The node that may use it.
         holder: NodeId,
@@ -65,14 +65,15 @@ pub enum Action {
         /// How many times in a row it may be passed on; less than the parent's depth.
         depth: u8,
     },
-    /// Revokes a grant. Work that was done under it counts only inside the frontier.
+    /// Revokes a grant. Statements and operations that were made under the grant stay valid only if
+    /// `frontier` includes them.
     Cut {
         /// The grant that ends.
         grant: OpId,
         /// The valid part of each author's work, ascending by author. Work of authors that are not
         /// listed is not valid.
         frontier: Vec<(NodeId, Frontier)>,
-        /// Whether the cut also binds all grants below.
+        /// Whether the cut also revokes all grants that were derived from this grant.
         cascade: bool,
     },
     /// Makes an operation count although a cut or a fork excludes it.
@@ -95,21 +96,21 @@ pub enum Action {
         number: u64,
         /// A commitment to the root key of the epoch.
         root_commitment: [u8; 32],
-        /// For each device a box, which is its keys sealed to it. Ascending by device, at most
+        /// The keys of the epoch, encrypted for each device. Ascending by device, at most
         /// [`MAX_BOXES`] of [`MAX_BOX_BYTES`].
         boxes: Vec<(NodeId, Vec<u8>)>,
     },
-    /// Names the guardians, who can recover the space together. Only the root may do this, and its
-    /// last such statement is valid.
+    /// Names the guardians, who can recover the space together. Only the root may sign it. A later
+    /// statement of this kind replaces an earlier one.
     Guardians {
         /// How many guardians a recovery needs: from 1 to all.
         threshold: u8,
         /// Ascending, 1 to [`MAX_GUARDIANS`]. They need no grant.
         guardians: Vec<NodeId>,
     },
-    /// Gives a device all rights everywhere, signed by enough guardians.
+    /// Gives a device all rights in the whole space. Enough guardians must sign it.
     Recover {
-        /// The [`Action::Guardians`] statement that names them.
+        /// The [`Action::Guardians`] statement that names the guardians.
         guardians: OpId,
         /// The node that gets the rights.
         holder: NodeId,
@@ -128,7 +129,7 @@ pub enum Action {
 /// The content of an [`Action::Grant`], borrowed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Grant<'a> {
-    /// The grant that this one is made from; `None` if the root or the guardians grant.
+    /// The parent of this grant; `None` if the root or the guardians grant.
     pub parent: Option<OpId>,
     /// The node that may use it.
     pub holder: NodeId,
@@ -149,7 +150,7 @@ pub struct Mark {
     pub id: OpId,
 }
 
-/// How much of one author's work a cut leaves valid.
+/// The statements and operations of one author that stay valid after a cut (revocation).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frontier {
     /// The last control statement that counts; it must be in the cut's past.

@@ -10,8 +10,8 @@ use crate::node_id::NodeId;
 /// All known operations of one author in one document (rule ID-15). Together they show whether the
 /// log forks, or whether its claimed times or control pasts go backwards.
 ///
-/// From the first such fault on, operations do not count. Exceptions are operations on a branch
-/// that a binding cut marks, and operations that another writer endorsed.
+/// From the first such fault on, operations do not count. Exceptions are operations that lead to a
+/// mark in the frontier of a cut of their grant, and operations that another writer endorsed.
 ///
 /// While [`AuthorLog::is_linear`], [`ControlGraph::verdict`] is enough. A log belongs to one
 /// document, so a replica with only some documents reaches the same verdicts on them.

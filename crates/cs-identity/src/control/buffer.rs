@@ -13,8 +13,8 @@ const MAX_WAITING: usize = 1024;
 /// Maximum bytes of waiting statements.
 const MAX_WAITING_BYTES: usize = 4 << 20;
 
-/// The waiting statements. Anybody can flood it with statements that build on unknown ones. So when
-/// it is full, new statements replace the oldest.
+/// The waiting statements. Anybody can flood the buffer with statements that build on unknown ones.
+/// So when the buffer is full, new statements replace the oldest.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Buffer {
     waiting: BTreeMap<OpId, Waiting>,

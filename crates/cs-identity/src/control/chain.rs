@@ -31,8 +31,8 @@ const BACKLINK_RAW: u8 = 2 << 2;
 const HEADS_RAW: u8 = 1 << 4;
 const SAME_TIME: u8 = 1 << 5;
 
-/// The grants from the genesis of a space to one holder, with verified signatures. They show a
-/// stranger what the holder may do (rule ID-28).
+/// The grants from the genesis of a space to one holder, with verified signatures. They prove the
+/// holder's rights to a verifier outside the space (rule ID-28).
 ///
 /// The signatures cover the full statements. The encoding omits fields that follow from the place
 /// in the chain. A link takes about 103 bytes, and 16 for each path component below its parent.
@@ -50,7 +50,7 @@ pub enum ChainFault {
     /// The chain leaves out the genesis, and none was given.
     #[error("the genesis of the space is not known here")]
     UnknownGenesis,
-    /// A signature does not hold.
+    /// A signature is invalid.
     #[error("a signature does not verify")]
     BadSignature,
     /// The signatures are valid, but the statements are not a chain of grants.
@@ -63,15 +63,15 @@ impl Chain {
     /// grants.
     ///
     /// # Errors
-    /// [`ChainFault::Broken`] if they are not; [`ChainFault::Malformed`] for more than
+    /// [`ChainFault::Broken`] if they do not form a chain; [`ChainFault::Malformed`] for more than
     /// [`MAX_LINKS`].
     pub fn new(statements: Vec<Signed<Statement>>) -> Result<Self, ChainFault> {
         let genesis = statements.first().ok_or(CredentialFault::NotGenesis)?;
         if statements.len() > MAX_LINKS + 1 {
             return Err(DecodeError::TooLong.into());
         }
-        // Whether links are valid does not depend on the path. `rights` checks later whether one is
-        // dated in the future.
+        // Whether links are valid does not depend on the path. `rights` checks later whether a link
+        // is dated in the future.
         check_credentials(genesis.space(), &statements, &genesis.author, &BlindPath::root(), u64::MAX)?;
         Ok(Self(statements))
     }
@@ -101,8 +101,8 @@ impl Chain {
         check_credentials(self.space(), &self.0, &holder, path, unix_ms)
     }
 
-    /// Appends the chain. `genesis`: whether to include the genesis, 118 bytes that a receiver who
-    /// knows the space does not need.
+    /// Appends the chain. `genesis`: whether to include the genesis (118 bytes). A receiver that
+    /// has the genesis does not need it.
     pub fn encode(&self, genesis: bool, out: &mut Vec<u8>) {
         encode(&self.0, genesis, out);
     }
@@ -272,7 +272,7 @@ fn decode(
         }
         statements.push(link);
     }
-    // There is only one encoding, so refuse a chain that includes what it could omit.
+    // There is only one encoding, so refuse a chain that includes a field that it could omit.
     let taken = whole.get(..whole.len() - input.len()).unwrap_or_default();
     let as_if: Vec<Signed<Statement>> = statements.iter().cloned().map(Unverified::assume_verified).collect();
     let mut again = Vec::with_capacity(taken.len());

@@ -18,7 +18,7 @@ pub enum CredentialFault {
     /// The first statement is not the genesis of the space.
     #[error("the chain does not begin with the genesis of the space")]
     NotGenesis,
-    /// A statement after it is not a grant.
+    /// A statement after the genesis is not a grant.
     #[error("the chain holds something that is not a grant")]
     NotAGrant,
     /// A link is dated more than five minutes ahead.
@@ -27,7 +27,7 @@ pub enum CredentialFault {
     /// The last grant belongs to another node than the one that presents the chain.
     #[error("the chain belongs to someone else")]
     NotHolder,
-    /// A link does not follow from what comes before it.
+    /// A grant belongs to another space, or its parent does not allow it.
     #[error("a link of the chain is invalid: {0}")]
     BrokenLink(StatementFault),
 }
@@ -44,7 +44,7 @@ const MAX_AHEAD_MS: u64 = 5 * 60 * 1000;
 /// each link.
 ///
 /// # Errors
-/// [`CredentialFault`] if any statement is out of place, even if the others would suffice.
+/// [`CredentialFault`] if any statement is invalid, even if the others would suffice.
 pub fn check_credentials(
     space: SpaceId,
     chain: &[Signed<Statement>],

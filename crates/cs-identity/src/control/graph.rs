@@ -82,7 +82,7 @@ pub enum InsertError {
 /// A valid grant, as [`ControlGraph::grants_of`] returns it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Holding {
-    /// The grant that this one was made from; `None` if the root or the guardians granted it.
+    /// The parent of this grant; `None` if the root or the guardians granted it.
     pub parent: Option<OpId>,
     /// The node that made the grant.
     pub issuer: NodeId,
@@ -239,15 +239,15 @@ impl ControlGraph {
         live.fold(Rights::NONE, |all, (_, holding)| all | holding.rights)
     }
 
-    /// The grants under which `holder` may do new work.
+    /// The grants under which `holder` may sign new statements and operations.
     pub fn grants_of(&self, holder: &NodeId) -> Vec<(OpId, Holding)> {
         self.live_grants(holder)
             .map(|(at, holding)| (self.standing.history.statement(at).id(), holding))
             .collect()
     }
 
-    /// The grant under which `holder` has all of `rights` at `path`. Of several it is the one with
-    /// the deepest path, then the lowest ID. For the root it is the genesis.
+    /// The grant under which `holder` has all of `rights` at `path`. If there are several, the
+    /// deepest path wins, then the lowest ID. For the root, the result is the genesis.
     pub fn grant_for(&self, holder: &NodeId, path: &BlindPath, unix_ms: u64, rights: Rights) -> Option<OpId> {
         if self.root() == Some(*holder) {
             return Some(self.space.genesis());
@@ -335,8 +335,8 @@ impl ControlGraph {
     /// Drafts the next statement of `author`, with its sequence number, its backlink and the heads
     /// known here.
     ///
-    /// If there are more than [`MAX_HEADS`] heads, the draft names the lowest. Insert the signed
-    /// statement before you draft the next one, or the author's log forks.
+    /// If there are more than [`MAX_HEADS`] heads, the draft names those with the lowest IDs.
+    /// Insert the signed statement before you draft the next one, or the author's log forks.
     pub fn next_draft(&self, author: NodeId, action: Action, unix_ms: u64) -> Draft {
         let last = self.standing.history.last_of(&author).map(|at| self.standing.history.statement(at));
         let backlink = last.map(Signed::id);
@@ -372,8 +372,8 @@ impl ControlGraph {
         epochs.into_iter().map(|(_, id, statement)| (id, statement))
     }
 
-    /// The policies that count: by prefix, then in causal order, concurrent ones by ID. The last
-    /// one of each prefix is valid.
+    /// The policies that count: by prefix, then in causal order, concurrent ones by ID. For each
+    /// prefix, the last policy applies.
     pub fn policies(&self) -> impl Iterator<Item = (OpId, &Signed<Statement>)> {
         let mut policies: Vec<_> = self
             .standing_statements(|action| match action {

@@ -34,8 +34,8 @@ impl Standing {
         check_cosigned(statement, &self.history.statement(named).value().action)
     }
 
-    /// The current guardians: those that the root named last. There are none if its log forks and
-    /// two statements are last.
+    /// The current guardians: those that the root named last. `None` if it named none, or named
+    /// guardians on two branches of a forked log.
     pub(crate) fn guardians(&self) -> Option<(OpId, u8, &[NodeId])> {
         let position = |at: usize| self.history.entry(at).position;
         let last = |&at: &usize| {

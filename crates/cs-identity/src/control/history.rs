@@ -38,8 +38,8 @@ impl Past {
         self.0.len()
     }
 
-    /// The number of statements in the past. A statement always has more than those that it builds
-    /// on.
+    /// The number of statements in the past. A statement has a larger past than any statement that
+    /// it builds on.
     pub(crate) fn size(&self) -> u64 {
         self.0.iter().map(|&(_, count)| u64::from(count)).sum()
     }
@@ -138,7 +138,7 @@ impl History {
         self.past_entries
     }
 
-    /// The last statement of an author's log; of two branches the one accepted first.
+    /// The last statement of an author's log. If the log forks, the one that was accepted first.
     pub(crate) fn last_of(&self, author: &NodeId) -> Option<At> {
         let (_, last) = self.logs.get(author)?.by_seq.last_key_value()?;
         last.first().copied()
@@ -162,7 +162,7 @@ impl History {
         })
     }
 
-    /// The authors whose logs fork, ascending, and where each first does.
+    /// The authors whose logs fork, ascending, each with the sequence number of its first fork.
     pub(crate) fn forks(&self) -> impl Iterator<Item = (NodeId, u64)> {
         self.logs.iter().filter_map(|(author, log)| Some((*author, *log.forks.first()?)))
     }
@@ -174,9 +174,9 @@ impl History {
         contenders.is_some_and(|all| all.iter().any(|&at| view.contains(self.entries[at].position)))
     }
 
-    /// Adds an accepted statement. Returns whether it forks its author's log earlier than before.
-    /// Only then must the author's statements be judged again, so that thousands of forks cost
-    /// little.
+    /// Adds an accepted statement. Returns whether it forks its author's log at a lower sequence
+    /// number than any known fork. Only then must the author's statements be judged again. So
+    /// thousands of forks cost little.
     pub(crate) fn push(&mut self, candidate: Candidate) -> (At, bool) {
         let Candidate { statement, mut past } = candidate;
         let at = self.entries.len();
@@ -210,7 +210,8 @@ impl History {
             .copied()
     }
 
-    /// Continues the lane of the backlink if the backlink is its end. Otherwise opens a new lane.
+    /// Continues the lane of the backlink if the backlink is the last statement in that lane.
+    /// Otherwise opens a new lane.
     fn place(&mut self, statement: &Signed<Statement>) -> Position {
         let previous =
             statement.backlink.and_then(|backlink| self.find(&backlink)).map(|at| self.entries[at].position);

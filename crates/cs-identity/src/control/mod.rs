@@ -2,9 +2,13 @@
 //! Replicas with the same statements compute the same rights, whatever the order of arrival.
 //!
 //! A space begins with an [`Action::Genesis`], whose author is the *root*. Every other
-//! [`Statement`] names the latest statements that its author had seen. Everything that these lead
-//! to is its *past*. An *operation* is a signed change of a document, which also names the
-//! statements that its author had seen.
+//! [`Statement`] names the latest statements that its author had seen. These are its *heads*. Its
+//! *past* is the heads, their heads, and so on. An *operation* is a signed change of a document,
+//! and has heads too.
+//!
+//! A *grant* gives rights to a device, its *holder*. The holder can pass them on in a new grant
+//! *below* the first, which is then the *parent*. A *cut* revokes a grant. Its [`Frontier`] lists
+//! the earlier statements and operations that stay valid.
 //!
 //! # Who may sign what
 //!
@@ -30,21 +34,22 @@
 //! **Cuts** revoke grants (rule ID-13). A cut *binds* the grant that it revokes, and a cascading
 //! cut also binds all grants below. The operations, statements and further grants made under a
 //! bound grant count only inside the [`Frontier`] of every cut that binds it. An operation whose
-//! author had seen the cut is never inside. A grant forms a *chain* with its parent, the parent's
-//! parent, and so on. If one of them does not count, the chain is void: nothing made under the
-//! grant counts.
+//! author had seen the cut is always outside the frontier. A grant forms a *chain* with its parent,
+//! the parent's parent, and so on. If one of them does not count, the chain is void: nothing made
+//! under the grant counts.
 //!
 //! All accepted cuts apply, even if two managers cut each other at once, or if the author of a cut
 //! is cut later. The root or the guardians can then grant again.
 //!
 //! **Forks** are two statements of one author with one sequence number (rule ID-14). From there on,
-//! the author's grants, policies, epochs and endorsements do not count. Exceptions are those on a
-//! branch that the frontier of a binding cut marks. The author's cuts still count, so nobody can
-//! undo a cut by forking. [`AuthorLog`] has the same rule for operations.
+//! the author's grants, policies, epochs and endorsements do not count. There is one exception. If
+//! a cut binds the author's grant, the branch that its frontier names still counts. The author's
+//! cuts still count, so nobody can undo a cut by forking. [`AuthorLog`] has the same rule for
+//! operations.
 //!
-//! **Endorsements** make an excluded operation count (rule ID-16). Their author must have the right
-//! to write at its path. An endorsement overrides only cuts and forks in its own past. A fork of
-//! the operation's own log can only be overridden by another author.
+//! **Endorsements** make an excluded operation count (rule ID-16). The endorsing device must have
+//! the right to write at the operation's path. An endorsement overrides only cuts and forks in its
+//! own past. A fork of the operation's own log can only be overridden by another author.
 //!
 //! [`ControlGraph::verdict`] judges operations by these rules. [`ControlGraph::rights`] decides
 //! about reads, and is stricter.

@@ -48,7 +48,8 @@ const REDUNDANCY: u8 = 1;
 const MERGE: u8 = 2;
 const RETENTION: u8 = 3;
 const HISTORY: u8 = 4;
-/// Unknown fields from here on are kept, and unknown ones below are refused (rule ID-30).
+/// The first optional field. Unknown fields from this number on are kept, and lower ones are
+/// refused (rule ID-30).
 const FIRST_OPTIONAL: u8 = 128;
 const MAX_FIELDS: usize = 64;
 const MAX_FIELD_BYTES: usize = 1024;
@@ -74,7 +75,7 @@ impl Policy {
     }
 
     /// The body of an [`super::Action::Policy`]: version, count, and fields ascending by number,
-    /// each behind its length.
+    /// each preceded by its length.
     pub fn encode(&self, out: &mut Vec<u8>) {
         let mut fields: Vec<(u8, Vec<u8>)> = Vec::new();
         let varints = |values: &[u64]| {

@@ -88,7 +88,7 @@ impl Presentation {
 }
 
 /// The bytes that the holder signs: verifier, challenge, and a hash of the IDs of all statements.
-/// The first of them is the space's ID.
+/// The first ID is the space's ID.
 fn message(verifier: &NodeId, challenge: &[u8; 32], chain: &Chain) -> Vec<u8> {
     let mut hash = blake3::Hasher::new_derive_key("CosmicSync 2026 cs-identity chain presented");
     for statement in chain.statements() {

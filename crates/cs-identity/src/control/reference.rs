@@ -151,8 +151,8 @@ impl<'a> Model<'a> {
         past.iter().filter_map(policy).collect()
     }
 
-    /// Whether the policies on prefixes of `prefix` let the author grant there. Those that a later
-    /// one of the same prefix replaced are ignored.
+    /// Whether the policies on prefixes of `prefix` let the author grant there. A policy is ignored
+    /// if a later policy of the same prefix replaced it.
     fn permits(&self, past: &Ids, author: NodeId, unix_ms: u64, prefix: &BlindPath) -> bool {
         let all = self.policies(past);
         let replaced = |id: &OpId, at: &BlindPath| {
@@ -337,7 +337,8 @@ impl<'a> Model<'a> {
         })
     }
 
-    /// Whether each cut or fork against the operation has an endorsement that had seen it.
+    /// Whether each cut or fork that excludes the operation is in the past of an endorsement of the
+    /// operation.
     fn is_endorsed(&self, op: &OpFacts, blocking: &[OpId]) -> bool {
         let endorsers: Vec<OpId> = self.endorsers(op).collect();
         let seen = |cut: &OpId| endorsers.iter().any(|id| self.pasts[id].contains(cut));

@@ -11,7 +11,7 @@ use crate::id::OpId;
 use crate::node_id::NodeId;
 use crate::path::BlindPath;
 
-/// The grants and what binds them, with the history that they belong to.
+/// The history of a space, with its grants and the cuts that bind them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Standing {
     pub(crate) history: History,
@@ -25,7 +25,7 @@ pub(crate) struct Standing {
     pub(crate) guardians: Vec<At>,
 }
 
-/// A grant as a link of chains.
+/// A grant, with its place in the tree of grants.
 #[derive(Clone, Debug)]
 pub(crate) struct Link {
     pub(crate) parent: Option<At>,
@@ -34,13 +34,14 @@ pub(crate) struct Link {
     pub(crate) bonds: Bonds,
 }
 
-/// The effects that the grants above a grant have on it, in one view.
+/// The restrictions that a grant inherits from the grants above it, in one view.
 #[derive(Clone, Debug)]
 pub(crate) struct Bonds {
     /// The cascading cuts of the grants above. Work under this grant must be inside their
     /// frontiers.
     pub(crate) cascading: Arc<[At]>,
-    /// A link of the chain is outside a cut or on a forked log, so that no use of the grant counts.
+    /// Whether a grant in the chain is outside the frontier of a cut, or on a forked log. Then no
+    /// use of this grant counts.
     pub(crate) void: bool,
 }
 
@@ -231,14 +232,14 @@ impl Standing {
     pub(crate) fn is_inside(&self, cut: At, at: At) -> bool {
         let entry = self.history.entry(at);
         let mark = self.frontier(cut, &entry.statement.author).and_then(|frontier| frontier.control);
-        // The past of a mark holds one branch of its author's log, or the mark would have been
-        // refused.
+        // The past of a mark holds one branch of its author's log only. Otherwise the marked
+        // statement would have been refused.
         mark.and_then(|mark| self.history.find(&mark.id))
             .is_some_and(|mark| self.history.entry(mark).past.contains(entry.position))
     }
 
-    /// Whether a fork voids a statement (rule ID-14). It does not if a cut that binds the statement
-    /// marks its branch.
+    /// Whether a fork voids a statement (rule ID-14). The statement stays valid if it is inside the
+    /// frontier of a cut in `binding`.
     pub(crate) fn is_frozen(&self, view: View<'_>, at: At, binding: &[At]) -> bool {
         let statement = self.history.statement(at);
         self.history.fork_of(&statement.author, view).is_some_and(|fork| fork <= statement.seq)

@@ -148,7 +148,7 @@ impl Statement {
 }
 
 impl Signed<Statement> {
-    /// The space it belongs to; for a genesis, the one it founds.
+    /// The space that the statement belongs to. For a genesis, the space that it creates.
     pub fn space(&self) -> SpaceId {
         self.value().space.unwrap_or_else(|| self.id().into())
     }

@@ -12,8 +12,8 @@ use crate::id::OpId;
 use crate::node_id::NodeId;
 use crate::path::BlindPath;
 
-/// A cut or fork that excludes an operation. An endorsement lifts it if the endorsement's past
-/// contains it (rule ID-16).
+/// A cut or fork that excludes an operation. An endorsement overrides the blockers that are in its
+/// own past (rule ID-16).
 #[derive(Clone, Copy, Debug)]
 enum Blocker {
     Cut(At),
@@ -91,8 +91,8 @@ impl Standing {
         heads.any(|head| self.history.entry(head).past.contains(position))
     }
 
-    /// A cut excludes what is outside its frontier, and every operation whose author had seen the
-    /// cut.
+    /// Whether a cut excludes the operation: the operation is outside its frontier, or the author
+    /// had seen the cut.
     fn blocks(&self, cut: At, op: &OpFacts, branch: &Branch<'_>) -> bool {
         self.has_seen(op, cut) || !self.vouches(cut, op, branch)
     }
@@ -112,7 +112,8 @@ impl Standing {
         }
     }
 
-    /// Whether a cut that binds the operation's grant marks the branch of exactly this operation.
+    /// Whether a cut of the operation's grant marks this operation, or a later one whose backlinks
+    /// lead to it.
     pub(crate) fn is_sealed(&self, op: &OpFacts, branch: &Branch<'_>) -> bool {
         let Some(link) = self.history.find(&op.grant).and_then(|at| self.grants.get(&at)) else {
             return false;

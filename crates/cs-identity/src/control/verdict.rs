@@ -19,13 +19,13 @@ pub struct OpFacts {
     pub seq: u64,
     /// The author's previous operation in this document; `None` for the first.
     pub backlink: Option<OpId>,
-    /// Where the document is.
+    /// The path of the document.
     pub path: BlindPath,
     /// The author's clock, in milliseconds since 1970.
     pub unix_ms: u64,
     /// The grant under which it was made; the genesis if the author is the root.
     pub grant: OpId,
-    /// The heads of the control graph its author saw.
+    /// The heads of the control graph that the author had seen.
     pub heads: Vec<OpId>,
 }
 
@@ -44,7 +44,7 @@ pub enum Verdict {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Reason {
-    /// Its control past has no grant with this ID.
+    /// The control statements that its author had seen include no grant with this ID.
     NoSuchGrant,
     /// The grant belongs to someone else.
     NotHolder,
@@ -54,13 +54,16 @@ pub enum Reason {
     OutsideTime,
     /// The grant does not include writing.
     NoWriteRight,
-    /// It is outside the frontier of a cut that binds its grant.
+    /// Its grant was revoked, and the frontier of the cut does not include the operation.
     Revoked,
-    /// A grant above it is void: issued outside a cut's frontier, or on a forked log.
+    /// Its grant, or a grant above, is void. That grant is outside the frontier of a cut, or on a
+    /// forked log.
     ChainVoid,
-    /// Its author signed two operations with one sequence number, this one or an earlier one.
+    /// Its author signed two operations with one sequence number. That number is not above the
+    /// number of this operation.
     Forked,
-    /// Time, control past or numbering goes backwards in its author's log, here or earlier.
+    /// Time, control past or numbering goes backwards in its author's log, at this operation or an
+    /// earlier one.
     Backwards,
 }
 

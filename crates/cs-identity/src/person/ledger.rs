@@ -17,7 +17,7 @@ use crate::signed::Signed;
 /// The result of [`PersonLog::insert`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PersonInserted {
-    /// It counts, or shows a fork.
+    /// The statement is new. It took effect, or it proves a fork.
     New,
     /// The log has it already.
     Duplicate,
@@ -52,10 +52,10 @@ pub enum PersonFault {
     Full,
 }
 
-/// The log of one person, from which its devices follow (rules ID-18 to ID-20).
+/// The log of one person, which determines the person's devices (rules ID-18 to ID-20).
 ///
-/// The result depends only on the set of statements. An *epoch* has the statements of one key.
-/// Conflicts end as follows:
+/// The result depends only on the set of statements. An *epoch* is the part of the log between two
+/// changes of key. Conflicts are resolved as follows:
 ///
 /// - If two successions end one epoch, neither counts. The person again has the key and devices of
 ///   the beginning of that epoch. If a person has two foundings, neither counts, and the person has
@@ -63,8 +63,8 @@ pub enum PersonFault {
 /// - If an epoch has two statements with one number, only those before them count, until a
 ///   succession.
 ///
-/// The log keeps at most 1,024 statements of the current epoch, the one that began each epoch, and
-/// the two lowest IDs of each conflict.
+/// The log keeps at most 1,024 statements of the current epoch, and the first statement of each
+/// epoch. Of each conflict, it keeps the two statements with the lowest IDs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PersonLog {
     person: NodeId,
@@ -80,8 +80,8 @@ struct Epoch {
     rival: Option<Signed<PersonStatement>>,
     /// The statements after the opening, up to where they fork.
     line: Vec<Signed<PersonStatement>>,
-    /// If the log forks after the line: the two statements with the next number that have the
-    /// lowest IDs.
+    /// The conflicting statements that follow `line`, if the log forks there. Only the two with the
+    /// lowest IDs are kept.
     fork: Option<[Signed<PersonStatement>; 2]>,
 }
 
@@ -104,7 +104,8 @@ pub struct PersonState {
     /// The number of successions so far.
     pub epoch: u64,
     /// Whether a fork froze the log, so that new statements do not count. If two statements have
-    /// one number, a succession ends this. If two successions conflict, the log stays frozen.
+    /// one number, a succession unfreezes the log. If two successions conflict, the log stays
+    /// frozen.
     pub is_frozen: bool,
     devices: BTreeMap<NodeId, Member>,
 }
@@ -319,8 +320,8 @@ impl PersonLog {
         })
     }
 
-    /// Drafts the person's next statement, for the current key to sign. The committed key signs a
-    /// succession, if there is one.
+    /// Drafts the person's next statement, for the current key to sign. If the person committed to
+    /// a next key, that key must sign a succession.
     pub fn next_draft(&self, action: PersonAction, unix_ms: u64) -> PersonDraft {
         let state = self.state();
         let last = self.epochs.iter().rfind(|epoch| epoch.opening.epoch == state.epoch);
@@ -356,8 +357,8 @@ impl PersonLog {
     }
 }
 
-/// Checks the signer of a succession (rule ID-20): the committed key, or the current one without a
-/// commitment.
+/// Checks the signer of a succession (rule ID-20). This is the committed key or, if there is no
+/// commitment, the current key.
 fn check_succession(
     before: &Signed<PersonStatement>,
     statement: &Signed<PersonStatement>,
@@ -407,7 +408,7 @@ impl Epoch {
     }
 
     /// Appends a statement to the line. If its number is taken, the line ends before that number
-    /// and forks there. The number is at most one after the line's last.
+    /// and forks there. The number is at most 1 above the last number in the line.
     fn place(&mut self, number: usize, statement: Signed<PersonStatement>) {
         let index = number - 1;
         let contenders: Vec<Signed<PersonStatement>> = if index < self.line.len() {

@@ -1,11 +1,11 @@
 //! People: sets of devices, each certified by the person's key.
 //!
-//! The first key of a person names the person. It signs the person's log, in which it certifies
-//! devices and withdraws them. Each device must consent.
+//! The first key of a person is the person's ID. It begins the person's log with a *founding*
+//! statement. Later statements certify devices and withdraw them. Each device must consent.
 //!
 //! A *succession* replaces the current key, and lists the devices that remain. A person can publish
-//! a *commitment* to the next key in advance, which is its hash. A thief of the current key can
-//! then neither make nor prevent a succession.
+//! the hash of the next key in advance, as a *commitment*. A thief of the current key can then
+//! neither make nor prevent a succession.
 //!
 //! The devices of a person follow from the set of statements alone, whatever the order of arrival.
 //! PROTOCOL.md has the formats, ID-18 to ID-22.

@@ -97,8 +97,8 @@ impl People {
         }
     }
 
-    /// The person that this key stands for at a time. This is the person that the key names, or
-    /// else the person that has the key. If there is neither, it is the key itself.
+    /// The person that this key stands for at a time. A person's first key always stands for that
+    /// person. Another key stands for the person that has it, or else for itself.
     pub fn principal(&self, key: &NodeId, unix_ms: u64) -> NodeId {
         if self.known.contains_key(key) {
             return *key;

@@ -29,7 +29,8 @@ const FOUND: u8 = 0;
 const CERTIFY: u8 = 1;
 const WITHDRAW: u8 = 2;
 const SUCCEED: u8 = 3;
-/// Unknown kinds from here on are kept, and unknown ones below are refused (rule ID-18).
+/// The first optional kind. Unknown kinds from this number on are kept, and lower ones are refused
+/// (rule ID-18).
 const FIRST_OPTIONAL: u8 = 128;
 const MAX_OPAQUE_BYTES: usize = 1024;
 /// Maximum number of successions: one a month for 85 years.
@@ -97,7 +98,7 @@ pub struct Certificate {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum PersonAction {
-    /// Begins the log. The key that names the person signs it.
+    /// Begins the log. The person's first key signs it.
     Found {
         /// The commitment to the next key, if there is one.
         next: Option<Commitment>,
@@ -141,8 +142,8 @@ pub struct PersonStatement {
     pub epoch: u64,
     /// The number in the epoch. The founding or succession that began it has 0.
     pub seq: u64,
-    /// The statement before; for a succession, the one that began the epoch before. `None` for the
-    /// founding.
+    /// The previous statement. For a succession, the first statement of the previous epoch. `None`
+    /// for the founding.
     pub backlink: Option<OpId>,
     /// The signer's clock, in milliseconds since 1970.
     pub unix_ms: u64,

@@ -19,7 +19,8 @@ use crate::wire::{self, DecodeError};
 /// Sequence numbers and times are below this, far from an overflow.
 const SEQ_END: u64 = 1 << 48;
 const VERSION: u8 = 1;
-/// Unknown claims from here on are kept, and unknown ones below are refused (rule ID-23).
+/// The first optional claim. Unknown claims from this number on are kept, and lower ones are
+/// refused (rule ID-23).
 const FIRST_OPTIONAL: u8 = 128;
 
 /// The claim about the subject.
@@ -38,14 +39,17 @@ pub enum Attested {
 pub enum Level {
     /// Withdraws an earlier attestation.
     Withdrawn,
-    /// Carries a quarter of the trust of a full one. Several together can introduce a person.
+    /// Carries a quarter of the trust of a full attestation. Several marginal attestations together
+    /// can introduce a person.
     Marginal,
-    /// Carries full trust. One from a full introducer is enough to introduce a person.
+    /// Carries full trust. One such attestation from a full introducer is enough to introduce a
+    /// person.
     Full,
 }
 
 impl Level {
-    /// The share of trust that flows along it, relative to others of the same issuer.
+    /// The share of trust that flows along an attestation of this level, relative to the issuer's
+    /// other attestations.
     pub(crate) const fn weight(self) -> u8 {
         match self {
             Self::Withdrawn => 0,
@@ -76,8 +80,8 @@ pub struct Attestation {
     pub claim: Attested,
     /// How sure the issuer is.
     pub level: Level,
-    /// Goes up with each attestation of the same issuer, subject and claim. The highest one is
-    /// valid.
+    /// Goes up with each attestation of the same issuer, subject and claim. Only the attestation
+    /// with the highest number counts.
     pub seq: u64,
     /// The start, in milliseconds since 1970. The attestation does not count before.
     pub unix_ms: u64,
@@ -93,7 +97,7 @@ pub struct Attestation {
 pub struct AttestationError(pub DecodeError);
 
 impl Attestation {
-    /// Signs an attestation with the key it names.
+    /// Signs an attestation with the key of its issuer.
     ///
     /// # Errors
     /// [`AttestationError`] if a number is out of range, the name is invalid, or the issuer attests

@@ -14,14 +14,14 @@ pub const CARRIES_ATTESTATION: u8 = 128;
 pub const CARRIES_PERSON: u8 = 129;
 
 impl Signed<Attestation> {
-    /// The control statement that carries it to the members of a space.
+    /// The control statement that carries this signed value to the members of a space.
     pub fn carried(&self) -> Action {
         Action::Extension { kind: CARRIES_ATTESTATION, body: self.bytes().to_vec() }
     }
 }
 
 impl Signed<PersonStatement> {
-    /// The control statement that carries it to the members of a space.
+    /// The control statement that carries this signed value to the members of a space.
     pub fn carried(&self) -> Action {
         Action::Extension { kind: CARRIES_PERSON, body: self.bytes().to_vec() }
     }

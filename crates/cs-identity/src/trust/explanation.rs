@@ -13,7 +13,7 @@ use crate::node_id::NodeId;
 pub enum Explanation {
     /// The user trusts it directly.
     Root,
-    /// Trust flows to it along these attestations. A root made the first one.
+    /// A path of attestations leads from a root to the key.
     Flow {
         /// The attestations from a root to the key; at least one.
         steps: Vec<Step>,
@@ -46,12 +46,12 @@ pub enum NotTrusted {
     },
     /// Trusted people attest it, but other keys have used up the trust that passes through them.
     NoneLeft {
-        /// How many of them are trusted.
+        /// The number of trusted people that attest the key.
         attested_by: usize,
     },
     /// Trusted people attest it, but too few, too weakly or too far from a root.
     TooFew {
-        /// How many of them are trusted.
+        /// The number of trusted people that attest the key.
         attested_by: usize,
     },
 }

@@ -1,13 +1,14 @@
-//! Decides who is accepted if trust is limited (rule ID-25).
+//! Computes which people the flow policy accepts (rule ID-25).
 //!
-//! Nobody can recognise invented identities. But it is possible to limit how many of them one
-//! deceived person lets in. For this, each attestation gets a capacity, and each accepted person
-//! needs one unit of flow from the user:
+//! Nobody can recognise invented identities. But it is possible to limit how many of them are
+//! accepted because one person was deceived. For this, each attestation gets a capacity, and each
+//! accepted person needs one unit of flow from the user:
 //!
 //! 1. The user has a budget of tickets, at first one for each root, rounded up to a power of two.
 //!    The roots share them equally.
-//! 2. In order of distance from the roots, each person keeps one ticket. It shares the rest among
-//!    the people that it attests and that are farther away, by weight (full 4, marginal 1).
+//! 2. In order of distance from the roots, each person keeps one ticket. The other tickets go to
+//!    the people whom this person attests and who are farther from the roots. They are shared by
+//!    weight (full 4, marginal 1).
 //! 3. An attestation has a capacity of one unit, and one more for each whole ticket that was shared
 //!    along it.
 //! 4. A person is accepted if it gets a unit in a maximum flow from the user.
@@ -19,9 +20,9 @@
 //! capacity of about 1 + tickets / attestations. There are fewer than three times as many tickets
 //! as accepted people.
 //!
-//! Sources: the capacities are those of SumUp (Tran, Min, Li, Subramanian, NSDI 2009), and the unit
-//! for each person that of Advogato (Levien 2003). The maximum flow is computed after Dinic (1970),
-//! with the shortest paths in the order of IDs.
+//! Sources: the capacities are those of SumUp (Tran, Min, Li, Subramanian, NSDI 2009), and the one
+//! unit for each person comes from Advogato (Levien 2003). The maximum flow is computed after Dinic
+//! (1970), with the shortest paths in the order of IDs.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -53,8 +54,8 @@ pub(crate) fn accept(net: &Net, roots: &[Node], most: u64) -> Accepted {
     loop {
         flow.share_tickets(budget);
         reached += flow.maximise();
-        // If fewer people can be reached, the community ends here. More tickets would only reach
-        // strangers.
+        // Stops if more than a quarter of the tickets reached nobody. The community is then
+        // covered, and more tickets would only reach strangers.
         if reached * 4 < budget * 3 || budget >= most {
             return flow.accepted();
         }
@@ -168,8 +169,8 @@ impl Flow {
         (limit != NONE).then_some(limit)
     }
 
-    /// Sends one unit to a node in the last layer that has none, along arcs that each lead one
-    /// layer farther.
+    /// Sends one unit to a node in the last layer that has no unit yet. Each arc on the path leads
+    /// one layer farther.
     fn augment(&mut self, depth: &[u32], limit: u32, next: &mut [u32]) -> bool {
         let mut path: Vec<u32> = Vec::with_capacity(limit as usize);
         let mut node = SOURCE;
@@ -235,7 +236,8 @@ impl Flow {
     }
 }
 
-/// The nodes within reach, nearest first, each one's number or `NONE`, and their distances.
+/// Returns the reachable nodes, nearest first. Also returns the number of each node in that order
+/// (or `NONE`), and the distances.
 fn walk(net: &Net, roots: &[Node]) -> (Vec<Node>, Vec<u32>, Vec<u32>) {
     let mut number = alloc::vec![NONE; net.len()];
     let (mut nodes, mut distance) = (alloc::vec![NONE], alloc::vec![0]);
@@ -298,7 +300,7 @@ fn rows(nodes: usize, arcs: &[(u32, u32, u8)]) -> (Vec<u32>, Vec<u32>, Vec<u32>,
     (first, to, back, weight)
 }
 
-/// For each arc the one that leads back, or `NONE`. Costs a pass over the arcs in both directions.
+/// Returns the opposite of each arc, or `NONE`. Costs a pass over the arcs in both directions.
 fn opposites(nodes: usize, arcs: &[(u32, u32, u8)]) -> Vec<u32> {
     let mut begins = alloc::vec![0_usize; nodes + 1];
     arcs.iter().for_each(|&(_, to, _)| begins[to as usize + 1] += 1);

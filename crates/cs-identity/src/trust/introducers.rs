@@ -1,13 +1,14 @@
-//! Accepts people by introduction, as PGP does (rule ID-26).
+//! Accepts people by introduction, as PGP does (rule ID-26). Every accepted person is an
+//! *introducer*, either a full or a marginal one.
 //!
-//! The roots are accepted and introduce others fully. Each further step, up to the depth of the
-//! policy, accepts more people:
+//! The roots are full introducers. Each further step, up to the depth of the policy, accepts more
+//! people:
 //!
-//! - A person that a full introducer attests fully is accepted, and introduces others fully.
-//! - A person that enough introducers attest at any level is accepted, and introduces others
-//!   marginally.
+//! - A person with a full attestation from a full introducer becomes a full introducer.
+//! - A person with attestations of any level from enough introducers becomes a marginal introducer.
 //!
-//! This limits how far a mistake reaches, but not how many false people one mistake lets in.
+//! This limits the distance from the roots. It does not limit how many invented people are accepted
+//! after one false attestation.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

@@ -1,11 +1,11 @@
 //! Web of trust: computes which keys belong to people, starting from the user's own roots.
 //!
-//! People attest each other's keys. The user picks *roots*, which are people that it trusts
+//! People attest each other's keys. The user picks *roots*, which are people whom the user trusts
 //! directly. Trust reaches others along attestations. The number of keys that attest somebody means
 //! nothing by itself. There are two policies:
 //!
-//! - [`Policy::Flow`] limits trust. An attacker that wins one attestation by deceit gets only a few
-//!   keys accepted, however many it invents.
+//! - [`Policy::Flow`] limits trust. An attacker that tricks somebody into one attestation gets only
+//!   a few of its invented keys accepted.
 //! - [`Policy::Introducers`] accepts a person that one full or several marginal introducers attest,
 //!   within some steps from a root.
 //!

@@ -23,8 +23,8 @@ pub const MAX_ATTESTATIONS_OF_ISSUER: usize = 1024;
 pub enum Policy {
     /// Limits trust (rule ID-25).
     Flow {
-        /// About how many people are accepted at most. In a smaller community, the limit follows
-        /// its size.
+        /// The approximate maximum number of accepted people. In a smaller community, the limit is
+        /// lowered to fit its size.
         most: u64,
     },
     /// Accepts people by introduction (rule ID-26).
@@ -55,10 +55,10 @@ pub enum AttestInserted {
     New,
     /// It was known already.
     Known,
-    /// A newer one of its issuer replaces it.
+    /// It was ignored: a known attestation of the same issuer, subject and claim takes precedence.
     Older,
-    /// The issuer attests more than [`MAX_ATTESTATIONS_OF_ISSUER`], and this one is not among those
-    /// kept.
+    /// The issuer has made more than [`MAX_ATTESTATIONS_OF_ISSUER`] attestations, and this one is
+    /// not among those kept.
     Crowded,
 }
 
@@ -71,8 +71,8 @@ pub struct WebFull;
 ///
 /// An attestation counts between people, not keys (rule ID-24):
 ///
-/// - Issuer and subject stand for the person that has the key, or for themselves if nobody has it.
-///   A key that was replaced, or that two people have, belongs to nobody.
+/// - Each key stands for the person that has it. A key of no known person stands for itself. A key
+///   that was replaced, or that two people have, belongs to nobody.
 /// - Of several attestations between two people, the strongest counts.
 /// - Blocked people neither give nor receive trust.
 ///
@@ -248,8 +248,8 @@ impl WebOfTrust {
         }
     }
 
-    /// Removes the times of a removed attestation, unless another between the same keys has them
-    /// too.
+    /// Removes the start and end of a deleted attestation from `turns`. A time stays if another
+    /// attestation between the same keys has it too.
     fn forget_turns(&mut self, gone: &Attestation) {
         let row = self.said.get(&gone.issuer);
         let left = row.into_iter().flatten().filter(|((subject, _), _)| *subject == gone.subject);
@@ -486,7 +486,7 @@ impl WebOfTrust {
         .filter(|one| one.holds_at(self.unix_ms))
     }
 
-    /// The keys that may stand for a person: its name and those in its log.
+    /// The keys that may stand for a person: the first key, and the keys in the person's log.
     fn keys_of(&self, principal: &NodeId) -> Vec<NodeId> {
         let mut keys = Vec::from([*principal]);
         if let Some(state) = self.people.get(principal) {
@@ -530,7 +530,7 @@ mod tests {
     use crate::person::PersonDraft;
     use crate::secret_key::SecretKey;
 
-    /// ID-24: many new statements cost one computation of the net, when somebody asks.
+    /// ID-24: many new statements cost one computation of the net, at the next query.
     #[test]
     fn trust_is_computed_once_for_all_attestations_since_the_last_question() {
         let mut web = WebOfTrust::new(Policy::flow(), 8, 8);

@@ -85,7 +85,7 @@ fn a_chain_with_any_bit_flipped_is_refused() {
     assert_eq!(Chain::from_bytes(&longer, None), Err(ChainFault::Malformed(DecodeError::TrailingBytes)));
 }
 
-/// ID-28: a chain that gives the parent by number, although it is the link before, is refused.
+/// ID-28: a chain that names a parent by number is refused if that parent is the previous link.
 #[test]
 fn a_chain_has_no_second_encoding() {
     let (world, _) = world(2);

@@ -138,8 +138,8 @@ fn verdicts(graph: &ControlGraph, operations: &[OpFacts]) -> BTreeMap<OpId, Verd
     AuthorLog::split(operations).values().flat_map(|log| log.verdicts(graph)).collect()
 }
 
-/// Counts what the histories reached. A test that never reaches a case would prove nothing about
-/// it.
+/// Counts the cases that occurred in the histories. A test that never reaches a case would prove
+/// nothing about it.
 #[derive(Debug, Default)]
 struct Seen {
     histories: usize,
@@ -151,7 +151,7 @@ struct Seen {
 }
 
 /// Plays every sequence of `length` of these moves, and delivers the statements in every order. One
-/// replica knows the start, and one gets the start last.
+/// replica gets the statements of `Start` first, and another gets them last.
 fn deliver_everything(moves: &[Move], length: usize) -> Seen {
     let mut seen = Seen::default();
     let mut choice = vec![0; length];
@@ -231,8 +231,8 @@ fn permute(order: &mut Vec<usize>, from: usize, visit: &mut impl FnMut(&[usize])
     }
 }
 
-/// ID-12 to ID-16, ID-30, ID-32: cuts with and without frontier and cascade, both ways at once,
-/// forks of statements and of documents, endorsements, recoveries, policies.
+/// ID-12 to ID-16, ID-30, ID-32: cuts with and without frontier and cascade, mutual cuts, forks of
+/// statements and of documents, endorsements, recoveries, policies.
 #[test]
 fn every_history_of_three_steps_has_the_same_verdicts_in_every_order() {
     let seen = deliver_everything(&MOVES, 3);
@@ -256,8 +256,8 @@ fn every_history_of_four_steps_with_revocations_has_the_same_verdicts_in_every_o
     assert!(seen.endorsed > 0 && seen.recovered > 0 && seen.nobody_left > 0);
 }
 
-/// ID-12 to ID-16: all 5,040 orders of a whole history, genesis and all, with a fork, two mutual
-/// cuts and an endorsement.
+/// ID-12 to ID-16: all 5,040 orders of a whole history, including the genesis, with a fork, two
+/// mutual cuts and an endorsement.
 #[test]
 fn every_order_of_seven_statements_gives_the_same_result() {
     let mut world = World::new(4);

@@ -34,8 +34,8 @@ fn refused(world: &World, device: usize, draft: Draft) -> Option<StatementFault>
     })
 }
 
-/// ID-32: the managers revoked each other and the root is lost. Two guardians restore the space,
-/// one of them a stranger to it.
+/// ID-32: the managers revoked each other and the root is lost. Two guardians restore the space.
+/// One of them is not a member.
 #[test]
 fn guardians_recover_a_space_that_nobody_can_manage() {
     let (mut world, named, [a, b]) = guarded();
@@ -89,7 +89,7 @@ fn a_recovery_needs_enough_guardians_that_signed_exactly_this_one() {
         ("at another time", 3, Draft { unix_ms: 4001, ..good.clone() }, TOO_FEW),
         ("with other heads", 3, Draft { heads: vec![world.genesis(), named], ..good.clone() }, TOO_FEW),
         ("under no statement", 3, world.recovery(3, OpId::of(b"?"), &[4], heir), NOBODY),
-        ("under one about something else", 3, world.recovery(3, world.genesis(), &[4], heir), NOBODY),
+        ("under another kind of statement", 3, world.recovery(3, world.genesis(), &[4], heir), NOBODY),
     ];
     for (title, device, draft, fault) in cases {
         assert_eq!(refused(&world, device, draft), Some(fault), "{title}");
@@ -126,7 +126,7 @@ fn only_the_root_names_guardians_and_cannot_stop_them_by_a_fork() {
     assert_eq!(by_manager, Err(InsertError::Fault(StatementFault::NoAuthority)));
     world.say_instead(0, 3000, guardians(&world, 1, &[5])).unwrap();
     world.sync_all();
-    assert_eq!(world.devices[3].graph.guardians(), None, "two of one number");
+    assert_eq!(world.devices[3].graph.guardians(), None, "the root's log is forked");
     let heir = world.id(5);
     let recovered = world.publish(3, world.recovery(3, named, &[2], heir)).unwrap();
     world.sync_all();
@@ -136,7 +136,8 @@ fn only_the_root_names_guardians_and_cannot_stop_them_by_a_fork() {
     assert_eq!(world.devices[1].graph.rights(&heir, &path(&[]), 7000), Rights::NONE, "cut as any grant");
 }
 
-/// ID-28, ID-32: a chain for a stranger has no recovery, and a stranger refuses one that has.
+/// ID-28, ID-32: chains for verifiers outside the space omit recoveries. A verifier refuses a chain
+/// that contains a recovery.
 #[test]
 fn chains_for_strangers_contain_no_recovery() {
     let (mut world, named, [a, _]) = guarded();
@@ -149,8 +150,8 @@ fn chains_for_strangers_contain_no_recovery() {
     assert!(Chain::new(shown.into_iter().chain([recovery]).collect()).is_err());
 }
 
-/// ID-28, ID-32: this also holds for a recovery by the root, since a stranger could not check the
-/// co-signatures.
+/// ID-28, ID-32: a recovery is refused even if the root signed it, since the verifier could not
+/// check the co-signatures.
 #[test]
 fn a_chain_cannot_contain_a_recovery_by_the_root() {
     let mut world = World::new(3);
@@ -165,7 +166,7 @@ fn a_chain_cannot_contain_a_recovery_by_the_root() {
 
 /// ID-11: the threshold is between one and the number of guardians, who are ascending and limited.
 #[test]
-fn a_threshold_of_no_or_too_many_guardians_is_refused() {
+fn a_threshold_of_0_or_above_the_number_of_guardians_is_refused() {
     let world = World::new(1);
     let ids = |count: usize| (0..count).map(|n| key(n as u8).node_id()).collect::<Vec<_>>();
     let sign = |threshold, guardians| {

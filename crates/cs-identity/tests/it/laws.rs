@@ -94,7 +94,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(128) })]
 
     #[test]
-    fn statements_have_one_encoding_and_no_strict_prefix(statement in statement(), extra in any::<u8>()) {
+    fn statements_have_one_encoding_and_truncated_ones_are_refused(statement in statement(), extra in any::<u8>()) {
         let mut bytes = Vec::new();
         statement.value().encode(&mut bytes);
         prop_assert_eq!(&bytes[..], &statement.bytes()[..statement.bytes().len() - 64]);
@@ -113,7 +113,7 @@ proptest! {
         prop_assert_eq!(Unverified::<Statement>::from_bytes(&signed), Err(DecodeError::TrailingBytes));
     }
 
-    /// Changed bytes that still decode are the one encoding of their value.
+    /// Changed bytes that still decode are the canonical encoding of their value.
     #[test]
     fn altered_values_have_one_encoding(statement in statement(), at in any::<prop::sample::Index>(), to in any::<u8>()) {
         let mut bytes = Vec::new();
@@ -179,7 +179,7 @@ fn heads_with_the_backlink_and_statements_without_heads_are_refused() {
 
 /// ID-9: lists out of order or with repeats, empty rights and empty ranges are refused.
 #[test]
-fn second_encodings_and_empty_values_are_refused() {
+fn non_canonical_encodings_and_empty_values_are_refused() {
     let world = World::new(1);
     let sign = |action| {
         Statement::sign(&key(0), world.devices[0].graph.next_draft(world.id(0), action, 1)).map_err(|e| e.0)
@@ -205,7 +205,7 @@ fn second_encodings_and_empty_values_are_refused() {
     assert_eq!(
         sign(Action::Genesis { nonce: [0; 16] }),
         Err(DecodeError::OutOfRange),
-        "a genesis founds, it does not follow"
+        "a genesis cannot follow another statement"
     );
     assert!(Area::new(BlindPath::root(), 5, 5).is_err());
     assert!(Area::new(BlindPath::root(), 0, (1 << 48) + 1).is_err());

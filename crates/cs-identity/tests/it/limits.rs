@@ -99,8 +99,8 @@ fn person_statements_have_a_limited_number_and_length() {
     assert_eq!(sign(0, (0, 1025)), Err(DecodeError::OutOfRange));
 }
 
-/// ID-27, ID-28: a count above the limit is refused as too long. One at the limit is only refused
-/// for missing bytes.
+/// ID-27, ID-28: a count above the limit is refused as too long. A count at the limit passes that
+/// check, and fails as truncated.
 #[test]
 fn chains_and_petname_books_with_too_many_entries_are_refused() {
     let chain = |count| {
@@ -119,9 +119,9 @@ fn chains_and_petname_books_with_too_many_entries_are_refused() {
     assert_eq!(book(65_537), Err(DecodeError::TooLong));
 }
 
-/// ID-12: early statements are bounded in bytes as well as in number.
+/// ID-12: statements that wait for missing ones are bounded in bytes as well as in number.
 #[test]
-fn long_early_statements_are_dropped_sooner() {
+fn waiting_statements_are_limited_in_bytes() {
     let world = World::new(1);
     let mut graph = ControlGraph::new(world.statements[0].space());
     let template = world.devices[0].graph.next_draft(world.id(0), cut(&ids(1), 16_384), 1000);

@@ -140,7 +140,7 @@ fn a_signature_in_another_domain_is_invalid() {
                 assert_eq!(good, usize::from(other == domain), "{title}, {other:?}");
                 let bad =
                     verdicts.iter().filter(|verdict| **verdict == Err(SignedFault::BadSignature)).count();
-                assert_eq!(bad + good, 3, "{title}, {other:?}: for no other reason");
+                assert_eq!(bad + good, 3, "{title}, {other:?}: only the signature may fail");
                 tried += 1;
             }
         }
@@ -245,6 +245,6 @@ fn attestations_give_no_trust_before_their_start_or_after_their_end() {
         web.set_time(unix_ms);
         assert_eq!(web.is_trusted(&key(1).node_id()), counts, "{unix_ms}");
         let unattested = web.explain(&key(1).node_id()) == Explanation::Not(NotTrusted::Unattested);
-        assert_eq!(unattested, !counts, "{unix_ms}: for its own reason");
+        assert_eq!(unattested, !counts, "{unix_ms}: wrong explanation");
     }
 }

@@ -86,7 +86,7 @@ fn a_person_has_the_devices_that_its_first_key_certified_and_that_consented() {
     assert_eq!(devices(&log).len(), 2);
 }
 
-/// ID-19: a full person can renew a device, and a succession can list all of them.
+/// ID-19: a person with 64 devices can renew a certificate, and a succession can list all of them.
 #[test]
 fn a_person_has_at_most_64_devices() {
     let mut log = founded();
@@ -100,8 +100,8 @@ fn a_person_has_at_most_64_devices() {
     assert_eq!(devices(&log).len(), MAX_DEVICES);
 }
 
-/// ID-20: with a committed successor, a thief of the current key can neither replace it nor keep
-/// it.
+/// ID-20: with a committed successor, a thief of the current key can neither sign a succession nor
+/// prevent one.
 #[test]
 fn the_committed_successor_replaces_a_stolen_key() {
     let mut log = founded();
@@ -162,7 +162,7 @@ fn without_a_commitment_the_current_key_signs_the_succession() {
 
 /// ID-18: a statement is refused as long as the one before it is missing.
 #[test]
-fn a_statement_waits_for_the_one_before_it() {
+fn a_statement_is_refused_until_its_predecessor_is_known() {
     let mut log = founded();
     let first = sign(&log, 0, 2000, certify(1));
     let mut ahead = log.clone();

@@ -262,7 +262,8 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(64) })]
 
     /// ID-12, ID-13, ID-17: no valid grant is wider, longer, stronger or deeper than its parent. A
-    /// cut only removes rights: those of its grant, and if it cascades those of all grants below.
+    /// cut only removes the rights of its grant. A cascading cut also removes the rights of all
+    /// grants below.
     #[test]
     fn grants_never_add_rights_and_cuts_only_remove_them(script in steps(100), which in any::<u8>(), cascade in any::<bool>()) {
         let mut world = play(&script);

@@ -1,6 +1,6 @@
 //! Lists the cases that biscuit's samples and UCAN's fixtures refuse, each with the test here that
-//! refuses the same. Their tokens contain programs. A grant has only a path, a time, rights and a
-//! depth, so several of their cases are one here.
+//! refuses the same case. Biscuit and UCAN tokens contain programs. A grant has only a path, a
+//! time, rights and a depth, so several of their cases share one test here.
 
 const NARROWS: &str = "negative_cases_of_biscuit_and_ucan_are_refused";
 const OUTSIDE: &str = "credentials_prove_rights_to_a_stranger_and_broken_ones_do_not";

@@ -112,8 +112,8 @@ fn a_cut_keeps_only_work_inside_its_frontier() {
     assert_eq!(fault(world.grant(2, Some(second), 3, &[1, 2], Rights::READ, 0)), StatementFault::Revoked);
 }
 
-/// ID-13: a frontier by time is small, but believes the dates of the revoked author. Operations
-/// whose author had seen the cut do not count.
+/// ID-13: a frontier by time is small, but trusts the dates of the revoked author. Operations whose
+/// author had seen the cut do not count.
 #[test]
 fn a_frontier_by_time_excludes_later_work_and_authors_that_saw_the_cut() {
     let (mut world, _, second) = chain_of_two();
@@ -153,8 +153,7 @@ fn grants_by_a_revoked_node_stay_valid_inside_the_frontier_unless_the_cut_cascad
     }
 }
 
-/// ID-12: the root, holders of the grant or one above it, and managers of the whole prefix may cut.
-/// Nobody else may.
+/// ID-12: only the root, holders in the grant's chain, and managers of its whole prefix may cut.
 #[test]
 fn only_holders_above_and_managers_may_cut() {
     let (mut world, first, second) = chain_of_two();
@@ -172,7 +171,7 @@ fn only_holders_above_and_managers_may_cut() {
     assert!(world.say(3, 6000, cut(second)).is_ok(), "a manager of the prefix");
 }
 
-/// ID-13: if two managers cut each other at once, both lose their rights. The root can grant again.
+/// ID-13: two managers that cut each other at once both lose their rights.
 #[test]
 fn mutual_cuts_both_apply_and_the_root_can_grant_again() {
     let mut world = World::new(4);
@@ -193,7 +192,7 @@ fn mutual_cuts_both_apply_and_the_root_can_grant_again() {
     assert_eq!(
         fault(world.say(2, 6000, cut(back))),
         StatementFault::NoAuthority,
-        "it has seen that it is out"
+        "the author has seen its own revocation"
     );
 }
 
@@ -232,7 +231,7 @@ fn statements_from_a_fork_on_do_not_count() {
     assert_eq!(fault(world.grant(1, Some(first), 0, &[1], Rights::READ, 0)), StatementFault::Forked);
 }
 
-/// ID-14: a later fork does not void what a cut has marked.
+/// ID-14: a later fork does not void statements inside the frontier of a cut.
 #[test]
 fn a_revoked_author_cannot_remove_work_inside_the_frontier_by_forking() {
     let (mut world, first, second) = chain_of_two();
@@ -258,10 +257,9 @@ fn a_revoked_author_cannot_remove_work_inside_the_frontier_by_forking() {
     }
 }
 
-/// ID-15: two operations with one number freeze the log there, except for a branch that a cut
-/// marks.
+/// ID-15: a fork freezes the log of a document, except for a branch that a cut marks.
 #[test]
-fn of_a_forked_document_log_only_the_branch_that_a_cut_marks_counts() {
+fn only_the_marked_branch_of_a_forked_document_log_counts() {
     let (mut world, _, second) = chain_of_two();
     let ops: Vec<OpFacts> = (0..3).map(|n| world.write(2, second, 0, &[1, 2], 3000 + n)).collect();
     let twin = OpFacts { id: OpId::of(b"twin"), ..ops[1].clone() };
@@ -281,7 +279,7 @@ fn of_a_forked_document_log_only_the_branch_that_a_cut_marks_counts() {
     assert_eq!(judge(&world), [Verdict::Valid, Verdict::Valid, Verdict::Valid, REVOKED]);
 }
 
-/// ID-15: a backlink to an unknown operation proves a fork as well as the operation would.
+/// ID-15: a fork is detected even if one of its two operations is known only from a backlink.
 #[test]
 fn a_backlink_that_contradicts_a_known_operation_is_a_fork() {
     let (mut world, _, second) = chain_of_two();
@@ -380,7 +378,7 @@ fn operations_wait_for_unknown_heads_and_need_a_valid_grant() {
         .unwrap();
 }
 
-/// ID-12: statements without the right for them are refused.
+/// ID-12: a statement is refused if its author lacks the right to sign it.
 #[test]
 fn statements_without_authority_are_refused() {
     let (mut world, _, second) = chain_of_two();
@@ -408,7 +406,7 @@ fn statements_without_authority_are_refused() {
     assert_eq!(graph.insert(other.statements[0].clone()), Err(StatementFault::WrongSpace.into()));
 }
 
-/// ID-12: a mark must be a statement of its author that the author of the cut had seen.
+/// ID-12: a mark must name a statement of the listed author, in the past of the cut.
 #[test]
 fn a_frontier_marks_only_statements_in_its_past() {
     let (mut world, _, second) = chain_of_two();
@@ -478,8 +476,8 @@ fn a_grant_has_a_limited_number_of_cuts() {
     assert_eq!(fault(world.say(0, 5000, cut())), StatementFault::TooManyCuts);
 }
 
-/// ID-12: early statements wait, the missing ones can be requested, and those that build on a
-/// refused one are dropped.
+/// ID-12: a statement waits until its past has arrived. The missing IDs can be requested. If a
+/// statement is refused, those that wait for it are dropped.
 #[test]
 fn a_limited_number_of_early_statements_wait() {
     let (mut world, first, _) = chain_of_two();
@@ -503,7 +501,8 @@ fn a_limited_number_of_early_statements_wait() {
     assert_eq!(graph.insert(wide), Err(StatementFault::Widens.into()));
     assert_eq!(graph.wanted().count(), 0, "what builds on a refused statement is forgotten");
 
-    // Anybody can sign statements that build on unknown ones. They must not keep out others.
+    // Anybody can sign statements that build on unknown ones. Such statements must not block the
+    // buffer.
     let mut full = ControlGraph::new(world.statements[0].space());
     let template = graph.next_draft(world.id(0), Action::Extension { kind: 128, body: vec![] }, 9000);
     for n in 0..1100 {
@@ -515,7 +514,7 @@ fn a_limited_number_of_early_statements_wait() {
     for statement in world.statements[1..].iter().rev() {
         assert_eq!(full.insert(statement.clone()), Ok(Inserted::Buffered));
     }
-    assert_eq!(full.wanted().count(), 1023, "two replaced the two oldest, and wait for one");
+    assert_eq!(full.wanted().count(), 1023, "two new statements replaced the oldest, and need the same ID");
     assert_eq!(full.insert(world.statements[0].clone()), Ok(Inserted::New));
     assert_eq!(full.len(), 3);
 }

@@ -60,7 +60,7 @@ fn trust_comes_from_the_roots_along_attestations_only() {
 
 /// ID-24: attestations by or about a key do not count if they arrive after the key was blocked.
 #[test]
-fn attestations_by_people_behind_a_blocked_one_do_not_count() {
+fn attestations_by_and_about_a_key_do_not_count_after_it_was_blocked() {
     let mut web = web(Policy::flow(), &[(0, 1)]);
     web.set_blocked(id(2), true);
     for (issuer, subject) in [(0, 2), (1, 2), (2, 3)] {
@@ -178,7 +178,8 @@ fn introducers_count_by_level_and_distance() {
         web.insert(attest(issuer, 9, Level::Marginal)).unwrap();
         assert_eq!(web.is_trusted(&id(9)), expected == 1);
     }
-    // Somebody introduced marginally introduces others marginally, even with a full attestation.
+    // A person that was introduced marginally is only a marginal introducer, even if it makes a
+    // full attestation.
     web.insert(attest(9, 10, Level::Full)).unwrap();
     assert!(!web.is_trusted(&id(10)));
     web.insert(attest(1, 10, Level::Full)).unwrap();
@@ -267,7 +268,7 @@ fn attestations_have_a_limit_and_those_of_strangers_are_dropped_first() {
     assert_eq!(web.prune(), 0);
 }
 
-/// ID-24: invented people do not keep out trusted ones.
+/// ID-24: invented people cannot use up the room for trusted people.
 #[test]
 fn strangers_are_dropped_to_keep_trusted_people() {
     let founding = |n| PersonStatement::sign(&key(n), PersonDraft::founding(None, 1000)).unwrap();

@@ -89,7 +89,7 @@ fn signatures_are_valid_alone_and_in_a_batch() {
     assert!(verify_batch(&claims).is_err());
 }
 
-/// ID-3: the same bytes with another border between domain and message are another message.
+/// ID-3: moving the border between domain and message makes a signature invalid.
 #[test]
 fn the_border_between_domain_and_message_is_signed() {
     const SHORT: Domain = Domain::new("cs-identity test");

@@ -55,7 +55,8 @@ impl World {
         self.statements[0].id()
     }
 
-    /// A device signs a statement. It joins the set of all statements even if nobody accepts it.
+    /// A device signs a statement. The statement is added to the set of all statements even if
+    /// nobody accepts it.
     pub(crate) fn say(&mut self, device: usize, unix_ms: u64, action: Action) -> Result<OpId, InsertError> {
         let author = self.id(device);
         let draft = self.devices[device].graph.next_draft(author, action, unix_ms);
