@@ -1,4 +1,5 @@
-//! X25519 key agreement (RFC 7748), which refuses results that a third party could know.
+//! X25519 key agreement (RFC 7748), which refuses results that a third party could know. A
+//! *product* is the result of a scalar multiplication: the shared secret.
 //!
 //! # One key for signatures and key agreement
 //!
@@ -44,8 +45,7 @@ pub fn public_key(secret: &[u8; 32]) -> [u8; 32] {
 /// Returns the shared secret of `secret` and the peer's `public` key (RFC 7748 section 5,
 /// CRYPTO-1).
 ///
-/// The time does not depend on `secret`. On one machine it is 28 microseconds with the feature
-/// `graviola`, 52 without, and 56 without AVX2.
+/// The time does not depend on `secret`.
 ///
 /// # Errors
 /// [`LowOrderPoint`] if the result is all zeros (RFC 7748, section 6.1). Such a result does not
@@ -100,7 +100,8 @@ mod assembly {
 }
 
 /// Computes the product on the Edwards form of the curve. `curve25519-dalek` has vector code for
-/// it, so this takes a third less time than the ladder, with both conversions.
+/// it, so this takes a third less time than the Montgomery ladder, including the conversions to and
+/// from that form.
 ///
 /// The result is the same for every `public` on the curve, since a multiple and its negative have
 /// the same u-coordinate. `None` if `public` is on the twist, where no real key is, or if there is

@@ -1,8 +1,8 @@
 //! Proofs that a device holds all bytes of a content, for devices that hold it too (CRYPTO-25).
 //!
-//! A device that wants to free a file asks others to prove that they have all of it. It sends a new
-//! nonce, and each holder answers with a hash over the nonce and all bytes. Nobody can compute this
-//! hash in advance.
+//! A device that wants to delete its copy of a file asks others to prove that they have all of it.
+//! It sends a new nonce, and each holder answers with a hash over the nonce and all bytes. Nobody
+//! can compute this hash in advance.
 //!
 //! ```
 //! use cs_crypto::holding::Holding;

@@ -68,9 +68,9 @@ pub fn open(
 pub enum Sender<'a> {
     /// Anybody can be the sender (modes base and psk).
     Anonymous,
-    /// The owner of this X25519 secret is the sender, with proof (modes auth and auth_psk). A thief
-    /// of the recipient's key can forge such messages (section 9.1.1). So a signature is the better
-    /// proof for third parties.
+    /// The owner of this X25519 secret is the authenticated sender (modes auth and auth_psk). A
+    /// thief of the recipient's key can forge such messages (section 9.1.1). So a signature is the
+    /// better proof for third parties.
     Key(&'a [u8; 32]),
 }
 

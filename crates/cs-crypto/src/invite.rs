@@ -1,4 +1,5 @@
-//! Invitation codes: two strangers use ten characters once to authenticate each other, with SPAKE2.
+//! Invitation codes: two devices authenticate each other with a single-use code of ten characters
+//! (SPAKE2).
 //!
 //! The first half of a [`Code`] is public. With it, the joiner finds the inviter. The other half is
 //! a password of 25 bits (CRYPTO-14). Both sides have an encrypted channel, but do not know each
@@ -12,10 +13,10 @@
 //!                            <-------   proof (32 bytes)
 //! ```
 //!
-//! The joiner proves first. A wrong proof *burns* the code, which nobody can use any more. So
-//! somebody who guesses has one try (CRYPTO-10). The proofs cover both node IDs and the channel's
-//! binding. A man in the middle has two channels with different bindings, so its proofs fail
-//! (CRYPTO-11). SPAKE2 is that of the `spake2` crate (Ed25519 group, asymmetric roles).
+//! The joiner proves first. A wrong proof *burns* the code: nobody can use it any more. So an
+//! attacker has one guess (CRYPTO-10). The proofs cover both node IDs and the channel's binding. A
+//! man in the middle has two channels with different bindings, so its proofs fail (CRYPTO-11).
+//! SPAKE2 is that of the `spake2` crate (Ed25519 group, asymmetric roles).
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -196,8 +197,8 @@ impl AwaitingProof {
 
 /// The inviter's side of one code. It admits one joiner, and allows no second guess.
 ///
-/// When a proof arrives, store that the code is used up, and only then reply. Otherwise somebody
-/// who guesses gets another try after a crash.
+/// When a proof arrives, store that the code is used up, and only then reply. Otherwise an attacker
+/// gets another guess after a crash.
 #[derive(Debug)]
 pub struct Inviter {
     code: Code,
@@ -229,7 +230,7 @@ impl Inviter {
     }
 
     /// Answers a joiner's hello. Several joiners may try at once. The first proof, right or wrong,
-    /// ends the code for all of them.
+    /// uses up the code for all of them.
     ///
     /// # Errors
     /// [`Burned`] if the code was used or burned, or if `hello` is invalid. An invalid hello does
@@ -251,8 +252,8 @@ impl Inviter {
         Ok((Exchange(Schedule::new(&secret, &meeting)), answer))
     }
 
-    /// Checks the joiner's proof. If it is right, the code is used, and the result is the inviter's
-    /// proof and a key that only the two sides know. Otherwise the code is burned.
+    /// Checks the joiner's proof. If it is right, the code is used up. The result is then the
+    /// inviter's proof and a key that only the two sides know. Otherwise the code is burned.
     ///
     /// # Errors
     /// [`Burned`] if the proof is wrong, or another joiner's proof came first.
@@ -396,7 +397,7 @@ mod tests {
 
     // CRYPTO-10
     #[test]
-    fn a_wrong_guess_ends_the_code_also_for_attempts_in_progress() {
+    fn a_wrong_guess_burns_the_code_also_for_attempts_in_progress() {
         let mut inviter = Inviter::new(code("ABCDE-FGHJK"));
         let (honest, hello) = Joiner::start(&code("ABCDE-FGHJK"), MEETING, [6; 32]);
         let (exchange, answer) = inviter.answer(&hello, MEETING, [7; 32]).unwrap();
@@ -408,7 +409,7 @@ mod tests {
 
     // CRYPTO-11
     #[test]
-    fn a_proof_for_another_channel_or_id_ends_the_code() {
+    fn a_proof_for_another_channel_or_id_burns_the_code() {
         for at_inviter in [
             Meeting { binding: [9; 32], ..MEETING },
             Meeting { joiner: [9; 32], ..MEETING },
@@ -421,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_messages_before_a_proof_do_not_end_the_code() {
+    fn invalid_messages_before_a_proof_do_not_burn_the_code() {
         let mut inviter = Inviter::new(code("ABCDE-FGHJK"));
         for garbage in [&[][..], &[0x41; 32], &[0x42; 33], &[0xff; 33], &[0x41; 34]] {
             assert!(inviter.answer(garbage, MEETING, [5; 32]).is_err());

@@ -4,7 +4,8 @@
 //! The secret is encrypted with a new key, and this key is split (Shamir, "How to Share a Secret",
 //! 1979). The crate `vsss-rs` does this in GF(2^8), without tables or branches. Each [`Share`] also
 //! contains the encrypted secret. So k shares of one set give the right secret or an error. Each
-//! share has the fingerprints of all shares, which show who sent a wrong one (CRYPTO-22).
+//! share has the fingerprints of all shares. They show which guardian sent a wrong share
+//! (CRYPTO-22).
 //!
 //! ```
 //! use cs_crypto::recovery::{Share, combine, split};
@@ -88,8 +89,8 @@ pub enum CombineError {
     /// The shares belong to different splits, which [`Share::set`] shows, or some are forged.
     #[error("the shares are not all of one set")]
     MixedSets,
-    /// The shares belong together, but their key does not open the secret. The one who split it
-    /// made a mistake, or lied.
+    /// The shares belong together, but their key does not open the secret. The device that made the
+    /// shares was faulty or dishonest.
     #[error("the shares belong together, but their key does not open the secret")]
     Inconsistent,
 }
@@ -109,7 +110,7 @@ pub struct Share {
 
 /// Splits `secret` into `count` shares, of which any `threshold` restore it. `entropy`: 32 random
 /// bytes from the operating system, never used twice. The time grows with `count` times
-/// `threshold`, at a few microseconds each.
+/// `threshold`.
 ///
 /// A later split of the same secret does not invalidate this one. The old shares work until their
 /// owners delete them.
@@ -379,7 +380,8 @@ mod tests {
         let piece = 3 + 3 * 16 + 1;
         lie[piece] ^= 1;
         assert_eq!(Share::from_bytes(&lie).map(|_| ()), Err(ShareError::Altered));
-        // The wrong piece has a matching fingerprint, since the one who split the secret made both.
+        // The wrong piece has a matching fingerprint, since the device that split the secret made
+        // both.
         ours.iter_mut().for_each(|share| {
             **share.piece = [share.index; 32];
         });

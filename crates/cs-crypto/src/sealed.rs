@@ -45,8 +45,8 @@ pub const CHUNK_OVERHEAD: usize = TAG_LENGTH;
 secret!(
     /// The secret that names and seals the chunks of a space. All members know it.
     ///
-    /// A space uses a new one after each revocation. A revoked member and a storing machine could
-    /// otherwise find out together whether the space has a known file.
+    /// A space uses a new secret after each revocation. A revoked member and a storing machine
+    /// could otherwise find out together whether the space has a known file.
     StorageSecret
 );
 
@@ -81,8 +81,8 @@ impl StorageSecret {
 
     /// Seals a chunk. Takes one pass to compute its ID, and one to encrypt it.
     ///
-    /// The caller cannot give the ID. With a wrong one, two contents could get one key, which would
-    /// reveal both.
+    /// The ID is computed here on purpose. With a wrong ID from the caller, two contents could get
+    /// the same key, which would reveal both.
     #[must_use]
     pub fn seal(&self, chunk_key: &ChunkKey, content: &[u8]) -> SealedChunk {
         let id = chunk_key.id(content);

@@ -40,7 +40,7 @@ pub struct Cost {
 
 impl Cost {
     /// The second recommendation of RFC 9106, section 4, for machines of every size: 64 MiB, 3
-    /// passes and 4 lanes. Takes about 0.1 s.
+    /// passes and 4 lanes. Takes a fraction of a second.
     pub const RECOMMENDED: Self = Self { memory_kib: 64 << 10, passes: 3, lanes: 4 };
 
     fn params(self) -> Option<Params> {

@@ -9,9 +9,9 @@ use super::TAG_LENGTH;
 
 const BLOCK: usize = 16;
 
-/// From this length on, the vector form is faster where it exists. With AVX2 it costs 1.3 us and
-/// 0.18 ns for each byte, and the scalar form 0.5 ns for each byte. On other machines the scalar
-/// form is always faster.
+/// From this length on, the AVX2 implementation is faster than the scalar one. It costs less for
+/// each byte, but much more for each key. On other architectures the scalar implementation is
+/// always faster.
 const LONG: usize = if cfg!(any(target_arch = "x86", target_arch = "x86_64")) { 5120 } else { usize::MAX };
 
 /// The tag of a message. `key` authenticates this one message only.

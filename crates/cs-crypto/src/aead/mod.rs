@@ -1,9 +1,8 @@
-//! ChaCha20-Poly1305 (RFC 8439), its long-nonce form, and QUIC's header protection (CRYPTO-3).
+//! ChaCha20-Poly1305 (RFC 8439), XChaCha20-Poly1305, and QUIC's header protection (CRYPTO-3).
 //!
 //! There are two backends, which give the same bytes. The default is pure Rust. The feature `ring`
-//! selects the crate of that name, which is twice as fast on packets. The default backend wipes its
-//! keys on drop. `ring` does not, so a copy of the key stays in freed memory until that memory is
-//! reused.
+//! selects the crate of that name, which is faster. The default backend wipes its keys on drop.
+//! `ring` does not, so a copy of the key stays in freed memory until that memory is reused.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -55,10 +54,11 @@ impl Key {
         self.0.seal(nonce, aad, buffer)
     }
 
-    /// Decrypts `buffer` in place if `tag` is the tag of it and `aad`, compared in constant time.
+    /// Decrypts `buffer` in place if `tag` is valid for `buffer` and `aad`. Tags are compared in
+    /// constant time.
     ///
     /// # Errors
-    /// [`Forged`] if it is not. `buffer` then has unspecified contents, but no plaintext.
+    /// [`Forged`] if the tag is invalid. `buffer` then has unspecified contents, but no plaintext.
     pub fn open_detached(
         &self,
         nonce: &[u8; 12],
@@ -69,8 +69,8 @@ impl Key {
         self.0.open(nonce, aad, buffer, tag)
     }
 
-    /// Encrypts all but the last [`TAG_LENGTH`] bytes of `packet` in place, and writes the tag over
-    /// the last ones.
+    /// Encrypts all but the last [`TAG_LENGTH`] bytes of `packet` in place, and writes the tag into
+    /// those last bytes.
     ///
     /// # Panics
     /// If `packet` has no room for the tag.
@@ -80,8 +80,7 @@ impl Key {
         *room = self.seal_detached(nonce, aad, body);
     }
 
-    /// Decrypts `packet` in place, which is a ciphertext followed by its tag. Returns the
-    /// plaintext.
+    /// Decrypts `packet` in place. It is a ciphertext followed by its tag. Returns the plaintext.
     ///
     /// # Errors
     /// [`Forged`] if it is too short for a tag or not authentic.

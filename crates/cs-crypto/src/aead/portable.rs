@@ -3,13 +3,13 @@
 //! The crate `chacha20poly1305` would be simpler, but it is slow for short messages, for two
 //! reasons:
 //!
-//! - Its Poly1305 prepares each key outside of the code that is compiled for AVX2. This costs 1.3
-//!   us for each message.
+//! - Its Poly1305 prepares each key outside of the code that is compiled for AVX2. For a short
+//!   message, this takes most of the time.
 //! - Its ChaCha20 computes up to three remaining blocks one by one, each at the price of four.
 //!
 //! So this backend always requests four blocks at once, and the first of them is the
-//! authenticator's key. It chooses the form of Poly1305 by length ([`mac`](super::mac)). Tests
-//! compare the bytes with that crate's and with `ring`'s.
+//! authenticator's key. It chooses the implementation of Poly1305 by length ([`mac`](super::mac)).
+//! Tests compare the bytes with that crate's and with `ring`'s.
 
 use chacha20::cipher::{Block, KeyIvInit, StreamCipherCore};
 use chacha20::variants::Ietf;

@@ -81,9 +81,9 @@ impl EpochSecrets {
 
 /// The keys of one path and everything below it, in one epoch.
 ///
-/// Their owner cannot check them, since the commitment is to the epoch's root. A malicious sender
-/// can give a key that opens nothing. The signature on the statement identifies the sender. A wrong
-/// key cannot make the owner accept operations that others did not write.
+/// The receiver cannot verify these keys, since the commitment is to the epoch's root. A malicious
+/// sender can give a key that opens nothing. The signature on the statement identifies the sender.
+/// A wrong key cannot make the receiver accept operations that others did not write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AreaSecrets {
     /// The key of the path.

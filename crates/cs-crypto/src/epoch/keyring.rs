@@ -37,8 +37,8 @@ impl Keyring {
         Self::new(0, secrets)
     }
 
-    /// Creates a keyring from the first box that a device opened, which has the epoch `number`. It
-    /// decides the blind and the chunk key.
+    /// Creates a keyring from the secrets of epoch `number`, the first that this device received.
+    /// Later epochs must have the same blind key and chunk key.
     #[must_use]
     pub fn new(number: u64, secrets: EpochSecrets) -> Self {
         let EpochSecrets { root, blind, chunk } = secrets;
@@ -81,7 +81,7 @@ impl Keyring {
     }
 
     /// The epochs that a new member gets under the policy `history`. `begun` is the epoch that
-    /// began when it joined (CRYPTO-21).
+    /// began when the member joined (CRYPTO-21).
     #[must_use]
     pub fn for_newcomer(&self, history: History, begun: &EpochId) -> Vec<(EpochId, EpochSecrets)> {
         let is_given = |id: &&EpochId| history == History::All || *id == begun;

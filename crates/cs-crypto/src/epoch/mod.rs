@@ -3,8 +3,8 @@
 //! A *space* is data that its members share, and an *operation* is an encrypted change of it. An
 //! *epoch* begins after every revocation, and after a period of time. Each epoch has a new
 //! [`EpochRoot`]. The [`BlindKey`] and the [`ChunkKey`] of a space never change. Each member gets
-//! all three as [`EpochSecrets`], sealed to its key. A member that may only read one path and what
-//! is below gets [`AreaSecrets`].
+//! all three as [`EpochSecrets`], encrypted to its public key in a *box*. A member that may read
+//! only one subtree gets [`AreaSecrets`].
 //!
 //! Keys are derived downwards only. The key of `a/b` opens everything below `a/b`, and reveals
 //! nothing of `a` or `a/c` (CRYPTO-6). A [`Keyring`] has the keys of one device. [`Epochs`] decides
@@ -117,7 +117,7 @@ secret!(
     EpochRoot
 );
 secret!(
-    /// The key of one path in one epoch. It reads everything at the path and below.
+    /// The key of one path in one epoch. It decrypts everything at the path and below.
     PathKey
 );
 secret!(

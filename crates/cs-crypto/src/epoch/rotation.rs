@@ -4,14 +4,16 @@
 //! takes the greatest epoch, by number and then commitment, that meets these conditions:
 //!
 //! - A valid statement announces it.
-//! - No statement, valid or not, has a box of it for a device that may not read.
+//! - No statement, valid or not, has a box (the encrypted keys) of the epoch for a device that may
+//!   not read.
 //! - The authors of all its valid statements had seen every revocation that the writer knows.
 //!
 //! The last condition also protects the epoch later. A device that gets the epoch from such a
 //! statement knows those revocations, so it does not give the epoch to a revoked device.
 //!
-//! If there is no such epoch, the device begins one before it writes, with a number one above the
-//! greatest known. Concurrent rotations need no agreement: several epochs can have one number.
+//! If there is no such epoch, the device begins a new epoch before it writes. Its number is the
+//! greatest known number plus 1. Concurrent rotations need no agreement: several epochs can have
+//! the same number.
 //!
 //! All decisions depend only on sets: the epoch statements that a device knows, and the devices
 //! that may read. Two devices with the same sets decide the same, whatever the order of arrival.
@@ -40,8 +42,8 @@ pub struct EpochId {
 pub enum Next {
     /// Seal with this epoch.
     Write(EpochId),
-    /// No known epoch is safe. Begin one of this number, sealed to everybody who may read. A device
-    /// without the right to rotate waits for one that has it.
+    /// No known epoch is safe. Begin a new epoch, and seal its keys to everybody who may read. A
+    /// device without the right to rotate waits until another device rotates.
     Rotate {
         /// The number of the epoch to begin.
         number: u64,
@@ -53,14 +55,14 @@ pub enum Next {
 pub enum History {
     /// Everything that the admitting device can read.
     All,
-    /// Nothing. A new epoch begins when it joins.
+    /// Nothing. A new epoch begins when the member joins.
     FromNow,
 }
 
 /// How a new member gets keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Admission {
-    /// Seal these epochs to it.
+    /// Seal these epochs to the new member.
     Seal(Vec<EpochId>),
     /// Begin an epoch of this number, sealed to everybody who may read, including the new member.
     Rotate {
@@ -74,7 +76,8 @@ pub enum Admission {
 pub struct Announcement<'a> {
     /// The epoch that begins, or that gets more readers.
     pub id: EpochId,
-    /// All devices for which the statement has a box of the epoch or of a part of it.
+    /// All devices for which the statement has keys of the epoch, for the whole space or for one
+    /// path.
     pub readers: &'a BTreeSet<Device>,
     /// The revocations that its author had seen, by the control heads that the statement names.
     pub revoked: &'a BTreeSet<Revocation>,
@@ -93,11 +96,11 @@ pub struct Epochs {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Known {
-    /// The devices with a box of it.
+    /// The devices with a box of the epoch.
     readers: BTreeSet<Device>,
-    /// The revocations that every author of a valid statement about it had seen. So every device
-    /// that got the epoch from such a statement knows them. `None` if no valid statement announces
-    /// it.
+    /// The revocations that every author of a valid statement about the epoch had seen. So every
+    /// device that got the epoch from such a statement knows them. `None` if no valid statement
+    /// announces it.
     revoked: Option<BTreeSet<Revocation>>,
     /// The earliest time that a valid statement claims.
     began_ms: Option<u64>,
@@ -131,8 +134,8 @@ impl Epochs {
         newest.map_or_else(|| Next::Rotate { number: self.next_number() }, |(id, _)| Next::Write(*id))
     }
 
-    /// The devices of `readers` that have no box of the epoch. Seal it to them, or begin another
-    /// one if new members get no history.
+    /// The devices of `readers` that have no box of the epoch. Seal the epoch to them, or begin a
+    /// new epoch if new members get no history.
     pub fn unserved<'a>(
         &self,
         id: &EpochId,
@@ -256,11 +259,7 @@ mod tests {
         announce(&mut epochs, id(2, 9), &[ALICE], &[7], true);
         announce(&mut epochs, id(3, 9), &[ALICE], &[7], true);
         announce(&mut epochs, id(4, 9), &[ALICE], &[7, 8], false);
-        assert_eq!(
-            epochs.generations(),
-            [id(0, 9), id(2, 9)],
-            "a statement that does not stand begins nothing"
-        );
+        assert_eq!(epochs.generations(), [id(0, 9), id(2, 9)], "an invalid statement begins no generation");
     }
 
     /// Alice revokes Bob and rotates, while Dave revokes Carol and rotates. A revoked device can
@@ -277,7 +276,7 @@ mod tests {
         assert_eq!(
             next(&epochs, &[ALICE], &[1, 2]),
             Next::Write(id(6, 7)),
-            "of two good ones, the same for all"
+            "all devices choose the same of two safe epochs"
         );
     }
 
@@ -293,7 +292,7 @@ mod tests {
         assert_eq!(
             next(&epochs, &[ALICE, CAROL], &[7]),
             Next::Rotate { number: 2 },
-            "a later box says nothing of the first"
+            "a later statement does not make the epoch safe"
         );
     }
 

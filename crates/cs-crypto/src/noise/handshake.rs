@@ -94,7 +94,7 @@ impl<'a> Setup<'a> {
     /// Starts as the side that writes first. Costs no multiplication.
     ///
     /// # Errors
-    /// [`SetupError`] if a key is missing, or if the pattern does not use one.
+    /// [`SetupError`] if a key is missing, or if the pattern does not use a key that was given.
     pub fn initiate(self) -> Result<WriteTurn, SetupError> {
         Ok(WriteTurn(self.start(true)?))
     }
@@ -102,7 +102,7 @@ impl<'a> Setup<'a> {
     /// Starts as the side that reads first. Costs no multiplication.
     ///
     /// # Errors
-    /// [`SetupError`] if a key is missing, or if the pattern does not use one.
+    /// [`SetupError`] if a key is missing, or if the pattern does not use a key that was given.
     pub fn respond(self) -> Result<ReadTurn, SetupError> {
         Ok(ReadTurn(self.start(false)?))
     }
@@ -155,8 +155,8 @@ pub enum SetupError {
     /// The pattern needs the responder's static key in advance.
     #[error("the pattern needs the responder's static key")]
     MissingRemoteKey,
-    /// The pattern does not use one of the keys. The caller would believe that the handshake checks
-    /// it.
+    /// The pattern does not use one of the keys. This is an error, since the caller may believe
+    /// that the handshake checks that key.
     #[error("the pattern does not use a key that was given")]
     UnusedKey,
     /// The pattern needs another number of pre-shared keys, or has a modifier beyond its last
@@ -340,7 +340,8 @@ pub struct Keys {
     /// The channel binding (revision 34, section 11.2). It is unique to this handshake, equal on
     /// both sides, and not secret.
     pub handshake_hash: [u8; 32],
-    /// The peer's static public key, with proof. `None` if the pattern does not identify the peer.
+    /// The peer's static public key, which the handshake authenticated. `None` if the pattern does
+    /// not identify the peer.
     pub remote_static: Option<[u8; 32]>,
     hash: Hash,
     exporter: Secret,
@@ -376,8 +377,8 @@ struct State {
     remote_ephemeral: Option<[u8; 32]>,
     /// In reverse order, so that the next one is at the end.
     psks: Vec<Secret>,
-    /// The product of both static keys, from its token to the end of that message. The flag is true
-    /// if it was kept from an earlier handshake.
+    /// The DH result of both static keys. It is set from the token `ss` to the end of that message.
+    /// The flag is true if it was kept from an earlier handshake.
     product: Option<(Secret, bool)>,
 }
 

@@ -6,21 +6,21 @@ use core::fmt;
 
 use super::symmetric::Secret;
 
-/// Keeps the products of this side's static key with those of known peers. This saves each side of
-/// an IK handshake one of its four multiplications. Wiped on drop.
+/// Keeps the DH results (*products*) of this side's static key with those of known peers. This
+/// saves each side of an IK handshake one of its four multiplications. Wiped on drop.
 ///
 /// The product of two static keys is the same in every handshake, so no message changes. A thief of
-/// a product can forge the first message of IK, or a message of X, between the two sides. It cannot
-/// complete the handshake of IK.
+/// a product can forge the first message of IK, or a message of X, between the two sides. The thief
+/// cannot complete the handshake of IK.
 ///
 /// The time of an answer must not reveal which peers are known:
 ///
 /// - A product is only kept once the message that it authenticates was opened.
 /// - If a message fails after a kept product was used, the reader computes the product again.
 ///
-/// The product that was used longest ago makes room for a new one.
+/// If the cache is full, the least recently used product is dropped.
 pub struct StaticCache {
-    /// The local key of these products. With another one, all are dropped.
+    /// The local key of these products. If the local key changes, all products are dropped.
     local: [u8; 32],
     products: BTreeMap<[u8; 32], Product>,
     /// When each product was used last, as a count of uses.

@@ -22,8 +22,8 @@ pub const MAX_ONE_TIME: usize = 200;
 /// Maximum number of signed prekeys: the published one, and older ones for messages that are still
 /// on their way.
 pub const MAX_SIGNED: usize = 4;
-/// Maximum number of sessions for each signed prekey that began without a one-time prekey. The
-/// store remembers them to refuse replays.
+/// Maximum number of sessions without a one-time prekey, for each signed prekey. The store
+/// remembers them to refuse replays.
 pub const MAX_STARTS: usize = 4096;
 
 /// A signed prekey, without its signature.
@@ -84,8 +84,8 @@ impl SignedPrekey {
 
 /// The secrets of the receiver's own prekeys. Wiped on drop.
 ///
-/// After [`accept`](Self::accept), store this ([`to_bytes`](Self::to_bytes)) together with the new
-/// session before you show the message. An older copy would accept used prekeys again.
+/// After [`accept`](Self::accept), store the prekeys ([`to_bytes`](Self::to_bytes)) together with
+/// the new session before you show the message. An older copy would accept used prekeys again.
 #[derive(Clone)]
 pub struct Prekeys {
     /// Oldest first. The last one is published.
@@ -167,15 +167,15 @@ impl Prekeys {
         self.one_time.keys()
     }
 
-    /// Opens a first message, and starts a session. The one-time prekey that it used is deleted,
-    /// and a second message with the same beginning is refused.
+    /// Opens a first message, and starts a session. The one-time prekey that it used is deleted.
+    /// Each first message has a prefix ([`Initial`]), and a prefix is accepted only once.
     ///
-    /// The sender repeats the beginning until it has an answer. So first try the existing sessions
+    /// The sender repeats the prefix until it has an answer. So first try the existing sessions
     /// with [`Initial::identity`].
     ///
     /// # Errors
     /// Any [`RatchetError`], and nothing changed. [`RatchetError::WrongPrekey`] if a prekey is
-    /// unknown or deleted, and [`RatchetError::Replayed`] for a known beginning.
+    /// unknown or deleted, and [`RatchetError::Replayed`] for a known prefix.
     /// [`RatchetError::Exhausted`] after [`MAX_STARTS`] sessions without a one-time prekey: call
     /// [`rotate`](Self::rotate).
     pub fn accept(

@@ -38,7 +38,7 @@ pub enum RatchetError {
     /// key was deleted.
     #[error("the message cannot be opened")]
     Forged,
-    /// The message would overtake more than [`MAX_SKIP`] others.
+    /// More than [`MAX_SKIP`] earlier messages are missing.
     #[error("too many messages are missing before this one")]
     TooFarAhead,
     /// A key of the peer is a point of small order.
@@ -52,9 +52,9 @@ pub enum RatchetError {
 
 /// One side of a conversation. All of it is secret, and wiped on drop.
 ///
-/// Store it ([`to_bytes`](Self::to_bytes)) after sealing and before you send the message. Also
-/// store it after opening and before you show the message. An older copy would use keys again. The
-/// cipher stays secure then, but forward secrecy is lost.
+/// Store the session ([`to_bytes`](Self::to_bytes)) after sealing and before you send the message.
+/// Also store it after opening and before you show the message. An older copy would use keys again.
+/// The cipher stays secure then, but forward secrecy is lost.
 #[derive(Clone)]
 pub struct Session {
     /// Goes up with each change of the state, to recognise an old copy.
@@ -186,7 +186,7 @@ impl Session {
 
     /// Opens a message. Messages may arrive in any order. `entropy`: 32 random bytes, which become
     /// the next ratchet key if the peer has a new one. Costs at most two X25519 multiplications,
-    /// and a hash for each overtaken message.
+    /// and a hash for each skipped message.
     ///
     /// # Errors
     /// Any [`RatchetError`]; the session is unchanged.
@@ -226,7 +226,8 @@ impl Session {
         entropy: [u8; 32],
     ) -> Result<Self, RatchetError> {
         let Agreement { root, header_initiator, header_responder, identities } = agreement;
-        // The session before the first turn. Its sending chain is replaced before anybody uses it.
+        // The session before the first step of the DH ratchet. Its sending chain is replaced before
+        // anybody uses it.
         let mut session = Self {
             generation: 0,
             initiator: false,
@@ -270,7 +271,7 @@ impl Session {
         self.skip_to(header.number)?;
         let chain = self.receive.as_mut().ok_or(RatchetError::Forged)?;
         if chain.number != header.number {
-            // It was opened before, or its key was deleted.
+            // The message was opened before, or its key was deleted.
             return Err(RatchetError::Forged);
         }
         let next = chain.number.checked_add(1).ok_or(RatchetError::Exhausted)?;

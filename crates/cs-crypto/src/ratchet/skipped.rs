@@ -1,4 +1,4 @@
-//! Keeps the keys of messages that later ones have overtaken (CRYPTO-17).
+//! Keeps the keys of skipped messages, which may still arrive out of order (CRYPTO-17).
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
@@ -7,8 +7,8 @@ use subtle::ConstantTimeEq;
 
 use super::session::{Header, Secret, open_header};
 
-/// Maximum number of messages that one message may overtake. Each costs the receiver a hash, so a
-/// peer must not choose the number.
+/// Maximum number of messages that one message may skip. Each costs the receiver a hash, so this
+/// limits the work that a peer can cause.
 pub const MAX_SKIP: u32 = 1000;
 /// Maximum number of keys for messages that may still arrive, in 64 KiB. The oldest chain is
 /// dropped first.

@@ -28,12 +28,12 @@ pub struct Bundle {
     /// Its signed prekey, replaced every few weeks.
     pub(crate) signed: [u8; 32],
     /// A prekey for one sender only, if one is left. Without it, first messages stay readable with
-    /// the signed prekey until that one is deleted.
+    /// the signed prekey until the signed prekey is deleted.
     pub(crate) one_time: Option<[u8; 32]>,
 }
 
-/// The beginning of a first message: its sender, and the prekeys that it used. It is not
-/// authenticated until the message was opened.
+/// The prefix of a first message: its sender, and the prekeys that it used. It is not authenticated
+/// until the message was opened.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Initial {
     /// The sender's long-term key.
@@ -47,8 +47,8 @@ pub struct Initial {
 }
 
 impl Initial {
-    /// Reads the beginning of a first message. [`Session::accept`](super::Session::accept) reads
-    /// the rest.
+    /// Reads the prefix of a first message. [`Session::accept`](super::Session::accept) reads the
+    /// rest.
     ///
     /// # Errors
     /// [`RatchetError::NotInitial`] if the message belongs to an existing session, and
@@ -57,7 +57,7 @@ impl Initial {
         Self::split(message)?.0.ok_or(RatchetError::NotInitial)
     }
 
-    /// Splits a message into its beginning, if there is one, and the rest.
+    /// Splits a message into its prefix, if there is one, and the rest.
     pub(crate) fn split(message: &[u8]) -> Result<(Option<Self>, &[u8]), RatchetError> {
         let (&kind, mut rest) = message.split_first().ok_or(RatchetError::Malformed)?;
         let one_time = match kind {

@@ -170,7 +170,7 @@ impl World {
         self.seal(by, &id, &readers);
     }
 
-    /// Readers without a box of the chosen epoch get one, or an epoch that begins with them.
+    /// Readers without a box of the chosen epoch get such a box, or a new epoch begins for them.
     fn serve(&mut self, by: usize) {
         let readers = self.readers(&self.views[by]);
         let (Next::Write(id), keys) = (self.next(by), keys(&readers)) else { return };
@@ -258,9 +258,9 @@ impl World {
         self.epochs(device).next(&keys(&self.readers(view)), &self.revoked(view))
     }
 
-    /// No device that the writer knew to be revoked can read what was written, even with all boxes
-    /// of all such devices together. An exception is a device that got a new grant later or without
-    /// the writer's knowledge, if new members get all history.
+    /// A device that the writer knew to be revoked cannot read the operation. This holds even if
+    /// all such devices share their boxes. If new members get all history, there is one exception:
+    /// a device with a new grant that the writer did not know.
     fn nobody_revoked_reads(&self) {
         for written in &self.written {
             let readers = self.readers(&written.view);
@@ -333,7 +333,7 @@ fn keys(devices: &BTreeSet<usize>) -> BTreeSet<[u8; 32]> {
     devices.iter().map(|device| key(*device)).collect()
 }
 
-/// An announcement: number, commitment, readers, revocations, time, whether it stands.
+/// An announcement: number, commitment, readers, revocations, time, whether it is valid.
 type Told = (u64, u8, Vec<u8>, Vec<u8>, u16, bool);
 
 /// The secrets in the boxes for a device.

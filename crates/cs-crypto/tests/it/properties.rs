@@ -170,7 +170,7 @@ proptest! {
 
     // CRYPTO-12
     #[test]
-    fn random_bytes_are_no_key_file(file in bytes(200)) {
+    fn random_bytes_are_refused_as_a_key_file(file in bytes(200)) {
         prop_assert!(secret_file::open(b"passphrase", &file).is_err());
     }
 }

@@ -119,7 +119,7 @@ fn bundles_and_first_messages_with_points_of_small_order_are_refused() {
 }
 
 #[test]
-fn messages_include_the_beginning_until_an_answer_arrives() {
+fn messages_include_the_prefix_until_an_answer_arrives() {
     let mut chance = Chance::new(1);
     let (mut alice, mut bob) = pair(&mut chance);
     let second = alice.seal(b"", b"second").unwrap();
@@ -473,9 +473,8 @@ proptest! {
         }
     }
 
-    /// Recovery: a thief of a state that receives every message can read no more after the victim
-    /// has written, read an answer and written again.
-    // CRYPTO-16
+    /// Recovery: a thief has a copy of the state, and receives every message. It cannot read new
+    /// messages after the victim has written, read an answer and written again. CRYPTO-16
     #[test]
     fn a_round_trip_excludes_a_thief_in_every_history(
         before in vec(event(), 0..30), between in vec(event(), 0..10), after in vec(event(), 0..20), victim: bool

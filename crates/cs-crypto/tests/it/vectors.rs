@@ -65,9 +65,8 @@ fn a_key_agreement_agrees_with_rfc_7748() {
     assert_eq!(*shared_secret(&bob, &alices).unwrap(), shared);
 }
 
-/// Points of small order give zero with every secret, also in their second encodings above the
-/// prime.
-// CRYPTO-1
+/// Points of small order give zero with every secret, also in their non-canonical encodings above
+/// the prime. RYPTO-1
 #[test]
 fn points_of_small_order_are_refused_in_every_encoding() {
     let prime_and = |more: u8| {
@@ -99,7 +98,7 @@ fn points_of_small_order_are_refused_in_every_encoding() {
 /// RFC 7748, section 5: the top bit is ignored, and values above the prime are reduced.
 // CRYPTO-1
 #[test]
-fn second_encodings_of_a_point_give_the_same_secret() {
+fn non_canonical_encodings_of_a_point_give_the_same_secret() {
     let mut above = [0xff; 32];
     (above[0], above[31]) = (0xed + 9, 0x7f);
     let mut top_bit = public_nine();
