@@ -7,7 +7,8 @@ use cs_identity::NodeId;
 
 use crate::wire::{Broadcast, MessageId};
 
-/// How often a broadcast is sent on request, whole or in parts. More requests are an attack.
+/// Maximum number of times that a broadcast is sent on request, whole or in parts. This limits the
+/// traffic that an attacker can cause.
 const SERVED_MAX: usize = 64;
 
 #[derive(Debug, Default)]
@@ -59,7 +60,7 @@ impl Cache {
     }
 
     /// Returns a broadcast and the end of its lifetime, to send `part` bytes of it on request.
-    /// `None` if it was sent too often.
+    /// `None` if it is unknown, expired, not validated yet, or was sent too often.
     pub(crate) fn serve(
         &mut self,
         id: &MessageId,

@@ -1,4 +1,4 @@
-//! Reads and writes with limits, for both formats of this crate. cs-identity has the same
+//! Reads and writes the basic types of both wire formats of this crate. cs-identity has the same
 //! functions, but `reconcile` alone does not need that crate.
 
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]

@@ -8,9 +8,9 @@ use crate::wire::MAX_PAYLOAD;
 /// are not here, because they follow measured round trips.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// A node looks for more neighbours below this number. 1 to `active_max`, default 6. A random
-    /// graph of that degree stays nearly connected if half of it fails, and seven nodes are all
-    /// connected.
+    /// A node with fewer neighbours than this looks for more. 1 to `active_max`, default 6. A
+    /// random graph of that degree stays nearly connected if half of its nodes fail. Up to seven
+    /// nodes form a full mesh.
     pub active_min: usize,
     /// Maximum number of neighbours, up to 64. Room above `active_min` lets new nodes in without
     /// dropping a neighbour.
@@ -30,8 +30,8 @@ pub struct Config {
     pub cache_bytes: usize,
     /// Largest payload, at most [`MAX_PAYLOAD`]. Default 256 KiB.
     pub payload_bytes: usize,
-    /// Payloads above this size are announced and requested instead of pushed, as bulk ones always
-    /// are. Default 8 KiB. Below it, a duplicate costs less than the extra round trip.
+    /// Payloads above this size are announced and requested instead of pushed. Bulk payloads always
+    /// are. Default 8 KiB: for smaller payloads, a duplicate costs less than the extra round trip.
     pub push_bytes: usize,
     /// Maximum bytes that wait here for a peer whose transport is full. Normal payloads may use
     /// half of it, and bulk ones a quarter. A peer without room gets announcements instead. If no
@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_defaults_are_in_range_and_nonsense_is_not() {
+    fn the_defaults_are_valid_and_values_out_of_range_are_refused() {
         assert_eq!(Config::default().check(), Ok(()));
         let views = Config { active_min: 10, ..Config::default() };
         assert_eq!(views.check(), Err(ConfigError::Views));

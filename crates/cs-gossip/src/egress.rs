@@ -5,7 +5,7 @@
 //!
 //! The transport gets no more than it sends in 10 ms, so that urgent messages do not wait behind
 //! others. The limit follows the measured rate, and is at least one packet. It doubles whenever the
-//! transport had sent everything while more waited here.
+//! transport runs empty while messages wait here.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -63,7 +63,7 @@ impl Egress {
     }
 
     /// Measures the rate from the bytes that left since the last report. If the transport is empty
-    /// while messages wait here, it may be faster than measured, so it gets more.
+    /// while messages wait here, the link may be faster than measured. The window then doubles.
     pub(crate) fn reported(&mut self, now: Duration, bytes: usize) {
         let span = now.saturating_sub(self.reported_at);
         if bytes == 0 && self.is_held_back {
@@ -108,9 +108,9 @@ impl Egress {
         Some((lane, item.bytes))
     }
 
-    /// Whether the transport has room for the next message. Urgent ones only need a window that is
-    /// not full. Others must fit into the window, or find it nearly empty. So a later urgent
-    /// message waits for one other at most.
+    /// Whether the transport has room for the next message. A control or urgent message only needs
+    /// a window that is not full. Another message must fit, unless the window is at most a quarter
+    /// full. So an urgent message waits behind at most one other message.
     fn fits(&self) -> bool {
         let length = |lane: Lane| self.lanes[lane as usize].front().map(|item| item.bytes.len());
         if length(Lane::Control).or(length(Lane::Urgent)).is_some() {
@@ -189,7 +189,7 @@ mod tests {
 
     /// GOS-15
     #[test]
-    fn the_transport_gets_no_more_than_it_sends_in_a_moment() {
+    fn the_transport_gets_no_more_than_it_sends_in_10_ms() {
         let mut egress = Egress::new(Duration::ZERO);
         let at = Duration::from_millis;
         (0..100).for_each(|_| egress.push(Lane::Normal, vec![0; 1000], Duration::MAX));
@@ -206,7 +206,7 @@ mod tests {
 
     /// GOS-15
     #[test]
-    fn a_transport_that_sends_all_it_gets_is_given_twice_as_much_the_next_time() {
+    fn the_window_doubles_when_the_transport_runs_empty() {
         let mut egress = Egress::new(Duration::ZERO);
         let at = Duration::from_millis;
         (0..600).for_each(|_| egress.push(Lane::Normal, vec![0; 1000], Duration::MAX));

@@ -1,13 +1,14 @@
 //! Connected peers, and how a node notices that one no longer answers (GOS-6).
 //!
-//! A node pings a neighbour that was silent for `probe_interval`, or for a second if something is
-//! pushed to it. The answer may take the mean round trip plus four variations. This limit is at
-//! least 1.25 mean round trips, and at least 200 ms.
+//! A node pings a neighbour that was silent for `probe_interval`. When it pushes a payload to a
+//! neighbour, one second of silence is enough. The time limit for the answer is the mean round trip
+//! plus four times its variation. This limit is at least 1.25 mean round trips, and at least 200
+//! ms.
 //!
-//! Then the node asks two other neighbours to ping the silent one. It also pings all neighbours
-//! that were silent for a second, since failures often come together. It drops the neighbour after
-//! twice the limit, or later if several are silent. Any message of that neighbour, or an Alive of a
-//! helper, prevents this.
+//! If no answer arrives, the node asks two other neighbours to ping the silent one. It also pings
+//! all neighbours that were silent for a second, since failures often come together. It drops the
+//! neighbour after twice the limit, or later if several are silent. The neighbour stays if it sends
+//! any message, or if one of the two others sends Alive.
 //!
 //! Sources: the indirect probes of SWIM (Das, Gupta, Motivala, DSN 2002), and the local health of
 //! Lifeguard (Dadgar, Phillips, Currey 2018).
@@ -44,7 +45,7 @@ pub(crate) struct Link {
     sent: Option<(u32, Duration)>,
     pub(crate) standing: Standing,
     heard_at: Duration,
-    /// Peers that asked whether this one answers.
+    /// Peers that sent PingFor about this neighbour, and wait for the result.
     askers: Vec<NodeId>,
     /// The time of the last join or shuffle, whose rate is limited.
     request_at: Option<Duration>,
@@ -125,8 +126,7 @@ impl Membership {
         }
     }
 
-    /// Probes a neighbour for another peer, which gets the result with the neighbour's next
-    /// message.
+    /// Pings `target` on behalf of `from`. When `target` sends any message, `from` gets Alive.
     pub(crate) fn ping_for(&mut self, core: &mut Core, from: NodeId, target: NodeId) {
         let Some(link) = self.links.get_mut(&target) else { return };
         // This peer has asked before, or too many others have. The target was already pinged for
@@ -139,8 +139,8 @@ impl Membership {
         core.send(target, Lane::Control, &Message::Ping { token });
     }
 
-    /// Something was pushed to a neighbour. If it was silent, it is probed, so that a failure does
-    /// not cost the next payload as well.
+    /// Called after a push to a neighbour. A silent neighbour is probed, so that its failure is
+    /// noticed before the next payload.
     pub(crate) fn suspect(&self, core: &mut Core, peer: NodeId) {
         let is_silent = |link: &&Link| link.active && core.now.saturating_sub(link.heard_at) >= SUSPICIOUS;
         if self.links.get(&peer).filter(is_silent).is_some_and(|link| link.probe.is_none()) {
@@ -183,8 +183,8 @@ impl Membership {
         }
     }
 
-    /// A probe was not answered. First, others are asked. The second time, the neighbour is
-    /// dropped.
+    /// Handles a probe without an answer. The first time, other neighbours are asked to ping the
+    /// peer. The second time, the peer is dropped.
     pub(crate) fn unanswered(&mut self, core: &mut Core, peer: NodeId) {
         let silent = self.links.values().filter(|link| link.probe == Some(true)).count();
         let helpers: Vec<NodeId> = self.active().filter(|other| *other != peer).collect();

@@ -45,7 +45,8 @@ pub enum Input<'a> {
         bytes: usize,
     },
     /// The program found that a peer sent something invalid: a [`PeerFault`] of this machine, or an
-    /// invalid payload. A peer that is blamed four times in short succession is shunned (GOS-16).
+    /// invalid payload. A peer that is blamed four times in short succession is ignored for ten
+    /// minutes (GOS-16).
     Blame {
         /// The peer that sent the invalid data.
         peer: NodeId,
@@ -69,8 +70,8 @@ pub enum Output {
         /// The ID of the peer. The caller must find its address.
         peer: NodeId,
     },
-    /// This topic no longer needs the connection, but others may. Still send the messages of
-    /// earlier outputs.
+    /// This topic no longer needs the connection, but others may. Send the messages of earlier
+    /// outputs before you close it.
     Disconnect {
         /// The peer at the other end of the connection.
         peer: NodeId,
@@ -108,7 +109,7 @@ pub enum Event {
         /// The former neighbour.
         peer: NodeId,
     },
-    /// A neighbour cannot take a payload that was published here, since its
+    /// A neighbour refused a payload that was published here, since the neighbour's
     /// [`Config::payload_bytes`] is lower. Use the same limit on all nodes of a topic, or publish
     /// smaller payloads.
     TooLarge {
@@ -159,7 +160,7 @@ pub struct Counters {
     pub prunes: u64,
     /// Announced broadcasts that no peer sent. Reconciliation finds them.
     pub lost: u64,
-    /// Announcements above the limit, and parts of transfers without room.
+    /// Announcements and parts of transfers that were ignored because a memory limit was reached.
     pub ignored: u64,
     /// Neighbours with a full queue, which got announcements instead of payloads.
     pub demoted: u64,
@@ -183,7 +184,7 @@ pub struct Counters {
 /// use cs_identity::{NodeId, SecretKey};
 /// use std::time::Duration;
 ///
-/// /// Carries the messages of one machine to the other, and returns what that one delivers.
+/// /// Carries the messages of one machine to the other, and returns the delivered payloads.
 /// fn carry(from: (&mut Gossip, NodeId), to: &mut Gossip) -> Option<Vec<u8>> {
 ///     let mut delivered = None;
 ///     while let Some(output) = from.0.poll_output() {
@@ -242,8 +243,8 @@ impl Gossip {
         self.settle();
     }
 
-    /// Publishes a payload to all other nodes of the topic. Without neighbours, it is kept for
-    /// those that come within [`Config::cache_limit`].
+    /// Publishes a payload to all other nodes of the topic. Without neighbours, the payload is kept
+    /// for neighbours that connect within [`Config::cache_limit`].
     ///
     /// # Errors
     /// [`Refused::TooLarge`], [`Refused::Left`] or [`Refused::Congested`]. Nothing was sent.
@@ -252,7 +253,7 @@ impl Gossip {
     }
 
     /// Publishes a payload that expires after `lifetime`, at most [`Config::cache_limit`]. After
-    /// that, no node forwards or serves it. Time on the way does not count.
+    /// that, no node forwards or serves it. Time in transit between nodes does not count.
     ///
     /// # Errors
     /// The same as [`publish`](Self::publish).

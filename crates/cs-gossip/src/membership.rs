@@ -3,10 +3,10 @@
 //! A node has at most `active_max` neighbours, and looks for more below `active_min`. It remembers
 //! up to `passive_max` other peers.
 //!
-//! - **Requests** (GOS-2): if a full node must grant one, it drops another neighbour, and sends
-//!   that one the IDs of other peers. It first drops a neighbour that does not answer. Otherwise it
-//!   takes two random neighbours whose links the trees need least, and drops the one with the
-//!   longer round trip.
+//! - **Requests** (GOS-2): if a full node must accept a new neighbour, it drops an old one. It
+//!   sends the dropped neighbour the IDs of other peers. It prefers to drop a neighbour that does
+//!   not answer. Otherwise it takes two random neighbours whose links the trees need least, and
+//!   drops the one with the longer round trip.
 //! - **New nodes** (GOS-3): the first peer forwards a join to all its other neighbours. From each
 //!   of them, the join takes a random walk of six steps. The peers on its last steps remember the
 //!   new node. The walk ends after the last step, or at a peer with too few neighbours. That peer
@@ -17,7 +17,7 @@
 //!   forgotten.
 //! - **Exchange** (GOS-4): neighbours regularly exchange known peers. At that time, the node may
 //!   ask a peer that failed before, so that separated networks merge. Or it replaces a link that no
-//!   tree needs, so that links change.
+//!   tree needs, so that the topology keeps changing.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,14 +40,14 @@ const PASSIVE_WALK: u8 = 3;
 const SHUFFLED: usize = 8;
 /// Number of peers that are asked at the same time.
 const PARALLEL: usize = 4;
-/// Requests without an answer for this many mean round trips no longer count, and others are asked
-/// as well. A connection takes two or three.
+/// If a request has no answer after this many mean round trips, other peers are asked as well.
+/// Opening a connection takes two or three round trips.
 const HEDGE_RTTS: u32 = 4;
 const LEAST_HEDGE: Duration = Duration::from_millis(200);
 const MOST_HEDGE: Duration = Duration::from_millis(750);
 /// Maximum number of unanswered requests.
 const MAX_ASKED: usize = 24;
-/// How long a peer is shunned, and how many are remembered.
+/// How long a peer that misbehaved is ignored (*shunned*), and how many such peers are remembered.
 const SHUNNED: Duration = Duration::from_secs(600);
 const MAX_SHUNNED: usize = 256;
 /// The wait before a peer that refused is asked again.
@@ -431,9 +431,8 @@ impl Membership {
             || self.active().any(|peer| core.routes.worth(&peer) == 0)
     }
 
-    /// The neighbour to drop: one that does not answer. Otherwise, of two random ones that the
-    /// trees need least, the one with the longer round trip. This prefers near neighbours, but
-    /// keeps enough far ones for the network to stay connected.
+    /// Chooses the neighbour to drop, as the module docs describe. Comparing only two random
+    /// neighbours favours near ones, but keeps enough far ones for a connected network.
     fn far_one(&self, core: &mut Core, others: Vec<NodeId>) -> Option<NodeId> {
         let is_silent = |peer: &&NodeId| self.links.get(*peer).is_some_and(|link| link.probe == Some(true));
         if let Some(silent) = others.iter().find(is_silent) {

@@ -1,5 +1,5 @@
-//! Scores the misbehaviour of a peer (GOS-16). One point fades in half a second. A peer with 100
-//! points is shunned.
+//! Scores the misbehaviour of a peer (GOS-16). The score falls by two points a second. A peer with
+//! 100 points is *shunned*: ignored for ten minutes.
 //!
 //! | what the peer did | points |
 //! |---|---|
@@ -16,9 +16,10 @@ use crate::shared::Misdeed;
 const LIMIT: u32 = 100;
 const FADING: Duration = Duration::from_millis(500);
 const INVALID: u32 = 25;
-/// Points for a broadcast that was announced and not sent. Loss can cause one in six.
+/// Points for a broadcast that was announced and not sent. A peer may fail one request in six
+/// without gaining points, since messages get lost.
 const LIE: u32 = 5;
-/// Messages in a window that are always allowed, in addition to those that the broadcasts need.
+/// Messages that a peer may always send in one window, in addition to those for broadcasts.
 const SLACK: u32 = 256;
 /// The time over which messages are compared with broadcasts.
 const WINDOW: Duration = Duration::from_secs(2);
@@ -95,7 +96,7 @@ mod tests {
 
     /// GOS-16
     #[test]
-    fn a_fourth_invalid_message_at_once_is_too_much_and_one_a_minute_is_not() {
+    fn four_invalid_messages_at_once_reach_the_limit_and_one_a_minute_does_not() {
         let mut standing = Standing::default();
         let verdicts: Vec<bool> = (0..4).map(|_| standing.note(AT, Misdeed::Invalid, 0)).collect();
         assert_eq!(verdicts, [false, false, false, true]);
@@ -105,7 +106,7 @@ mod tests {
 
     /// GOS-16
     #[test]
-    fn a_peer_may_break_one_promise_in_ten_but_not_half_of_them() {
+    fn a_peer_may_fail_to_send_a_tenth_of_its_announced_broadcasts_but_not_half() {
         for (broken, is_out) in [(1, false), (5, true)] {
             let mut standing = Standing::default();
             let one = |turn: u32| if turn % 10 < broken { Misdeed::Lie } else { Misdeed::Kept };

@@ -154,8 +154,8 @@ impl Tree {
     }
 
     /// Handles a second copy of a payload, which the tree should not cause (GOS-12). Either this
-    /// node requested the payload too early, or the other one does not know this node's place in
-    /// the tree.
+    /// node requested the payload too early, or the sender does not know this node's place in the
+    /// tree.
     fn superfluous(&mut self, core: &mut Core, from: NodeId, id: MessageId, copy: &Broadcast) {
         if copy.way == Way::Pulled {
             return;
@@ -282,7 +282,8 @@ impl Tree {
         }
     }
 
-    /// A peer that restarts has lost what it announced, so it is not blamed for that.
+    /// A peer that restarts has lost its cached payloads. So it is not blamed for announcements
+    /// that it cannot serve.
     pub(crate) fn peer_down(&mut self, peer: NodeId) {
         self.wanted.excuse(peer);
     }
@@ -312,8 +313,8 @@ impl Tree {
         }
     }
 
-    /// Handles a part of a transfer (GOS-17). The complete payload must match its ID. Otherwise the
-    /// peer that sent all of it is blamed.
+    /// Handles a part of a transfer (GOS-17). The complete payload must match its ID. If it does
+    /// not, and a single peer sent all parts, that peer is blamed.
     pub(crate) fn chunk(
         &mut self,
         core: &mut Core,
@@ -384,8 +385,8 @@ impl Tree {
         }
     }
 
-    /// The sender has no room for payloads to this node (GOS-15). Another neighbour must push them,
-    /// and the sender is not blamed.
+    /// Handles Slow: the sender's queue to this node is full (GOS-15). Another neighbour must push
+    /// the payloads, and the sender is not blamed.
     pub(crate) fn slow(&mut self, core: &mut Core, members: &Membership, from: NodeId) {
         self.wanted.excuse(from);
         if core.routes.parent() == Some(from) {
@@ -393,8 +394,8 @@ impl Tree {
         }
     }
 
-    /// Announces recent broadcasts to a new neighbour (GOS-13). It may have missed some while it
-    /// connected.
+    /// Announces recent broadcasts to a new neighbour (GOS-13). The neighbour may have missed some
+    /// while it connected.
     pub(crate) fn change(&mut self, core: &mut Core, members: &Membership, change: Change) {
         match change {
             Change::Up(peer) => {

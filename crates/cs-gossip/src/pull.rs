@@ -11,9 +11,10 @@
 //! A random factor of 1 to 2 keeps the nodes behind one broken link from all requesting at the same
 //! time.
 //!
-//! **From which peer** (GOS-11): the holder with the fewest hops, and of equals the nearest. If the
-//! answer is late, the node asks the next holder. After the last one, it asks all again and waits
-//! twice as long. After three such rounds, it gives the broadcast up.
+//! **From which peer** (GOS-11): a *holder* is a peer that announced the broadcast. The holder with
+//! the fewest hops is asked first, and the round trip breaks ties. If the answer is late, the node
+//! asks the next holder. After the last one, it asks all again and waits twice as long. After three
+//! such rounds, it stops asking.
 //!
 //! **Transfers** (GOS-17) arrive in parts. If the next part is late, another holder is asked for
 //! the rest.
@@ -43,7 +44,8 @@ const LEAST_WAIT: Duration = Duration::from_millis(10);
 const MOST_WAIT: Duration = Duration::from_secs(5);
 /// Number of requests that are remembered, to find out which were unnecessary.
 const MAX_ASKED: usize = 64;
-/// A requested broadcast that did not arrive in this time counts as a broken promise.
+/// A peer that announced a broadcast must send it within this time of the request. Otherwise the
+/// peer is blamed.
 const PROMISE: Duration = Duration::from_secs(10);
 const MAX_PROMISES: usize = 1024;
 /// Bytes requested at a time.
@@ -168,8 +170,8 @@ impl Wanted {
         self.depth = if hops >= self.depth { hops } else { self.depth - 1 };
     }
 
-    /// Handles a pushed copy of a broadcast that was already requested, so the wait was too short.
-    /// Returns the peer that was asked.
+    /// Handles a pushed copy of a broadcast that already arrived on request. This shows that the
+    /// request came too early. Returns the peer that was asked.
     pub(crate) fn needless(&mut self, now: Duration, id: &MessageId, from: NodeId) -> Option<NodeId> {
         let at = self.answered.iter().position(|(asked, holder, _)| asked == id && *holder != from)?;
         let (_, holder, announced_at) = self.answered.remove(at)?;
@@ -177,8 +179,9 @@ impl Wanted {
         Some(holder)
     }
 
-    /// Requests a broadcast from the next holder (GOS-11). The one nearest to the publisher comes
-    /// first, which keeps the tree shallow. Returns the peer if it was asked to push from now on.
+    /// Requests a broadcast from the next holder (GOS-11). The holder nearest to the publisher
+    /// comes first, which keeps the tree shallow. Returns the peer if it was asked to push from now
+    /// on.
     pub(crate) fn ask(&mut self, core: &mut Core, members: &Membership, id: MessageId) -> Option<NodeId> {
         let missing = self.missing.get_mut(&id)?;
         let distance = |peer: &NodeId| members.links.get(peer).map(Link::limit);
@@ -229,7 +232,8 @@ impl Wanted {
         }
     }
 
-    /// Excuses a peer that reports that it cannot send, or whose connection was closed.
+    /// Drops the open requests to a peer without blaming it. The peer reported that it cannot send,
+    /// or its connection was closed.
     pub(crate) fn excuse(&mut self, from: NodeId) {
         self.promises.retain(|(_, peer, _)| *peer != from);
     }

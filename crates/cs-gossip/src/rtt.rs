@@ -24,8 +24,8 @@ impl Delay {
         self.smoothed
     }
 
-    /// When to stop waiting: the mean plus four variations, and at least a quarter more. `None`
-    /// before the first sample.
+    /// When to stop waiting: the mean plus four times the variation, and at least 1.25 times the
+    /// mean. `None` before the first sample.
     pub(crate) fn limit(&self) -> Option<Duration> {
         self.smoothed.map(|smoothed| smoothed + (self.variation * 4).max(smoothed / 4))
     }
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn steady_samples_draw_the_limit_to_the_mean_and_leave_a_margin() {
+    fn steady_samples_bring_the_limit_close_to_the_mean() {
         let mut delay = Delay::default();
         assert_eq!(delay.limit(), None);
         for _ in 0..100 {

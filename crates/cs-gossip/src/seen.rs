@@ -18,7 +18,7 @@ const GENERATION: usize = 65_536;
 const ERROR: f64 = 1e-7;
 
 /// A set that drops its oldest members, each after at least 70,000 later ones. Less than one new
-/// broadcast in a million is taken for a member.
+/// broadcast in a million is mistaken for a member.
 pub(crate) struct Seen {
     /// Salts the generations, so that nobody can prepare false positives.
     salt: u64,

@@ -41,7 +41,8 @@ pub(crate) enum Change {
     Down(NodeId),
 }
 
-/// Misbehaviour of a peer, some of which can also have other causes (GOS-16).
+/// Behaviour that changes a peer's score (GOS-16). Honest peers can show some of it too, for
+/// example after a loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Misdeed {
     /// Bytes or payloads that are not valid.

@@ -1,18 +1,18 @@
 //! The tree along which normal broadcasts are pushed (GOS-12, GOS-18).
 //!
-//! **Building.** One node begins with a survey message to its neighbours. A node that gets a newer
-//! survey takes its sender as parent. It answers the parent at once, and forwards the survey after
-//! two and a half mean round trips. All nodes wait equally long. So the tree gets the paths with
-//! the fewest links, and among those the fastest ones.
+//! **Building.** One node sends its neighbours a *survey*: a message with the number of a new tree.
+//! A node that gets a newer survey takes its sender as parent. It answers the parent at once, and
+//! forwards the survey after two and a half mean round trips. All nodes wait equally long. So the
+//! tree gets the paths with the fewest links, and among those the fastest ones.
 //!
-//! **Repair.** A node that loses its parent, or finds it slow, takes another neighbour that comes
-//! before itself by (depth, ID). Depths do not change while a tree exists, so no cycle can form. If
-//! there is no such neighbour, the node begins a new tree, at the earliest two seconds after the
-//! last one.
+//! **Repair.** A node that loses its parent, or finds it slow, takes a neighbour whose (depth, ID)
+//! is lower than its own. Depths do not change while a tree exists, so no cycle can form. If there
+//! is no such neighbour, the node begins a new tree, at the earliest two seconds after the last
+//! tree began.
 //!
 //! **Renewal.** The publisher of a normal broadcast begins a new tree with a chance of 1 in 128. If
 //! there were n > 128 broadcasts since the last tree began, the chance is 1 in n. At least 10 s
-//! must have passed since then. The first publisher always begins one. Broadcasts use a new tree
+//! must have passed since then. The first publisher always begins a tree. Broadcasts use a new tree
 //! when it is 28 mean round trips old, and stay on the tree that they began on.
 //!
 //! A `Wave` is one such tree, as this node knows it.
@@ -30,12 +30,12 @@ const EVERY: u32 = 128;
 /// The shortest time between two new trees, unless a node lost its place.
 const LEAST: Duration = Duration::from_secs(10);
 const LEAST_LOST: Duration = Duration::from_secs(2);
-/// Maximum number of new trees that a node joins in [`SPAN`]. Many nodes may begin one at once, and
-/// the newest stays.
+/// Maximum number of new trees that a node joins in [`SPAN`]. Many nodes may begin a tree at the
+/// same time, and the highest number wins.
 const MAX_WAVES: u8 = 24;
 const SPAN: Duration = Duration::from_secs(10);
-/// After a payload was requested on a link, the link carries others as well for this time. This is
-/// long enough to notice a failed neighbour.
+/// After a payload was requested on a link, the link also gets pushed payloads for this time. This
+/// is long enough to notice a failed neighbour.
 const BRIDGE: Duration = Duration::from_secs(3);
 /// After this many requested payloads in a row, the node takes another parent.
 const MAX_DOUBTS: u8 = 3;
@@ -45,8 +45,8 @@ const MAX_DOUBTS: u8 = 3;
 const KEPT: usize = 3;
 /// The unit of a survey's `pace`.
 const PACE: Duration = Duration::from_millis(4);
-/// Each node forwards a survey after this many mean round trips, as a fraction. The same time for
-/// all makes the path with the fewest links win.
+/// Each node forwards a survey after this many mean round trips, as a fraction. All nodes wait
+/// equally long, so the survey arrives first over the path with the fewest links.
 const HOLD: (u32, u32) = (5, 2);
 /// After this many mean round trips, a new tree has reached all nodes, and they know their
 /// children.
@@ -71,7 +71,7 @@ pub(crate) struct Routes {
 struct Wave {
     number: u64,
     begun_at: Duration,
-    /// The number of links to the node that began it.
+    /// The number of links to the node that began the tree.
     depth: u8,
     /// The mean round trip of that node, in units of [`PACE`].
     pace: u8,
@@ -124,8 +124,9 @@ impl Routes {
         }
     }
 
-    /// One of this many publishers should begin a new tree now, so that few do at the same time.
-    /// The first publisher always does. `None` if it is too early.
+    /// Returns n if a publisher should begin a new tree with a chance of 1 in n. So few publishers
+    /// begin one at the same time. n is 1 for the first publisher. `None` if the last tree is too
+    /// young.
     pub(crate) fn one_of(&self, now: Duration) -> Option<u32> {
         let Some(wave) = self.waves.first() else { return Some(1) };
         let is_grown = wave.number >> 32 == 0;
@@ -187,9 +188,9 @@ impl Routes {
         if newest == Some(word.number) && wave.parent == Some(from) { Heard::Unknown } else { Heard::Noted }
     }
 
-    /// Takes another parent than `not`: the neighbour nearest to the root, and of equals the one at
-    /// the least `distance`. Returns `false` if no neighbour comes before this node. The parent
-    /// then stays.
+    /// Chooses a parent other than `not`, among the neighbours with a lower (depth, ID) than this
+    /// node. The lowest depth wins, then the least `distance`. Returns `false` and keeps the old
+    /// parent if there is no such neighbour.
     pub(crate) fn attach<D: Ord>(&mut self, not: Option<NodeId>, distance: impl Fn(&NodeId) -> D) -> bool {
         let me = self.me;
         let Some(wave) = self.waves.first_mut() else { return false };
@@ -377,7 +378,7 @@ mod tests {
 
     /// GOS-18
     #[test]
-    fn few_begin_a_tree_at_the_same_time_and_a_flood_of_them_is_not_followed() {
+    fn few_nodes_begin_a_tree_at_once_and_a_flood_of_trees_is_ignored() {
         let mut routes = Routes::new(node(0), SECOND);
         assert_eq!(routes.one_of(SECOND), Some(1));
         routes.begin(SECOND, 0, SECOND);

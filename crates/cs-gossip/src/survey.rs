@@ -68,7 +68,7 @@ pub(crate) fn down(core: &mut Core, members: &Membership, peer: NodeId) {
     }
 }
 
-/// Chooses another parent. If no peer can be one, this node waits for the next new tree.
+/// Chooses another parent. If no neighbour qualifies, this node waits for the next new tree.
 pub(crate) fn attach(core: &mut Core, members: &Membership, not: Option<NodeId>) {
     let before = core.routes.parent();
     if core.routes.attach(not, |peer| members.links.get(peer).map(Link::limit)) {

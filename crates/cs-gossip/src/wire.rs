@@ -78,9 +78,9 @@ pub enum Ask {
     Join,
     /// It has few neighbours. Always granted.
     High,
-    /// It wants one more. Granted if there is room.
+    /// It wants one more neighbour. Granted if there is room.
     Low,
-    /// It wants to replace one. Granted if there is room, or a link that no tree needs.
+    /// It wants to replace a neighbour. Granted if there is room, or a link that no tree needs.
     Swap,
 }
 
@@ -109,9 +109,9 @@ pub enum Message {
         /// The number of steps left, up to [`MAX_TTL`].
         ttl: u8,
     },
-    /// Ends the connection as neighbours.
+    /// The sender is no longer a neighbour of the receiver.
     Disconnect {
-        /// Whether the sender leaves the topic. Otherwise it only makes room.
+        /// Whether the sender leaves the topic. Otherwise it only makes room for another neighbour.
         leaving: bool,
         /// Other peers to ask, ascending.
         peers: Vec<NodeId>,
@@ -166,7 +166,7 @@ pub enum Message {
     /// Ends the pushes that a Graft began.
     Prune,
     /// The receiver reads too slowly. From now on the sender announces payloads instead, and drops
-    /// messages without room.
+    /// messages that do not fit into its queue.
     Slow,
     /// Requests the encoding of a broadcast from an offset on.
     Pull {
@@ -186,7 +186,7 @@ pub enum Message {
         /// 1 to [`MAX_CHUNK`] bytes.
         bytes: Vec<u8>,
     },
-    /// The sender cannot take this broadcast, nor any other with a payload above its limit
+    /// The sender refuses this broadcast, and every other one with a payload above its limit
     /// (GOS-19).
     TooLarge {
         /// The ID of the refused broadcast.
@@ -201,9 +201,9 @@ pub enum Message {
 /// A node's place in a tree (GOS-18).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Word {
-    /// Identifies the tree: how often one was built, and 32 random bits.
+    /// Identifies the tree: a counter of the trees built so far, followed by 32 random bits.
     pub number: u64,
-    /// The number of links to the node that began it, at most 255.
+    /// The number of links to the node that began the tree, at most 255.
     pub depth: u8,
     /// Whether the receiver is the sender's parent.
     pub below: bool,

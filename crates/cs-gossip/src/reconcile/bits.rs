@@ -110,7 +110,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_was_packed_is_read_again(width in 1u8..=32, words in proptest::collection::vec(any::<u32>(), 0..40)) {
+        fn packed_words_are_unpacked_unchanged(width in 1u8..=32, words in proptest::collection::vec(any::<u32>(), 0..40)) {
             let words: Vec<u32> = words.into_iter().map(|word| word >> (32 - width)).collect();
             let bytes = pack(&words, width);
             prop_assert_eq!(unpack(&bytes, words.len(), width), Ok(words));

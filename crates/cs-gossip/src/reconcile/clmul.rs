@@ -5,12 +5,13 @@
 //! There are two risks:
 //!
 //! 1. Code could use instructions that the processor lacks. Each public function is a safe wrapper.
-//!    It enters its `target_feature` twin only if [`has_narrow`] or [`has_wide`] is true, and
+//!    It calls the `target_feature` version only if [`has_narrow`] or [`has_wide`] is true, and
 //!    otherwise uses scalar code.
-//! 2. Loads and stores use pointers. There is one of each, on arrays whose length the type fixes.
+//! 2. Loads and stores use pointers. There is one load and one store, both on arrays whose length
+//!    the type fixes.
 //!
 //! Everything else is safe intrinsics on values. `field.rs` compares every function with its scalar
-//! twin at random widths and lengths.
+//! version at random widths and lengths.
 
 #![allow(unsafe_code)]
 

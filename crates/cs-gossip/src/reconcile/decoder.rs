@@ -1,5 +1,5 @@
-//! The side that decodes, which is usually the initiator. It greets, decodes sketches, and decides
-//! what to request.
+//! The side that decodes, which is usually the initiator. It sends the greeting (Hello), decodes
+//! sketches, and decides what to request.
 //!
 //! A session has up to four phases. Each follows only if the one before did not find everything:
 //!
@@ -7,9 +7,10 @@
 //! 2. A few syndromes of the whole set find a few differences (REC-4). If the sizes differ by 2 to
 //!    31, the initiator asks for 4 syndromes, or for one more than the difference.
 //! 3. An estimate leads to a plan with filters and sketches (REC-5 to REC-9).
-//! 4. After a sketch, the sides compare the sums over what they have in common (REC-10). If these
-//!    differ, a second sketch of other bits finds what collisions hid. After that, the next round
-//!    uses new hashes. Round 3 lists all hashes, so each session ends (REC-11).
+//! 4. After a sketch, the sides compare the fingerprints of the ids that they believe to share
+//!    (REC-10). If these differ, a second sketch uses other bits of the hashes, and finds
+//!    differences that collisions hid. If that fails too, the next round uses new hashes. Round 3
+//!    lists all hashes, so each session ends (REC-11).
 
 use core::ops::RangeInclusive;
 
@@ -21,11 +22,13 @@ use crate::reconcile::sketcher::LAST_ROUND;
 use crate::reconcile::wire::{Estimate, Filter, Message, Names, Sketch, opening_bits};
 use crate::reconcile::working::Working;
 
-/// Maximum number of estimates in one round. The second follows if partitions were given up.
+/// Maximum number of estimates in one round. The second follows if some partitions could not be
+/// decoded.
 pub(crate) const MAX_ESTIMATES: u8 = 2;
 /// Above this number of syndromes of the whole set, an estimator is cheaper.
 const OPENING_DEPTH: usize = 4;
-/// For such differences in size, the whole set is one partition.
+/// If the sizes of the sets differ by a number in this range, the whole set is sketched as one
+/// partition.
 const OPENING_SKEWS: RangeInclusive<usize> = 2..=31;
 
 #[derive(Debug)]
@@ -60,7 +63,7 @@ enum Phase {
     Listing {
         above: Option<u64>,
     },
-    /// A sum was sent.
+    /// A Check was sent, and its answer has not arrived.
     Checking(Checked),
 }
 
@@ -93,7 +96,7 @@ impl Decoder {
         Self { phase: Phase::Planned { next_slice: 0 }, estimates: 1, swapped: true, ..Self::new(None) }
     }
 
-    /// Whether the responder may change roles now, and does so with this message.
+    /// Whether this message is a valid request of the responder to change roles.
     pub(crate) fn may_swap(&self, shared: &Shared, message: &Message) -> bool {
         let planned = matches!(self.phase, Phase::Planned { next_slice: 0 });
         let free = planned && !self.swapped && !self.recent && shared.mode == Mode::Fewest;
@@ -253,7 +256,8 @@ impl Decoder {
         self.phase = Phase::Checking(checked);
     }
 
-    /// Accepts the messages of a plan, if an estimate or a greeting with an opening asked for one.
+    /// In quick mode, the greeting contains an estimate. So a filter or sketch may follow it
+    /// directly.
     fn awaits_plan(&mut self, shared: &Shared) {
         if matches!(self.phase, Phase::Greeted) && shared.mode == Mode::Quick {
             self.phase = Phase::Planned { next_slice: 0 };

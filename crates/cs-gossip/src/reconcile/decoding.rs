@@ -18,13 +18,13 @@ const MAX_PENDING: usize = 2 << 20;
 /// The cost in bits of a request for more syndromes, with the frame of the answer.
 const EXCHANGE_BITS: usize = 56;
 
-/// The largest place in a bucket. Buckets have one element on average, so a higher place means that
-/// an attacker prepared the ids.
+/// The highest position of a name in its bucket. Buckets have one element on average, so a higher
+/// position means that an attacker prepared the ids.
 const MAX_PLACE: u64 = 40;
-/// If there are at most `2^FEW` partitions, those with many syndromes keep none as a check.
+/// If there are at most `2^FEW` partitions, they are decoded with `Spare::None`.
 const FEW: u8 = 3;
-/// With this many undecided ids for each named one, places among all of them are shorter than
-/// buckets. This saves more than a bit for each name.
+/// With at most this many undecided ids for each named id, names are sent without buckets. This
+/// saves more than a bit for each name.
 const RANKED: u64 = 64;
 
 /// The partitions of one sketch.
@@ -42,13 +42,13 @@ pub(crate) struct Decoding {
 /// Partitions for which an answer requested more syndromes.
 #[derive(Debug)]
 struct Open {
-    /// The first partition of their sketch message, from which names count.
+    /// The first partition of their sketch message. Buckets of names are counted from there.
     first: u32,
     parts: u32,
     more: u8,
     arrived: Vec<Arrived>,
-    /// The differences in the other partitions. They are named together with these, which is
-    /// shorter.
+    /// The differences in the partitions that are decoded already. They are sent together with the
+    /// rest, which takes fewer bytes.
     decoded: Differences,
 }
 
@@ -115,10 +115,10 @@ impl Differences {
         let before = working.select_excluded(cut, &self.names);
         let (mut own, mut readmitted, mut theirs) = (Vec::new(), Vec::new(), Vec::new());
         for &name in &self.names {
-            // Two own ids have this name, and only a second sketch can show which one is meant.
+            // Two local ids have this name, and only a second sketch can show which one is meant.
             match (holder(&ours, name), holder(&before, name)) {
                 (Holder::One(element), _) => own.push(element),
-                // A collision excluded this id before, but now it shows that the peer has it.
+                // A collision excluded this id before, but the peer has it after all.
                 (Holder::None, Holder::One(element)) => readmitted.push(element),
                 (Holder::None, Holder::None) => theirs.push(name),
                 (Holder::Many, _) | (Holder::None, Holder::Many) => {}
@@ -131,9 +131,9 @@ impl Differences {
         found
     }
 
-    /// Gives the places of `theirs` among the names that the peer can see. These are the local
-    /// names, changed by the difference. A name that an even number of elements share is invisible
-    /// on both sides.
+    /// Encodes `theirs` as positions in the peer's sorted names. The peer's names are the local
+    /// names, with the differences applied. If an even number of elements share a name, they cancel
+    /// out, and both sides skip that name.
     fn name(&self, working: &mut Working, cut: Cut, scope: Scope, theirs: &[u64]) -> Names {
         let looked_at = (working.len() * u64::from(scope.parts)) >> cut.level;
         if scope.decoded && looked_at <= RANKED * theirs.len() as u64 {
@@ -142,7 +142,7 @@ impl Differences {
         let per_part = (working.len() >> cut.level).max(1);
         let width = (cut.level + per_part.ilog2() as u8).min(cut.width());
         let names = self.name_within(working, cut, scope, theirs, width);
-        // Only prepared ids fill a bucket like this. Then names are sent in full.
+        // Only ids that an attacker prepared fill a bucket like this. Then names are sent in full.
         let crowded = names.list.iter().any(|name| name.place > MAX_PLACE);
         if crowded { self.name_within(working, cut, scope, theirs, cut.width()) } else { names }
     }
@@ -186,7 +186,7 @@ enum Holder {
     Many,
 }
 
-/// Which set has an element with this name.
+/// Finds whether no element, one element or several elements of `named` have this name.
 fn holder(named: &[(u64, Element)], name: u64) -> Holder {
     let from = named.partition_point(|(other, _)| *other < name);
     match named.get(from..).unwrap_or_default() {
@@ -292,7 +292,7 @@ mod tests {
 
     /// REC-9
     #[test]
-    fn a_name_of_two_excluded_ids_is_left_to_the_check() {
+    fn a_name_that_two_excluded_ids_share_changes_nothing() {
         let index: Index = (0u8..100).map(|byte| [byte; 32]).collect();
         let total = index.fingerprint();
         let mut working = Working::new(index, total);

@@ -12,9 +12,9 @@ use crate::reconcile::wire::{MAX_IDS, Message};
 #[derive(Debug)]
 pub(crate) struct Delivery {
     missing: vec::IntoIter<Id>,
-    /// Whether this side has sent the peer all of `missing`, or need not.
+    /// Whether this side has sent the peer all of `missing`, or does not have to send them.
     named: bool,
-    /// Whether the peer has sent all ids that this side lacks, or need not.
+    /// Whether the peer has sent all ids that this side lacks, or does not have to send them.
     told: bool,
     /// The last id that the peer sent.
     told_last: Option<Id>,

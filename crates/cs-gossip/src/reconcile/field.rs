@@ -112,7 +112,7 @@ impl Field {
         self.reduce(x)
     }
 
-    /// The inverse, `a^(2^b - 2)`. That of zero is zero.
+    /// The inverse, `a^(2^b - 2)`. For zero, the result is zero.
     pub(crate) const fn invert(self, a: u32) -> u32 {
         let mut power = self.square(a);
         let mut result = power;
@@ -151,7 +151,7 @@ impl Field {
         }
     }
 
-    /// `sums[i] += scale * terms[i]`, as far as both reach.
+    /// `sums[i] += scale * terms[i]`, up to the length of the shorter slice.
     pub(crate) fn add_scaled(self, sums: &mut [u32], scale: u32, terms: &[u32]) {
         match self.backend {
             #[cfg(target_arch = "x86_64")]
@@ -251,7 +251,7 @@ mod tests {
 
         /// Every backend of this processor gives the results of the scalar code, at every length.
         #[test]
-        fn carry_less_instructions_agree_with_the_scalar_twin(
+        fn carry_less_instructions_agree_with_the_scalar_code(
             bits in MIN_BITS..=MAX_BITS,
             mut sums in proptest::collection::vec(any::<u32>(), 0..40),
             mut terms in proptest::collection::vec(any::<u32>(), 0..40),

@@ -3,7 +3,7 @@
 /// The sum of a hash of each id in a set, modulo 2^64 in four lanes (REC-2).
 ///
 /// Equal sets have equal fingerprints. An attacker that creates very many ids can find different
-/// sets with equal ones (Wagner's generalised birthday). A session with
+/// sets with equal fingerprints (Wagner's generalised birthday). A session with
 /// [`Config::verify`](crate::reconcile::Config) uses a salt that nobody could know in advance.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Fingerprint {

@@ -18,8 +18,8 @@ const LEAF_MAX: usize = 256;
 const LEAF_MIN: usize = 64;
 /// Maximum number of sketches that one leaf caches, each of at most 384 bytes.
 const CACHED: usize = 6;
-/// The depths to which leaves are sketched. They include a little more than requested, for the next
-/// request.
+/// The numbers of syndromes that a leaf caches. A request is rounded up to one of them, so the
+/// cache can also serve the next request.
 const DEPTHS: [usize; 4] = [8, 32, 64, 96];
 /// Maximum number of the newest ids that are remembered with their times.
 const RECENT_MAX: usize = 16_384;
@@ -98,13 +98,13 @@ struct Recent {
 ///
 /// **Time.** Insertion, removal and look-up cost one hash, a binary search and a move within one
 /// leaf. The first session that uses a certain number of partitions and width computes sketches for
-/// all ids. Later ones only cost as much as the difference, since unchanged leaves cache their
-/// sketches.
+/// all ids. The cost of later sessions depends only on the difference, since unchanged leaves cache
+/// their sketches.
 ///
 /// **Memory.** Each id takes about 60 bytes, or 70 with cached sketches. A clone only adds a
-/// reference. A [`Session`](crate::reconcile::Session) uses one as its snapshot while the original
-/// changes. The first write after a clone copies one leaf and the list of leaves, which has 60
-/// bytes for about 170 ids.
+/// reference. A [`Session`](crate::reconcile::Session) uses a clone as its snapshot while the
+/// original changes. The first write after a clone copies one leaf and the list of leaves, which
+/// has 60 bytes for about 170 ids.
 #[derive(Clone, Debug)]
 pub struct Index {
     /// Ascending by hash, without empty ones. Every element of a slot is below the `first` of the
@@ -433,7 +433,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(64))]
         /// REC-2 and REC-7
         #[test]
-        fn it_is_a_set_whose_sums_and_sketches_depend_on_its_members_alone(
+        fn an_index_is_a_set_whose_fingerprint_and_sketches_depend_only_on_its_ids(
             steps in steps(), level in 0u8..4, depth in 1usize..40,
         ) {
             let (mut index, mut model) = (Index::new(), BTreeSet::new());
@@ -466,7 +466,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_set_can_be_taken_apart_in_any_order() {
+    fn the_ids_of_a_large_set_can_be_removed_in_any_order() {
         let mut index: Index = (0..5000).map(id).collect();
         for number in (0..5000).step_by(2).chain((1..5000).step_by(2)) {
             assert!(index.contains(&id(number)));
@@ -477,7 +477,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_sketch_costs_only_what_changed() {
+    fn a_second_sketch_computes_only_the_changes() {
         let mut index: Index = (0..20_000).map(id).collect();
         let cut = Cut { level: 3, bits: 24, last: false };
         let cost = |index: &Index| (0..8).map(|part| index.sketch(cut, part, 30).1).sum::<u64>();

@@ -7,6 +7,11 @@
 //! continue on a new one with [`Session::resume`]. If a session takes too long, drop it.
 //! Differences are reported at the end, so the next session starts from the beginning.
 //!
+//! The responder sends *syndromes*: sums of powers of the hashes of its ids. The initiator
+//! subtracts its own syndromes, and decodes the hashes that only one side has. This needs as many
+//! syndromes as there are differences. So both sets are divided into *partitions* with few
+//! differences each. A *sketch* is the syndromes of consecutive partitions.
+//!
 //! ```
 //! use cs_gossip::reconcile::{Config, Index, Output, Session};
 //!

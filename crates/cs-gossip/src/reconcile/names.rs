@@ -121,7 +121,7 @@ mod tests {
     proptest! {
         /// REC-9
         #[test]
-        fn names_are_read_again_at_about_the_information_bound(
+        fn names_decode_unchanged_and_take_about_the_theoretical_minimum(
             set in btree_set((0u64..1 << 17, 0u64..3), 0..60),
         ) {
             let list: Vec<Name> = set.into_iter().map(|(bucket, place)| Name { bucket, place }).collect();

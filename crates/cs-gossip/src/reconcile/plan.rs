@@ -2,11 +2,11 @@
 //! bytes (REC-5).
 //!
 //! Sketches are cheap if few ids differ, and Bloom filters if many do. The plan uses partitions of
-//! about 24 differences, and the narrowest short ids that pay off.
+//! about 24 differences, and the narrowest short ids that save bytes.
 //!
-//! The sides change roles in two cases. In the first, no filter pays off, and the other side lacks
-//! many more ids than the sketching side does. In the second, filters pay off, and the set of the
-//! sketching side is much smaller.
+//! The sides change roles in two cases. In the first, no filter saves bytes, and the other side
+//! lacks many more ids than the sketching side does. In the second, filters save bytes, and the set
+//! of the sketching side is much smaller.
 
 use crate::reconcile::bloom;
 use crate::reconcile::element::{Cut, Estimator};
@@ -16,8 +16,8 @@ use crate::reconcile::wire::{MAX_DEPTH, MAX_LEVEL, opening_bits};
 
 /// Mean number of differences in a partition. A larger one takes more computation and fewer bytes.
 const PARTITION_MEAN: f64 = 24.0;
-/// Below this number of differences, computation does not matter, and partitions are twice as
-/// large.
+/// Below this number of differences, computation does not matter, and partitions are a third
+/// larger.
 const FEW: f64 = 400.0;
 /// The narrowest short ids that are considered.
 const MIN_BITS: u8 = 10;
@@ -29,10 +29,11 @@ const COLLISION_COST: f64 = 9.0;
 const FIRST_COLLISION_COST: f64 = 30.0;
 /// In quick mode, the share of sessions that may need another round trip because of a collision.
 const QUICK_COLLISIONS: f64 = 0.04;
-/// The least number of bytes that a change of roles must save: another estimate, and a turn.
+/// The least number of bytes that a change of roles must save. The change costs another estimate
+/// and a round trip.
 const SWAP_COST: f64 = 60.0;
-/// If a set is this many times smaller than the other one, and not tiny, its own side should send
-/// the first filter.
+/// With filters, the sides change roles if the other set is this many times larger than the local
+/// one. Tiny local sets are excepted.
 const LOPSIDED: u64 = 4;
 const TINY: u64 = 512;
 /// The least number of bytes that a filter must save in addition to its size.
@@ -70,7 +71,7 @@ impl Difference {
     }
 }
 
-/// What the sketching side does in one phase.
+/// The filters and sketches that the sketching side uses in one phase.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Plan {
     /// The density of the sketching side's filter; 0 for none.
@@ -150,7 +151,7 @@ impl Plan {
     }
 }
 
-/// The sketches for the ids that filters leave.
+/// The sketches for the ids that remain after the filters.
 #[derive(Clone, Copy, Debug)]
 struct Sketches {
     cut: Cut,
@@ -167,7 +168,7 @@ impl Sketches {
         let others = (common + expected) / f64::from(1u32 << level);
         // Bits of the bucket and place of one name (REC-9).
         let name = ((common + left.here) / left.here.max(1.0)).max(1.0).log2() + 3.0;
-        // Syndromes for each difference, until the end.
+        // The number of syndromes for each difference, including those that are requested later.
         let overhead = match mode {
             Mode::Fewest => 1.15,
             Mode::Quick => f64::from(depth) * f64::from(1u32 << level) / expected,
@@ -194,23 +195,24 @@ impl Sketches {
     }
 }
 
-/// The number of syndromes that are sent first. Too few cost a turn, and too many cost bytes. To
-/// save bytes, this is below the expected number.
+/// The number of syndromes that are sent first. Too few cost a round trip, and too many cost bytes.
+/// To save bytes, this is below the expected number.
 fn depth_for(mode: Mode, left: Difference, level: u8, filtered: bool) -> u8 {
     let mean = left.both().max(1.0) / f64::from(1u32 << level);
     let depth = match (mode, filtered) {
         (Mode::Fewest, true) => 0.9 * mean,
-        // With fewer partitions, less is wasted if the estimate was too high. Sizes alone are
-        // exact.
+        // With fewer partitions, less is wasted if the estimate was too high. If one set contains
+        // the other, the sizes give the exact difference.
         (Mode::Fewest, false) => {
             let start = if left.is_one_sided() { 1.2 } else { 0.9 };
             (start - 0.1 * f64::from(level.min(3))) * mean
         }
-        // There is only time for one extension. With few partitions it must be enough, even if the
-        // estimate was half of the truth.
+        // Quick mode allows only one request for more syndromes. With few partitions it must be
+        // enough, even if the estimate was half of the truth.
         (Mode::Quick, false) if left.is_one_sided() => mean + 0.7 * mean.sqrt() + 2.0,
         (Mode::Quick, false) => 1.08 * mean + mean.sqrt() + 2.0,
-        // After filters the difference is known well, but there is no turn left.
+        // After filters the difference is known well, but there is no round trip left to request
+        // more.
         (Mode::Quick, true) => 1.1 * mean + 4.5 * mean.sqrt() + 3.0,
     };
     depth.ceil().clamp(4.0, f64::from(MAX_DEPTH)) as u8
@@ -248,14 +250,14 @@ mod tests {
     }
 
     #[test]
-    fn short_ids_are_as_wide_as_the_partition_is_large() {
+    fn larger_partitions_get_wider_short_ids() {
         let bits = [(1_000, 50.0), (100_000, 500.0), (100_000, 50.0), (10_000_000, 50.0)];
         let bits = bits.map(|(size, each)| plan(size, each, each).cut.bits);
         assert!(bits.is_sorted() && bits[0] < 20 && bits[3] > 26, "{bits:?}");
     }
 
     #[test]
-    fn a_middling_difference_takes_partitions_of_about_twenty_four() {
+    fn a_medium_difference_takes_partitions_of_about_24_differences() {
         let plan = plan(100_000, 500.0, 500.0);
         assert_eq!((plan.own_filter, plan.their_filter, plan.cut.level), (0, 0, 5));
         assert!((16..=32).contains(&plan.depth), "{plan:?}");
@@ -263,7 +265,7 @@ mod tests {
 
     /// REC-6
     #[test]
-    fn half_of_the_set_takes_filters_both_ways() {
+    fn both_sides_send_filters_if_half_of_the_set_differs() {
         let plan = plan(100_000, 25_000.0, 25_000.0);
         assert!(plan.own_filter > 0 && plan.their_filter > 0, "{plan:?}");
     }
@@ -281,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn the_estimate_never_leaves_what_the_sizes_allow() {
+    fn the_estimated_difference_never_exceeds_the_sizes_of_the_sets() {
         let estimate = |theirs: &[u16]| Difference::estimate(10, 3, &Estimator::default(), theirs);
         for difference in [estimate(&[0x5555; 4]), estimate(&[0; 4])] {
             assert!(difference.here >= 0.0 && difference.here <= 10.0, "{difference:?}");

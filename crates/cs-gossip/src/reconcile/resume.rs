@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use crate::reconcile::session::PeerFault;
 use crate::reconcile::wire::Message;
 
-/// Maximum bytes of sent messages that are remembered: several turns, unless there are large
-/// filters.
+/// Maximum bytes of sent messages that are remembered: enough for several round trips, unless there
+/// are large filters.
 const JOURNAL_BYTES: usize = 256 * 1024;
 
 /// The newest sent messages, and the point from which they are sent again.
@@ -18,7 +18,7 @@ pub(crate) struct Journal {
     forgotten: u64,
     /// The number of received messages, which must be sent to the peer.
     greeting: Option<u64>,
-    /// Whether the peer's number has not arrived yet.
+    /// Whether the peer's Resume message has not arrived yet.
     waiting: bool,
     /// The next message to send again, counted from the first of the session.
     again: Option<u64>,
@@ -56,7 +56,7 @@ impl Journal {
     }
 
     /// Returns the next message to send again, or `None` after the last one. `Some(None)` means to
-    /// wait for the peer's number first.
+    /// wait for the peer's Resume message first.
     pub(crate) fn poll(&mut self) -> Option<Option<Vec<u8>>> {
         if let Some(taken) = self.greeting.take() {
             return Some(Some(Message::Resume { taken }.to_bytes()));

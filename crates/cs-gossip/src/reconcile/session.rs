@@ -16,12 +16,12 @@ const SALT_CONTEXT: &str = "CosmicSyncCore 2026 cs-gossip reconcile salt";
 /// Whether a session saves bytes or round trips.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Mode {
-    /// Saves bytes: 10 if nothing differs, and 25 if one id does. Above a hundred differences, this
-    /// is two to five times the theoretical minimum. Takes 2 to 20 round trips, and rarely 30.
+    /// Saves bytes, and takes more round trips. Above a hundred differences, a session takes two to
+    /// five times the theoretical minimum of bytes. The crate's README has the figures.
     #[default]
     Fewest,
     /// Saves round trips: at most three, except for a few sessions in a hundred whose short ids
-    /// collide. Takes one and a half to two times as many bytes.
+    /// collide. Takes more bytes.
     Quick,
 }
 
@@ -94,15 +94,15 @@ pub struct Counters {
     pub messages_received: u64,
     /// Bytes received.
     pub bytes_received: u64,
-    /// Rounds with other hashes. This is 0 unless ids collide, by chance or because somebody
-    /// prepared them.
+    /// How often the search began again with new hashes. This is 0 unless ids collide, by chance or
+    /// because somebody prepared them.
     pub rounds: u8,
 }
 
 /// One reconciliation with one peer.
 ///
-/// It uses a snapshot of the index, which costs one reference. The next session finds ids that are
-/// added or removed meanwhile.
+/// It uses a snapshot of the index, which shares its memory with the index. The next session finds
+/// ids that are added or removed meanwhile.
 ///
 /// A hostile peer can cause at most these costs (REC-14):
 ///
@@ -150,7 +150,8 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    /// Begins a round with hashes that nobody could prepare for. Costs a pass over the set.
+    /// Begins a round with hashes that an attacker could not know in advance. Costs a pass over the
+    /// set.
     pub(crate) fn enter_round(&mut self, round: u8, salt: [u8; 8]) {
         let index = Index::keyed(round_key(salt, round), self.index.iter().copied());
         let total = index.fingerprint();
@@ -164,11 +165,11 @@ impl Shared {
     }
 }
 
-/// What follows a message.
+/// The next step after a message was handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
     Continue,
-    /// The sides change roles. This one decodes from now on.
+    /// The sides change roles. This side decodes from now on.
     Swap,
     /// Both sides know the difference.
     Agreed,
@@ -232,11 +233,11 @@ impl Session {
         }
     }
 
-    /// Handles a message of the peer. `index` is the current one, so that ids that have arrived
-    /// since are not reported as missing.
+    /// Handles a message of the peer. `index` is the current set, not the snapshot. So ids that
+    /// arrived during the session are not reported as missing.
     ///
     /// # Errors
-    /// [`PeerFault`]. The session has not changed, but can hardly continue. Drop it.
+    /// [`PeerFault`]. The session has not changed, but is unlikely to finish. Drop it.
     pub fn handle_input(&mut self, index: &Index, bytes: &[u8]) -> Result<(), PeerFault> {
         let message = Message::from_bytes(bytes)?;
         if let Message::Resume { taken } = message {

@@ -251,7 +251,7 @@ mod tests {
         }
 
         #[test]
-        fn any_syndromes_either_decode_to_themselves_or_not_at_all(
+        fn decoded_elements_always_have_the_given_syndromes(
             bits in 8u8..=32, syndromes in proptest::collection::vec(any::<u32>(), 1..20),
             spare in prop_oneof![Just(Spare::One), Just(Spare::None)],
         ) {
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn neighbouring_elements_are_told_apart() {
+    fn consecutive_elements_are_decoded() {
         let (field, set) = (Field::new(8), (1..=24).collect::<Vec<u32>>());
         assert_eq!(decode(field, &sketch(field, set.clone(), 25), Spare::One), Some(set));
     }

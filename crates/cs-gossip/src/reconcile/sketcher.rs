@@ -28,7 +28,7 @@ pub(crate) struct Sketcher {
     job: Option<Job>,
     /// Sent partitions without an answer, oldest first.
     unanswered: VecDeque<Sent>,
-    /// The digest in the greeting. An initiator that lacks nothing refers to it by Settled.
+    /// The digest in the greeting. The message Settled asks to compare with this digest.
     greeting: [u8; 8],
     /// Whether only recent ids are compared.
     recent: bool,
@@ -46,8 +46,8 @@ enum Phase {
         depth: u8,
         checks: u8,
     },
-    /// This side's filter is being sent, and the peer's is arriving, with this slice next. The
-    /// plan's sketches follow. Both sizes are those from before.
+    /// This side sends its filter, and receives the peer's filter slice by slice. The sketches of
+    /// the plan follow. Both sizes are from before the filters were applied.
     Filtering {
         plan: Plan,
         next_slice: u32,
@@ -206,7 +206,8 @@ impl Sketcher {
         let ours = shared.working.estimator();
         let difference = Difference::estimate(here, there, &ours, &estimate.estimator);
         let plan = Plan::choose(shared.mode, here, difference);
-        // Only once, between whole sets, and if it saves more than a turn.
+        // Roles change at most once, after the first estimate of a round, and never while only
+        // recent ids are compared.
         let may_swap = !self.swapped && !self.recent && self.estimates == 1;
         if may_swap && plan.prefers_to_decode(here, there, difference) {
             let salt = (shared.round > 0).then_some(shared.salt);

@@ -34,10 +34,11 @@ pub const MAX_SYNDROMES: usize = 8 * 1024;
 pub const MAX_NAMES: usize = MAX_PARTS * MAX_DEPTH as usize;
 /// Maximum bytes of a slice of a Bloom filter.
 pub const MAX_SLICE: usize = 32 * 1024;
-/// A filter has at most `2^MAX_FILTER_LEVEL` slices. This is 32 GiB, and none of it is stored.
+/// A filter has at most `2^MAX_FILTER_LEVEL` slices. This is 32 GiB, but the receiver applies each
+/// slice without storing it.
 pub const MAX_FILTER_LEVEL: u8 = 20;
-/// Maximum density of a Bloom filter, in quarters of a bit for each element. Above it, the ids
-/// themselves cost as little.
+/// Maximum density of a Bloom filter, in quarters of a bit for each element. A denser filter would
+/// cost as much as the short ids themselves.
 pub const MAX_DENSITY: u8 = 128;
 /// Maximum number of hash functions of a Bloom filter: the best number for the highest density.
 pub const MAX_FILTER_HASHES: u8 = 23;
@@ -69,15 +70,15 @@ pub enum Message {
     Filter(Filter),
     /// Syndromes of consecutive partitions (REC-7).
     Sketch(Sketch),
-    /// All partitions of the oldest sketch or extension without an answer are decoded (REC-9).
+    /// All partitions of the oldest unanswered Sketch or Extra are decoded (REC-9).
     Answer {
         /// The ids that only the responder has.
         names: Names,
     },
     /// Some partitions are not decoded (REC-8).
     Partly {
-        /// The number of further syndromes for each of them, at most [`MAX_MORE`]. With 0, the
-        /// initiator gives these partitions up.
+        /// The number of further syndromes for each undecoded partition, at most [`MAX_MORE`]. With
+        /// 0, the initiator stops trying to decode these partitions.
         more: u8,
         /// Whether each partition is decoded, in the order in which they were sent. At least one is
         /// not.
@@ -103,7 +104,8 @@ pub enum Message {
         /// The first eight bytes of the hash of their fingerprint (REC-2).
         sum: [u8; 8],
         /// Whether only five bytes are sent, after at most four syndromes. A wrong result then has
-        /// a chance of 2^-50, and otherwise of 2^-64. The next session finds it.
+        /// a chance of 2^-50, and otherwise of 2^-64. The next session finds a difference that was
+        /// missed.
         short: bool,
     },
     /// The digests differ, so the search continues (REC-10).
@@ -161,7 +163,7 @@ pub struct Estimate {
     pub round: u8,
     /// The initiator's salt, if the round is not 0.
     pub salt: Option<[u8; 8]>,
-    /// The number of undecided ids of the sender.
+    /// The number of the sender's ids, without those that the receiver is known to lack.
     pub count: u64,
     /// The sender's estimator, with [`estimator_words`] words. Empty if the sizes are enough.
     pub estimator: Vec<u16>,
@@ -181,7 +183,8 @@ pub struct Filter {
     pub reply: u8,
     /// The salt for the positions.
     pub salt: [u8; 8],
-    /// The bits. If there are none, but hash functions, the sender has no id in this slice.
+    /// The bits of the slice. No bits with `hashes` above 0 mean that the sender has no id in this
+    /// slice.
     pub bits: Vec<u8>,
 }
 

@@ -1,5 +1,5 @@
-//! The set of one side during a session: a snapshot, without the ids that the peer was found to
-//! lack.
+//! The set of one side during a session. An id is *excluded* once the peer was found to lack it.
+//! All other ids of the snapshot are *undecided*.
 
 use core::ops::{Range, RangeInclusive};
 use std::collections::BTreeSet;
@@ -15,7 +15,7 @@ use crate::reconcile::wire::{Filter, MAX_FILTER_LEVEL, MAX_SLICE};
 const ROUND_CONTEXT: &str = "CosmicSyncCore 2026 cs-gossip reconcile round";
 
 /// Multiplications that a session may cause: a number for each own id, plus a fixed number
-/// (REC-14). The fixed part takes 0.1 s, or 1 s without carry-less instructions.
+/// (REC-14).
 const WORK_EACH: u64 = 4096;
 const WORK_FREE: u64 = 1 << 26;
 
@@ -28,9 +28,9 @@ pub(crate) struct Working {
     total: Fingerprint,
     /// The ids that the peer lacks, as far as is known.
     excluded: BTreeSet<Element>,
-    /// The excluded ids from before this attempt, to return to if a check fails. A sketch may have
-    /// been wrong about them, so they are also in filters. Otherwise both sides could report a
-    /// common id as missing.
+    /// The ids that were excluded before this attempt. They are restored if a check fails. A sketch
+    /// may have been wrong about them, so they are also in filters. Otherwise both sides could
+    /// report a common id as missing.
     kept: BTreeSet<Element>,
     work: u64,
 }
@@ -255,7 +255,8 @@ fn within(elements: &BTreeSet<Element>, range: RangeInclusive<u64>) -> impl Iter
     elements.range(Element { hash: low, id: [0; 32] }..=Element { hash: high, id: [0xff; 32] })
 }
 
-/// Finds nearly all elements that are in none of the buckets, by the last bits of their hash.
+/// Returns a fast test on the last bits of a hash. It passes all elements in `buckets`, and rejects
+/// most others.
 fn near(cut: Cut, shift: u8, buckets: &[u64]) -> impl Fn(u32) -> bool {
     let mask = (1u64 << cut.bits.saturating_sub(shift).min(10)) - 1;
     let mut marks = [0u64; 16];

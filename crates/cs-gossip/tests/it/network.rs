@@ -139,7 +139,7 @@ impl Network {
         }
     }
 
-    /// Sends bytes to every neighbour that the machine did not produce.
+    /// Sends `bytes` to every neighbour of a node, bypassing the node's machine.
     pub(crate) fn say_all(&mut self, place: usize, bytes: &[u8]) {
         let neighbours: Vec<NodeId> = self.nodes[place].gossip.neighbours().collect();
         for peer in neighbours {
@@ -154,7 +154,7 @@ impl Network {
         honest.filter(|at| self.nodes[*at].gossip.neighbours().any(|peer| peer == id)).collect()
     }
 
-    /// The number of running nodes that received it, without the publisher.
+    /// The number of running nodes that received a broadcast, without the publisher.
     pub(crate) fn reached(&self, id: &MessageId) -> usize {
         self.nodes.iter().filter(|node| node.alive && node.delivered.contains_key(id)).count()
     }

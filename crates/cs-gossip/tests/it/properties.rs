@@ -64,7 +64,7 @@ proptest! {
     }
 
     #[test]
-    fn decoding_and_encoding_any_bytes_gives_them_back(bytes in vec(any::<u8>(), 0..200), kind in 0u8..0x60) {
+    fn accepted_bytes_encode_to_the_same_bytes(bytes in vec(any::<u8>(), 0..200), kind in 0u8..0x60) {
         let bytes = [vec![kind], bytes].concat();
         if let Ok(message) = wire::Message::from_bytes(&bytes) {
             prop_assert_eq!(message.to_bytes(), bytes);

@@ -114,7 +114,7 @@ fn equal_sets_cost_ten_bytes_whatever_their_size() {
 
 /// REC-4
 #[test]
-fn one_difference_costs_two_turns_and_twenty_five_bytes() {
+fn one_difference_costs_two_round_trips_and_25_bytes() {
     for (ours, theirs) in [(1, 0), (0, 1)] {
         let (ours, theirs) = sides(20_000, ours, theirs);
         let outcome = assert_exact(LEAN, &ours, &theirs, 2);
@@ -126,7 +126,7 @@ fn one_difference_costs_two_turns_and_twenty_five_bytes() {
 
 /// REC-5, REC-6 and REC-7
 #[test]
-fn bytes_follow_the_difference() {
+fn traffic_grows_with_the_difference() {
     for (shared, ours, theirs, limit) in [
         (20_000, 5, 5, 180),
         (20_000, 50, 50, 600),
@@ -157,7 +157,7 @@ fn bytes_follow_the_difference() {
 
 /// REC-5
 #[test]
-fn quick_sessions_take_three_turns() {
+fn quick_sessions_take_three_round_trips() {
     for (shared, ours, theirs) in [
         (20_000, 0, 0),
         (20_000, 1, 0),
@@ -179,7 +179,8 @@ fn quick_sessions_take_three_turns() {
     }
 }
 
-/// REC-10 and REC-11: changed sums cost rounds until everything is listed, and nothing else.
+/// REC-10 and REC-11: altered digests cause new rounds until all hashes are listed. The result is
+/// still exact.
 #[test]
 fn a_session_whose_checks_all_fail_ends_with_a_list_and_is_exact() {
     let (ours, theirs) = sides(6000, 40, 25);
@@ -225,7 +226,8 @@ fn a_partition_that_never_decodes_is_left_to_another_try() {
     assert_eq!((outcome.initiator.missing.len(), outcome.responder.missing.len()), (60, 60));
 }
 
-/// REC-10: some of the very short ids collide. A second sketch of other bits finds what this hid.
+/// REC-10: some of the very short ids collide. A second sketch of other bits finds the differences
+/// that the collisions hid.
 #[test]
 fn a_second_sketch_finds_what_collisions_hid() {
     let (ours, theirs) = sides(20_000, 500, 500);
@@ -245,7 +247,7 @@ fn a_second_sketch_finds_what_collisions_hid() {
 
 /// REC-13: a difference among recent ids costs as little as in a small set.
 #[test]
-fn a_recent_difference_costs_less_than_one_anywhere() {
+fn a_difference_in_recent_ids_costs_less_than_one_in_older_ids() {
     let build = |own: std::ops::Range<u32>| {
         let mut index: Index = ids(0..20_000).collect();
         ids(20_000..20_200).chain(ids(own)).for_each(|id| assert!(index.insert_at(id, 50)));

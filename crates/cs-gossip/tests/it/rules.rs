@@ -112,7 +112,7 @@ impl Bench {
     }
 }
 
-/// The number of a tree that was built for the third time.
+/// The number of the third tree.
 const TREE: u64 = 3 << 32 | 77;
 
 fn broadcast(lane: Lane, payload: &[u8]) -> Broadcast {
@@ -146,7 +146,7 @@ fn unknown_kinds_and_version_zero_are_refused() {
 
 /// GOS-2
 #[test]
-fn a_full_node_refuses_low_asks_and_makes_room_for_high_ones() {
+fn a_full_node_refuses_requests_of_low_priority_and_grants_those_of_high_priority() {
     let mut bench = Bench::with_neighbours(Config::default(), 9);
     bench.up(10);
     bench.hear(10, &Message::Neighbour { version: VERSION, ask: Ask::Low }).unwrap();
@@ -239,7 +239,7 @@ fn a_silent_neighbour_is_dropped_unless_another_reports_it_alive() {
 
 /// GOS-6
 #[test]
-fn a_helper_pings_once_and_reports_the_answer() {
+fn a_node_that_receives_ping_for_pings_once_and_reports_the_answer() {
     let mut bench = Bench::with_neighbours(Config::default(), 3);
     bench.hear(1, &Message::PingFor { target: node_id(2) }).unwrap();
     bench.hear(1, &Message::PingFor { target: node_id(2) }).unwrap();
@@ -333,9 +333,9 @@ fn a_peer_that_reads_nothing_costs_no_more_than_its_queue() {
     assert_eq!(bench.said_to(1).len(), 201);
 }
 
-/// GOS-15: a parent that reports this is replaced.
+/// GOS-15: a parent that sends Slow is replaced.
 #[test]
-fn a_node_that_gets_slow_asks_another_neighbour_to_push() {
+fn a_parent_that_sends_slow_is_replaced() {
     let mut bench = Bench::with_neighbours(Config::default(), 3);
     bench.plant(4, &[3]);
     bench.hear(2, &Message::Survey(Word { number: TREE, depth: 4, below: false, pace: 4 })).unwrap();
@@ -392,7 +392,7 @@ fn a_transfer_continues_with_another_holder() {
 
 /// GOS-19
 #[test]
-fn a_payload_above_the_limit_of_a_receiver_is_refused_by_name_once() {
+fn too_large_is_sent_once_to_a_neighbour_with_oversized_payloads() {
     let mut bench = Bench::with_neighbours(Config { payload_bytes: 100_000, ..Config::default() }, 2);
     for nonce in 0..3 {
         let message = Broadcast { nonce, ..broadcast(Lane::Bulk, &[9; 200_000]) };
@@ -592,7 +592,7 @@ fn normal_broadcasts_take_the_tree_and_other_neighbours_get_announcements() {
 
 /// GOS-11 and GOS-12
 #[test]
-fn a_link_on_which_a_payload_was_asked_for_carries_others_for_three_seconds() {
+fn a_graft_makes_a_link_push_payloads_for_three_seconds() {
     let mut bench = Bench::with_neighbours(Config::default(), 3);
     bench.plant(0, &[]);
     let pushed_after = |bench: &mut Bench, span| {

@@ -103,7 +103,7 @@ fn urgent_messages_take_the_shortest_way() {
 
 /// GOS-9
 #[test]
-fn bulk_is_pulled_once_by_each() {
+fn each_node_pulls_a_bulk_payload_once() {
     let mut network = network(100, 13);
     let before = copies(&network);
     let ids = publish_some(&mut network, 10, Lane::Bulk, 50_000);
