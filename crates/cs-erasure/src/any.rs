@@ -44,9 +44,12 @@ impl AnyCode {
         }))
     }
 
-    /// Proposes a code for `nodes` with one shard each. Up to 2 nodes, it is 2 copies. It has 2 + 1
-    /// shards from 3 nodes on, and 4 + 2 from 6 on. From 12 on it is the proposal of
-    /// [`Lrc::for_nodes`].
+    /// Proposes a code for `nodes` with one shard each.
+    ///
+    /// - Up to 2 nodes: 2 copies.
+    /// - 3 to 5 nodes: 2 data shards and 1 parity shard.
+    /// - 6 to 11 nodes: 4 data shards and 2 parity shards.
+    /// - 12 or more nodes: the code of [`Lrc::for_nodes`].
     pub fn for_nodes(nodes: usize) -> Self {
         let code = match nodes {
             0..3 => Self::new(1, 0, 1),

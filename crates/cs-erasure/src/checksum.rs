@@ -1,8 +1,8 @@
 use crate::code::Code;
 use crate::fault::Refused;
 
-/// A key for checksums of shards (ERA-5). Readers and writers know it, and the machines that store
-/// shards do not, so these cannot forge a checksum.
+/// A key for checksums of shards (ERA-5). Readers and writers know the key. The machines that store
+/// shards do not, so they cannot forge a checksum.
 ///
 /// The checksum is keyed BLAKE3 over the shard's number (eight bytes, little-endian) and its bytes.
 /// The number keeps anybody from swapping two valid shards.
@@ -33,7 +33,7 @@ impl ShardKey {
         Checksum(*hasher.finalize().as_bytes())
     }
 
-    /// Whether a shard has this checksum. The time does not depend on how much of it is right.
+    /// Whether a shard has this checksum. The comparison takes constant time.
     pub fn is_right(&self, index: usize, shard: &[u8], checksum: &Checksum) -> bool {
         blake3::Hash::from_bytes(self.checksum(index, shard).0) == blake3::Hash::from_bytes(checksum.0)
     }

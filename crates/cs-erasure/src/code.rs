@@ -10,16 +10,27 @@ use crate::{MAX_SHARDS, linear, matrix, transform};
 /// Bytes of each shard that [`Code::verify`] computes at a time.
 const VERIFY_STRIP: usize = 4096;
 
-/// A Reed-Solomon code with `k` data shards and `m` parity shards. Any `k` of them give all others
-/// back. The data shards contain the data unchanged.
+/// A Reed-Solomon code with `k` data shards and `m` parity shards. Any `k` of them are enough to
+/// rebuild the others. The data shards contain the data unchanged.
 ///
-/// Shards are numbered from 0, data first. All shards of a stripe have the same length, which must
-/// be even if there are more than 256. Byte `i` of the parity only depends on byte `i` of the data
-/// (or on its pair of bytes, for more than 256 shards). So a shard can be coded in pieces.
+/// Shards are numbered from 0, data first. A *stripe* is `k + m` shards that are coded together.
+/// They have the same length, which must be even if there are more than 256 shards. Byte `i` of the
+/// parity only depends on byte `i` of the data (or on its pair of bytes, for more than 256 shards).
+/// So a shard can be coded in pieces.
 ///
-/// A `Code` is immutable, so use one for all objects with the same numbers of shards. The rules
-/// ERA-1 to ERA-3, ERA-7 and ERA-8 define the parity bytes, so later versions of this crate can
-/// read them.
+/// A `Code` is immutable, so use the same value for all objects with the same numbers of shards.
+/// The rules ERA-1 to ERA-3, ERA-7 and ERA-8 define the parity bytes, so later versions of this
+/// crate can read them.
+///
+/// ```
+/// let code = cs_erasure::Code::new(2, 1).unwrap();
+/// let mut parity = [[0; 4]];
+/// code.encode(&[*b"left", *b"over"], &mut parity).unwrap();
+///
+/// let mut shards = [[0; 4], *b"over", parity[0]]; // shard 0 is lost
+/// code.reconstruct(&mut shards, &[false, true, true]).unwrap();
+/// assert_eq!(&shards[0], b"left");
+/// ```
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Code {
     shape: Shape,
@@ -230,8 +241,8 @@ impl Code {
     /// ascending.
     ///
     /// `sound(index, bytes)` usually compares a stored keyed checksum. It is called for each
-    /// present shard, and then for each rebuilt one. If a rebuilt one fails, a checksum or another
-    /// input was wrong, and the result is [`Refused::Unsound`].
+    /// present shard, and then for each rebuilt one. If a rebuilt shard fails the check, a checksum
+    /// or another input was wrong, and the result is [`Refused::Unsound`].
     pub fn reconstruct_checked<S: AsRef<[u8]> + AsMut<[u8]>>(
         &self,
         shards: &mut [S],
@@ -258,8 +269,8 @@ impl Code {
     }
 
     /// Makes a plan to rebuild the shards `wanted` from those `available`. It can be used for all
-    /// stripes with the same losses. Both lists may be in any order, and no shard may be in them
-    /// twice. See [`Repair`].
+    /// stripes with the same losses. Both lists may be in any order, and each shard may appear only
+    /// once in both together. See [`Repair`].
     pub fn repair(&self, available: &[usize], wanted: &[usize]) -> Result<Repair, Refused> {
         Repair::plan(self, available, wanted)
     }

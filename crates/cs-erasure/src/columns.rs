@@ -1,4 +1,5 @@
-//! Divides shards of any length into whole blocks.
+//! Divides shards of any length into whole blocks. A *column* is one byte position in all shards,
+//! and a *strip* is a range of columns.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -8,17 +9,17 @@ use crate::kernel::{BLOCK, Line};
 /// From this number of columns on, it is faster to begin at the start of a cache line.
 const LONG: usize = 8192;
 
-/// Strips of up to `width` columns, a multiple of [`BLOCK`], which cover `len >= BLOCK` columns. If
-/// `len` is not a whole number of blocks, the last strip overlaps the one before, so nothing is
-/// copied. For long targets the first strip overlaps as well, so that writes in between are aligned
-/// to cache lines.
+/// Divides `len >= BLOCK` columns into strips of up to `width` columns. `width` is a multiple of
+/// [`BLOCK`]. If `len` is not a whole number of blocks, the last strip overlaps the one before, so
+/// nothing is copied. For long targets the first strip overlaps as well, so that writes in between
+/// are aligned to cache lines.
 pub(crate) fn strips(
     targets: &[&mut [u8]],
     len: usize,
     width: usize,
 ) -> impl Iterator<Item = (usize, usize)> + use<> {
     let target = targets.iter().find(|target| len >= LONG && !target.is_empty());
-    // A result above a block means that the address is unknown.
+    // `align_offset` may return `usize::MAX`. The remainder keeps the result below a block.
     let lead = target.map_or(0, |target| target.as_ptr().align_offset(BLOCK)) % BLOCK;
     let whole = len - (len - lead) % BLOCK;
     let first = (lead > 0).then_some((0, BLOCK));

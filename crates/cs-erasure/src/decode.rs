@@ -144,7 +144,7 @@ fn blocks(shape: Shape) -> usize {
     1 + shape.data.max(shape.parity).div_ceil(shape.base)
 }
 
-/// The points at which the locator is zero: as many as the base has.
+/// The points at which the locator is zero: one for each base point.
 fn roots(shape: Shape, from: &[usize]) -> Vec<usize> {
     let mut is_source = vec![false; blocks(shape) * shape.base];
     from.iter().for_each(|at| is_source[*at] = true);

@@ -12,7 +12,8 @@ pub(crate) const STEP: u8 = 128;
 /// The low bytes of the basis elements 8 to 15. Their high bytes are 1, 2, 4, ..., 128.
 const LOWS: [u8; 8] = lows();
 
-/// Each is the root of `y^2 + y = ` (the one before) whose lowest bit is 0.
+/// Each basis element is a solution `y` of `y^2 + y = e`, where `e` is the previous element. Of the
+/// two solutions, it is the one whose lowest bit is 0.
 const fn lows() -> [u8; 8] {
     let mut lows = [0; 8];
     let mut i = 1;

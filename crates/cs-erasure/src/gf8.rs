@@ -12,7 +12,7 @@ const BASIS: [u8; 8] = [1, 214, 152, 146, 86, 200, 88, 230];
 
 static FIELD: Field = Field::new();
 /// The products of each constant with 0..16 and with 0, 16, ..., 240. The product with a byte is
-/// the sum of two.
+/// the sum of one entry from each half.
 pub(crate) static NIBBLES: [Nibbles; 256] = nibbles();
 /// Multiplication by each constant as a bit matrix, in the format of GFNI: byte 7 - i has the row
 /// of bit i.

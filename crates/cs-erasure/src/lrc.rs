@@ -14,13 +14,13 @@ use crate::{linear, solve};
 /// parities over all data.
 ///
 /// A single lost shard is rebuilt from its group. This reads `ceil(k / l)` shards instead of `k`.
-/// The code survives all losses of `g + 1` shards, and most of up to `g + l`. For example, (12, 2,
-/// 2) survives every loss of 3 shards, and 1538 of the 1820 possible losses of 4.
+/// The code survives every loss of `g + 1` shards, and most losses of up to `g + l`. For example,
+/// (12, 2, 2) survives every loss of 3 shards, and 1538 of the 1820 possible losses of 4.
 ///
 /// Shards are numbered data first, then local parities by group, then global parities. Groups are
-/// data shards in order, and the first `k % l` groups have one more.
+/// data shards in order, and the first `k % l` groups have one more shard.
 ///
-/// ERA-9 fixes the code. It is a pyramid code (Huang, Chen and Li, NCA 2007). It begins with the
+/// ERA-9 defines the code. It is a pyramid code (Huang, Chen and Li, NCA 2007). It begins with the
 /// parities of a [`Code`](crate::Code) of `g + 1` parities. The first of them is scaled to a plain
 /// sum, and divided into the sums of the groups.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -135,9 +135,10 @@ impl Lrc {
     /// [`Repair::sources`] names the shards to read, and [`Repair::bytes_read`] the number of
     /// bytes.
     ///
-    /// A shard is rebuilt from its group if the rest of the group is available. For the others, the
-    /// plan uses all available shards, in the order data, local parities, global parities. It reads
-    /// those that are needed. Returns [`Refused::Unrecoverable`] if they are not enough.
+    /// A shard is rebuilt from its group if the rest of the group is available. For other shards,
+    /// the plan considers all available shards, in the order data, local parities, global parities.
+    /// It reads only the shards that it needs. Returns [`Refused::Unrecoverable`] if they are not
+    /// enough.
     pub fn repair(&self, available: &[usize], wanted: &[usize]) -> Result<Repair, Refused> {
         let total = self.total_shards();
         let is_available = self.named_once(available, wanted)?;

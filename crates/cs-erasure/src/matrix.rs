@@ -1,8 +1,8 @@
 //! The matrix that defines a code (ERA-2), and the inversion of small matrices.
 //!
-//! Every square part of the matrix is a Cauchy matrix with scaled rows and columns, which can be
-//! inverted. So any k shards determine the others. If the number of base points is a power of two,
-//! transforms compute the same parity faster (`transform`).
+//! Every square submatrix is a Cauchy matrix with scaled rows and columns, which can be inverted.
+//! So any k shards determine the others. If the number of base points is a power of two, transforms
+//! compute the same parity faster (`transform`).
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -162,7 +162,7 @@ mod tests {
 
     /// ERA-2: exchanging the numbers of data and parity shards transposes the matrix.
     #[test]
-    fn the_matrix_of_the_mirrored_geometry_is_the_transpose() {
+    fn exchanging_k_and_m_transposes_the_matrix() {
         for (data, parity) in [(10, 4), (200, 50), (7, 3), (255, 1), (270, 3)] {
             let (rows, mirrored) = (generator(Shape::new(data, parity)), generator(Shape::new(parity, data)));
             for row in 0..parity {
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn an_inverse_times_its_matrix_is_one_and_a_singular_matrix_has_none() {
+    fn a_matrix_times_its_inverse_is_the_identity_and_singular_matrices_are_refused() {
         let size = 16;
         let matrix = generator(Shape::new(size, size));
         let inverse = invert(matrix.clone(), size).expect("a generator has no singular part");

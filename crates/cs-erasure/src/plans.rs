@@ -5,8 +5,8 @@ use crate::code::{Code, count};
 use crate::fault::Refused;
 use crate::repair::Repair;
 
-/// Keeps the plans for the last `capacity` sets of losses, so that each is made once. It compares
-/// sets one after the other, since a cluster has few of them at a time.
+/// Keeps the plans for the last `capacity` sets of losses, so that each plan is made once. The
+/// search is linear, since a cluster has few different sets of losses at a time.
 #[derive(Clone, Debug)]
 pub struct Plans<'c> {
     code: &'c Code,

@@ -17,7 +17,7 @@ use crate::{linear, matrix};
 /// only needs the shards in [`sources`](Self::sources).
 ///
 /// **Cost.** Few losses are rebuilt by a matrix, and many by transforms. Here `e` is the number of
-/// lost data shards, and `p` the next power of two after min(k, m).
+/// lost data shards, and `p` the least power of two that is at least min(k, m).
 ///
 /// | | matrix | transforms |
 /// |---|---|---|

@@ -5,8 +5,9 @@ use alloc::vec::Vec;
 
 use crate::gf16::{div, mul};
 
-/// Returns factors of `rows` whose sum is `target`. `None` if there are none. A row that depends on
-/// earlier ones gets the factor 0. Takes O(r^2 c) for r rows of c columns.
+/// Returns the factors of a linear combination of `rows` that equals `target`. `None` if there is
+/// no such combination. A row that depends on earlier ones gets the factor 0. Takes O(r^2 c) for r
+/// rows of c columns.
 pub(crate) fn express(rows: &[Vec<u16>], target: &[u16]) -> Option<Vec<u16>> {
     // Each reduced row, with the column of its pivot and its factors of the given rows.
     let mut reduced: Vec<(usize, Vec<u16>, Vec<u16>)> = Vec::new();

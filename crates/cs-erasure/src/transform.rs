@@ -55,8 +55,8 @@ fn small(kernel: Kernel, shape: Shape, depth: u32, sources: &[&[u8]], targets: &
     }
 }
 
-/// Computes the parity if there are at least as many data shards. It adds the polynomials through
-/// each block of data shards, and computes the values of the sum at the base points.
+/// Computes the parity if there are at least as many data as parity shards. It adds the polynomials
+/// through each block of data shards, and computes the values of the sum at the base points.
 fn gather(kernel: Kernel, shape: Shape, sources: &[&[u8]], targets: &mut [&mut [u8]], len: usize) {
     let base = shape.base;
     let width = width(base, len);
@@ -70,8 +70,8 @@ fn gather(kernel: Kernel, shape: Shape, sources: &[&[u8]], targets: &mut [&mut [
     }
 }
 
-/// Computes the parity if there are fewer data shards. It computes the values of their polynomial
-/// at one block of points after the other.
+/// Computes the parity if there are fewer data than parity shards. It computes the values of their
+/// polynomial at one block of points after the other.
 fn spread(kernel: Kernel, shape: Shape, sources: &[&[u8]], targets: &mut [&mut [u8]], len: usize) {
     let base = shape.base;
     let width = width(base, len);
@@ -110,8 +110,8 @@ impl<'p> Columns<'p> {
     fn passes(&self) -> impl DoubleEndedIterator<Item = Layers> + ExactSizeIterator + use<> {
         let layers = self.planes.rows().ilog2();
         let count = layers.div_ceil(self.kernel.depth_max(self.is_wide)).max(2);
-        // The first passes get the remaining layers. They access the shards, whose rows are far
-        // apart in memory.
+        // If the layers do not divide evenly, the first passes get one more. They access the
+        // shards, whose rows are far apart in memory.
         (0..count as usize).map(move |i| {
             let i = i as u32;
             let (depth, more) = (layers / count, layers % count);

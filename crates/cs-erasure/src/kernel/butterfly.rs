@@ -23,7 +23,7 @@ pub(crate) trait Twist<V>: Copy {
 impl<V: Lanes> Twist<V> for Factor<V::Table> {
     const MAY_BE_WIDE: bool = true;
 
-    // SAFETY: callers promise what the trait asks for, which this does not need.
+    // SAFETY: this implementation does nothing unsafe.
     #[inline(always)]
     unsafe fn of(element: u16) -> Self {
         Self::new(element)
@@ -47,7 +47,7 @@ pub(crate) struct Held<H>(H);
 impl<V: Lanes> Twist<V> for Held<V::Held> {
     const MAY_BE_WIDE: bool = false;
 
-    // SAFETY: callers promise what the trait asks for.
+    // SAFETY: the caller must meet the conditions in the docs of the trait.
     #[inline(always)]
     unsafe fn of(element: u16) -> Self {
         // SAFETY: as the caller promises.

@@ -6,9 +6,10 @@ use super::product::Product;
 
 /// Maximum number of targets. More tables would leave no registers for other values.
 pub(crate) const TARGETS: usize = 2;
-/// Number of tables at a time, which use half of the registers.
+/// Number of tables that are in registers at a time. They use half of the registers.
 const TABLES: usize = 4;
-/// Columns of all targets at a time. They stay in the first-level cache while the sources are read.
+/// Bytes of all targets that are computed at a time. They stay in the first-level cache while the
+/// sources are read.
 const STRIP: usize = 16 << 10;
 
 /// # Safety
@@ -121,8 +122,8 @@ unsafe fn columns<V: Lanes, const N: usize, const S: usize, const SUM: bool>(
 /// Returns `Some` if the factors of two targets differ by 1 for every source. The last source may
 /// have equal factors instead, and the value is then `true`.
 ///
-/// This is so for two lost shards if one of the parities is the plain sum (ERA-3). The sum of both
-/// lost shards then needs no product.
+/// This happens for two lost shards if one of the parities is the plain sum (ERA-3). The sum of
+/// both lost shards then needs no product.
 fn are_twins(job: &Product<'_, '_, '_>) -> Option<bool> {
     if job.targets.len() != 2 {
         return None;
@@ -162,7 +163,7 @@ unsafe fn twins<V: Lanes>(job: &mut Product<'_, '_, '_>, has_lone: bool) {
 }
 
 /// Adds `S` sources, each times its factor, to both targets. Also adds each source itself to the
-/// second target, except the last one if it is the exception.
+/// second target, except the last source if `has_lone` is set.
 ///
 /// # Safety
 /// The processor has the instructions of `V`; `columns` are whole blocks of every shard.

@@ -9,10 +9,11 @@ use crate::gf8::{NIBBLES, Nibbles};
 /// one first.
 ///
 /// Only [`zero`](Self::zero) and [`load`](Self::load) create values from nothing. They are unsafe,
-/// since the processor must have the instructions. So everything that takes a value is safe.
+/// since the processor must have the instructions. A value thus proves that the instructions exist,
+/// and functions that take a value can use them safely.
 ///
-/// All functions are inlined into one that enables the instructions. They use no closures, which
-/// would not be compiled for these instructions.
+/// All functions are inlined into a caller that enables the instructions. They use no closures,
+/// which would not be compiled for these instructions.
 pub(crate) trait Lanes: Copy {
     /// Bytes of a register, which divide [`BLOCK`](super::BLOCK).
     const BYTES: usize;
@@ -57,7 +58,7 @@ pub(crate) trait Lanes: Copy {
     /// Multiplies each byte by a constant.
     #[inline(always)]
     fn mul(self, by: Self::Table) -> Self {
-        // SAFETY: a value exists, so its instructions do.
+        // SAFETY: a register value proves that the CPU has the instructions.
         self.times(unsafe { Self::hold(by.stored()) })
     }
 
@@ -128,11 +129,11 @@ pub(crate) fn mul_wide<V: Lanes>(x: V, by: Factor<V::Table>) -> V {
     x.mul(by.low).add(x.fold().mul(by.high))
 }
 
-/// Sources with more bytes than this come from memory, so their cache lines are requested in
-/// advance. For data in the caches this would cost time.
+/// Sources with more bytes than this do not fit into the caches, so they are prefetched. For cached
+/// data, prefetching would cost time.
 const FAR: usize = 2 << 20;
 
-/// Whether this many columns of the sources come from memory.
+/// Whether this many columns of the sources are too large for the caches.
 pub(crate) fn is_far(sources: &[&[u8]], columns: usize) -> bool {
     sources.len().saturating_mul(columns) > FAR
 }

@@ -1,7 +1,7 @@
 //! Loops over bytes, with the best instructions of the processor. All of them write the same bytes.
 //!
 //! This is the only module with unsafe code. It uses instructions that a processor may lack, and
-//! loads and stores by pointer. The functions for other modules check the conditions for these, in
+//! loads and stores by pointer. The functions for other modules check the safety conditions, in
 //! release builds too.
 //!
 //! The tests compare every kernel of the processor with `scalar`. Those for NEON can run under
@@ -241,8 +241,8 @@ impl Kernel {
         unsafe { dispatch!(self, pass(pass, strip)) }
     }
 
-    /// Computes the parity if there are at least as many data shards, and the base points fit into
-    /// registers.
+    /// Computes the parity if there are at least as many data as parity shards, and the base points
+    /// fit into registers.
     pub(crate) fn gather(self, job: &mut Small<'_, '_, '_>) {
         assert!(job.is_sound() && (1..=self.depth_max(job.is_wide)).contains(&job.depth));
         assert!(job.targets.len() <= 1 << job.depth);
@@ -251,7 +251,8 @@ impl Kernel {
         unsafe { dispatch!(self, gather(job)) }
     }
 
-    /// Computes the parity if there are fewer data shards, and the base points fit into registers.
+    /// Computes the parity if there are fewer data than parity shards, and the base points fit into
+    /// registers.
     pub(crate) fn spread(self, job: &mut Small<'_, '_, '_>) {
         assert!(job.is_sound() && (1..=self.depth_max(job.is_wide)).contains(&job.depth));
         assert!(job.sources.len() <= 1 << job.depth);

@@ -8,7 +8,7 @@ use super::butterfly::{Held, Twists, forward_above, forward_lowest, inverse_abov
 use super::lanes::{Factor, Lanes, mul_wide, unrolled};
 use super::{BLOCK, Line};
 
-/// The place of the rows in a pass.
+/// Where a pass reads or writes its rows.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Place {
     /// The caller's shards: the sources for reading, and the targets for writing.
@@ -98,14 +98,15 @@ impl Pass<'_> {
     }
 }
 
-/// The rows of a transform: two planes, a row of zeros, and one for unused results.
+/// Working memory of a transform. It has two sets of rows (*planes*), for `Place::Work` and
+/// `Place::Sum`. It also has a row of zeros, and a row for unused results.
 #[derive(Debug)]
 pub(crate) struct Planes {
     /// Uninitialised, since every row is written before it is read.
     lines: Box<[MaybeUninit<Line>]>,
     rows: usize,
-    /// Lines between two rows: one more than the width. With a distance of a power of two, the rows
-    /// would share few sets of the cache.
+    /// The distance between two rows, in cache lines: one more than the width. With a distance of a
+    /// power of two, the rows would share few sets of the cache.
     pitch: usize,
 }
 
@@ -299,8 +300,8 @@ unsafe fn any<V: Lanes, const R: usize, const W: bool>(
 /// `down` (see [`Twists::new`]). With `FAR`, cache lines are requested in advance.
 ///
 /// # Safety
-/// The processor has the instructions of `V`; `width` bytes, a multiple of its own, may be read and
-/// written at each pointer.
+/// The processor has the instructions of `V`; `width` bytes, a multiple of `V::BYTES`, may be read
+/// and written at each pointer.
 #[inline(always)]
 pub(crate) unsafe fn usual<V: Lanes, const R: usize, const ORDER: u8, const FAR: bool>(
     place: &Rows<R>,

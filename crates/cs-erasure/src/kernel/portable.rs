@@ -13,20 +13,20 @@ impl Lanes for Portable {
     type Held = Nibbles;
     const HOLDS: bool = false;
 
-    // SAFETY: callers promise what the trait asks for.
+    // SAFETY: the caller must meet the conditions in the docs of the trait.
     #[inline(always)]
     unsafe fn zero() -> Self {
         Self([0; 32])
     }
 
-    // SAFETY: callers promise what the trait asks for.
+    // SAFETY: the caller must meet the conditions in the docs of the trait.
     #[inline(always)]
     unsafe fn load(from: *const u8) -> Self {
         // SAFETY: as the caller promises; arrays of bytes have no alignment.
         Self(unsafe { *from.cast::<[u8; 32]>() })
     }
 
-    // SAFETY: callers promise what the trait asks for.
+    // SAFETY: the caller must meet the conditions in the docs of the trait.
     #[inline(always)]
     unsafe fn store(self, to: *mut u8) {
         // SAFETY: as the caller promises; arrays of bytes have no alignment.
@@ -39,7 +39,7 @@ impl Lanes for Portable {
         self
     }
 
-    // SAFETY: callers promise what the trait asks for, which this does not need.
+    // SAFETY: this implementation does nothing unsafe.
     #[inline(always)]
     unsafe fn hold(table: &Nibbles) -> Self::Held {
         *table

@@ -67,7 +67,7 @@ impl<V: Lanes> Coefficient<V> for Narrow<<V::Table as Table>::Stored> {
 
     #[inline(always)]
     fn times(&self, x: V, _: V) -> V {
-        // SAFETY: a value exists, so its instructions do.
+        // SAFETY: a register value proves that the CPU has the instructions.
         x.times(unsafe { V::hold(&self.0) })
     }
 }
@@ -86,7 +86,7 @@ impl<V: Lanes> Coefficient<V> for Factor<V::Table> {
 
 /// Maximum number of sources at a time. The processor cannot prefetch more streams.
 const SOURCES: usize = 12;
-/// The same for shards that come from memory, whose lines are requested in advance.
+/// Maximum number of sources at a time if they are too large for the caches, and are prefetched.
 const SOURCES_FAR: usize = 16;
 /// Bytes of targets that stay in the second-level cache while the sources are read.
 const TARGETS: usize = 64 << 10;
@@ -150,7 +150,7 @@ struct Part {
     end: usize,
     /// Whether to add to the old contents of the targets.
     keep: bool,
-    /// Whether the sources come from memory.
+    /// Whether the sources are too large for the caches.
     is_far: bool,
 }
 
@@ -172,7 +172,7 @@ fn blocking(job: &Product<'_, '_, '_>, is_one_group: bool, is_far: bool) -> (usi
 }
 
 /// # Safety
-/// As [`columns`], of at most 8 targets.
+/// The same as for [`columns`], with at most 8 targets.
 #[inline(always)]
 unsafe fn some<V: Lanes, F: Coefficient<V>>(
     factors: &[F],
@@ -199,7 +199,7 @@ unsafe fn some<V: Lanes, F: Coefficient<V>>(
 /// stores are then grouped, so fewer loads wait for a store to the same offset of another page.
 ///
 /// # Safety
-/// As [`columns`], of at most 4 targets.
+/// The same as for [`columns`], with at most 4 targets.
 #[inline(always)]
 unsafe fn runs<V: Lanes, F: Coefficient<V>, const N: usize>(
     factors: &[F],
@@ -208,7 +208,7 @@ unsafe fn runs<V: Lanes, F: Coefficient<V>, const N: usize>(
     part: Part,
 ) {
     // SAFETY: as the caller promises; blocks hold one register of 64 bytes, or an even number of
-    // others.
+    // smaller registers.
     unsafe {
         if V::BYTES < BLOCK {
             return columns::<V, F, N, 2>(factors, sources, targets, part);

@@ -1,4 +1,5 @@
-//! Whole codes whose smaller side fits into registers. Each byte is read once and written once.
+//! Encodes in one pass if `min(k, m)` rows fit into registers. Each byte is read once and written
+//! once.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -17,10 +18,10 @@ const AHEAD: usize = 2048;
 /// Columns of a few shards that are read at a time, if that is faster than one column of all
 /// shards.
 const STRIP: usize = 1024;
-/// The same for shards that come from memory: one page.
+/// The same for shards that are too large for the caches: one page.
 const STRIP_FAR: usize = 4096;
-/// Lines between two rows of sums: one more than needed. With a distance of a page, the rows would
-/// share few sets of the cache.
+/// The distance between two rows of sums, in cache lines: one more than needed. With a distance of
+/// a page, the rows would share few sets of the cache.
 const PITCH: usize = STRIP_FAR / BLOCK + 1;
 static ZEROS: [Line; STRIP_FAR / BLOCK] = [Line([0; BLOCK]); STRIP_FAR / BLOCK];
 
@@ -52,8 +53,8 @@ impl Small<'_, '_, '_> {
     }
 }
 
-/// Computes the parity if there are at least as many data shards. It adds the coefficients of all
-/// blocks, and computes their values at the base points.
+/// Computes the parity if there are at least as many data as parity shards. It adds the
+/// coefficients of all blocks, and computes their values at the base points.
 ///
 /// # Safety
 /// The processor has the instructions of `V`; the job [is sound](Small::is_sound), and has at most
@@ -97,7 +98,7 @@ unsafe fn gather_by<V: Lanes, F: Twist<V>, const R: usize>(job: &mut Small<'_, '
 /// Works on `C` registers of each source at a time, for the reason in [`product`](super::product).
 ///
 /// # Safety
-/// As [`gather`]; `columns` are of the job, and a whole number of `C` registers.
+/// As [`gather`]; `columns` lie within the job, and their number is a multiple of `C` registers.
 #[inline(always)]
 unsafe fn gather_columns<V: Lanes, F: Twist<V>, const R: usize, const C: usize>(
     job: &mut Small<'_, '_, '_>,
@@ -141,7 +142,7 @@ unsafe fn gather_columns<V: Lanes, F: Twist<V>, const R: usize, const C: usize>(
 /// Loads a register of each shard, and zeros for missing ones.
 ///
 /// # Safety
-/// The processor has the instructions of `V`, and each shard a register of bytes from `at` on.
+/// The processor has the instructions of `V`, and each shard has `V::BYTES` bytes from `at` on.
 #[inline(always)]
 unsafe fn load<V: Lanes, const R: usize>(shards: &[&[u8]], at: usize, is_far: bool) -> [V; R] {
     // SAFETY: as the caller promises.
@@ -228,8 +229,8 @@ unsafe fn blocks<V: Lanes, const R: usize, const FAR: bool>(job: &mut Small<'_, 
     }
 }
 
-/// Computes the parity if there are fewer data shards. It computes the values of their polynomial
-/// at one block of points after the other.
+/// Computes the parity if there are fewer data than parity shards. It computes the values of their
+/// polynomial at one block of points after the other.
 ///
 /// # Safety
 /// The processor has the instructions of `V`; the job [is sound](Small::is_sound), and has at most

@@ -29,24 +29,24 @@ impl Lanes for Ssse3 {
     type Held = [__m128i; 2];
     const HOLDS: bool = true;
 
-    // SAFETY: callers promise what the trait asks for.
+    // SAFETY: the caller must meet the conditions in the docs of the trait.
     #[inline(always)]
     unsafe fn zero() -> Self {
         // SAFETY: as the caller promises.
         Self(unsafe { _mm_setzero_si128() })
     }
 
-    // SAFETY: callers promise what the trait asks for.
+    // SAFETY: the caller must meet the conditions in the docs of the trait.
     #[inline(always)]
     unsafe fn load(from: *const u8) -> Self {
-        // SAFETY: as the caller promises; the instruction wants no alignment.
+        // SAFETY: as the caller promises; the instruction needs no alignment.
         Self(unsafe { _mm_loadu_si128(from.cast()) })
     }
 
-    // SAFETY: callers promise what the trait asks for.
+    // SAFETY: the caller must meet the conditions in the docs of the trait.
     #[inline(always)]
     unsafe fn store(self, to: *mut u8) {
-        // SAFETY: as the caller promises; the instruction wants no alignment.
+        // SAFETY: as the caller promises; the instruction needs no alignment.
         unsafe { _mm_storeu_si128(to.cast(), self.0) }
     }
 
@@ -57,11 +57,11 @@ impl Lanes for Ssse3 {
 
     #[inline(always)]
     fn add(self, other: Self) -> Self {
-        // SAFETY: a value exists, so its instructions do.
+        // SAFETY: a register value proves that the CPU has the instructions.
         Self(unsafe { _mm_xor_si128(self.0, other.0) })
     }
 
-    // SAFETY: callers promise what the trait asks for.
+    // SAFETY: the caller must meet the conditions in the docs of the trait.
     #[inline(always)]
     unsafe fn hold(table: &Nibbles) -> Self::Held {
         // SAFETY: as the caller promises; each half is 16 bytes, aligned to 16.
@@ -70,7 +70,7 @@ impl Lanes for Ssse3 {
 
     #[inline(always)]
     fn times(self, [low, high]: Self::Held) -> Self {
-        // SAFETY: a value exists, so its instructions do.
+        // SAFETY: a register value proves that the CPU has the instructions.
         unsafe {
             let mask = _mm_set1_epi8(15);
             let low = _mm_shuffle_epi8(low, _mm_and_si128(self.0, mask));
@@ -81,7 +81,7 @@ impl Lanes for Ssse3 {
 
     #[inline(always)]
     fn fold(self) -> Self {
-        // SAFETY: a value exists, so its instructions do; SWAP has 16 bytes.
+        // SAFETY: a register value proves that the CPU has the instructions; SWAP has 16 bytes.
         unsafe {
             let swapped = Self(_mm_shuffle_epi8(self.0, _mm_loadu_si128(SWAP.as_ptr().cast())));
             let low = _mm_set1_epi16(LOW);
@@ -99,24 +99,24 @@ macro_rules! avx2_loads_and_sums {
     () => {
         const BYTES: usize = 32;
 
-        // SAFETY: callers promise what the trait asks for.
+        // SAFETY: the caller must meet the conditions in the docs of the trait.
         #[inline(always)]
         unsafe fn zero() -> Self {
             // SAFETY: as the caller promises.
             Self(unsafe { _mm256_setzero_si256() })
         }
 
-        // SAFETY: callers promise what the trait asks for.
+        // SAFETY: the caller must meet the conditions in the docs of the trait.
         #[inline(always)]
         unsafe fn load(from: *const u8) -> Self {
-            // SAFETY: as the caller promises; the instruction wants no alignment.
+            // SAFETY: as the caller promises; the instruction needs no alignment.
             Self(unsafe { _mm256_loadu_si256(from.cast()) })
         }
 
-        // SAFETY: callers promise what the trait asks for.
+        // SAFETY: the caller must meet the conditions in the docs of the trait.
         #[inline(always)]
         unsafe fn store(self, to: *mut u8) {
-            // SAFETY: as the caller promises; the instruction wants no alignment.
+            // SAFETY: as the caller promises; the instruction needs no alignment.
             unsafe { _mm256_storeu_si256(to.cast(), self.0) }
         }
 
@@ -127,13 +127,13 @@ macro_rules! avx2_loads_and_sums {
 
         #[inline(always)]
         fn add(self, other: Self) -> Self {
-            // SAFETY: a value exists, so its instructions do.
+            // SAFETY: a register value proves that the CPU has the instructions.
             Self(unsafe { _mm256_xor_si256(self.0, other.0) })
         }
 
         #[inline(always)]
         fn fold(self) -> Self {
-            // SAFETY: a value exists, so its instructions do; SWAP has 16 bytes.
+            // SAFETY: a register value proves that the CPU has the instructions; SWAP has 16 bytes.
             unsafe {
                 let swap = _mm256_broadcastsi128_si256(_mm_loadu_si128(SWAP.as_ptr().cast()));
                 let swapped = Self(_mm256_shuffle_epi8(self.0, swap));
@@ -150,7 +150,7 @@ impl Lanes for Avx2<false> {
     const HOLDS: bool = true;
     avx2_loads_and_sums!();
 
-    // SAFETY: callers promise what the trait asks for.
+    // SAFETY: the caller must meet the conditions in the docs of the trait.
     #[inline(always)]
     unsafe fn hold(table: &Nibbles) -> Self::Held {
         // SAFETY: as the caller promises; each half is 16 bytes, aligned to 16.
@@ -162,7 +162,7 @@ impl Lanes for Avx2<false> {
 
     #[inline(always)]
     fn times(self, [low, high]: Self::Held) -> Self {
-        // SAFETY: a value exists, so its instructions do.
+        // SAFETY: a register value proves that the CPU has the instructions.
         unsafe {
             let mask = _mm256_set1_epi8(15);
             let low = _mm256_shuffle_epi8(low, _mm256_and_si256(self.0, mask));
@@ -178,7 +178,7 @@ impl Lanes for Avx2<true> {
     const HOLDS: bool = false;
     avx2_loads_and_sums!();
 
-    // SAFETY: callers promise what the trait asks for, which this does not need.
+    // SAFETY: this implementation does nothing unsafe.
     #[inline(always)]
     unsafe fn hold(table: &u64) -> Self::Held {
         *table
@@ -186,7 +186,7 @@ impl Lanes for Avx2<true> {
 
     #[inline(always)]
     fn times(self, by: Self::Held) -> Self {
-        // SAFETY: a value exists, so its instructions do.
+        // SAFETY: a register value proves that the CPU has the instructions.
         Self(unsafe { _mm256_gf2p8affine_epi64_epi8::<0>(self.0, _mm256_set1_epi64x(by.cast_signed())) })
     }
 }
@@ -201,24 +201,24 @@ impl Lanes for Avx512 {
     type Held = u64;
     const HOLDS: bool = false;
 
-    // SAFETY: callers promise what the trait asks for.
+    // SAFETY: the caller must meet the conditions in the docs of the trait.
     #[inline(always)]
     unsafe fn zero() -> Self {
         // SAFETY: as the caller promises.
         Self(unsafe { _mm512_setzero_si512() })
     }
 
-    // SAFETY: callers promise what the trait asks for.
+    // SAFETY: the caller must meet the conditions in the docs of the trait.
     #[inline(always)]
     unsafe fn load(from: *const u8) -> Self {
-        // SAFETY: as the caller promises; the instruction wants no alignment.
+        // SAFETY: as the caller promises; the instruction needs no alignment.
         Self(unsafe { _mm512_loadu_si512(from.cast()) })
     }
 
-    // SAFETY: callers promise what the trait asks for.
+    // SAFETY: the caller must meet the conditions in the docs of the trait.
     #[inline(always)]
     unsafe fn store(self, to: *mut u8) {
-        // SAFETY: as the caller promises; the instruction wants no alignment.
+        // SAFETY: as the caller promises; the instruction needs no alignment.
         unsafe { _mm512_storeu_si512(to.cast(), self.0) }
     }
 
@@ -229,11 +229,11 @@ impl Lanes for Avx512 {
 
     #[inline(always)]
     fn add(self, other: Self) -> Self {
-        // SAFETY: a value exists, so its instructions do.
+        // SAFETY: a register value proves that the CPU has the instructions.
         Self(unsafe { _mm512_xor_si512(self.0, other.0) })
     }
 
-    // SAFETY: callers promise what the trait asks for, which this does not need.
+    // SAFETY: this implementation does nothing unsafe.
     #[inline(always)]
     unsafe fn hold(table: &u64) -> Self::Held {
         *table
@@ -241,13 +241,13 @@ impl Lanes for Avx512 {
 
     #[inline(always)]
     fn times(self, by: Self::Held) -> Self {
-        // SAFETY: a value exists, so its instructions do.
+        // SAFETY: a register value proves that the CPU has the instructions.
         Self(unsafe { _mm512_gf2p8affine_epi64_epi8::<0>(self.0, _mm512_set1_epi64(by.cast_signed())) })
     }
 
     #[inline(always)]
     fn fold(self) -> Self {
-        // SAFETY: a value exists, so its instructions do; SWAP has 16 bytes.
+        // SAFETY: a register value proves that the CPU has the instructions; SWAP has 16 bytes.
         unsafe {
             let swap = _mm512_broadcast_i32x4(_mm_loadu_si128(SWAP.as_ptr().cast()));
             let swapped = Self(_mm512_shuffle_epi8(self.0, swap));

@@ -3,9 +3,9 @@ use proptest::prelude::*;
 
 use crate::{coded, sample};
 
-/// ERA-2, ERA-3: any k shards give all others back. Tries every set of them.
+/// ERA-2, ERA-3: any k shards are enough to rebuild the others. Tries every set of them.
 #[test]
-fn every_loss_pattern_of_every_small_geometry_is_rebuilt_or_refused() {
+fn every_loss_pattern_of_every_small_code_is_rebuilt_or_refused() {
     for total in 2..=9 {
         for data in 1..total {
             let code = Code::new(data, total - data).unwrap();
@@ -48,7 +48,7 @@ fn any_two_losses_of_a_code_with_two_parities_are_rebuilt() {
     }
 }
 
-/// Shards that come from memory are read in another way than those in caches, with the same result.
+/// Shards that are too large for the caches take another code path, with the same result.
 #[test]
 fn long_shards_have_the_parity_of_their_parts() {
     for (data, parity) in [(9, 2), (9, 3), (10, 7)] {
@@ -66,8 +66,7 @@ fn long_shards_have_the_parity_of_their_parts() {
     }
 }
 
-/// ERA-2: every code survives the loss of as many shards as it has parities, of the first ones and
-/// of the last ones.
+/// ERA-2: a code with m parities survives the loss of its first m shards, and of its last m shards.
 #[test]
 fn every_code_survives_its_worst_losses() {
     for total in (2..=256).filter(|total| total % 17 == 0 || *total > 253 || *total < 24) {
@@ -143,7 +142,7 @@ fn local_codes_survive_every_loss_of_one_more_than_their_global_parities() {
 
 /// ERA-9: the code survives most larger losses, and refuses the others.
 #[test]
-fn local_codes_of_azures_geometry_survive_most_losses_of_four() {
+fn the_local_code_12_2_2_survives_most_losses_of_four() {
     let code = Lrc::new(12, 2, 2).unwrap();
     let whole = locally_coded(&code, 2, 1);
     let (mut survived, mut all) = (0, 0);
