@@ -1,9 +1,9 @@
 /// Divides `total` in proportion to weights, by largest remainders (SHARD-5). Each item is (weight,
-/// maximum), with a weight above 0. What exceeds the maximum of an item goes to the others. If
-/// every item has its maximum, the rest is not divided.
+/// maximum), with a weight above 0. If the share of an item exceeds its maximum, the excess goes to
+/// the other items. If every item has its maximum, the rest is not divided.
 ///
-/// Of equal remainders, the earlier item comes first. All numbers are integers, so every machine
-/// gets the same result.
+/// If remainders are equal, the earlier item comes first. All numbers are integers, so every
+/// machine gets the same result.
 pub(crate) fn apportion(total: u64, items: &[(u64, u64)]) -> Vec<u64> {
     let mut shares = vec![0; items.len()];
     let mut open: Vec<usize> = (0..items.len()).collect();
@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_exceeds_the_maximum_of_an_item_goes_to_the_others() {
+    fn the_excess_above_a_maximum_goes_to_the_other_items() {
         assert_eq!(apportion(10, &[(1, 100), (1, 100), (2, 100)]), [3, 2, 5]);
         assert_eq!(apportion(10, &[(100, 4), (1, 100), (2, 100)]), [4, 2, 4]);
         assert_eq!(apportion(10, &[(1, 3), (1, 3)]), [3, 3]);
@@ -61,8 +61,8 @@ mod tests {
             prop_assert_eq!(shares.iter().sum::<u64>(), total.min(room));
             for (share, item) in shares.iter().zip(&items) {
                 prop_assert!(*share <= item.1);
-                // An item below its maximum has as much for its weight as any other item, except
-                // for one rounding of each.
+                // Relative to its weight, an item below its maximum gets at least as much as any
+                // other item. Rounding may change each share by 1.
                 for (other, other_item) in shares.iter().zip(&items).filter(|_| *share < item.1) {
                     prop_assert!((share + 1) * other_item.0 >= other.saturating_sub(1) * item.0);
                 }

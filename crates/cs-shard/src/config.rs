@@ -14,7 +14,7 @@ pub struct Config {
     /// How far a node's load may differ from its fair share before data moves, in percent, 1 to 50.
     /// A lower value balances better and moves more data. Default 5.
     pub slack_percent: u8,
-    /// Tokens on the ring of a node of weight 1, 1 to 1,024. Default 64.
+    /// The number of positions on the hash ring for a node of weight 1, 1 to 1,024. Default 64.
     pub tokens: u16,
 }
 

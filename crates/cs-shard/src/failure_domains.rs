@@ -4,7 +4,7 @@
 //! the configured number, or the number of members with a weight above 0 if that is less.
 //!
 //! - A zone holds at most z replicas of a partition. z is the least number with which the zones
-//!   have room for R. A zone has room for z, or for as many as it has nodes if that is less.
+//!   have room for R. A zone with fewer than z nodes has room for one replica on each node.
 //! - A subnet holds at most s replicas of a partition. s is the least number with which R replicas
 //!   find a place and no zone holds more than z.
 //!
@@ -12,8 +12,8 @@
 //!
 //! All replicas of all partitions are divided among the zones by weight. The part of each zone is
 //! divided among its subnets, and the part of each subnet among its nodes. Of each partition, a
-//! zone gets at most z replicas, a subnet s and a node one, or less if it has too few nodes. What
-//! exceeds a maximum goes to the others by weight.
+//! zone gets at most z replicas, a subnet s and a node one, or less if it has too few nodes. Any
+//! excess goes to the others by weight.
 //!
 //! The division is done twice: in 65,536ths of a partition (the share), and in whole partitions
 //! (the target).

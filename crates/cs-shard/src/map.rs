@@ -63,11 +63,11 @@ impl PartitionMap {
     }
 
     /// Makes the map of the next epoch, for changed members, weights, zones or subnets. With up to
-    /// 128 members, as few replicas as possible move, and with more a few others (SHARD-6). A
-    /// member of [`Weight::ZERO`](crate::Weight::ZERO) loses all its partitions, and others can
-    /// copy them from it.
+    /// 128 members, as few replicas as possible move. With more members, a few additional replicas
+    /// move (SHARD-6). A member of [`Weight::ZERO`](crate::Weight::ZERO) loses all its partitions,
+    /// and serves as a source for their new holders.
     ///
-    /// Cost: 0.3 s for 16,384 partitions with 3 replicas on 10,000 nodes.
+    /// Cost: less than a second for 16,384 partitions with 3 replicas on 10,000 nodes.
     ///
     /// # Errors
     /// The same as for [`new`](Self::new).
@@ -97,8 +97,7 @@ impl PartitionMap {
     }
 
     /// The members that hold a partition, in the same order on every machine. So the first one can
-    /// serve as the primary. Empty if there is no partition of this number. Cost: a few
-    /// nanoseconds.
+    /// serve as the primary. Empty if there is no partition of this number. Cost: one table lookup.
     pub fn replicas(&self, partition: u32) -> impl ExactSizeIterator<Item = &Member> {
         self.table.replicas(partition)
     }

@@ -4,14 +4,14 @@
 //! 2. Where the holders of a partition break the limits of `failure_domains`, the fullest of them
 //!    loses its replica. The fullest node is the one with the most replicas relative to its fair
 //!    share.
-//! 3. Nodes above their maximum load give replicas away.
+//! 3. Nodes above their maximum load release replicas, which become *vacant*.
 //! 4. Each vacant replica goes to the first node on the ring that the limits allow. Zones that must
 //!    hold every partition come first. If the map had replicas before, nodes below their minimum
 //!    load come next. Then come nodes below their target, then nodes below their maximum. If there
 //!    is no such node, a chain of moves makes room. The last choice is the least full node.
 //! 5. Nodes below their minimum load take replicas from nodes above their target.
 //! 6. Steps 3 to 5 are repeated until nothing changes, at most six times.
-//! 7. `rebalance` takes back moves that were not needed.
+//! 7. `rebalance` undoes moves that were not needed.
 //!
 //! The maximum load is the larger of the share rounded up and the share plus the slack. The minimum
 //! load is the smaller of the share rounded down and the share minus the slack. Differences of less
@@ -34,8 +34,8 @@ pub(crate) const VACANT: u16 = u16::MAX;
 const WALK_LIMIT: usize = 256;
 /// Nodes that one search for a chain of moves visits.
 const CHAIN_LIMIT: usize = 64;
-/// How often steps 3 to 5 are repeated at most. One move can allow another. After enough rounds,
-/// the next epoch moves nothing if no member changes.
+/// How often steps 3 to 5 are repeated at most. One move can allow another. With too few rounds,
+/// the next epoch would move replicas although no member changed.
 const ROUNDS: usize = 6;
 /// The smallest difference between a load and a share that counts, in partitions times [`FINE`]. It
 /// is larger than all rounding errors.
@@ -70,7 +70,8 @@ pub(crate) struct Placer {
     pub(crate) replicas: usize,
     pub(crate) slots: Vec<u16>,
     pub(crate) load: Vec<u32>,
-    /// The minimum and maximum load of each node. Replicas move only if a load is outside.
+    /// The minimum and maximum load of each node. Replicas move only if a load is outside these
+    /// bounds.
     pub(crate) least: Vec<u32>,
     pub(crate) most: Vec<u32>,
 }
@@ -342,8 +343,8 @@ impl Placer {
 /// A walk along the ring that skips full nodes.
 struct Walk {
     ring: Ring,
-    /// For each token, the token itself, or a later one. All tokens between them belong to full
-    /// nodes.
+    /// For each token, the token at which a search continues: the same or a later one. All skipped
+    /// tokens belong to full nodes.
     next: Vec<u32>,
     /// The load at which each node is full.
     limit: Vec<u32>,
@@ -369,7 +370,8 @@ impl Walk {
         None
     }
 
-    /// The first token from this one on whose node has room. Shortens the path for later searches.
+    /// Returns the first token of a node with room, starting at `token`. Shortens the path for
+    /// later searches.
     fn open(&mut self, placer: &Placer, mut token: usize) -> Option<usize> {
         let mut steps = 0;
         loop {

@@ -8,11 +8,11 @@ use crate::table::{Located, Table};
 /// nodes with public keys.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Site<Id> {
-    /// The ID of the site. No other site has the same.
+    /// The ID of the site, which must be unique.
     pub id: Id,
     /// Its capacity relative to other sites.
     pub weight: Weight,
-    /// The place whose nodes can fail together: a site, a provider or a region.
+    /// The place whose nodes can fail together: a data centre, a provider or a region.
     pub zone: Zone,
     /// The rack or network inside the zone whose nodes can fail together.
     pub subnet: Subnet,
@@ -51,8 +51,8 @@ pub struct Transfer<Id> {
     pub partition: u32,
     /// The site that needs the replica.
     pub to: Id,
-    /// The sites that have it: first those that keep it, then those that will give it up. Empty if
-    /// every holder has left.
+    /// The sites that have the partition: first those that keep it, then those that will delete it.
+    /// Empty if every holder has left.
     pub sources: Vec<Id>,
 }
 
@@ -66,7 +66,8 @@ impl<Id: MemberId> Placement<Id> {
     }
 
     /// Makes the placement of the next epoch, for changed sites, weights, zones or subnets. With up
-    /// to 128 sites, as few replicas as possible move, and with more a few others.
+    /// to 128 sites, as few replicas as possible move. With more sites, a few additional replicas
+    /// move.
     ///
     /// # Errors
     /// The same as for [`new`](Self::new).
@@ -100,7 +101,7 @@ impl<Id: MemberId> Placement<Id> {
         self.replicas(self.partition_of(key))
     }
 
-    /// What must be copied to get from this placement to `next`. The second list names the
+    /// Returns the replicas to copy to get from this placement to `next`. The second list names the
     /// partitions that a site may delete afterwards. Transfers with the fewest sources come first.
     pub fn transfers_to(&self, next: &Self) -> (Vec<Transfer<Id>>, Vec<(u32, Id)>) {
         let (steps, releases) = self.0.steps_to(&next.0);

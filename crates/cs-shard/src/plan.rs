@@ -5,7 +5,7 @@ use cs_identity::NodeId;
 use crate::map::PartitionMap;
 use crate::table::Step;
 
-/// What must be copied to get from one map to another (SHARD-7).
+/// The replicas to copy to get from one map to another (SHARD-7).
 ///
 /// A partition without any source is lost, unless it can be rebuilt or one of its holders returns.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
@@ -25,8 +25,8 @@ pub struct Move {
     pub partition: u32,
     /// The node that needs the replica.
     pub to: NodeId,
-    /// The members that have it: first those that keep it, then those that will give it up. Empty
-    /// if every holder has left.
+    /// The members that have the partition: first those that keep it, then those that will delete
+    /// it. Empty if every holder has left.
     pub sources: Vec<NodeId>,
     /// The size of the partition.
     pub bytes: u64,

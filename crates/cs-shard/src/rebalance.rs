@@ -1,4 +1,4 @@
-//! Takes back moves that placing made and that were not needed (SHARD-6).
+//! Undoes unnecessary moves of the module `place` (SHARD-6).
 //!
 //! Placing goes step by step, so it can move more replicas than needed. This module looks for
 //! cycles of nodes in which each node passes one partition to the next. A cycle is carried out if
@@ -8,18 +8,18 @@
 
 use crate::place::{Placer, VACANT};
 
-/// The largest number of members for which moves are taken back. With more members, placing alone
-/// is close to the minimum, and comparing all pairs of nodes costs too much.
+/// The largest number of members for which moves are undone. With more members, placing alone is
+/// close to the minimum, and comparing all pairs of nodes costs too much.
 const MEMBERS_MAX: usize = 128;
 /// The largest number of cycles. Each saves at least one move.
 const CYCLES_MAX: usize = 512;
-/// The largest number of comparisons of a replica and a node, in all cycles together: a few
-/// seconds. It limits the number of cycles in large maps only.
+/// The largest number of comparisons of a replica and a node, in all cycles together. It limits the
+/// number of cycles in large maps only.
 const LOOKS_MAX: usize = 1 << 30;
-/// The first node has no partition that the second one may take.
+/// Marks a pair of nodes in which the first has no partition that the second may take.
 const NEVER: i8 = i8::MAX;
 
-/// Takes back moves that were not needed. `before` holds the nodes before placing.
+/// Undoes moves that were not needed. `before` holds the nodes before placing.
 ///
 /// Cost of each cycle: replicas times members, and at worst the third power of the members.
 pub(crate) fn take_back(placer: &mut Placer, before: &[u16]) {

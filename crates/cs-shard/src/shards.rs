@@ -1,8 +1,8 @@
 //! Which members store the shards of one object, and how many losses the object survives
 //! (SHARD-30).
 //!
-//! A map only decides where new shards go. The inventories of the members show where shards are. So
-//! two nodes with different maps store a shard twice at worst.
+//! A map only decides where new shards go. Each member's *inventory*, its list of stored shards,
+//! shows where shards are. So two nodes with different maps store a shard twice at worst.
 
 use cs_identity::NodeId;
 
@@ -19,8 +19,8 @@ impl PartitionMap {
     /// `can_take` returns false for members that are full or unreliable.
     ///
     /// No member gets two shards of an object. Each shard goes to the zone with the fewest shards
-    /// of the object, and there to the subnet with the fewest. Of equal members, the holders of the
-    /// key come first. If there are too few members, some shards get no place.
+    /// of the object, and there to the subnet with the fewest. If members are equally good, the
+    /// holders of the key come first. If there are too few members, some shards get no place.
     ///
     /// Loads follow the weights best if the map has as many replicas as the object has shards.
     ///
@@ -74,7 +74,7 @@ impl PartitionMap {
                 let in_subnet = in_zone.clone().filter(|other| other.subnet == member.subnet);
                 (in_zone.count(), in_subnet.count())
             };
-            // Of equal members the first wins: the holders of the key come first.
+            // In a tie, the first member wins. The holders of the key come first in the list.
             let best = free.iter().enumerate().min_by_key(|(_, member)| crowd(member));
             let Some(best) = best.map(|(position, _)| position) else { break };
             let member = free.remove(best);

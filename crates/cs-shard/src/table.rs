@@ -91,8 +91,8 @@ impl<M: Located> Table<M> {
         })
     }
 
-    /// What must be copied to get to another epoch, with the fewest sources first, and what may be
-    /// deleted afterwards (SHARD-7).
+    /// Returns the replicas to copy for the next epoch, those with the fewest sources first. Also
+    /// returns the replicas that may be deleted afterwards (SHARD-7).
     pub(crate) fn steps_to(&self, next: &Self) -> Steps<M::Id> {
         let (mut steps, mut releases) = (Vec::new(), Vec::new());
         for partition in 0..self.config.partitions.min(next.config.partitions) {
@@ -129,8 +129,8 @@ impl<M> Table<M> {
     }
 }
 
-/// Places all replicas. Members of weight 0 are left out, and the others get new indices for that
-/// time.
+/// Places all replicas. Members of weight 0 are left out, and the others are renumbered during
+/// placement.
 fn fill<M: Located>(members: &[M], config: &Config, mut slots: Vec<u16>) -> Vec<u16> {
     let takers = taking(members);
     if takers.len() == members.len() {

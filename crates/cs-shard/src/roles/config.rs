@@ -13,7 +13,7 @@ pub struct RolesConfig {
     pub zone: Zone,
     /// The role at the start. Default leaf.
     pub initial: Role,
-    /// Whether the node always keeps its initial role, as a server of an operator does. Default no.
+    /// Whether the node always keeps its initial role. Use it for dedicated servers. Default no.
     pub is_pinned: bool,
     /// Time between two probes of each hub by a leaf that has all its hubs, at least 1 s. A leaf
     /// whose hubs all fail notices that within this time. Default 30 s.
@@ -39,9 +39,9 @@ pub struct RolesConfig {
     /// A hub below the threshold minus the margin gives up its role. Default 50.
     pub margin: u16,
     /// How long the score of a leaf must be high enough before it can become a hub. A hub with too
-    /// few leaves waits as long before it gives up. Default 20 min.
+    /// few leaves waits equally long before it becomes a leaf. Default 20 min.
     pub promote_after: Duration,
-    /// How long the score of a hub must be too low before it gives up. Default 5 min.
+    /// How long the score of a hub must be too low before it becomes a leaf. Default 5 min.
     pub demote_after: Duration,
     /// Time between two invitations by a hub, so that the first can take effect. Default 4 min.
     pub settle_interval: Duration,

@@ -1,20 +1,20 @@
-//! How a hub serves its leaves: it answers probes, chooses new hubs, and asks leaves to dial
-//! candidates (SHARD-23, SHARD-24).
+//! How a hub serves its leaves: it answers probes, chooses new hubs, and asks leaves to test
+//! whether other leaves are reachable (SHARD-23, SHARD-24).
 //!
-//! A hub attaches up to 200 leaves. It attaches leaves with fewer than two other hubs until it
-//! has 400. Above 200 it also refuses leaves that it already has, if they have two other hubs and
-//! it is not their home. It attaches only nodes of lower levels. It forgets leaves that were silent
-//! for 75 s, which is 2.5 probe intervals.
+//! A hub attaches up to 200 leaves. Between 200 and 400, it attaches only leaves with fewer than
+//! two other hubs. Above 200 it also drops leaves that have two other hubs, unless it is their
+//! *home* (their parent in the tree). It attaches only nodes of lower levels. It forgets leaves
+//! that were silent for 75 s, which is 2.5 probe intervals.
 //!
 //! Every 4 min, a hub with more than 150 leaves compares itself with the hubs within 25 ms. Let m
 //! be the number of new hubs that they need together, to have 105 leaves each. If c of these hubs
 //! have more than 150 leaves, each of them chooses a new hub with a probability of m / c. So about
 //! m hubs are chosen together.
 //!
-//! The new hub is a leaf that can become one (see `standing`). It has been attached for 20 min, and
-//! has sent at least 80 % of its probes. It is in the zone that has the most leaves for each hub,
-//! with the new hub counted. There it is near to many leaves, and they can attach to it and still
-//! have their hubs in distinct zones.
+//! The new hub is an eligible leaf (see `standing`). It has been attached for 20 min, and has sent
+//! at least 80 % of its probes. It is in the zone that has the most leaves for each hub, with the
+//! new hub counted. There it is near to many leaves, and they can attach to it and still have their
+//! hubs in distinct zones.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -27,10 +27,11 @@ use super::message::{Attach, Hint, Probe, Reply, RolesFault, RolesMessage};
 use super::{Role, Roles, RolesEvent};
 use crate::member::{Subnet, Zone};
 
-/// The number of leaves that dial one candidate.
+/// The number of leaves that try to reach (*dial*) a leaf that wants to become a hub, the
+/// *candidate*.
 const DIALLERS: usize = 5;
-/// The shortest time between two candidates that a hub asks its leaves to dial, and between two
-/// that a leaf dials. It limits the packets that a candidate can get.
+/// A hub accepts at most one candidate in this time, and a leaf dials at most one. This limits the
+/// packets that a candidate can get.
 const DIAL_INTERVAL: Duration = Duration::from_secs(5);
 /// A leaf is forgotten after this many probe intervals without a probe.
 const SILENT_AFTER: f64 = 2.5;
@@ -83,8 +84,8 @@ impl Roles {
         self.probe_back(from);
     }
 
-    /// Probes a hub that made itself known by a probe and that this hub has not reached yet. Only
-    /// hubs that were reached are named to others (SHARD-22).
+    /// Probes a hub that sent a probe, unless this hub has reached it before. Only hubs that were
+    /// reached are named to others (SHARD-22).
     fn probe_back(&mut self, from: NodeId) {
         let is_new = self.hubs.find(&from).is_some_and(|known| known.rtt.is_none());
         if self.standing.role == Role::Hub && is_new && !self.is_asked(&from) {
@@ -175,8 +176,7 @@ impl Roles {
         self.send(drawn, &RolesMessage::Invite);
     }
 
-    /// For each zone, 1,000 times the leaves of this hub, divided by the number of hubs in the zone
-    /// plus one.
+    /// Returns for each zone: 1,000 * (this hub's leaves in the zone) / (hubs in the zone + 1).
     fn crowds(&self) -> BTreeMap<Zone, usize> {
         let mut hubs: BTreeMap<Zone, usize> = BTreeMap::from([(self.config.zone, 1)]);
         let reached = self.hubs.iter().filter(|(_, known)| known.level > 0 && known.rtt.is_some());
@@ -187,9 +187,9 @@ impl Roles {
         crowds
     }
 
-    /// Whether this hub invites a leaf now. The hubs of the region need new ones until each has the
-    /// mean of `merge_at` and `split_at` leaves. Each hub with too many leaves decides at random,
-    /// so that together they invite about that many.
+    /// Whether this hub invites a leaf now. The region needs new hubs until each hub has the mean
+    /// of `merge_at` and `split_at` leaves. Each hub with too many leaves decides at random, so
+    /// that together they invite about that many.
     fn is_my_turn(&mut self) -> bool {
         let fair = (self.config.merge_at + self.config.split_at).div_ceil(2).max(1);
         let is_near =

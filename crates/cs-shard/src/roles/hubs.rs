@@ -1,11 +1,13 @@
 //! The hubs that a node knows (SHARD-22).
 //!
-//! A node remembers 48 hubs, at most 16 of which it has not reached yet. If there are 16, a new
-//! name replaces the last of them. Otherwise, if there is no room, it replaces the farthest hub. So
-//! false names take at most 16 of the 48 places, and never that of a hub that the node uses.
+//! A node remembers 48 hubs. At most 16 of them are *unverified*: others named them, and the node
+//! has not reached them yet. If there are 16, a newly named hub replaces the newest unverified one.
+//! Otherwise, if the list is full, it replaces the farthest hub. So invented hubs take at most 16
+//! of the 48 places, and never replace a hub in use.
 //!
-//! A hub names only hubs that it reached itself and that have room: six, half of them from the 12
-//! nearest. The first of these is the one with the fewest leaves.
+//! A hub names only hubs that it reached itself and that have room. It names up to six, and takes
+//! three of them from its 12 nearest hubs. One of these three is the near hub with the fewest
+//! leaves.
 
 use core::time::Duration;
 
@@ -79,8 +81,7 @@ impl Hubs {
     }
 
     /// Remembers a hub that another node named. If there is no room, it replaces another hub, but
-    /// none of `kept` (see the module). If 16 hubs were named and never reached, it replaces the
-    /// one of them that was named or asked last.
+    /// none of `kept` (see the module).
     pub(crate) fn hear_of(&mut self, hint: Hint, kept: &[NodeId], now: Duration) {
         if self.find(&hint.id).is_some() {
             return;
@@ -123,7 +124,7 @@ impl Hubs {
         rtts.get(rtts.len() / 2).copied()
     }
 
-    /// Whether all of them were reached.
+    /// Whether all known hubs were reached.
     pub(crate) fn are_measured(&self) -> bool {
         self.0.iter().all(|(_, known)| known.rtt.is_some())
     }

@@ -1,20 +1,20 @@
 //! How a node finds hubs and stays attached to them (SHARD-21, SHARD-22).
 //!
-//! A leaf keeps two or three hubs, in distinct zones if it knows such. It probes them in turn, each
-//! every 30 s. The nearest hub is its home. Another hub becomes the home only if it is nearer by 10
-//! ms and by a third.
+//! A leaf keeps two or three hubs, in distinct zones if possible. It probes them in turn, each
+//! every 30 s. The nearest hub is its *home*, which is its parent in the tree. Another hub becomes
+//! the home only if it is nearer by 10 ms and by a third.
 //!
 //! A hub must answer within twice its round trip plus 200 ms. Otherwise the leaf probes it again at
-//! once, and also its other hubs. If the hub is silent again, the leaf gives it up and looks for
-//! another one. It sends as many probes as hubs are missing, and two more if it has none. The
-//! nearest hubs come first, but each leaf that a hub has counts like 200 µs of round trip.
+//! once, and also its other hubs. If the hub is silent again, the leaf drops it and looks for
+//! another one. It sends as many probes as hubs are missing, and two more if it has no hub at all.
+//! The nearest hubs come first, but each leaf that a hub has counts like 200 µs of round trip.
 //!
 //! Nodes also probe hubs that they are not attached to, one at a time. They begin with *named*
 //! hubs, which others named and which they have not reached yet. A leaf does so every 2 min, or
 //! every 30 s while it has named hubs. A hub does so every 15 s. Both do so every 10 s in the first
 //! 5 min of a role. Until all named hubs were probed, a node that knows 16 or more hubs does not
-//! ask for more names. Otherwise names would arrive faster than they are checked. Only a lead
-//! without a parent always asks, because the answer also names the root.
+//! ask for more names. Otherwise names would arrive faster than they are checked. Only the lead of
+//! a region (see `region`) that has no parent always asks, because the answer also names the root.
 
 use core::time::Duration;
 
@@ -28,7 +28,7 @@ use crate::member::Zone;
 
 /// Another hub is preferred only if it is nearer by this time and by a third. Round trips vary.
 const NEARER_BY: Duration = Duration::from_millis(10);
-/// The round trip that counts as much as one leaf of a hub.
+/// In the choice of a hub, each leaf that the hub has counts as this much extra round trip.
 const CROWDING: Duration = Duration::from_micros(200);
 /// How long a hub that refused this node is not asked again.
 const FULL_FOR: Duration = Duration::from_secs(120);
@@ -352,8 +352,8 @@ impl Roles {
         self.tell_place();
     }
 
-    /// Leaves the hubs that exceed the wanted number. Of two hubs in one zone the costlier one goes
-    /// first.
+    /// Detaches from hubs until the wanted number is left. The home stays. Hubs that share a zone
+    /// go first, then the costliest.
     fn trim(&mut self) {
         while self.attached.len() > self.config.attachments {
             let zone = |id: &NodeId| self.hubs.find(id).map(|known| known.zone);
@@ -367,10 +367,10 @@ impl Roles {
         }
     }
 
-    /// Probes one known hub: first those that were never reached, then one that can name others. A
-    /// leaf asks its home. A hub asks its lead, one of the 12 nearest (twice as often), or the hub
-    /// that it has not probed for longest. After that, a leaf changes to a hub that is clearly
-    /// better than its worst one.
+    /// Probes one known hub. Hubs that were never reached come first. If there are none, the node
+    /// asks a hub for the names of others. A leaf asks its home. In half of the cases, a hub asks
+    /// one of its 12 nearest hubs. Otherwise it asks its lead, or the hub with the oldest probe.
+    /// After that, a leaf changes to a hub that is clearly better than its worst one.
     pub(crate) fn explore(&mut self) {
         if self.standing.is_asleep {
             return;
@@ -387,8 +387,9 @@ impl Roles {
         };
         let stalest = || self.hubs.stalest(|id| self.is_asked(id) || (!asks && self.is_attached(id)));
         if let Some(id) = chosen.or_else(stalest) {
-            // A hub that is only measured is not asked for names, unless few are known. The
-            // receiver must check each name. A root always asks: there may be another one.
+            // Each new name costs a probe. So while some hubs are not measured, a node asks for
+            // names only if it knows few hubs. A root always asks, since there may be a second
+            // root.
             let is_root = self.is_lead && self.home.is_none();
             self.probe(id, self.attach_to(&id), asks || is_root || self.hubs.len() < FEW);
         }

@@ -44,9 +44,9 @@ pub enum RolesMessage {
     Detach,
     /// A hub with too many leaves asks one of them to become a hub.
     Invite,
-    /// A leaf asks its hub to let other leaves dial it.
+    /// A leaf asks its hub for a test of reachability: other leaves try to reach (dial) it.
     DialMe {
-        /// The dialling leaves return it.
+        /// A random number, which the other leaves return in `Vouch`.
         nonce: u64,
     },
     /// A hub asks a leaf to dial another one.
@@ -56,7 +56,7 @@ pub enum RolesMessage {
         /// The nonce of the candidate.
         nonce: u64,
     },
-    /// A leaf informs the candidate that it could reach it.
+    /// A leaf sends this to the candidate. Its arrival proves that the candidate is reachable.
     Vouch {
         /// The nonce of the candidate.
         nonce: u64,

@@ -61,7 +61,7 @@ pub enum RolesInput<'a> {
     },
 }
 
-/// What the caller must do.
+/// An action that the caller must carry out.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum RolesOutput {
     /// Send these bytes. Lost, repeated and reordered messages do no harm.
@@ -78,7 +78,7 @@ pub enum RolesOutput {
 /// A change that the application should know.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum RolesEvent {
-    /// This node is now a hub, or no longer one. Publish that in its peer record.
+    /// This node became a hub or a leaf. Publish the role in its peer record.
     Role(Role),
     /// The place of this node in the aggregation tree changed. Pass it to
     /// [`Tree::set_place`](crate::Tree::set_place).
@@ -113,7 +113,7 @@ pub struct RolesCounters {
     pub sent: u64,
     /// Changes of role.
     pub flips: u64,
-    /// Hubs given up because they did not answer.
+    /// Hubs dropped because they did not answer.
     pub hubs_lost: u64,
     /// Leaves invited to become hubs.
     pub invited: u64,
@@ -124,8 +124,9 @@ pub struct RolesCounters {
 ///
 /// A leaf is attached to two or three hubs in distinct zones. The nearest one is its home. If a hub
 /// does not answer, the leaf probes the others at once. A hub with too many leaves invites one of
-/// them to become a hub too. It chooses among leaves that are fit, reachable and attached for 20
-/// min. Hubs near each other form a region with a lead.
+/// them to become a hub too. It chooses among leaves that have a high score, are reachable, and
+/// have been attached for 20 min. Hubs near each other form a region, and report to one of them,
+/// the *lead*.
 ///
 /// The caller passes messages and the time in, and carries out what
 /// [`poll_output`](Self::poll_output) returns.
@@ -138,7 +139,7 @@ pub struct Roles {
     rng: ChaCha8Rng,
     standing: Standing,
     hubs: Hubs,
-    /// The hubs from [`learn`](Self::learn), for a new start.
+    /// The hubs from [`learn`](Self::learn). The node returns to them if no other hub is left.
     seeds: Vec<NodeId>,
     /// For a leaf, its hubs. For a hub, its lead or the root.
     attached: Vec<Attachment>,

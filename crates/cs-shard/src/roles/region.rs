@@ -1,12 +1,13 @@
 //! Regions: hubs near each other, with one of them as the lead (SHARD-26).
 //!
-//! A hub follows the nearest lead within 25 ms. It changes to another lead only if that one is
-//! nearer by 10 ms and by a third. If there is no lead within 25 ms, the hub becomes one with a
-//! probability of 1/4 at each check. Of two leads within half of that distance, the one with the
-//! higher ID follows the other.
+//! A hub reports to (*follows*) the nearest lead within 25 ms. It changes to another lead only if
+//! that one is nearer by 10 ms and by a third. If there is no lead within 25 ms, the hub becomes a
+//! lead with a probability of 1/4 at each check. Of two leads within half of that distance, the one
+//! with the higher ID follows the other.
 //!
-//! The root is the lead with the lowest ID. Leads learn about it from the answers of other hubs,
-//! and probe a lower one at once. A lead that did not answer for 20 min does not count.
+//! The root is the lead with the lowest ID. Leads learn about the root from the answers of other
+//! hubs. If an answer names a root with a lower ID, they probe it at once. A lead that did not
+//! answer for 20 min does not count.
 
 use core::time::Duration;
 
@@ -23,7 +24,7 @@ use crate::member::Zone;
 const HUB: u8 = 1;
 const LEAD: u8 = 2;
 const ROOT: u8 = 3;
-/// If there is no lead near, one of this many hubs becomes the lead at each check.
+/// If no lead is near, a hub becomes the lead with a chance of 1 in this number at each check.
 const LEAD_ODDS: u32 = 4;
 /// A lead that did not answer for this time does not count.
 const FRESH: Duration = Duration::from_secs(1200);

@@ -10,7 +10,7 @@
 
 use core::time::Duration;
 
-/// What a node measured about itself.
+/// A node's measurements of itself.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct Facts {
     /// Time since the last start or sleep.
@@ -24,7 +24,8 @@ pub struct Facts {
     pub errors_permille: u16,
 }
 
-/// The values from which uptime and bandwidth give all points, and round trip and failures none.
+/// From these values on, uptime and bandwidth get full points. Round trip and failures get no
+/// points from their values on.
 const UPTIME_BEST: u64 = 24 * 3600;
 const BANDWIDTH_BEST: u64 = 4 << 20;
 const RTT_WORST_MS: u64 = 200;

@@ -6,10 +6,10 @@
 //! - Strangers from three subnets reached it within the last day, which shows that no router blocks
 //!   them. The leaf asks its hub for this test, and the hub lets other leaves dial it.
 //!
-//! A node that the leaf wrote to in the last 10 min is not a stranger, because a router lets its
-//! answers in. For the same reason, a former hub waits for 10 min before it asks. If too few
-//! strangers reached the leaf, it asks again within 5 min. That time doubles with each request, up
-//! to 80 min.
+//! A *stranger* is a node to which the leaf sent nothing in the last 10 min. Other nodes prove
+//! nothing, because a router lets their answers in. For the same reason, a former hub waits for 10
+//! min before it asks. If too few strangers reached the leaf, it asks again within 5 min. That time
+//! doubles with each request, up to 80 min.
 //!
 //! A hub gives up its role, and names other hubs to its leaves:
 //!
@@ -38,16 +38,17 @@ const VOUCHED_FOR: Duration = Duration::from_secs(24 * 3600);
 /// was not reached is probably behind a router.
 const ASK_INTERVAL: Duration = Duration::from_secs(300);
 const ASK_INTERVAL_MAX: Duration = Duration::from_secs(80 * 60);
-/// Of the hubs with too few leaves, one of this many gives up at each check. The others then get
-/// its leaves.
+/// A hub with too few leaves becomes a leaf with a chance of 1 in this number at each check. So not
+/// all such hubs stop at once.
 const MERGE_ODDS: u32 = 16;
-/// Of the eligible leaves that find no hub, one of this many becomes a hub at each check.
+/// An eligible leaf that finds no hub becomes a hub with a chance of 1 in this number at each
+/// check.
 const FOUND_ODDS: u32 = 16;
 
-/// How long a router may let in answers of a node that was written to. RFC 4787 requires 2 min and
-/// recommends 5.
+/// How long a router may let in packets from an address after the last packet to that address. RFC
+/// 4787 requires 2 min and recommends 5.
 const OPEN_FOR: Duration = Duration::from_secs(600);
-/// Number of such nodes that are remembered. A leaf writes to fewer.
+/// Maximum number of recently contacted nodes that are remembered. A leaf contacts fewer.
 const OPENED_MAX: usize = 128;
 
 #[derive(Debug)]
@@ -62,7 +63,8 @@ pub(crate) struct Standing {
     idle_since: Option<Duration>,
     /// The subnets of strangers that reached this node, and when.
     vouched: BTreeMap<Subnet, Duration>,
-    /// Nodes that this leaf wrote to, and when last. If they reach it, that proves nothing.
+    /// Nodes that this leaf sent to, with the time of the last message. Their packets do not prove
+    /// that the leaf is reachable.
     opened: Vec<(NodeId, Duration)>,
     /// When this node gave up the role of a hub. Its router may still let in its former leaves.
     gave_up_at: Option<Duration>,
@@ -176,8 +178,8 @@ impl Roles {
         self.send(hub, &RolesMessage::DialMe { nonce });
     }
 
-    /// Another node reached this one. That counts only if this node did not write to it lately,
-    /// since a router may have let it in for that.
+    /// Handles a Vouch. It counts only if this node sent nothing to the sender lately. Otherwise a
+    /// router may have let it in as an answer.
     pub(crate) fn take_vouch(&mut self, from: NodeId, subnet: Subnet, nonce: u64) -> Result<(), RolesFault> {
         if nonce != self.standing.nonce {
             return Err(RolesFault::Unasked);

@@ -26,7 +26,7 @@ impl Default for AdmissionConfig {
 /// Refuses requests that would wait too long (SHARD-29). So an overloaded server answers some
 /// requests in time, instead of all of them too late.
 ///
-/// The expected wait of a request is (requests inside + 1 - concurrency) * mean service time /
+/// The expected wait of a request is (open requests + 1 - concurrency) * mean service time /
 /// concurrency, by Little's law. The mean covers about the last twenty requests.
 #[derive(Clone, Copy, Debug)]
 pub struct Admission {
@@ -55,7 +55,7 @@ impl Admission {
     /// each accepted one.
     ///
     /// # Errors
-    /// [`Overloaded`] if the request would wait too long, or if `queue_max` requests are inside.
+    /// [`Overloaded`] if the request would wait too long, or if `queue_max` requests are open.
     pub fn admit(&mut self) -> Result<(), Overloaded> {
         let wait = self.expected_wait();
         if wait > self.config.wait_limit || self.inside >= self.config.queue_max {

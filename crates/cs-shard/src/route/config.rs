@@ -7,7 +7,7 @@ use thiserror::Error;
 pub struct RouterConfig {
     /// A request without an answer fails after this time. Above 0. Default 10 s.
     pub request_limit: Duration,
-    /// A second holder is asked when a request takes longer than this part of the last thousand
+    /// A second holder is asked when a request takes longer than this quantile of the last thousand
     /// requests. Before 100 requests were answered, it is asked after a tenth of `request_limit`.
     /// Above 0 and at most 1. Default 0.95.
     pub hedge_quantile: f64,

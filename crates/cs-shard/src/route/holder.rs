@@ -1,4 +1,4 @@
-//! What a router knows about the speed of holders and of requests (SHARD-27, SHARD-28).
+//! A router's estimates of the speed of holders and of requests (SHARD-27, SHARD-28).
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -12,8 +12,8 @@ use crate::summary::Quantiles;
 const HOLDERS_MAX: usize = 4096;
 /// The assumed latency of a holder that was never asked.
 const UNKNOWN: Duration = Duration::from_millis(1);
-/// A latency counts half after this time without an answer, so that the router tries a slow holder
-/// again.
+/// A latency estimate is halved after this time without an answer, so that the router tries a slow
+/// holder again.
 const HALF_LIFE: Duration = Duration::from_secs(10);
 /// Number of requests in one generation of latencies.
 const GENERATION: u64 = 1000;
@@ -40,7 +40,7 @@ impl Holder {
 pub(crate) struct Holders(BTreeMap<NodeId, Holder>);
 
 impl Holders {
-    /// The expected time of a new request: the latency times the number of open requests plus one.
+    /// The expected time of a new request: latency * (open requests + 1).
     pub(crate) fn cost(&self, id: &NodeId, now: Duration) -> Duration {
         let Some(holder) = self.0.get(id) else { return UNKNOWN };
         holder.latency_at(now).saturating_mul(holder.under_way + 1)

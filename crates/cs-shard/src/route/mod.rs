@@ -46,7 +46,7 @@ pub enum RouterInput {
     },
 }
 
-/// What the caller must do.
+/// An action that the caller must carry out.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum RouterOutput {
     /// Send the request.
@@ -99,11 +99,11 @@ pub enum RouteRefused {
     TooMany,
 }
 
-/// What a [`Router`] knows about one holder.
+/// The load of one holder, as a [`Router`] sees it.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub struct HolderLoad {
-    /// How long its answers take. An old estimate counts less, as in the choice of holders.
+    /// How long its answers take. The estimate halves with every 10 s without an answer.
     pub latency: Duration,
     /// Attempts without an answer.
     pub open: u32,
@@ -134,9 +134,10 @@ pub struct RouterCounters {
 /// one request.
 ///
 /// A request that takes longer than 95 % of the last thousand is sent to a second holder
-/// (SHARD-28). The slower holder is asked to cancel. At most 5 of 100 requests are sent twice. Up
-/// to 10 unused second requests are saved for later. So second requests cannot double the load of a
-/// system that is slow because of its load. Source: "The tail at scale" (Dean and Barroso 2013).
+/// (SHARD-28). The slower holder is asked to cancel. At most 5 of 100 requests are sent twice.
+/// Unused budget is saved, for up to 10 second requests. So second requests cannot double the load
+/// of a system that is slow because of its load. Source: "The tail at scale" (Dean and Barroso
+/// 2013).
 #[derive(Debug)]
 pub struct Router {
     config: RouterConfig,
@@ -319,8 +320,8 @@ impl Router {
         self.outbox.pop_front()
     }
 
-    /// When to call [`handle_timeout`](Self::handle_timeout) next. After that call, the time is
-    /// later. `None` if no request is open.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next. It is always later than the time
+    /// of the last such call. `None` if no request is open.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Duration> {
         self.timers.first().map(|(at, _)| self.epoch.saturating_add(*at))

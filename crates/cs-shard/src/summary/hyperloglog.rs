@@ -81,8 +81,8 @@ impl HyperLogLog {
     }
 
     /// Whether `items` items can have set these registers (SHARD-15). For that, at most `items`
-    /// registers may be set, and no more of them may have high ranks than chance explains. An
-    /// honest sketch fails in less than one case of a million.
+    /// registers may be set. High ranks must not be more frequent than random hashes would make
+    /// them. An honest sketch fails in less than one case of a million.
     ///
     /// An attacker can choose a few thousand items whose hashes have high ranks. Their number is
     /// within the limit, but merged with other sketches they would hide all other items. This check
@@ -181,8 +181,8 @@ impl HyperLogLog {
     }
 }
 
-/// The largest number of registers that chance explains if `mean` are expected. A Poisson variable
-/// exceeds it in less than one case of a million, over all ranks together.
+/// An upper bound for a number of registers whose expected value is `mean`. Over all ranks
+/// together, a Poisson variable exceeds it in less than one case of a million.
 fn most_by_chance(mean: f64) -> f64 {
     match mean {
         mean if mean >= 0.05 => mean + 6.0 * mean.sqrt() + 4.0,

@@ -1,4 +1,4 @@
-//! What a summary of a given number of nodes can contain at most (SHARD-15).
+//! Upper limits for the values in a summary of a given number of nodes (SHARD-15).
 
 use std::collections::BTreeMap;
 

@@ -31,7 +31,7 @@ pub const MAX_SKETCHES: usize = 4;
 /// The number of a metric, chosen by the application. All nodes must use the same numbers.
 pub type Metric = u16;
 
-/// What is known about a number of nodes. The size is limited, whatever that number is.
+/// The combined metrics of a number of nodes. Its size has a fixed limit, for any number of nodes.
 ///
 /// Summaries of different nodes can be merged in any order. Sums are exact, and the type of each
 /// other value documents its error.

@@ -17,8 +17,8 @@ pub(crate) struct Children(BTreeMap<NodeId, Child>);
 #[derive(Debug)]
 struct Child {
     level: u8,
-    /// The highest version received, also after a goodbye. Reports with lower versions that arrive
-    /// late are ignored.
+    /// The highest version received, also after a Bye. Reports with lower versions that arrive late
+    /// are ignored.
     version: Version,
     told: Option<Told>,
 }

@@ -24,7 +24,7 @@ pub struct TreeConfig {
     /// How many nodes a child of level 0, 1 and 2 may report for. Default 1, 400 and 40,000: twice
     /// the expected number for hubs and regions.
     pub quotas: [u64; TOP_LEVEL as usize],
-    /// What one node may add to each metric. Metrics without a limit are removed.
+    /// The most that one node may add to each metric. Metrics without a limit are removed.
     pub limits: Limits,
 }
 

@@ -28,11 +28,11 @@ pub struct Aggregate<'a> {
     pub summary: &'a Summary,
     /// How many nodes it covers, and how many children are missing.
     pub coverage: Coverage,
-    /// The age of its oldest part, without the time that messages needed.
+    /// The age of its oldest part, without the time that messages spent in transit.
     pub age: Duration,
 }
 
-/// What the root publishes: each value of a [`Summary`] in a few bytes.
+/// The totals that the root publishes: each value of a [`Summary`] in a few bytes.
 ///
 /// Sums are exact. Distinct counts have a standard error of 1.6 %
 /// ([`HyperLogLog::STANDARD_ERROR`](crate::HyperLogLog::STANDARD_ERROR)). Quantiles are within 1 %,

@@ -32,7 +32,7 @@ pub enum TreeInput<'a> {
     },
 }
 
-/// What the caller must do.
+/// An action that the caller must carry out.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum TreeOutput {
     /// Send these bytes. Lost, repeated and reordered messages do no harm.
@@ -69,7 +69,7 @@ pub struct TreeCounters {
 /// version, it asks for the report. After 35 s of silence, a child no longer counts.
 ///
 /// The root makes a [`Digest`] of its summary every 10 s and sends it to its children, which pass
-/// it on. A node that gets no digest for 35 s makes one from what it knows. So a part of the
+/// it on. A node that gets no digest for 35 s makes a digest of its own summary. So a part of the
 /// network that is cut off continues alone.
 ///
 /// [`set_place`](Self::set_place) and [`admit`](Self::admit) name the parent and the children. The
@@ -245,8 +245,8 @@ impl Tree {
         self.outbox.pop_front()
     }
 
-    /// When to call [`handle_timeout`](Self::handle_timeout) next. After that call, the time is
-    /// later.
+    /// When to call [`handle_timeout`](Self::handle_timeout) next. It is always later than the time
+    /// of the last such call.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Duration> {
         let silent = self.children.next_silent(self.config.child_lifetime);

@@ -33,7 +33,7 @@ fn hundreds_of_nodes_keep_their_hubs_and_recover_when_half_of_the_hubs_fail() {
     assert_eq!(none, 0);
 }
 
-/// SHARD-22: a hub probes another hub that made itself known, and names it only after an answer.
+/// SHARD-22: a hub probes another hub that sent it a probe, and names it only after an answer.
 #[test]
 fn a_hub_that_probes_another_is_probed_back_and_then_named() {
     let mut few = Few::new(1, |_| ());
@@ -173,7 +173,7 @@ fn a_full_hub_accepts_only_leaves_without_another() {
 /// SHARD-23: a hub with too many leaves refuses those that have two other hubs, but keeps its
 /// children in the tree.
 #[test]
-fn an_overfull_hub_keeps_its_children_and_leaves_without_others() {
+fn an_overfull_hub_keeps_its_children_and_the_leaves_that_need_it() {
     let mut few = Few::new(0, |config| {
         (config.merge_at, config.split_at, config.capacity, config.emergency_capacity) = (1, 2, 2, 4);
     });
@@ -197,8 +197,8 @@ fn an_overfull_hub_keeps_its_children_and_leaves_without_others() {
     assert!(asks(3, Attach::Backup, false), "there is room again");
 }
 
-/// SHARD-24: a router lets in nodes that the leaf behind it wrote to. So only other nodes prove
-/// that the leaf can be reached.
+/// SHARD-24: a router lets in packets from nodes that the leaf has contacted. So only other nodes
+/// prove that the leaf can be reached.
 #[test]
 fn nodes_that_a_leaf_wrote_to_do_not_prove_that_it_can_be_reached() {
     let mut few = Few::new(1, |_| ());
@@ -243,10 +243,10 @@ fn a_former_hub_waits_before_it_asks_to_be_dialled() {
     assert!(asks_within(MINUTE * 10));
 }
 
-/// SHARD-20, SHARD-24: a hub with too many leaves invites one that is fit, known for long enough
-/// and was dialled by strangers. It invites no leaf before that.
+/// SHARD-20, SHARD-24: a hub with too many leaves invites only an eligible leaf. That leaf has a
+/// high score, was attached for long enough, and was reached by strangers.
 #[test]
-fn a_hub_with_too_many_leaves_invites_a_proven_one() {
+fn a_hub_with_too_many_leaves_invites_an_eligible_leaf() {
     let crowded =
         |config: &mut RolesConfig| (config.merge_at, config.split_at, config.capacity) = (1, 6, 100);
     let mut few = Few::new(8, crowded);
@@ -339,7 +339,7 @@ fn each_message_from_the_wrong_sender_is_refused() {
     assert_eq!(few.nodes[1].role(), Role::Leaf, "it is not fit yet");
 }
 
-/// SHARD-22: many false names displace only hubs that were never reached.
+/// SHARD-22: a leaf keeps its hub after it learns the names of 300 hubs that do not exist.
 #[test]
 fn named_hubs_do_not_displace_hubs_that_were_reached() {
     let mut few = Few::new(1, |_| ());

@@ -60,8 +60,8 @@ fn imbalance(map: &PartitionMap, most: f64, least: f64) -> Option<(u32, f64)> {
 }
 
 /// About the least number of replicas that a map must move. That is the growth of all shares, or
-/// what the nodes that left had held, whichever is more. Replicas that may no longer be together
-/// count twice: the node that loses one must get another.
+/// the number of replicas on nodes that left, whichever is more. Replicas that may no longer be
+/// together count twice: the node that loses one must get another.
 fn least_movement(before: &PartitionMap, after: &PartitionMap) -> f64 {
     let had = before.loads();
     let fair = |id: NodeId| had.binary_search_by_key(&id, |load| load.id).map_or(0.0, |at| had[at].fair);

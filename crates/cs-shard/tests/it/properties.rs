@@ -17,7 +17,7 @@ enum Change {
 }
 
 impl Change {
-    /// The same change of another member.
+    /// The same change, applied to another member.
     fn turned(&self, turn: usize) -> Self {
         let other = |member: usize| member.wrapping_add(turn.wrapping_mul(7919));
         match self.clone() {
@@ -190,7 +190,7 @@ proptest! {
         prop_assert_eq!(PartitionMap::from_bytes(&bytes), Err(DecodeError::Trailing));
     }
 
-    /// SHARD-8: bytes that are accepted have the same encoding again, and nothing panics.
+    /// SHARD-8: an accepted map encodes to the same bytes, and nothing panics.
     #[test]
     fn altered_bytes_are_refused_or_encode_another_map(
         members in members(), at in any::<prop::sample::Index>(), flip in 1u8..,

@@ -147,7 +147,8 @@ fn requests_without_holders_and_wrong_settings_are_refused() {
     assert_eq!(refused(RouterConfig { hedges_percent: 101, ..good() }), Some(RouterConfigError::Limits));
 }
 
-/// SHARD-27, SHARD-28: a holder that had no room for the first attempt still gets the second one.
+/// SHARD-27, SHARD-28: a holder that is added later gets the second attempt, after the first holder
+/// refused.
 #[test]
 fn an_added_holder_is_asked_second_and_a_withdrawn_request_ends() {
     let mut router = router();

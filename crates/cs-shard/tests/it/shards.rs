@@ -64,7 +64,7 @@ fn a_drained_member_and_one_that_left_are_replaced_and_a_full_one_is_not() {
 
 /// SHARD-30.
 #[test]
-fn objects_with_less_to_spare_come_first() {
+fn objects_that_survive_fewer_losses_are_repaired_first() {
     let with_lost = |lost: usize| -> Vec<Vec<NodeId>> {
         (0..6).map(|shard| if shard < lost { vec![] } else { vec![id(shard)] }).collect()
     };

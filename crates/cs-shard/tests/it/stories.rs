@@ -35,8 +35,8 @@ fn a_thousand_nodes_stay_balanced_through_joins_failures_and_changes() {
     }
 }
 
-/// SHARD-5, SHARD-6: ten thousand nodes with about five partitions each, where one more is a fifth
-/// more.
+/// SHARD-5, SHARD-6: ten thousand nodes with about five partitions each. One extra partition raises
+/// a load by 20 %.
 #[test]
 fn ten_thousand_nodes_stay_within_one_partition_of_their_share() {
     let config = Config { partitions: 16_384, ..Config::default() };

@@ -114,8 +114,8 @@ proptest! {
         prop_assert_eq!(Summary::from_bytes(&bytes), Err(DecodeError::Trailing));
     }
 
-    /// SHARD-10: bytes that are accepted have the same encoding again. The summary can be merged
-    /// and read without a panic.
+    /// SHARD-10: an accepted summary encodes to the same bytes. The summary can be merged and read
+    /// without a panic.
     #[test]
     fn altered_summaries_are_refused_or_encode_others(one in seen(), at in any::<prop::sample::Index>(), flip in 1u8..) {
         let honest = summary(&one);
@@ -212,7 +212,7 @@ fn the_most_frequent_items_of_many_nodes_are_found() {
     assert_eq!(named, wanted.iter().map(<[u8; 8]>::as_slice).collect());
 }
 
-/// SHARD-15: a forged sketch that claims few items cannot change a union by many.
+/// SHARD-15: a forged sketch that claims few items cannot change a union by much.
 #[test]
 fn a_forged_distinct_count_changes_a_union_by_its_own_share_only() {
     let honest = distinct(0..100_000);

@@ -156,8 +156,8 @@ fn known(tree: &Tree) -> (u64, u64) {
     (aggregate.coverage.nodes, aggregate.summary.sums.get(&SUM).copied().unwrap_or(0))
 }
 
-/// SHARD-17: an older report changes nothing. A child no longer counts after silence, a goodbye or
-/// a dismissal.
+/// SHARD-17: an older report changes nothing. A child no longer counts after silence, a Bye or a
+/// dismissal.
 #[test]
 fn a_child_counts_with_its_latest_report_until_it_leaves() {
     let mut hub = tree(0, 1);

@@ -1,5 +1,5 @@
-//! Tests of the checks in this folder: each check must find an error that is made on purpose, and
-//! the others must not.
+//! Tests of the checks in this folder: each test makes an error on purpose. Exactly one check must
+//! find it.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ fn members() -> Vec<Member> {
     (0..12).map(|number| member(number, number as u64 % 4)).collect()
 }
 
-/// The map with other holders, as a faulty maker could publish it.
+/// The map with other holders, as a faulty node could publish it.
 fn altered(map: &PartitionMap, alter: impl FnOnce(&mut [[u8; 2]])) -> PartitionMap {
     let mut bytes = Vec::new();
     map.encode(&mut bytes);

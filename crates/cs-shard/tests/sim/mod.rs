@@ -1,6 +1,6 @@
 //! Simulated networks of this crate's state machines, with a clock, distances, loss and churn. The
 //! integration tests run small ones. The benchmark runs them with ten thousand nodes.
-#![allow(dead_code, reason = "each user takes a part")]
+#![allow(dead_code, reason = "tests and benchmarks use different parts")]
 
 pub(crate) mod roles;
 pub(crate) mod routing;

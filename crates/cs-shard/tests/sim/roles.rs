@@ -13,7 +13,8 @@ use super::{Agenda, Numbers, exponential, id, normal, percentile, seed};
 const CITIES: usize = 14;
 /// Zones of a city, one for each provider.
 const PROVIDERS: u64 = 3;
-/// How long a router lets in answers of a node that was written to, as RFC 4787 recommends.
+/// How long a router lets in packets from an address after the last packet to that address, as RFC
+/// 4787 recommends.
 const ROUTER_FORGETS: Duration = Duration::from_secs(300);
 /// Lost messages out of a thousand.
 const LOST: u32 = 5;
@@ -36,7 +37,8 @@ enum Happening {
 struct Node {
     roles: Option<Roles>,
     session: u32,
-    /// The position in a plane, in milliseconds of one way, and the delay of the access network.
+    /// The position in a plane, in milliseconds of one-way delay, and the delay of the access
+    /// network.
     place: (f64, f64),
     access: f64,
     zone: Zone,
@@ -60,7 +62,8 @@ pub(crate) struct Seen {
     /// Leaves of a hub: the 1st, 50th and 99th percentile over all hubs and minutes. Each leaf is
     /// attached to two or three hubs.
     pub(crate) leaves: [f64; 3],
-    /// The part of all hubs and minutes with 50 to 200 leaves.
+    /// The fraction of samples in which a hub had 50 to 200 leaves. Each hub is sampled once a
+    /// minute.
     pub(crate) within: f64,
     /// Round trip to the home hub, divided by that to the nearest hub: median and 95th percentile.
     pub(crate) rtt_ratio: [f64; 2],
@@ -286,7 +289,8 @@ impl World {
             }
         }
         let Some(roles) = &mut node.roles else { return };
-        // Messages that arrive late, or for the session before, are refused. That is no error here.
+        // Messages that arrive late, or for the session before, are refused. That is not an error
+        // here.
         let _ = roles.handle_input(self.now, RolesInput::Message { from: peer, subnet, bytes });
         self.drain(to);
     }
@@ -375,7 +379,7 @@ impl World {
         }
     }
 
-    /// Measures how long leaves that had a hub have no running one.
+    /// Measures how long leaves are without a running hub, after they first had one.
     fn look_for_stranded(&mut self) {
         for number in 0..self.nodes.len() {
             let node = &self.nodes[number];

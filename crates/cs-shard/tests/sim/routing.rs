@@ -293,7 +293,7 @@ impl World {
         }
     }
 
-    /// Removes a waiting request. Work that has begun is finished in vain.
+    /// Removes a waiting request. Work that has begun is finished, and counts as wasted.
     fn cancelled(&mut self, server: usize, client: usize, attempt: AttemptId) {
         let waiting = &mut self.servers[server].waiting;
         let before = waiting.len();
