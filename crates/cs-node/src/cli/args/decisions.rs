@@ -20,17 +20,18 @@ pub(crate) enum ConflictsCommand {
     },
     /// Decide which version of a file stays; the others stay in its history
     ///
-    /// With `--edit`, you merge the versions yourself: in the program that `COSYNC_MERGETOOL`
-    /// names, such as `meld $LOCAL $BASE $REMOTE -o $MERGED`, or else in your editor.
+    /// With `--edit`, you merge the versions yourself. cosync starts the command in
+    /// `COSYNC_MERGETOOL`, such as `meld $LOCAL $BASE $REMOTE -o $MERGED`. Without that variable,
+    /// it starts your editor.
     Resolve {
-        /// The paths, also of directories, or patterns such as `*.md`
+        /// Files, directories, or patterns such as `*.md`
         #[arg(value_name = "PATH", required_unless_present = "all", conflicts_with = "all", add = complete::paths())]
         paths: Vec<String>,
         /// Decide about every conflict of the space
         #[arg(long)]
         all: bool,
         /// The version to keep: `mine`, `theirs`, `newest`, or the beginning of an ID that `show`
-        /// prints. `both` keeps the one in the folder, and writes the others next to it
+        /// prints. `both` keeps the version in the folder, and writes the others next to it
         #[arg(
             long,
             value_name = "mine|theirs|newest|both|ID",
@@ -89,17 +90,21 @@ pub(crate) enum PolicyCommand {
     List,
     /// Set a policy, such as `redundancy 4+2 photos`
     ///
-    /// `redundancy` spreads files over keepers: with `4+2` over 6, of which any 2 may be lost.
-    /// `history` is whether new devices may read what was written before (yes or no). `merge` is
-    /// how edits of two devices merge: `text` (line by line), `json` (value by value), `ask` (a
-    /// person decides), `newest` (the last edit stays), `keep-both` (versions that cannot be merged
-    /// get files of their own) or `default`. It takes a pattern such as `*.md`.
+    /// `redundancy` spreads files over keepers. `4+2` uses 6 keepers, and any 2 of them may be
+    /// lost.
+    ///
+    /// `history` is yes or no: whether new devices may read data from before they joined.
+    ///
+    /// `merge` sets how edits of two devices merge, for a pattern such as `*.md`. `text` merges
+    /// line by line, and `json` value by value. With `ask`, a person decides. `newest` keeps the
+    /// last edit. `keep-both` writes versions that cannot be merged to separate files. `default`
+    /// selects the default behaviour.
     Set {
         /// `redundancy`, `history` or `merge`
         name: String,
         /// Its value
         value: String,
-        /// Only for this path and what is below it, or for files that fit this pattern
+        /// Only for this path and what is below it, or for files that match this pattern
         path: Option<String>,
     },
 }

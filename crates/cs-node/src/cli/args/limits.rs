@@ -11,12 +11,12 @@ pub(crate) enum LimitCommand {
     Up(LimitTo),
     /// Limit what this device receives, in the same way
     Down(LimitTo),
-    /// Choose whether content waits on metered networks: `on` (the default) or `off`
+    /// Choose whether transfers of content pause on metered networks: `on` (the default) or `off`
     ///
     /// NetworkManager says whether a network is metered. Without NetworkManager, no network counts
     /// as metered.
     Metered {
-        /// `on`: content waits there. `off`: they are used like others
+        /// `on` pauses the transfers. `off` treats metered networks like all others
         #[arg(value_name = "on|off", action = ArgAction::Set, value_parser = yes_or_no)]
         waits: bool,
     },
@@ -24,7 +24,7 @@ pub(crate) enum LimitCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct LimitTo {
-    /// The rate (`2MB/s`, `500kB/s`, `10mbit`) or `none`, and the times of day at which it holds
+    /// The rate (`2MB/s`, `500kB/s`, `10mbit`) or `none`, and the times of day when it applies
     /// [default: always]
     #[arg(required = true, value_name = "RATE [FROM-TO]")]
     pub(crate) words: Vec<String>,

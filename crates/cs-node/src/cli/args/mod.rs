@@ -27,7 +27,7 @@ pub(crate) use start::{Join, Keep, Mount, Node, Recover, Share, Up};
 ///
 /// `cosync share DIR` shares a folder and prints a code. `cosync join CODE DIR` joins it on the
 /// other device. These commands and `up` run cosync until Ctrl-C, or in the background with
-/// `--detach`. Most others work only while cosync runs.
+/// `--detach`. Most other commands work only while cosync runs.
 #[derive(Debug, Parser)]
 #[command(name = "cosync", version = env!("COSYNC_VERSION"), max_term_width = 100)]
 #[command(after_long_help = AFTER_HELP, infer_subcommands = false)]
@@ -36,7 +36,7 @@ pub(crate) struct Args {
     /// [default: $COSYNC_HOME, else `cosync` in the XDG state directory]
     #[arg(long, global = true, value_name = "DIR", value_parser = path())]
     pub(crate) home: Option<PathBuf>,
-    /// Print exactly one JSON object on standard output, and one on standard error for an error
+    /// Print the result as one JSON object. An error is a JSON object on standard error
     #[arg(long, global = true)]
     pub(crate) json: bool,
     /// The same as `-s` of a command, so that `-s` may be anywhere in the line
@@ -76,10 +76,10 @@ pub(crate) enum Command {
     Share(Share),
     /// Join a space by a code or an invitation
     Join(Join),
-    /// Store a space for other devices on this machine, which cannot read it
+    /// Make this machine a keeper, which stores a space and cannot read it
     ///
-    /// Devices that are never online together stay in sync through it, and get back what they lost.
-    /// `cosync invite --keeper` on a device of the space prints the code.
+    /// Devices that are never online together stay in sync through a keeper. They can also get lost
+    /// files back from it. `cosync invite --keeper` on a device of the space prints the code.
     Keep(Keep),
     /// Get everything back from keepers when all devices are gone
     Recover(Recover),
@@ -133,19 +133,19 @@ pub(crate) enum Command {
         /// The value, or `-` to read it from standard input
         #[arg(value_name = "JSON", allow_hyphen_values = true)]
         value: String,
-        /// The version that the value was made from, called `at` by `get --json`. Later changes by
-        /// others stay
+        /// The version that you edited: the field `at` of `get --json`. Later changes by others
+        /// stay
         #[arg(long, value_name = "VERSION")]
         base: Option<String>,
     },
-    /// Change one place of a JSON document or file
+    /// Change one value in a JSON document or file
     Set {
         #[command(flatten)]
         space: InSpace,
         /// Its path in the space
         #[arg(add = complete::paths())]
         path: String,
-        /// The place: keys joined by dots (`todo.0.done`), or a JSON pointer (`/todo/0/done`)
+        /// Which value: keys joined by dots (`todo.0.done`), or a JSON pointer (`/todo/0/done`)
         key: String,
         /// The value, or `-` to read it from standard input
         #[arg(value_name = "JSON", allow_hyphen_values = true)]
@@ -163,10 +163,11 @@ pub(crate) enum Command {
         #[arg(short = 'n', long = "limit", value_name = "N", default_value_t = 20)]
         limit: usize,
     },
-    /// Undo the last change of files and documents on all devices, also a deletion
+    /// Undo the last change or deletion of files and documents, on all devices
     ///
-    /// A directory gets back what was last deleted in it. `restore PATH VERSION` brings back a
-    /// version of one path: the beginning of an ID that `log` prints.
+    /// For a directory, this brings back the files that were last deleted in it.
+    /// `restore PATH VERSION` brings back an earlier version of one path. VERSION is the beginning
+    /// of an ID that `log` prints.
     Restore {
         #[command(flatten)]
         space: InSpace,
@@ -210,7 +211,7 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: Option<ConflictsCommand>,
     },
-    /// List and decide deletions by others that were held back because they were many
+    /// List, accept or undo mass deletions by other devices, which wait for your decision
     Deletions {
         #[command(flatten)]
         space: InSpace,
@@ -235,7 +236,7 @@ pub(crate) enum Command {
         #[arg(required = true, add = complete::paths())]
         paths: Vec<String>,
     },
-    /// Leave files and directories on the other devices; `ls` still lists them
+    /// Keep files and directories only on the other devices; `ls` still lists them
     Skip {
         #[command(flatten)]
         space: InSpace,
@@ -246,10 +247,10 @@ pub(crate) enum Command {
         #[arg(required = true, add = complete::paths())]
         paths: Vec<String>,
     },
-    /// Make room: remove content here that other devices have; it stays listed
+    /// Free disk space: remove local copies of files that other devices have; they stay listed
     ///
-    /// cosync removes a file only after other devices have proved that they have it. It names the
-    /// files that stay, and why. New files in a freed directory are listed and not fetched.
+    /// cosync removes a file only after other devices have proved that they have it. For each file
+    /// that stays, it prints the reason. New files in a freed directory are listed and not fetched.
     /// `cosync fetch` brings everything back.
     Free {
         #[command(flatten)]
@@ -271,8 +272,9 @@ pub(crate) enum Command {
     },
     /// Show a space as a file system, which fetches content as programs read it
     ///
-    /// All files are there, also those whose content is only on other devices. Changes are edits of
-    /// the folder. The mount ends with Ctrl-C, with `umount DIR`, and when cosync ends.
+    /// The mount shows all files, even if their content is only on other devices. A change in the
+    /// mount changes the shared folder. The mount ends with Ctrl-C, with `umount DIR`, and when
+    /// cosync ends.
     Mount(Mount),
     /// Delete files and directories on all devices
     Rm {
@@ -282,15 +284,15 @@ pub(crate) enum Command {
         #[arg(required = true, add = complete::paths())]
         paths: Vec<String>,
     },
-    /// Remove a path with its history from all devices and keepers, for good
+    /// Remove a path with its history from all devices and keepers, permanently
     ///
     /// Only managers of the space can do this. Devices that are offline remove the path when they
     /// connect again. Without a path, this lists earlier purges, and the devices that have
     /// confirmed them.
     ///
-    /// The signed history keeps a record of the path: its encrypted name, its size, and when and
-    /// by which device it was changed. Members can still read the name. Copies outside of cosync,
-    /// such as backups, stay.
+    /// The signed history still has the path's encrypted name and its size. It also shows which
+    /// device changed the path, and when. Members can still read the name. Copies outside of
+    /// cosync, such as backups, stay.
     Purge {
         #[command(flatten)]
         space: InSpace,
@@ -381,7 +383,7 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: Option<PolicyCommand>,
     },
-    /// Take all rights in a space from a device
+    /// Remove all rights of a device in a space
     Revoke {
         #[command(flatten)]
         space: InSpace,
@@ -405,8 +407,8 @@ pub(crate) enum Command {
     /// Limit how fast this device sends and receives content, or list the limits
     ///
     /// Edits still reach the other devices at once; only the content of files takes longer.
-    /// `cosync limit up 2MB/s 8:00-18:00` limits uploads during the day, and `cosync limit up none`
-    /// ends all limits for uploads.
+    /// `cosync limit up 2MB/s 8:00-18:00` limits uploads during the day. `cosync limit up none`
+    /// removes all limits for uploads.
     Limit {
         #[command(subcommand)]
         command: Option<LimitCommand>,
@@ -448,10 +450,9 @@ pub(crate) enum Command {
     },
     /// Print changes as they happen, until Ctrl-C
     Watch(Watch),
-    /// Open a page in the browser that shows everything, with buttons
+    /// Show and control cosync in the browser
     Web(Web),
-    /// Show this device's network: its NAT, router port, relays and hubs, and the path to each
-    /// device
+    /// Show the network: NAT, router port, relays, hubs, and the path to each device
     Net,
     /// Send requests to the DHT, for debugging
     Dht {

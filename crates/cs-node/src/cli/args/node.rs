@@ -36,8 +36,8 @@ pub(crate) enum ConfigCommand {
 
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Web {
-    /// Used by `web` itself: serves the page until cosync ends, or nobody has opened it for half an
-    /// hour
+    /// Used by `web` itself: serves the page. Ends with cosync, or after half an hour without a
+    /// visit
     #[arg(long, hide = true)]
     pub(crate) serve: bool,
 }
@@ -47,7 +47,7 @@ pub(crate) struct Demo {
     /// Keep the folders, states and logs
     #[arg(long)]
     pub(crate) keep: bool,
-    /// Cause a fault in this step, which its check must find
+    /// Cause a fault in this step, to test that the demo notices it
     #[arg(long, value_name = "STEP", value_parser = clap::value_parser!(u8).range(1..=10))]
     pub(crate) plant: Option<u8>,
 }

@@ -36,7 +36,7 @@ pub(crate) struct Invite {
     /// rest
     #[arg(long, value_name = "PATH", conflicts_with_all = ["history", "keeper"], add = complete::paths())]
     pub(crate) path: Option<String>,
-    /// End the access by itself: after 30d, or after the day 2027-01-31
+    /// End the access after a time (30d) or after a date (2027-01-31)
     #[arg(long, value_name = "TIME", conflicts_with_all = ["manage", "keeper"], value_parser = end)]
     pub(crate) until: Option<u64>,
     /// Invite a keeper: a machine that stores the space and cannot read it. Run `cosync keep CODE`
@@ -62,13 +62,13 @@ impl Invitation {
 pub(crate) enum DeviceCommand {
     /// List your devices
     List,
-    /// Print this device's consent to belong to a person, for `device add` on that person's first
-    /// device
+    /// Print this device's consent to belong to a person. `device add` on the person's first device
+    /// needs it
     Consent {
         /// ID of the person's first device, in full
         person: String,
     },
-    /// Add a device to yours; the first time, this prints a recovery key
+    /// Add a device to your own devices; the first time, this prints a recovery key
     Add {
         /// ID of the device, in full
         node: String,
@@ -78,7 +78,7 @@ pub(crate) enum DeviceCommand {
         #[arg(long, default_value = "device")]
         label: String,
     },
-    /// Remove a device from yours
+    /// Remove one of your own devices
     Remove {
         /// ID of the device, the beginning of it, or its label
         #[arg(value_name = "DEVICE", add = complete::devices())]
@@ -87,9 +87,9 @@ pub(crate) enum DeviceCommand {
     /// Print a key that brings everything back from keepers when all devices are gone
     ///
     /// Anybody who has the key can read and manage the spaces. Keep it on paper or in a safe.
-    /// `cosync revoke` ends it.
+    /// `cosync revoke` makes the key invalid.
     RecoveryKey,
-    /// Make this device the first device of a person whose first device is lost or stolen
+    /// Replace a person's lost or stolen first device with this device
     Recover {
         /// ID of the person
         person: String,

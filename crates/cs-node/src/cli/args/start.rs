@@ -38,13 +38,13 @@ pub(crate) struct Mount {
     /// An empty directory
     #[arg(value_parser = path())]
     pub(crate) dir: PathBuf,
-    /// Room on the disk for content that was read and is not in the folder
+    /// Disk space for caching content that is not in the folder
     #[arg(long, value_name = "SIZE", default_value = "1 GB")]
     pub(crate) cache: Size,
-    /// Serve it in the background, and return once it is mounted
+    /// Run in the background, and return once the directory is mounted
     #[arg(short, long)]
     pub(crate) detach: bool,
-    /// Used by `--detach` itself: ignores the end of the terminal
+    /// Used by `--detach` itself: keeps running when the terminal closes
     #[arg(long, hide = true, conflicts_with = "detach")]
     pub(crate) detached: bool,
     /// Used by `mount` itself: unmounts the directory if the other process is killed
@@ -56,8 +56,8 @@ pub(crate) struct Mount {
 pub(crate) struct Join {
     /// A code (XXXXX-XXXXX) or an invitation (cosync:…)
     pub(crate) invitation: String,
-    /// The folder, which is created if it is missing. Without it, cosync asks on a terminal;
-    /// elsewhere only documents are synced
+    /// The folder, which is created if it is missing. If you name none, cosync asks. Without a
+    /// terminal, it then syncs only documents
     #[arg(value_parser = path())]
     pub(crate) dir: Option<PathBuf>,
     /// The rest of a code that was typed with blanks
@@ -67,7 +67,7 @@ pub(crate) struct Join {
     /// repeated
     #[arg(long, value_name = "PATH", requires = "dir")]
     pub(crate) only: Vec<String>,
-    /// List everything and fetch nothing, except `--only`; `cosync fetch` fetches it later
+    /// List all files, but fetch only those of `--only`. `cosync fetch` fetches others later
     #[arg(long, requires = "dir")]
     pub(crate) listed: bool,
     /// What to do with files here that differ from the space's [default: keep both, as a conflict]
@@ -87,7 +87,7 @@ pub(crate) struct Keep {
     /// The rest of a code that was typed with blanks
     #[arg(hide = true)]
     pub(crate) more: Vec<String>,
-    /// Room that the space may take here, such as 200GB
+    /// How much of this disk the space may use, such as 200GB
     #[arg(long, value_name = "SIZE")]
     pub(crate) room: Size,
     /// Where to store it [default: in the state directory]
@@ -104,7 +104,7 @@ pub(crate) struct Keep {
 pub(crate) struct Recover {
     /// The key that `cosync device recovery-key` printed, or `-` to read it from standard input
     pub(crate) key: String,
-    /// Where the files go; each of several spaces gets a directory of its own there
+    /// Where the files go. If there are several spaces, each gets a subdirectory
     #[arg(value_parser = path())]
     pub(crate) dir: PathBuf,
     #[command(flatten)]
@@ -124,7 +124,7 @@ pub(crate) struct Search {
 }
 
 impl Search {
-    /// Returns the time limit of the search in seconds, as requests have it.
+    /// Returns the time limit of the search in seconds, for a request.
     pub(crate) fn limit_s(&self) -> Option<u64> {
         self.timeout.map(|time| time.as_secs())
     }
@@ -157,11 +157,11 @@ pub(crate) struct Node {
     /// interface, with a port that stays the same]
     #[arg(long, value_name = "ADDR")]
     pub(crate) listen: Vec<Listen>,
-    /// Device to find other devices through; may be repeated
+    /// A device that helps to find other devices; may be repeated
     #[arg(long, value_name = "ID@HOST:PORT")]
     pub(crate) bootstrap: Vec<Bootstrap>,
-    /// Relay to use before those of hubs: a hub or a TURN server, with `/tcp` or `/tls` at the end
-    /// for these transports; may be repeated
+    /// A relay to try first: a hub or a TURN server. Append `/tcp` or `/tls` to use that transport.
+    /// May be repeated
     #[arg(long, value_name = "ID@HOST:PORT|USER:PASSWORD@HOST:PORT")]
     pub(crate) relay: Vec<RelayPlace>,
     /// Public address of this machine if no network interface has it, as in most clouds; may be
@@ -171,7 +171,7 @@ pub(crate) struct Node {
     /// Do not ask the router for a port
     #[arg(long)]
     pub(crate) no_port_mapping: bool,
-    /// Do not look for devices on the local network, and do not be found there
+    /// Do not look for devices on the local network, and do not announce this device there
     #[arg(long, overrides_with = "lan")]
     pub(crate) no_lan: bool,
     /// Look for devices on the local network, even if the configuration file forbids it
