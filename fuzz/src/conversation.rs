@@ -38,7 +38,7 @@ pub fn conversation(bytes: &[u8]) -> bool {
             break;
         }
     }
-    assert!(QUESTION.starts_with(&talk.ends[1].read), "what is read was sent");
+    assert!(QUESTION.starts_with(&talk.ends[1].read), "only sent bytes are received");
     false
 }
 

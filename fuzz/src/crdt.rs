@@ -63,13 +63,13 @@ fn lacking(said: &[Vec<u8>]) -> Document {
 /// Checks that a document can be stored, loaded, joined with itself, shown and edited.
 fn survives(document: &Document) {
     let stored = document.save();
-    let mut again = Document::load(&stored, [9; 32]).expect("an own snapshot loads");
+    let mut again = Document::load(&stored, [9; 32]).expect("a saved snapshot loads");
     assert!(again == *document, "a document loads to itself");
-    again.join(&stored).expect("an own snapshot joins");
+    again.join(&stored).expect("a saved snapshot joins");
     assert!(again == *document, "joining with itself changes nothing");
     again.conflicts();
     again.to_json();
-    // This fails if the actor has no dots left, or if the root is not a map.
+    // This fails if the actor has used up its counters, or if the root is not a map.
     let _ = again.edit(1, |tx| tx.set("fuzz", 1));
 }
 
@@ -118,9 +118,12 @@ pub fn three_way(bytes: &[u8]) -> bool {
 pub fn history(bytes: &[u8]) -> bool {
     let Ok(document) = Document::load_with_history(bytes, [9; 32]) else { return false };
     let again = Document::load_with_history(&document.save_with_history(), [9; 32]);
-    assert!(again.is_ok_and(|again| again == document), "an own history loads to the same document");
+    assert!(again.is_ok_and(|again| again == document), "a saved history loads to the same document");
     let version = document.version();
-    assert!(document.at(&version).is_ok_and(|now| now.to_json() == document.to_json()), "now is a version");
+    assert!(
+        document.at(&version).is_ok_and(|now| now.to_json() == document.to_json()),
+        "the current version gives the current document"
+    );
     assert!(document.changes_since(&version).is_ok_and(|changes| changes.is_empty()), "nothing since now");
     survives(&document);
     true
@@ -131,7 +134,7 @@ pub fn schema(bytes: &[u8]) -> bool {
     let parsed = str::from_utf8(bytes).ok().and_then(|text| Value::from_json(text).ok());
     let Some(schema) = parsed.and_then(|value| Schema::from_json(&value).ok()) else { return false };
     let again = Schema::from_json(&schema.to_json());
-    assert_eq!(again.as_ref(), Ok(&schema), "an own schema is read again");
+    assert_eq!(again.as_ref(), Ok(&schema), "a written schema is read again");
     let (said, _) = said();
     let mut document = Document::new([6; 32]);
     said.iter().for_each(|change| _ = document.apply(change));
@@ -139,7 +142,7 @@ pub fn schema(bytes: &[u8]) -> bool {
     let shown = document.to_json();
     document.quarantine();
     document.conflicts();
-    assert_eq!(document.merge_json(9_000, &shown), Ok(None), "what is shown is there already");
+    assert_eq!(document.merge_json(9_000, &shown), Ok(None), "merging the shown JSON changes nothing");
     let mut other = Document::new([7; 32]);
     other.set_schema(document.schema().cloned());
     said.iter().for_each(|change| _ = other.apply(change));
@@ -186,8 +189,8 @@ pub fn schedule(bytes: &[u8]) -> bool {
     }
     assert!(forwards == backwards, "the order of arrival does not matter");
     let mut joined = Document::new([7; 32]);
-    joined.join(&forwards.save()).expect("an own snapshot joins");
-    assert!(joined == forwards, "a state does what its operations do");
+    joined.join(&forwards.save()).expect("a saved snapshot joins");
+    assert!(joined == forwards, "a snapshot and its changes give the same document");
     survives(&forwards);
     !changes.is_empty()
 }
@@ -221,8 +224,8 @@ fn edit(tx: &mut Transaction<'_>, path: Path, kind: u8, n: u8) -> Result<(), Edi
     }
 }
 
-/// Changes one byte of one change, if that is still a change with the same dots. The changed one
-/// then replaces the original for all replicas.
+/// Changes one byte of one change. If the result decodes with the same author and counters, it
+/// replaces the original for all replicas.
 fn alter(changes: &mut [Vec<u8>], which: usize, at: usize, byte: u8) {
     let count = changes.len().max(1);
     let Some(change) = changes.get_mut(which % count) else { return };
@@ -267,7 +270,7 @@ fn said() -> (Vec<Vec<u8>>, Document) {
     let later = later.expect("it fits").expect("something changed");
     let shorter = Value::from_json(r#"{"items": [], "n": 2}"#).expect("JSON");
     let undone =
-        Document::load(&phone.save(), [4; 32]).expect("an own snapshot loads").merge_json(2_900, &shorter);
+        Document::load(&phone.save(), [4; 32]).expect("a saved snapshot loads").merge_json(2_900, &shorter);
     let undone = undone.expect("it fits").expect("it is new");
     (vec![first, edited, beside, later, undone], phone)
 }
@@ -307,13 +310,13 @@ pub fn change_seeds() -> Vec<Vec<u8>> {
     said().0
 }
 
-/// The changes in order, in reverse, and with one that never comes; and those that undo.
+/// The changes in order, in reverse, and with one missing. Also changes that undo others.
 pub fn changes_seeds() -> Vec<Vec<u8>> {
     let (said, _) = said();
     vec![join(&said), join(said.iter().rev()), join([&said[0], &said[4]]), join(undone().0)]
 }
 
-/// Documents that are empty, whole, and waiting.
+/// Documents that are empty, complete, or waiting for missing changes.
 pub fn snapshot_seeds() -> Vec<Vec<u8>> {
     let (said, whole) = said();
     let mut waiting = Document::new([3; 32]);
@@ -365,7 +368,7 @@ pub fn schedule_seeds() -> Vec<Vec<u8>> {
     vec![in_turn, (0..200).flat_map(step).collect()]
 }
 
-/// A document with a history, and one that forgot it.
+/// A document with a history, and one whose history was dropped.
 pub fn history_seeds() -> Vec<Vec<u8>> {
     let (said, whole) = said();
     let mut keeping = Document::new([3; 32]);

@@ -89,7 +89,7 @@ pub fn hpke(bytes: &[u8]) -> bool {
     cs_crypto::hpke::open(&BOB, b"info", b"aad", bytes).is_ok()
 }
 
-/// Sealed messages of no and some bytes.
+/// Sealed messages with an empty plaintext and with a short one.
 pub fn hpke_seeds() -> Vec<Vec<u8>> {
     let seal = |text: &[u8]| cs_crypto::hpke::seal(&public_key(&BOB), b"info", b"aad", text, [9; 32]);
     [&b""[..], b"an epoch"].map(|text| seal(text).expect("a good key")).to_vec()
@@ -113,7 +113,7 @@ fn epoch_keys() -> (EpochId, Keyring) {
     (id, ring)
 }
 
-/// One of each.
+/// The secrets of an epoch, the secrets of an area, and an operation.
 pub fn epoch_seeds() -> Vec<Vec<u8>> {
     let (id, ring) = epoch_keys();
     let secrets = ring.secrets(&id).expect("it was just begun");
@@ -190,7 +190,7 @@ pub fn ratchet_seeds() -> Vec<Vec<u8>> {
 pub fn ratchet_state(bytes: &[u8]) -> bool {
     let Ok(mut session) = Session::restore(bytes, 0) else { return false };
     assert_eq!(*session.to_bytes(), bytes);
-    // Counters may be at their end.
+    // Counters may be at their maximum.
     let _ = session.seal(b"aad", b"text");
     true
 }
@@ -229,7 +229,7 @@ pub fn share(bytes: &[u8]) -> bool {
     true
 }
 
-/// Shares of few and of many.
+/// A share of a 2-of-3 split, and one of a 5-of-9 split.
 pub fn share_seeds() -> Vec<Vec<u8>> {
     let split = |threshold, count| recovery::split(&ALICE, threshold, count, [9; 32]).expect("good numbers");
     [&split(2, 3)[0], &split(5, 9)[8]].map(|share| share.to_bytes().to_vec()).to_vec()
@@ -255,7 +255,7 @@ fn key_file(secret: &[u8]) -> Vec<u8> {
     secret_file::seal(b"passphrase", secret, CHEAP, &[3; 40]).expect("within the limits")
 }
 
-/// Files of no and of 32 bytes.
+/// Files with an empty secret and with a secret of 32 bytes.
 pub fn secret_file_seeds() -> Vec<Vec<u8>> {
     vec![key_file(b""), key_file(&ALICE)]
 }

@@ -63,7 +63,7 @@ pub fn reconcile(bytes: &[u8]) -> bool {
         is_accepted |= session.handle_input(&index, message).is_ok();
         while let Some(step) = session.poll_output() {
             if let Step::Missing(ids) = step {
-                assert!(ids.iter().all(|id| index.contains(id)), "only what we have can be missing there");
+                assert!(ids.iter().all(|id| index.contains(id)), "an ID that the peer lacks is in our set");
             }
         }
     }

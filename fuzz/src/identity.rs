@@ -123,7 +123,7 @@ pub fn trust(bytes: &[u8]) -> bool {
     is_accepted
 }
 
-/// Decodes a book of petnames.
+/// Decodes a list of petnames.
 pub fn petnames(bytes: &[u8]) -> bool {
     one_encoding(bytes, |bytes| whole(bytes, Petnames::decode), |names| bytes_of(|out| names.encode(out)))
 }
@@ -177,12 +177,12 @@ pub fn attestation_seeds() -> Vec<Vec<u8>> {
     attestations().iter().map(|one| one.bytes().to_vec()).collect()
 }
 
-/// A line of three and a withdrawal.
+/// A path of attestations, and a withdrawal.
 pub fn trust_seeds() -> Vec<Vec<u8>> {
     vec![join(attestations().iter().map(Signed::bytes))]
 }
 
-/// No names, and two.
+/// An empty list, and a list of two names.
 pub fn petnames_seeds() -> Vec<Vec<u8>> {
     let mut names = Petnames::new();
     let empty = bytes_of(|out| names.encode(out));
@@ -251,7 +251,7 @@ fn person_history() -> Vec<Signed<PersonStatement>> {
     history
 }
 
-/// Paths of no, few and the most components.
+/// An empty path, a short one, and one of the maximum depth.
 pub fn path_seeds() -> Vec<Vec<u8>> {
     [0, 1, 3, 255].map(|depth| bytes_of(|out| place(depth).encode(out))).to_vec()
 }
@@ -263,7 +263,7 @@ pub fn area_seeds() -> Vec<Vec<u8>> {
     areas.map(|one| bytes_of(|out| area(one).encode(out))).to_vec()
 }
 
-/// Nothing set, all that this version knows, and a field of a later one.
+/// Policies with no field, with all known fields, and with a field of a later version.
 pub fn policy_seeds() -> Vec<Vec<u8>> {
     let all = vec![1, 5, 0, 1, 1, 1, 2, 4, 2, 2, 1, 7, 3, 1, 30, 4, 1, 0];
     vec![vec![1, 0], all, vec![1, 1, 200, 3, 1, 2, 3]]
@@ -324,7 +324,7 @@ fn history() -> Vec<Signed<Statement>> {
     let mut say = |graph: &mut ControlGraph, action| {
         let draft = graph.next_draft(node(1), action, 5);
         let statement = Statement::sign(&key(1), draft).expect("it is a statement");
-        graph.insert(statement.clone()).expect("the root may say so");
+        graph.insert(statement.clone()).expect("the root may sign it");
         history.push(statement.clone());
         statement.id()
     };

@@ -19,14 +19,18 @@ pub(crate) fn one_encoding<'a, T: PartialEq + Debug, E: Debug>(
     true
 }
 
-/// Checks a format in which a value can have several encodings. The encoder's own one must decode
-/// to the same value.
+/// Checks a format in which a value can have several encodings. The encoder's output must decode to
+/// the same value.
 pub(crate) fn same_value<T: PartialEq + Debug, E: Debug>(
     value: &T,
     decode: impl Fn(&[u8]) -> Result<T, E>,
     encode: impl Fn(&T) -> Vec<u8>,
 ) {
-    assert_eq!(decode(&encode(value)).as_ref().ok(), Some(value), "an own encoding is refused or differs");
+    assert_eq!(
+        decode(&encode(value)).as_ref().ok(),
+        Some(value),
+        "the encoder's output is refused or differs"
+    );
 }
 
 /// Decodes a signed value without a check of its signature. The fuzzer cannot make signatures, but

@@ -40,7 +40,7 @@ pub fn purge_note_seeds() -> Vec<Vec<u8>> {
 pub fn ticket(bytes: &[u8]) -> bool {
     let Ok(text) = str::from_utf8(bytes) else { return false };
     let Ok(ticket) = text.parse::<Ticket>() else { return false };
-    assert_eq!(ticket.to_string().parse::<Ticket>().as_ref(), Ok(&ticket), "an own invitation differs");
+    assert_eq!(ticket.to_string().parse::<Ticket>().as_ref(), Ok(&ticket), "a printed invitation differs");
     true
 }
 

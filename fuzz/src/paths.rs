@@ -70,7 +70,7 @@ pub fn punch(bytes: &[u8]) -> bool {
     true
 }
 
-/// A peer whose router counts ports up, and one that also sends a valid check.
+/// A peer whose router assigns ports in ascending order, and one that also sends a valid check.
 pub fn punch_seeds() -> Vec<Vec<u8>> {
     let connect = bytes_of(|out| connect().encode(out));
     let check = key().request(false, [9; 12]);

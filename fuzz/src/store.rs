@@ -64,7 +64,7 @@ pub fn segment_seeds() -> Vec<Vec<u8>> {
         }
         let segment = packer.finish().expect("there are chunks");
         let coding = Coding::new(data, locals, globals).expect("a good code");
-        // The parities are wrong, but the info is valid all the same.
+        // The parities are wrong, but the info is still valid.
         let coded = segment.encode(label, coding, |_, _| Ok::<_, ()>(())).expect("nothing fails");
         Signed::sign(&key(1), coded.info).bytes().to_vec()
     };

@@ -158,7 +158,7 @@ pub fn stun(bytes: &[u8]) -> bool {
         assert!(Message::from_bytes(&reply.bytes).is_ok());
     }
     if let Some(answer) = answer_binding(&message, peer()) {
-        let read = Message::from_bytes(&answer).expect("an own answer is a message");
+        let read = Message::from_bytes(&answer).expect("our answer decodes");
         assert!(read.class() != Class::Success || read_binding_answer(&read) == Ok(peer()));
     }
     let _ = read_binding_answer(&message);
@@ -168,8 +168,8 @@ pub fn stun(bytes: &[u8]) -> bool {
 /// A binding request, its answer, and a message with an integrity check.
 pub fn stun_seeds() -> Vec<Vec<u8>> {
     let request = binding_request([5; 12]);
-    let answer =
-        answer_binding(&Message::from_bytes(&request).expect("an own request"), peer()).expect("it asks");
+    let answer = answer_binding(&Message::from_bytes(&request).expect("our request decodes"), peer())
+        .expect("it asks");
     let builder = Builder::new(Class::Request, Method::BINDING, [6; 12]);
     let checked =
         builder.attribute(AttributeKind(0x8022), b"software").integrity(b"key").fingerprint().finish();

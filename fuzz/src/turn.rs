@@ -44,7 +44,7 @@ fn user() -> Credentials {
     Credentials::new("ann", "pass").expect("they are short")
 }
 
-/// An input that is read as a script. After its end, it has only zeros.
+/// An input that is read as a script. Reads beyond its end return zeros.
 struct Script<'a>(&'a [u8]);
 
 impl<'a> Script<'a> {
@@ -118,7 +118,7 @@ pub fn server(bytes: &[u8]) -> bool {
                     let Ok(answer) = Message::from_bytes(&bytes) else { continue };
                     if let Some(fresh) = answer.attribute(AttributeKind::NONCE) {
                         nonce = fresh.value.to_vec();
-                        assert!(bytes.len() <= 56, "a stranger gets little");
+                        assert!(bytes.len() <= 56, "a challenge must be short");
                     }
                 }
                 Output::Bind { allocation, .. } => {
@@ -215,7 +215,7 @@ pub fn client(bytes: &[u8]) -> bool {
         was_allocated |= client.is_allocated();
         while let Some(output) = client.poll_output() {
             if let client::Output::Send(bytes) = output {
-                assert!(Message::from_bytes(&bytes).is_ok(), "an own message is one");
+                assert!(Message::from_bytes(&bytes).is_ok(), "the client's message decodes");
                 asked.push(bytes);
             }
         }

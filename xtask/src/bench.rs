@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_are_no_rows_are_progress() {
+    fn lines_that_are_not_rows_count_as_progress() {
         for line in ["syncing 10 of 20", "{\"row\": 1}", "{\"metric\": 3}", "[1]", ""] {
             assert_eq!(row("product", line), None, "{line}");
         }

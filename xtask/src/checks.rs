@@ -20,14 +20,15 @@ pub(crate) fn bare(workspace: &Workspace, _: &[String]) -> Result<(), Failure> {
     find_bare(workspace)?.verdict()
 }
 
-/// Checks the house style, and then pure code by clippy if that is installed.
+/// Checks the house style. If clippy is installed, also checks that protocol code uses no clock,
+/// socket or randomness.
 pub(crate) fn tidy(workspace: &Workspace, _: &[String]) -> Result<(), Failure> {
     find_tidy(workspace)?.verdict()?;
     if has_clippy() { process::must(&mut purity(workspace)) } else { Ok(()) }
 }
 
-/// Checks dependencies by cargo-deny if it is installed, otherwise by our own reading of the same
-/// lists.
+/// Checks dependencies against `deny.toml`: with cargo-deny if it is installed, otherwise with the
+/// module `licences`.
 pub(crate) fn licences(workspace: &Workspace, _: &[String]) -> Result<(), Failure> {
     if has_cargo_deny() { process::must(&mut cargo_deny()) } else { find_licences(workspace)?.verdict() }
 }

@@ -41,8 +41,8 @@ pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> Result<(), Fai
     }
     let program = built(workspace)?;
     for target in &targets {
-        // libFuzzer writes new inputs to the first folder. The corpus holds only what a person
-        // chose.
+        // libFuzzer writes new inputs to the first folder. So the committed corpus does not grow by
+        // itself.
         let found = folder(workspace.target.join("fuzz-corpus").join(target))?;
         let faults = folder(workspace.root.join("fuzz/artifacts").join(target))?;
         let mut command = Command::new(&program);
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn arguments_are_read_in_any_order_and_strange_ones_refused() {
+    fn arguments_are_read_in_any_order_and_invalid_ones_refused() {
         let options = Options { target: Some("ticket".to_owned()), seconds: 5, is_replay: false };
         assert_eq!(parse(&["--seconds", "5", "ticket"]), Ok(options));
         assert_eq!(parse(&["--replay"]), Ok(Options { target: None, seconds: SECONDS, is_replay: true }));

@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn no_crate_depends_on_the_tests_and_the_tests_on_anything() {
+    fn test_packages_may_depend_on_any_crate_and_no_crate_on_them() {
         let edge = |name| (name, DependencyKind::Normal);
         let packages = [package("cs-tests", &[edge("cs-node")]), package("cs-node", &[edge("cs-tests")])];
         assert_eq!(refusals(&packages), ["cs-node may not depend on cs-tests"]);

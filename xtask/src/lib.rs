@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn help_is_for_the_task_and_not_for_the_program_behind_it() {
+    fn help_after_two_dashes_is_passed_to_the_program() {
         let is_wanted = |arguments: &[&str]| {
             is_help_wanted(&arguments.iter().map(|&argument| argument.to_owned()).collect::<Vec<_>>())
         };

@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn expressions_hold_if_one_choice_is_allowed_in_full() {
+    fn an_expression_is_allowed_if_one_alternative_is_allowed_in_full() {
         for expression in
             ["MIT", "MIT OR GPL-3.0", "GPL-3.0/MIT", "MIT AND Apache-2.0", "(GPL-3.0 OR MIT) AND Apache-2.0"]
         {
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_banned_crate_a_strange_licence_and_a_foreign_source_are_refused() {
+    fn banned_crates_unlisted_licences_and_unknown_sources_are_refused() {
         let home = "registry+https://example.org/index";
         let packages = serde_json::json!([
             {"id": "a", "name": "a", "version": "1.0.0", "license": "MIT", "source": home},

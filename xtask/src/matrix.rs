@@ -16,7 +16,7 @@ struct Step {
 enum How {
     /// A check of this program. Each item that it accepts counts as a passed test.
     Check(fn(&Workspace) -> Result<Findings, Failure>),
-    /// A program. Its exit code and the tests that it reports decide.
+    /// A program. Its exit code and the tests that it reports determine the result.
     Program(Command),
     /// A step that this machine cannot run, with the reason.
     Skipped(&'static str),
@@ -49,8 +49,8 @@ pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> Result<(), Fai
     walk(workspace, steps)
 }
 
-/// `cargo xtask ci` runs what is needed before a push: everything except the crates alone and the
-/// other systems.
+/// `cargo xtask ci` runs what is needed before a push: the matrix without the builds of single
+/// crates and for other systems.
 pub(crate) fn ci(workspace: &Workspace, _: &[String]) -> Result<(), Failure> {
     let mut steps = quick_checks();
     steps.push(tests_together());
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_step_fails_the_matrix_and_stops_nothing() {
+    fn a_failed_step_fails_the_matrix_and_later_steps_still_run() {
         let dir = std::env::temp_dir().join(format!("cs-matrix-{}", std::process::id()));
         let steps = vec![shell("exit 1"), shell(&format!("echo reached > {}", dir.display()))];
         assert_eq!(walk(&nowhere(), steps), Err(Failure::new("failed: exit 1")));
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn a_check_that_refuses_fails_the_matrix() {
+    fn a_check_with_an_error_fails_the_matrix() {
         let refuse = |_: &Workspace| {
             let mut findings = Findings { checked: 3, ..Findings::default() };
             findings.all.push(crate::report::Finding::refused("a.rs", 1, "no"));

@@ -68,7 +68,7 @@ fn cargo_deb() -> Command {
     command
 }
 
-/// Whether the programs are here that make and install packages.
+/// Whether the tools that build and install Debian packages are installed.
 pub(crate) fn has_tools() -> bool {
     let mut tools = [cargo_deb(), Command::new("dpkg")];
     tools.iter_mut().all(|tool| process::answers(tool.arg("--version")))

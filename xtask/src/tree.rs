@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_test_module_in_its_own_file_is_a_test_with_all_below_it() {
+    fn a_test_module_in_its_own_file_and_its_submodules_count_as_tests() {
         let tree = Tree::of(&[
             ("crates/cs-node/src/folder/mod.rs", "#[cfg(test)]\nmod tests;\nmod scan;\n"),
             ("crates/cs-node/src/folder/tests.rs", "mod sync;\n"),
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn integration_tests_and_examples_are_no_shipped_code() {
+    fn integration_tests_and_examples_are_not_shipped_code() {
         let path = "crates/cs-dht/examples/network.rs";
         assert_eq!(test_lines(&Tree::of(&[(path, "fn main() {}\n")]), path), [1]);
     }

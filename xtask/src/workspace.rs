@@ -81,7 +81,7 @@ impl Package {
     }
 }
 
-/// Whether a feature, by what it turns on, has an effect in dependencies alone.
+/// Whether a feature only turns on features of dependencies. `parts` is its list in Cargo.toml.
 fn only_forwards(parts: &Value) -> bool {
     let mut parts = list(parts).peekable();
     parts.peek().is_some() && parts.all(|part| part.as_str().is_some_and(|part| part.contains('/')))

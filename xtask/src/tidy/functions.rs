@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn long_functions_are_warned_of_and_then_refused() {
+    fn long_functions_are_a_warning_and_very_long_ones_an_error() {
         assert_eq!(said_of(&function_of(70)), [""; 0]);
         assert_eq!(
             said_of(&function_of(71)),

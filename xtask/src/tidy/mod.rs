@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn long_files_are_warned_of_and_then_refused() {
+    fn long_files_are_a_warning_and_very_long_ones_an_error() {
         let path = "crates/cs-dht/src/key.rs";
         assert_eq!(said_of(path, &"\n".repeat(600)), [""; 0]);
         assert_eq!(
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn unsafe_stands_in_a_kernel_with_its_reason() {
+    fn unsafe_is_allowed_only_in_a_kernel_with_a_safety_comment() {
         assert_eq!(
             said_of("crates/cs-dht/src/key.rs", "unsafe fn a() {}\nfn unsafe_() {} // unsafe\n"),
             ["error: crates/cs-dht/src/key.rs:1: `unsafe` outside the kernels"]

@@ -1,5 +1,5 @@
-//! Checks that protocol code reads no clock, draws no randomness, opens no socket and prints
-//! nothing.
+//! Checks that protocol code is *pure*: it reads no clock, draws no randomness, opens no socket and
+//! prints nothing.
 //!
 //! Clippy checks whole crates, with `xtask/clippy/clippy.toml`. It cannot check single modules. So
 //! this module searches for the same names in the pure parts of crates that also have drivers.

@@ -7,13 +7,13 @@ use crate::tree::Tree;
 /// and literals as they are. In Markdown they are a warning.
 const MAX_WIDTH: usize = 130;
 
-/// Lines with a word of this length are allowed, since it is data or a link.
+/// Lines with a word of this length are allowed, since such a word is data or a link.
 const MAX_WORD: usize = 100;
 
-/// The ends of names of files that people write.
+/// Extensions of source and text files, whose lines are checked.
 const WRITTEN: &[&str] = &[".rs", ".md", ".toml", ".sh", ".yml", ".js", ".css", ".html"];
 
-/// First directories of paths that exist on one machine only.
+/// Top-level directories of paths that exist on one machine only.
 const MACHINE: &[&str] = &["home", "root", "Users", "work"];
 
 pub(crate) fn check(tree: &Tree, findings: &mut Vec<Finding>) {
