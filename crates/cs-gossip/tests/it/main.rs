@@ -1,5 +1,7 @@
 //! Integration tests of cs-gossip.
 
+#[cfg(feature = "broadcast")]
+mod bench;
 mod laws;
 #[cfg(feature = "broadcast")]
 mod network;
