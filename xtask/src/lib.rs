@@ -51,7 +51,7 @@ const TASKS: &[Task] = &[
     Task {
         name: "cites",
         arguments: "",
-        about: "check that code and a test cite each rule of a PROTOCOL.md",
+        about: "check that each rule of a PROTOCOL.md is cited by code and a test of its crate",
         takes: "a second",
         run: checks::cites,
     },
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn help_is_for_the_task_and_not_for_the_program_behind_it() {
+    fn help_after_two_dashes_is_passed_to_the_program() {
         let is_wanted = |arguments: &[&str]| {
             is_help_wanted(&arguments.iter().map(|&argument| argument.to_owned()).collect::<Vec<_>>())
         };

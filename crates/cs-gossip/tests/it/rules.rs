@@ -3,117 +3,11 @@
 use std::time::Duration;
 
 use cs_gossip::wire::{Ask, Broadcast, DecodeError, MAX_CHUNK, Message, VERSION, Way, Word};
-use cs_gossip::{Config, Event, Gossip, Input, Lane, MessageId, Output, PeerFault, Refused, Verdict};
+use cs_gossip::{Config, Event, Input, Lane, MessageId, PeerFault, Refused, Verdict};
 use cs_identity::NodeId;
 
-use crate::network::{EPOCH, node_id};
-
-/// One machine, number 0, and its messages to peers 1, 2, 3 and so on.
-struct Bench {
-    now: Duration,
-    gossip: Gossip,
-    said: Vec<(NodeId, Message)>,
-    events: Vec<Event>,
-}
-
-impl Bench {
-    fn new(config: Config) -> Self {
-        let gossip = Gossip::new(config, node_id(0), EPOCH, [3; 32]).unwrap();
-        Self { now: EPOCH, gossip, said: Vec::new(), events: Vec::new() }
-    }
-
-    /// With peers 1 to `count` as neighbours. Earlier messages are dropped.
-    fn with_neighbours(config: Config, count: u32) -> Self {
-        let mut bench = Self::new(config);
-        for peer in 1..=count {
-            bench.up(peer);
-            bench.hear(peer, &Message::Neighbour { version: VERSION, ask: Ask::High }).unwrap();
-        }
-        assert_eq!(bench.gossip.neighbours().count(), count as usize);
-        bench.pong_all();
-        bench.said.clear();
-        bench.events.clear();
-        bench
-    }
-
-    fn up(&mut self, peer: u32) {
-        self.gossip.handle_input(self.now, Input::PeerUp { peer: node_id(peer) }).unwrap();
-        self.drain();
-    }
-
-    fn backlog(&mut self, peer: u32, bytes: usize) {
-        self.gossip.handle_input(self.now, Input::Backlog { peer: node_id(peer), bytes }).unwrap();
-        self.drain();
-    }
-
-    fn hear(&mut self, peer: u32, message: &Message) -> Result<(), PeerFault> {
-        let input = Input::Message { from: node_id(peer), bytes: &message.to_bytes() };
-        let result = self.gossip.handle_input(self.now, input);
-        self.drain();
-        result
-    }
-
-    /// Every peer answers every open ping after 40 ms.
-    fn pong_all(&mut self) {
-        self.now += Duration::from_millis(40);
-        for (peer, message) in std::mem::take(&mut self.said) {
-            if let Message::Ping { token } = message {
-                let bytes = Message::Pong { token }.to_bytes();
-                self.gossip.handle_input(self.now, Input::Message { from: peer, bytes: &bytes }).unwrap();
-            }
-        }
-        self.drain();
-    }
-
-    /// Builds a tree with peer 1 as the parent, with this many links to the root. The peers of
-    /// `below` are children of this node.
-    fn plant(&mut self, depth: u8, below: &[u32]) {
-        self.hear(1, &Message::Survey(Word { number: TREE, depth, below: false, pace: 4 })).unwrap();
-        for peer in below {
-            self.hear(*peer, &Message::Survey(Word { number: TREE, depth: depth + 2, below: true, pace: 4 }))
-                .unwrap();
-        }
-        // Broadcasts use the tree once it has reached all nodes.
-        self.wait(Duration::from_millis(600));
-        self.said.clear();
-    }
-
-    fn wait(&mut self, span: Duration) {
-        let end = self.now + span;
-        while let Some(at) = self.gossip.poll_timeout().filter(|at| *at <= end) {
-            self.now = at;
-            self.gossip.handle_timeout(at);
-            self.drain();
-        }
-        self.now = end;
-    }
-
-    fn drain(&mut self) {
-        while let Some(output) = self.gossip.poll_output() {
-            match output {
-                Output::Send { to, bytes, .. } => self.said.push((to, Message::from_bytes(&bytes).unwrap())),
-                Output::Event(event) => self.events.push(event),
-                Output::Connect { .. } | Output::Disconnect { .. } => {}
-            }
-        }
-    }
-
-    /// The messages to a peer since the last call.
-    fn said_to(&mut self, peer: u32) -> Vec<Message> {
-        let peer = node_id(peer);
-        let (here, rest) = std::mem::take(&mut self.said).into_iter().partition(|(to, _)| *to == peer);
-        self.said = rest;
-        let here: Vec<(NodeId, Message)> = here;
-        here.into_iter().map(|(_, message)| message).collect()
-    }
-
-    fn delivered(&self) -> usize {
-        self.events.iter().filter(|event| matches!(event, Event::Deliver { .. })).count()
-    }
-}
-
-/// The number of a tree that was built for the third time.
-const TREE: u64 = 3 << 32 | 77;
+use crate::bench::{Bench, TREE};
+use crate::network::node_id;
 
 fn broadcast(lane: Lane, payload: &[u8]) -> Broadcast {
     Broadcast {
@@ -146,7 +40,7 @@ fn unknown_kinds_and_version_zero_are_refused() {
 
 /// GOS-2
 #[test]
-fn a_full_node_refuses_low_asks_and_makes_room_for_high_ones() {
+fn a_full_node_refuses_requests_of_low_priority_and_grants_those_of_high_priority() {
     let mut bench = Bench::with_neighbours(Config::default(), 9);
     bench.up(10);
     bench.hear(10, &Message::Neighbour { version: VERSION, ask: Ask::Low }).unwrap();
@@ -239,7 +133,7 @@ fn a_silent_neighbour_is_dropped_unless_another_reports_it_alive() {
 
 /// GOS-6
 #[test]
-fn a_helper_pings_once_and_reports_the_answer() {
+fn a_node_that_receives_ping_for_pings_once_and_reports_the_answer() {
     let mut bench = Bench::with_neighbours(Config::default(), 3);
     bench.hear(1, &Message::PingFor { target: node_id(2) }).unwrap();
     bench.hear(1, &Message::PingFor { target: node_id(2) }).unwrap();
@@ -333,9 +227,9 @@ fn a_peer_that_reads_nothing_costs_no_more_than_its_queue() {
     assert_eq!(bench.said_to(1).len(), 201);
 }
 
-/// GOS-15: a parent that reports this is replaced.
+/// GOS-15: a parent that sends Slow is replaced.
 #[test]
-fn a_node_that_gets_slow_asks_another_neighbour_to_push() {
+fn a_parent_that_sends_slow_is_replaced() {
     let mut bench = Bench::with_neighbours(Config::default(), 3);
     bench.plant(4, &[3]);
     bench.hear(2, &Message::Survey(Word { number: TREE, depth: 4, below: false, pace: 4 })).unwrap();
@@ -392,7 +286,7 @@ fn a_transfer_continues_with_another_holder() {
 
 /// GOS-19
 #[test]
-fn a_payload_above_the_limit_of_a_receiver_is_refused_by_name_once() {
+fn too_large_is_sent_once_to_a_neighbour_with_oversized_payloads() {
     let mut bench = Bench::with_neighbours(Config { payload_bytes: 100_000, ..Config::default() }, 2);
     for nonce in 0..3 {
         let message = Broadcast { nonce, ..broadcast(Lane::Bulk, &[9; 200_000]) };
@@ -592,7 +486,7 @@ fn normal_broadcasts_take_the_tree_and_other_neighbours_get_announcements() {
 
 /// GOS-11 and GOS-12
 #[test]
-fn a_link_on_which_a_payload_was_asked_for_carries_others_for_three_seconds() {
+fn a_graft_makes_a_link_push_payloads_for_three_seconds() {
     let mut bench = Bench::with_neighbours(Config::default(), 3);
     bench.plant(0, &[]);
     let pushed_after = |bench: &mut Bench, span| {
