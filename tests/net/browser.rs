@@ -90,10 +90,10 @@ fn a_device_joins_with_the_code_that_the_page_shows() {
     let Some(mut page) = open(&lab, &pair.setups[0]) else { return };
     go(&mut page, "//nav//a[.='Devices']", "Devices");
     page.click("//button[.='Invite']");
-    let code = page.wait("document.querySelector('#said .code')?.innerText");
-    let status = pair.nodes[0].status().unwrap();
-    let contact = format!("{}@{}", status.node, status.listen[0]);
-    let (third, folder) = (lab.setup("c").with(&["--bootstrap", &contact]), lab.folder("folder-c", &[]));
+    let code = page.wait("document.querySelector('#said svg ~ code')?.innerText");
+    // Without a local network or a DHT, no device could find a short code.
+    page.wait("document.querySelector('#said .code') === null");
+    let (third, folder) = (lab.setup("c"), lab.folder("folder-c", &[]));
     let join = ["--json", "join", code.as_str().unwrap(), folder.to_str().unwrap()];
     let (_joined, _) = third.start(&join).unwrap();
     become_equal(&pair.folders[0], &folder);

@@ -331,6 +331,20 @@ fn an_edit_through_a_hard_link_outside_of_the_folder_is_found_without_an_event()
     fs::write(real.root().join("x"), b"before").expect("a disk");
     fs::hard_link(real.root().join("x"), real.dir.path().join("outside")).expect("a disk with links");
     real.scan();
+    real.folder.busy.recent.clear();
+    assert_edit_of_outside_is_found(real);
+}
+
+#[test]
+fn another_edit_of_a_file_that_was_just_edited_is_found_without_an_event() {
+    let mut real = Real::new();
+    fs::write(real.root().join("x"), b"before").expect("a disk");
+    real.scan();
+    fs::hard_link(real.root().join("x"), real.dir.path().join("outside")).expect("a disk with links");
+    assert_edit_of_outside_is_found(real);
+}
+
+fn assert_edit_of_outside_is_found(real: Real) {
     let mut changed = Vec::new();
     let mut note = |event| {
         if let FolderEvent::Changed { changes } = event {
