@@ -1,8 +1,10 @@
 //! The messages of two nodes that each have something that the other lacks (NODE-8).
 
+use cs_identity::Signed;
 use cs_node::wire::{Message, Set};
+use cs_store::{DocumentId, Operation};
 use cs_tests::laws::{Machine, Packet};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
@@ -26,6 +28,8 @@ struct Spoken {
     /// Operations, each once.
     operations: usize,
     distinct: BTreeSet<Vec<u8>>,
+    /// The sequence numbers of the operations of each document, as they were sent.
+    numbers: BTreeMap<DocumentId, Vec<u64>>,
     /// The same messages, with requests and all other fields around them.
     whole: usize,
 }
@@ -101,6 +105,8 @@ impl Spoken {
             Ok(Message::Answer { set: Set::Operations, items, .. }) => {
                 for item in items {
                     self.operations += item.len();
+                    let operation = Signed::<Operation>::from_bytes(&item).unwrap();
+                    self.numbers.entry(operation.document).or_default().push(operation.seq);
                     assert!(self.distinct.insert(item.to_vec()), "no operation travels twice");
                 }
             }
@@ -144,5 +150,20 @@ fn an_edit_that_gossip_carries_causes_no_reconciliation() {
     for node in [0, 1] {
         pair.edit(node, 1);
         assert_eq!(pair.talk(Duration::from_secs(10)).whole, 0);
+    }
+}
+
+/// NODE-4. A peer holds only 16,384 operations that come before those that they name.
+#[test]
+fn a_long_history_arrives_in_its_order() {
+    let mut pair = Pair::sharing();
+    // Both ways to sort: the missing operations are most of all, and then few of all.
+    for edits in [1_500, 40] {
+        pair.meet(false);
+        pair.edit(0, edits);
+        pair.meet(true);
+        let spoken = pair.talk(Duration::from_secs(20));
+        assert_eq!(spoken.distinct.len(), edits as usize);
+        assert!(spoken.numbers.values().all(|numbers| numbers.is_sorted()));
     }
 }

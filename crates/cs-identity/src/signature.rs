@@ -5,6 +5,7 @@
 //! operation. Signatures of honest signers are valid with and without the cofactor. Only the owner
 //! of a key can make a signature whose validity depends on the cofactor.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::fmt;
 use core::iter::once;
@@ -102,12 +103,15 @@ pub fn verify_batch(claims: &[Claim<'_>]) -> Result<(), BadSignature> {
     let parts: Vec<Parts> = claims.iter().map(Parts::of).collect::<Result<_, _>>()?;
     let coefficients = coefficients(&parts);
     let base: Scalar = parts.iter().zip(&coefficients).map(|(part, z)| part.s * z).sum();
-    let scalars = once(-base)
-        .chain(coefficients.iter().copied())
-        .chain(parts.iter().zip(&coefficients).map(|(part, z)| part.k * z));
+    // The terms of one signer add up, so each key is decompressed and multiplied once.
+    let mut signers: BTreeMap<NodeId, Scalar> = BTreeMap::new();
+    for ((claim, part), z) in claims.iter().zip(&parts).zip(&coefficients) {
+        *signers.entry(claim.signer).or_default() += part.k * z;
+    }
+    let scalars = once(-base).chain(coefficients).chain(signers.values().copied());
     let points = once(curve25519_dalek::constants::ED25519_BASEPOINT_POINT)
         .chain(parts.iter().map(|part| part.r))
-        .chain(parts.iter().map(|part| part.a));
+        .chain(signers.keys().map(NodeId::point));
     settle(EdwardsPoint::vartime_multiscalar_mul(scalars, points))
 }
 
@@ -122,8 +126,8 @@ pub(crate) fn verify(
 }
 
 fn check(signer: &NodeId, message: [&[u8]; 3], signature: &Signature) -> Result<(), BadSignature> {
-    let Parts { a, r, k, s, .. } = Parts::new(signer, message, signature)?;
-    settle(EdwardsPoint::vartime_double_scalar_mul_basepoint(&k, &-a, &s) - r)
+    let Parts { r, k, s, .. } = Parts::new(signer, message, signature)?;
+    settle(EdwardsPoint::vartime_double_scalar_mul_basepoint(&k, &-signer.point(), &s) - r)
 }
 
 /// Multiplies by the cofactor 8, for the reason at the top of this file.
@@ -132,7 +136,6 @@ fn settle(difference: EdwardsPoint) -> Result<(), BadSignature> {
 }
 
 struct Parts {
-    a: EdwardsPoint,
     r: EdwardsPoint,
     k: Scalar,
     s: Scalar,
@@ -158,7 +161,7 @@ impl Parts {
             hash.update(part);
         }
         let challenge = hash.finalize().into();
-        Ok(Self { a: signer.point(), r, k: Scalar::from_bytes_mod_order_wide(&challenge), s, challenge })
+        Ok(Self { r, k: Scalar::from_bytes_mod_order_wide(&challenge), s, challenge })
     }
 }
 

@@ -127,11 +127,22 @@ impl<T: Signable> Unverified<T> {
     /// # Errors
     /// The error of the value's format.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, T::Error> {
+        Self::decoded_by(bytes, T::decode)
+    }
+
+    /// Does the same with a faster decoder, which must give the results of [`Signable::decode`].
+    ///
+    /// # Errors
+    /// The error of the value's format.
+    pub fn decoded_by(
+        bytes: &[u8],
+        decode: impl FnOnce(&mut &[u8]) -> Result<T, T::Error>,
+    ) -> Result<Self, T::Error> {
         if bytes.len() > T::MAX_LEN.saturating_add(Signature::LEN) {
             return Err(wire::DecodeError::TooLong.into());
         }
         let mut rest = bytes;
-        let value = T::decode(&mut rest)?;
+        let value = decode(&mut rest)?;
         match rest.len() {
             Signature::LEN => Ok(Self(Signed { value, bytes: bytes.to_vec(), id: OpId::of(bytes) })),
             0..Signature::LEN => Err(wire::DecodeError::Truncated.into()),

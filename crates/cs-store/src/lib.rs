@@ -27,4 +27,4 @@ pub use format::MAX_BATCH;
 pub use mem_disk::{MemDisk, MemFile, MemLock, Traffic};
 pub use operation::{DocumentId, MAX_CONTROL_HEADS, MAX_DEPS, MAX_OPERATION, MAX_SEALED, Operation};
 pub use options::{IndexState, OnDamage, OpenOptions, Recovery};
-pub use store::{Ids, MAX_LOCAL_KEY, MAX_LOCAL_VALUE, Records, Store};
+pub use store::{Ids, Location, MAX_LOCAL_KEY, MAX_LOCAL_VALUE, Records, Store};

@@ -188,7 +188,23 @@ impl Signable for Operation {
     }
 
     fn decode(input: &mut &[u8]) -> Result<Self, DecodeError> {
-        let (flags, author, fields) = Fields::decode(input, wire::take_node_id)?;
+        Self::decode_expecting(input, None)
+    }
+}
+
+impl Operation {
+    /// Decodes like [`Signable::decode`]. If the operation has the expected author, this skips the
+    /// check of its key, which takes most of the time.
+    ///
+    /// # Errors
+    /// [`DecodeError`] if the bytes are not an operation.
+    pub fn decode_expecting(input: &mut &[u8], author: Option<NodeId>) -> Result<Self, DecodeError> {
+        let take_author = |input: &mut &[u8]| match author.filter(|known| input.starts_with(known.as_bytes()))
+        {
+            Some(known) => wire::take_array::<32>(input).map(|_| known),
+            None => wire::take_node_id(input),
+        };
+        let (flags, author, fields) = Fields::decode(input, take_author)?;
         let Fields { space, path, document, seq, backlink, deps, clock, grant, control_heads, epoch, sealed } =
             fields;
         let sealed = sealed.to_vec();

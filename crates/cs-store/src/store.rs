@@ -296,6 +296,30 @@ impl<D: Disk> Store<D> {
         Ok(Ids { scan: self.catalog.operations(space, prefix)? })
     }
 
+    /// The locations of all operations of a space, in the order of [`Store::operations`]. With
+    /// them, [`Store::operation_at`] reads a whole space without further look-ups in the index.
+    ///
+    /// # Errors
+    /// [`StoreError::IndexDamaged`].
+    pub fn locations(&self, space: &SpaceId) -> Result<Vec<Location>, StoreError> {
+        let Some(mut scan) = self.catalog.operations(space, &BlindPath::root())? else {
+            return Ok(Vec::new());
+        };
+        let location =
+            |key: &[u8], value: &[u8]| Some(Location(keys::order_id(key)?, keys::decode_place(value)?));
+        std::iter::from_fn(|| scan.next_with(location))
+            .map(|found| found?.ok_or(StoreError::IndexDamaged))
+            .collect()
+    }
+
+    /// The signed bytes of the operation at a location.
+    ///
+    /// # Errors
+    /// The same as [`Store::operation`].
+    pub fn operation_at(&self, Location(id, place): &Location) -> Result<Vec<u8>, StoreError> {
+        self.read(id, *place)
+    }
+
     /// The operations of a document with their signed bytes, by clock, then ID. An operation comes
     /// after those that its author had seen, unless an author used a false clock (STORE-21). Takes
     /// 56 bytes of memory for each.
@@ -358,6 +382,12 @@ impl<D: Disk> Store<D> {
         Ok(self.catalog.local_prefix(prefix)?)
     }
 
+    /// About how much memory a [`Store::checkpoint`] would free, in bytes.
+    #[must_use]
+    pub fn pending_bytes(&self) -> usize {
+        self.catalog.index.pending_bytes()
+    }
+
     /// The length of the log in bytes.
     #[must_use]
     pub fn log_bytes(&self) -> u64 {
@@ -399,7 +429,9 @@ impl<D: Disk> Store<D> {
     /// Writes the index if it is due. A failure does not affect the log. The pending layer stays,
     /// and the next attempt comes when it has grown by `checkpoint_bytes` again.
     fn checkpoint_if_due(&mut self) {
-        if self.catalog.index.pending_bytes() >= self.checkpoint_at && self.write_index().is_err() {
+        let share = self.log.bytes() / 100 * u64::from(self.options.checkpoint_percent);
+        let due_at = self.checkpoint_at.max(usize::try_from(share).unwrap_or(usize::MAX));
+        if self.catalog.index.pending_bytes() >= due_at && self.write_index().is_err() {
             self.checkpoint_at = self.catalog.index.pending_bytes() + self.options.checkpoint_bytes;
         }
     }
@@ -421,6 +453,10 @@ impl<D: Disk> Store<D> {
         Ok(self.catalog.index.reopen(file, self.options.cache_bytes)?)
     }
 }
+
+/// Where an operation is in the log. Valid until [`Store::compact`] or [`Store::discard`].
+#[derive(Debug, Clone, Copy)]
+pub struct Location(OpId, Place);
 
 /// Records with their signed bytes, read from the log one at a time.
 #[derive(Debug)]

@@ -11,8 +11,8 @@
 use std::cell::{Cell, RefCell};
 
 use cs_identity::control::Statement;
-use cs_identity::{BlindPath, OpId, Signed, SpaceId, Unverified};
-use cs_store::{Disk, DocumentId, OpenError, Operation, Refused, Store, StoreError};
+use cs_identity::{BlindPath, NodeId, OpId, Signed, SpaceId, Unverified};
+use cs_store::{Disk, DocumentId, Location, OpenError, Operation, Refused, Store, StoreError};
 
 /// The bytes of a record. They decode, because the store has checked their checksum.
 type Bytes = Vec<u8>;
@@ -29,6 +29,9 @@ pub(crate) trait AnyStore: Send {
     fn compact(&mut self) -> Result<(), StoreError>;
     fn live_bytes(&mut self) -> Result<u64, StoreError>;
     fn log_bytes(&self) -> u64;
+    fn pending_bytes(&self) -> usize;
+    fn locations(&self, space: &SpaceId) -> Result<Vec<Location>, StoreError>;
+    fn operation_at(&self, location: &Location) -> Result<Bytes, StoreError>;
     fn repair_index(&mut self) -> Result<(), OpenError>;
     fn stage_operation(&mut self, operation: &Signed<Operation>) -> Result<(), Refused>;
     fn stage_statement(&mut self, statement: &Signed<Statement>) -> Result<(), Refused>;
@@ -62,6 +65,18 @@ impl<D: Disk> AnyStore for Store<D> {
 
     fn log_bytes(&self) -> u64 {
         Self::log_bytes(self)
+    }
+
+    fn pending_bytes(&self) -> usize {
+        Self::pending_bytes(self)
+    }
+
+    fn locations(&self, space: &SpaceId) -> Result<Vec<Location>, StoreError> {
+        Self::locations(self, space)
+    }
+
+    fn operation_at(&self, location: &Location) -> Result<Bytes, StoreError> {
+        Self::operation_at(self, location)
     }
 
     fn repair_index(&mut self) -> Result<(), OpenError> {
@@ -118,6 +133,8 @@ pub(crate) struct Archive {
     store: RefCell<Box<dyn AnyStore>>,
     broken: Cell<Option<StoreError>>,
     repairs: Cell<u32>,
+    /// The author of the operation that was decoded last.
+    author: Cell<Option<NodeId>>,
     /// The repairs that [`Archive::take_repaired`] has reported.
     reported: u32,
 }
@@ -128,6 +145,7 @@ impl Archive {
             store: RefCell::new(Box::new(store)),
             broken: Cell::new(None),
             repairs: Cell::new(0),
+            author: Cell::new(None),
             reported: 0,
         }
     }
@@ -183,6 +201,10 @@ impl Archive {
         self.store.borrow().log_bytes()
     }
 
+    pub(crate) fn pending_bytes(&self) -> usize {
+        self.store.borrow().pending_bytes()
+    }
+
     /// Returns the length that a compaction would leave. `None` if the log cannot be read.
     pub(crate) fn live_bytes(&mut self) -> Option<u64> {
         self.store.get_mut().live_bytes().ok()
@@ -199,20 +221,35 @@ impl Archive {
 
     /// Returns an operation, if it is here. Its signature was checked before it was stored.
     pub(crate) fn operation(&self, id: &OpId) -> Option<Signed<Operation>> {
-        decode(&self.read(|store| store.operation(id))??)
+        self.decode(&self.read(|store| store.operation(id))??)
     }
 
     pub(crate) fn has(&self, id: &OpId) -> bool {
         self.read(|store| store.contains(id)).unwrap_or(false)
     }
 
-    /// Returns all operations of a space, each after those that it names. Sorting by clock does
-    /// that, since an operation's clock is above the clocks of all that it names.
-    pub(crate) fn operations(&self, space: &SpaceId) -> Vec<Signed<Operation>> {
-        self.operations_under(space, &BlindPath::root())
+    /// Decodes an operation. That is fastest if the one before had the same author.
+    pub(crate) fn unverified(&self, bytes: &[u8]) -> Option<Unverified<Operation>> {
+        let decoded =
+            Unverified::decoded_by(bytes, |input| Operation::decode_expecting(input, self.author.get()));
+        decoded.ok().inspect(|operation| self.author.set(Some(operation.value().author)))
     }
 
-    /// Returns the operations at and below a path, in the same order.
+    fn decode(&self, stored: &[u8]) -> Option<Signed<Operation>> {
+        Some(self.unverified(stored)?.assume_verified())
+    }
+
+    /// Returns where the operations of a space are, by document and then by clock. So each comes
+    /// after those that it names.
+    pub(crate) fn locations(&self, space: &SpaceId) -> Vec<Location> {
+        self.read(|store| store.locations(space)).unwrap_or_default()
+    }
+
+    pub(crate) fn operation_at(&self, location: &Location) -> Option<Signed<Operation>> {
+        self.decode(&self.read(|store| store.operation_at(location))?)
+    }
+
+    /// Returns the operations at and below a path, by clock.
     pub(crate) fn operations_under(&self, space: &SpaceId, prefix: &BlindPath) -> Vec<Signed<Operation>> {
         let mut all: Vec<_> =
             self.ids_under(space, prefix).iter().filter_map(|id| self.operation(id)).collect();
@@ -228,7 +265,7 @@ impl Archive {
     /// Returns the operations of one document, each after those that it names.
     pub(crate) fn document(&self, space: &SpaceId, document: &DocumentId) -> Vec<Signed<Operation>> {
         let records = self.read(|store| store.document(space, document)).unwrap_or_default();
-        records.iter().filter_map(|bytes| decode(bytes)).collect()
+        records.iter().filter_map(|bytes| self.decode(bytes)).collect()
     }
 
     /// Returns all control statements of a space, in the order of their arrival.
@@ -288,8 +325,4 @@ impl Archive {
         let gone = self.stage(|store| store.remove_local(key));
         debug_assert!(gone.is_ok(), "the removal of a local fact was refused");
     }
-}
-
-fn decode(bytes: &[u8]) -> Option<Signed<Operation>> {
-    Some(Unverified::<Operation>::from_bytes(bytes).ok()?.assume_verified())
 }

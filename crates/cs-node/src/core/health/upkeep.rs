@@ -19,6 +19,9 @@ const EXAMINED: &[u8] = b"upkeep/log";
 /// A log shorter than this, in bytes, is never compacted.
 const LEAST_LOG: u64 = 4 << 20;
 
+/// The most bytes of the index that an idle node leaves in memory.
+const MOST_PENDING: usize = 4 << 20;
+
 /// What was improved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Improved {
@@ -49,6 +52,10 @@ impl Node {
         let (before, examined) = (cx.store.log_bytes(), cx.store.count(EXAMINED));
         let is_busy =
             self.spaces.values().any(|space| space.files.is_scanning() || space.files.under_way() > 0);
+        if !is_busy && cx.store.pending_bytes() > MOST_PENDING {
+            // A failure loses nothing, and this is tried again.
+            let _ = cx.store.checkpoint();
+        }
         if before < LEAST_LOG.max(2 * examined) || is_busy || self.is_disk_full {
             return;
         }

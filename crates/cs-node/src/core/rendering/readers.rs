@@ -16,7 +16,7 @@ const WORDS: [(&str, Access); 3] =
     [("owner", Access::Owner), ("group", Access::Group), ("everybody", Access::Everybody)];
 
 /// The users of a machine who may read the files of documents.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Readers {
     pub(crate) of: BTreeMap<RelPath, Access>,
     /// Files that must be placed again for their readers, even if the text is the same.

@@ -96,6 +96,8 @@ pub(crate) struct Link {
     pub(crate) asked: BTreeMap<Set, BTreeSet<OpId>>,
     /// When the last answer arrived, or the last question was sent.
     pub(crate) progress_at: Duration,
+    /// Until when the peer is expected to ask for the rest of `missing`.
+    pub(crate) serves_until: Duration,
     /// The chunks that are being read for the peer, with the version that it asked for.
     pub(crate) serving: BTreeMap<[u8; 32], OpId>,
 }
@@ -140,6 +142,7 @@ impl Link {
             lacking: BTreeMap::new(),
             asked: BTreeMap::new(),
             progress_at: now,
+            serves_until: now,
             serving: BTreeMap::new(),
         }
     }

@@ -22,6 +22,10 @@ use crate::wire::Message;
 /// larger ones arrive by reconciliation.
 const MAX_LIVE: usize = 8 << 10;
 
+/// The most operations that are gossiped between two summaries. For more, reconciliation is
+/// cheaper: it sends each once, and their signatures are checked together.
+const MAX_BURST: usize = 32;
+
 /// The payload of a gossip message.
 #[derive(Encode, Decode)]
 enum Live {
@@ -59,9 +63,10 @@ impl Space {
             return;
         }
         let payload = || minicbor::to_vec(kind(bytes.to_vec())).expect("writing to a vector cannot fail");
-        if bytes.len() > MAX_LIVE || self.gossip.publish(cx.now, lane, payload()).is_err() {
-            // It is too large, or the queue is full. A reconciliation brings it after the next
-            // summary.
+        self.gossiped += 1;
+        let is_bulk = bytes.len() > MAX_LIVE || lane == GossipLane::Normal && self.gossiped > MAX_BURST;
+        if is_bulk || self.gossip.publish(cx.now, lane, payload()).is_err() {
+            // A reconciliation brings it after the next summary.
             self.links.values_mut().for_each(Link::hurry);
         }
         self.pump_gossip(cx);

@@ -113,15 +113,4 @@ impl Space {
         let writers = self.logs.odd.iter().filter(is_forked).map(|(author, _)| self.device_of(author));
         writers.chain(self.graph.forks().map(|(author, _)| author)).collect()
     }
-
-    /// Notes all operations. Each must come after those that it names.
-    pub(crate) fn note_logs(&mut self, operations: &[Signed<Operation>]) {
-        let facts: BTreeMap<OpId, OpFacts> =
-            operations.iter().map(|operation| (operation.id(), operation.facts(operation.id()))).collect();
-        for operation in operations {
-            let Some(op) = facts.get(&operation.id()) else { continue };
-            let previous = op.backlink.and_then(|backlink| facts.get(&backlink));
-            self.logs.note(&self.graph, previous, op);
-        }
-    }
 }

@@ -6,9 +6,9 @@
 //!   and `operations` check, judge and store. `waiting` holds operations that arrived before
 //!   something that they name. `body` is the content of an operation.
 //! - **Agreement with peers**: `live` spreads new changes by gossip. `sync` finds what either side
-//!   lacks. `link` has the state of one connected peer, and `seen` the last state of each member.
-
-//!   `neighbours` chooses the peers in a large space, and `scope` the operations for each peer.
+//!   lacks, and `pulling` transfers it. `link` has the state of one connected peer, and `seen` the
+//!   last state of each member. `neighbours` chooses the peers in a large space, and `scope` the
+//!   operations for each peer.
 //! - **Own edits**: `writing` signs them. `drafts` keeps them while this device may not sign.
 //! - **Rights and keys**: `members`, `keys`. `ending` has the access that ends by itself.
 //! - **Keys that are used on two machines**: `logs` finds forked logs, `forks` rescues their
@@ -41,6 +41,7 @@ mod neighbours;
 mod operations;
 mod orphans;
 mod past;
+mod pulling;
 pub(crate) mod report;
 mod scope;
 mod seen;
@@ -181,6 +182,10 @@ pub(crate) struct Space {
     /// When this device next checks whether an epoch must begin, or a reader lacks its key.
     keys_at: Option<Duration>,
     reconciliations: u32,
+    /// The peer that is sending many operations, and until when it counts as the only source.
+    source: Option<(NodeId, Duration)>,
+    /// How many changes of this device were offered to gossip since the last summary.
+    gossiped: usize,
 }
 
 impl Space {
@@ -242,6 +247,8 @@ impl Space {
             summary_at: cx.now,
             keys_at: None,
             reconciliations: 0,
+            source: None,
+            gossiped: 0,
         }
     }
 

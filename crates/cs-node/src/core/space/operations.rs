@@ -41,16 +41,37 @@ pub(crate) enum Taken {
 impl Space {
     /// Checks and takes an operation, and everything that waited for it.
     pub(crate) fn take_operation(&mut self, cx: &mut Context, bytes: &[u8]) -> Result<Taken, Fault> {
-        let unverified = Unverified::<Operation>::from_bytes(bytes).map_err(|_| Fault::Malformed)?;
-        if self.operations.contains(unverified.id().as_bytes()) {
-            return Ok(Taken::Known);
+        self.take_operations(cx, [bytes]).pop().unwrap_or(Ok(Taken::Known))
+    }
+
+    /// Does the same for many operations, whose signatures are checked together. Returns a result
+    /// for each that was not known.
+    pub(crate) fn take_operations<'a>(
+        &mut self,
+        cx: &mut Context,
+        all: impl IntoIterator<Item = &'a [u8]>,
+    ) -> Vec<Result<Taken, Fault>> {
+        let (mut new, mut results) = (Vec::new(), Vec::new());
+        for bytes in all {
+            match cx.store.unverified(bytes) {
+                Some(operation) if self.operations.contains(operation.id().as_bytes()) => {}
+                Some(operation) => new.push(operation),
+                None => results.push(Err(Fault::Malformed)),
+            }
         }
-        let operation = unverified.verify().map_err(|_| Fault::Malformed)?;
+        if !new.is_empty() {
+            let verified = Unverified::verify_all(new).into_iter();
+            results.extend(verified.map(|it| self.take_verified(cx, &it.map_err(|_| Fault::Malformed)?)));
+        }
+        results
+    }
+
+    fn take_verified(&mut self, cx: &mut Context, operation: &Signed<Operation>) -> Result<Taken, Fault> {
         let id = operation.id();
         if self.is_own(&operation.author) {
             self.forgot_past();
         }
-        let taken = self.admit_operation(cx, &operation)?;
+        let taken = self.admit_operation(cx, operation)?;
         if taken == Taken::New {
             self.changed(cx.now);
             self.release(cx, id)?;
@@ -64,7 +85,7 @@ impl Space {
         while let Some(id) = arrived.pop() {
             for bytes in self.waiting.release(&id) {
                 // These bytes were verified before they were held.
-                let Ok(held) = Unverified::<Operation>::from_bytes(&bytes) else { continue };
+                let Some(held) = cx.store.unverified(&bytes) else { continue };
                 let operation = held.assume_verified();
                 let id = operation.id();
                 match self.admit_operation(cx, &operation) {
@@ -80,6 +101,10 @@ impl Space {
     fn admit_operation(&mut self, cx: &mut Context, operation: &Signed<Operation>) -> Result<Taken, Fault> {
         if operation.space != self.id {
             return Err(Fault::OtherSpace);
+        }
+        if self.operations.contains(operation.id().as_bytes()) {
+            // It came twice in one message, or it had waited for an earlier one of that message.
+            return Ok(Taken::Known);
         }
         if let Some(missing) = self.first_missing(operation) {
             return self.hold(operation, missing);
@@ -140,7 +165,7 @@ impl Space {
     }
 
     fn note_stored(&mut self, cx: &mut Context, operation: &Signed<Operation>) {
-        self.operations.insert_at(*operation.id().as_bytes(), operation.clock);
+        self.operations.insert(*operation.id().as_bytes());
         self.recent.note(operation);
         self.note_in_scope(cx, operation);
         cx.observe(&self.device_of(&operation.author), operation.clock);
@@ -211,7 +236,10 @@ impl Space {
             return;
         }
         let Some(body) = body.or_else(|| self.open_body(operation)) else {
-            self.documents.leave_out(operation);
+            // A keeper has no documents, and needs no memory for them.
+            if !self.keys.is_empty() {
+                self.documents.leave_out(operation);
+            }
             self.sealed.push(operation.id());
             return;
         };
@@ -265,7 +293,10 @@ impl Space {
         self.sealed.clear();
         self.is_unjudged = false;
         self.rebuild_at = None;
-        self.apply_all(cx, &cx.store.operations(&self.id));
+        let odd = self.odd_verdicts(cx);
+        for operation in cx.store.locations(&self.id).iter().filter_map(|at| cx.store.operation_at(at)) {
+            self.apply(&operation, self.judge(&odd, &operation), None);
+        }
         self.show_drafts();
         for (path, versions) in on_disk {
             self.tree.set_on_disk(&path, versions);
@@ -282,26 +313,25 @@ impl Space {
         self.take_keys(cx);
         self.load_spare_keys(cx);
         self.load_scope(cx);
-        let operations = cx.store.operations(&self.id);
-        for operation in &operations {
-            self.note_stored(cx, operation);
-            self.note_early(cx, operation);
+        let mut last: Option<OpFacts> = None;
+        for location in cx.store.locations(&self.id) {
+            let Some(operation) = cx.store.operation_at(&location) else { continue };
+            self.note_stored(cx, &operation);
+            self.note_early(cx, &operation);
+            let stored = || operation.backlink.and_then(|id| Some(self.stored_operation(cx, &id)?.facts(id)));
+            let previous = last.filter(|last| Some(last.id) == operation.backlink).or_else(stored);
+            let facts = operation.facts(operation.id());
+            self.logs.note(&self.graph, previous.as_ref(), &facts);
+            self.apply(&operation, self.graph.verdict(&facts), None);
+            last = Some(facts);
         }
-        self.note_logs(&operations);
-        self.apply_all(cx, &operations);
         if !self.logs.odd_documents().is_empty() {
+            // Their verdicts need the whole log.
+            self.rebuild(cx);
             // The last run may have ended before its turn.
             self.vouch_soon(cx);
         }
         self.load_drafts(cx);
-    }
-
-    /// Judges and applies operations. Each must come after those that it names.
-    fn apply_all(&mut self, cx: &Context, operations: &[Signed<Operation>]) {
-        let odd = self.odd_verdicts(cx);
-        for operation in operations {
-            self.apply(operation, self.judge(&odd, operation), None);
-        }
     }
 
     /// Returns an operation of this space from the store.

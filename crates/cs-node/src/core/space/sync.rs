@@ -6,27 +6,21 @@
 //! It begins at once on a new link, and after a change that gossip does not carry. Any other
 //! difference usually ends by itself, when the gossip and the next summary have arrived.
 //!
-//! At the end, each side knows what the other one lacks. The side that lacks something asks for it
-//! message by message. So the receiver sets the pace, and bounds what is under way.
-//!
-//! After each `Answer` that brought something and is not the last one, the receiver sends another
-//! `Want` without IDs. It uses the lane of the reconciliation.
+//! At the end, each side knows what the other one lacks. `pulling` then transfers it.
 
-use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use cs_gossip::reconcile;
 use cs_identity::{NodeId, OpId, Rights};
 use cs_transport::wire::Lane;
-use minicbor::bytes::ByteVec;
 
 use crate::core::context::Context;
 use crate::core::health::healing::{Of, Trouble};
 use crate::core::parts::interest::Interest;
 use crate::core::space::link::{Link, Reconciling, Summary};
-use crate::core::space::operations::Taken;
+use crate::core::space::pulling::ANSWER_LIMIT;
 use crate::core::space::{Fault, Space};
-use crate::wire::{MAX_IDS, Message, Set, split_ids};
+use crate::wire::{Message, Set};
 
 /// The time from a change to the summary that shows it. It collects changes that come together.
 const SUMMARY_AFTER: Duration = Duration::from_millis(50);
@@ -46,16 +40,10 @@ const BEGIN_ANYWAY_AFTER: Duration = Duration::from_secs(3);
 /// A reconciliation that has not ended after this time is given up, and begun again.
 const RECONCILE_LIMIT: Duration = Duration::from_secs(30);
 
-/// If a peer has sent nothing for this time, any peer is asked again for what it owes.
-const ANSWER_LIMIT: Duration = Duration::from_secs(15);
-
 /// Few round trips matter more than few bytes, since the operations are much larger. The request
 /// for IDs is off: the other side finds out by itself what this one lacks.
 const RECONCILIATION: reconcile::Config =
     reconcile::Config { mode: reconcile::Mode::Quick, want_ids: false, verify: false, since: None };
-
-/// The most bytes of operations in one message. The last one may exceed it.
-const MAX_BATCH: usize = 256 << 10;
 
 /// Returns the fingerprint of a set in 16 bytes. Nobody can search for a collision without the
 /// operations themselves. Equal sets of different interests have different fingerprints.
@@ -111,9 +99,12 @@ impl Space {
         let is_due = self.summary_at <= cx.now;
         if is_due {
             self.count_altered(cx.now);
-            self.summary_at = cx.now + SUMMARY_INTERVAL;
+            (self.summary_at, self.gossiped) = (cx.now + SUMMARY_INTERVAL, 0);
         }
         let mine = self.summary();
+        for link in self.links.values_mut() {
+            link.reconciling.retain(|_, r| r.begun_at + RECONCILE_LIMIT > cx.now);
+        }
         let peers: Vec<NodeId> = self.links.keys().copied().collect();
         for peer in peers {
             if is_due {
@@ -193,9 +184,10 @@ impl Space {
         self.compare(cx, peer, self.summary());
     }
 
-    /// Begins a reconciliation if a peer has a different set, no reconciliation runs, and the peer
-    /// owes no answer.
-    fn compare(&mut self, cx: &mut Context, peer: NodeId, mine: Summary) {
+    /// Begins a reconciliation if a peer has a different set, and the result of an earlier one is
+    /// not being transferred.
+    pub(crate) fn compare(&mut self, cx: &mut Context, peer: NodeId, mine: Summary) {
+        let is_pulling_elsewhere = self.has_other_source(cx, &peer);
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(theirs) = link.theirs else { return };
         if link.is_level(&for_link(mine, link)) {
@@ -204,7 +196,10 @@ impl Space {
             return self.caught_up_with(cx, &peer);
         }
         let since = *link.differs_since.get_or_insert(cx.now);
-        let busy = link.is_owed() || link.reconciling.keys().any(|(_, mine)| *mine);
+        let busy = link.is_owed()
+            || is_pulling_elsewhere
+            || cx.now < link.serves_until
+            || link.reconciling.keys().any(|(_, mine)| *mine);
         let (set, fingerprint) = if theirs.control == mine.control {
             (Set::Operations, theirs.operations)
         } else {
@@ -297,173 +292,10 @@ impl Space {
                 Some(reconcile::Output::Wanted(_)) => {}
                 Some(reconcile::Output::Done) => {
                     let ended = link.reconciling.remove(&(set, initiator));
-                    link.missing.insert(set, ended.map(|ended| ended.found).unwrap_or_default());
+                    self.note_missing(cx, peer, set, ended.map(|ended| ended.found).unwrap_or_default());
                     self.pull(cx, peer, set);
                 }
             }
-        }
-    }
-
-    /// Asks a peer for what it found missing here, by a request without IDs. The request uses the
-    /// lane of the reconciliation. So it arrives after the last step, and the peer knows what to
-    /// send.
-    fn pull(&mut self, cx: &mut Context, peer: NodeId, set: Set) {
-        let Some(link) = self.links.get_mut(&peer) else { return };
-        link.pulling.insert(set);
-        link.progress_at = cx.now;
-        self.send(cx, peer, Lane::Control, &Message::Want { space: self.id.into(), set, ids: Vec::new() });
-    }
-
-    /// Asks a peer for statements that others name and that are not here. Its rights do not matter:
-    /// these statements may be what gives it rights. Only a damaged log lacks statements for long.
-    pub(crate) fn seek_statements(&mut self, cx: &mut Context, peer: NodeId) {
-        let wanted: Vec<OpId> = self.graph.wanted().collect();
-        let Some(link) = self.links.get_mut(&peer).filter(|_| !wanted.is_empty()) else {
-            return;
-        };
-        link.lacking.entry(Set::Control).or_default().extend(wanted);
-        self.ask(cx, peer);
-    }
-
-    /// Asks a peer for what this node lacks, with one request at a time for each set.
-    fn ask(&mut self, cx: &mut Context, peer: NodeId) {
-        for set in [Set::Control, Set::Operations] {
-            let known: &reconcile::Index = match set {
-                Set::Control => &self.control,
-                Set::Operations => &self.operations,
-            };
-            let Some(link) = self.links.get_mut(&peer) else { return };
-            if link.pulling.contains(&set) || link.asked.get(&set).is_some_and(|asked| !asked.is_empty()) {
-                continue;
-            }
-            let Some(lacking) = link.lacking.get_mut(&set) else { continue };
-            let mut ids = Vec::new();
-            while ids.len() < MAX_IDS {
-                let Some(id) = lacking.pop_front() else { break };
-                if !known.contains(id.as_bytes()) && !self.waiting.contains(&id) {
-                    ids.push(id);
-                }
-            }
-            if ids.is_empty() {
-                continue;
-            }
-            link.progress_at = cx.now;
-            let bytes = ids.iter().flat_map(|id| *id.as_bytes()).collect();
-            link.asked.entry(set).or_default().extend(ids);
-            self.send(cx, peer, Lane::Normal, &Message::Want { space: self.id.into(), set, ids: bytes });
-        }
-    }
-
-    /// Answers a request for certain statements or operations, or for the next part of what the
-    /// peer lacks.
-    pub(crate) fn on_want(&mut self, cx: &mut Context, peer: NodeId, set: Set, ids: &[u8]) {
-        let Some(link) = self.links.get_mut(&peer) else { return };
-        if !link.rights.contains(Rights::RELAY) {
-            return;
-        }
-        if ids.is_empty() {
-            let mut missing = link.missing.remove(&set).unwrap_or_default();
-            let batch = self.batch(cx, peer, set, &mut missing);
-            let done = missing.is_empty();
-            if let Some(link) = self.links.get_mut(&peer) {
-                link.missing.insert(set, missing);
-            }
-            return self.send_batch(cx, peer, set, batch, done);
-        }
-        let mut wanted: VecDeque<OpId> = split_ids(ids).map(OpId::from_bytes).collect();
-        while !wanted.is_empty() {
-            let batch = self.batch(cx, peer, set, &mut wanted);
-            self.send_batch(cx, peer, set, batch, wanted.is_empty());
-        }
-    }
-
-    /// Takes IDs from the front until one message is full, and returns their items. Leaves out what
-    /// is not here, and what the peer has no right to.
-    fn batch(&self, cx: &Context, peer: NodeId, set: Set, ids: &mut VecDeque<OpId>) -> Vec<ByteVec> {
-        let mut batch: Vec<ByteVec> = Vec::new();
-        let mut size = 0;
-        while size < MAX_BATCH
-            && let Some(id) = ids.pop_front()
-        {
-            let bytes = match set {
-                Set::Control => self.graph.get(&id).map(|s| s.bytes().to_vec()),
-                Set::Operations => self.readable_operation(cx, &peer, &id),
-            };
-            size += bytes.as_ref().map_or(0, Vec::len);
-            if size > 3 * MAX_BATCH && !batch.is_empty() {
-                // A long statement fits into a message only alone.
-                ids.push_front(id);
-                break;
-            }
-            batch.extend(bytes.map(ByteVec::from));
-        }
-        batch
-    }
-
-    fn readable_operation(&self, cx: &Context, who: &NodeId, id: &OpId) -> Option<Vec<u8>> {
-        let operation = self.stored_operation(cx, id)?;
-        let rights = self.graph.rights(who, &operation.path, cx.unix_ms());
-        rights.contains(Rights::RELAY).then(|| operation.bytes().to_vec())
-    }
-
-    fn send_batch(&self, cx: &mut Context, peer: NodeId, set: Set, batch: Vec<ByteVec>, done: bool) {
-        let message = Message::Answer { space: self.id.into(), set, items: batch, done };
-        self.send(cx, peer, Lane::Normal, &message);
-    }
-
-    /// Takes statements or operations that were asked for, and asks for the next ones.
-    pub(crate) fn on_answer(
-        &mut self,
-        cx: &mut Context,
-        peer: NodeId,
-        set: Set,
-        items: &[ByteVec],
-        done: bool,
-    ) -> Result<(), Fault> {
-        let mut fault = Ok(());
-        let mut brought = false;
-        let wanted: Vec<OpId> = self.graph.wanted().collect();
-        for item in items {
-            let taken = match set {
-                Set::Control => self.take_statement(cx, item),
-                Set::Operations => self.take_operation(cx, item).map(|taken| taken != Taken::Known),
-            };
-            brought |= taken == Ok(true);
-            // A bad item does not stop the good ones in the same message.
-            fault = fault.and(taken.map(|_| ()));
-        }
-        if let Some(link) = self.links.get_mut(&peer) {
-            link.progress_at = cx.now;
-            if done {
-                link.asked.remove(&set);
-            }
-            let pulled = link.asked.get(&set).is_none_or(BTreeSet::is_empty) && link.pulling.remove(&set);
-            let has_all = pulled && done && set == Set::Operations && fault.is_ok();
-            if pulled && !done && brought {
-                self.pull(cx, peer, set);
-            } else if has_all && !self.scope.is_growing() {
-                self.caught_up_with(cx, &peer);
-            }
-        }
-        self.ask(cx, peer);
-        // A request follows only if the last answer brought something. Otherwise a peer could keep
-        // this node asking for ever.
-        if !self.graph.wanted().eq(wanted) {
-            self.seek_statements(cx, peer);
-        }
-        self.compare(cx, peer, self.summary());
-        self.settle(cx);
-        fault
-    }
-
-    fn give_up_what_stalls(&mut self, cx: &mut Context, peer: NodeId) {
-        let Some(link) = self.links.get_mut(&peer) else { return };
-        link.reconciling.retain(|_, r| r.begun_at + RECONCILE_LIMIT > cx.now);
-        if link.is_owed() && link.progress_at + ANSWER_LIMIT <= cx.now {
-            cx.trouble(Trouble::Answers, Of::Member(self.id, peer));
-            link.asked.clear();
-            link.pulling.clear();
-            link.lacking.clear();
         }
     }
 
