@@ -271,6 +271,11 @@ impl Vfs for DirVfs {
         fs::fchmod(self.dir(path)?, Mode::from_raw_mode(mode as fs::RawMode)).map_err(fault)
     }
 
+    fn share_blocks(&self, from: &RelPath, to: &RelPath) -> Result<(), VfsError> {
+        self.unsynced.written(to);
+        system::share_blocks(&self.open(from)?.file, &self.open_or_create(to)?.file).map_err(fault)
+    }
+
     fn copy(&self, from: &RelPath, to: &RelPath) -> Result<(), VfsError> {
         let (old, new) = (self.open(from)?, self.open_with(to, OFlags::RDWR | OFlags::CREATE)?);
         loop {

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::content::{ChunkId, ChunkList, ChunkRef, Content, Version, Why};
-use super::holes::write_with_holes;
 use super::kept::keep_again;
 use super::place::Staged;
+use super::reuse::Lacking;
 use super::source::FullList;
 use super::vfs::{Stat, Vfs, VfsError, VfsFile};
 use super::wire::decode_list;
@@ -28,7 +28,7 @@ pub(crate) struct Downloads {
     by_path: BTreeMap<RelPath, Download>,
     wanted: BTreeMap<ChunkId, BTreeSet<RelPath>>,
     /// Chunks in temporary files, each with its file, offset and length.
-    have: BTreeMap<ChunkId, (RelPath, u64, u32)>,
+    pub(crate) have: BTreeMap<ChunkId, (RelPath, u64, u32)>,
     /// Files that did not fit on the disk. The parts that arrived are not fetched again.
     unfit: BTreeMap<RelPath, Unfit>,
     /// The bytes that the present downloads will still write.
@@ -61,9 +61,6 @@ enum Stage {
     /// Some of its own chunks are missing. Each has the offsets where it belongs.
     Data { full: FullList, missing: Lacking, reserved: u64 },
 }
-
-/// Chunks, each with its length and the offsets it belongs at.
-type Lacking = BTreeMap<ChunkId, (u32, Vec<u64>)>;
 
 impl Downloads {
     /// Returns the number of files, and of chunks that they lack.
@@ -422,7 +419,7 @@ impl<F: Vfs> Folder<F> {
         let Stage::Data { full, missing, reserved } = &mut download.stage else {
             return Ok(Fetch::Refused(Why::BadChunkList));
         };
-        let lacking = self.lacking(&download.tmp, &full.list);
+        let lacking = self.lacking(path, &download.tmp, &full.list);
         *reserved = self.bytes_of(&lacking);
         let filled = match self.make_room(*reserved)? {
             true => self.fill(&download.tmp, lacking),
@@ -439,54 +436,6 @@ impl<F: Vfs> Folder<F> {
         let needs = download.needs();
         self.downloads.insert(path.clone(), download);
         Ok(Fetch::Needs(needs))
-    }
-
-    /// Returns the chunks that the temporary file lacks. The file may be from before a restart.
-    fn lacking(&mut self, tmp: &RelPath, list: &[ChunkRef]) -> Lacking {
-        let is_resumed = self.vfs.stat(tmp).is_ok_and(|stat| stat.size > 0);
-        let (mut lacking, mut offset) = (Lacking::new(), 0);
-        for chunk in list {
-            let at = offset;
-            offset += u64::from(chunk.len);
-            if is_resumed && self.read_verified(tmp, at, chunk.len, &chunk.id).is_some() {
-                self.downloads.have.insert(chunk.id, (tmp.clone(), at, chunk.len));
-            } else {
-                lacking.entry(chunk.id).or_insert_with(|| (chunk.len, Vec::new())).1.push(at);
-            }
-        }
-        lacking
-    }
-
-    /// Returns the disk space that these chunks need. A chunk of zeros needs none.
-    fn bytes_of(&self, lacking: &Lacking) -> u64 {
-        let is_repeated = |(_, offsets): &(u32, Vec<u64>)| offsets.len() > 1;
-        let zeros = lacking
-            .values()
-            .any(is_repeated)
-            .then(|| self.options.chunk_key.id(&vec![0; ChunkRef::MAX_LEN as usize]));
-        let takes_room = lacking.iter().filter(|(id, _)| Some(**id) != zeros);
-        takes_room.map(|(_, (len, offsets))| u64::from(*len) * offsets.len() as u64).sum()
-    }
-
-    /// Copies chunks from elsewhere on this disk into a temporary file. Returns the missing ones.
-    fn fill(&mut self, tmp: &RelPath, lacking: Lacking) -> Result<Lacking, FolderError> {
-        let mut missing = Lacking::new();
-        for (id, (len, offsets)) in lacking {
-            let Some(bytes) = self.read_chunk(&id)?.filter(|bytes| bytes.len() == len as usize) else {
-                missing.insert(id, (len, offsets));
-                continue;
-            };
-            let at = self.write_at_all(tmp, &offsets, &bytes).map_err(FolderError::Disk)?;
-            self.downloads.have.insert(id, (tmp.clone(), at, len));
-        }
-        Ok(missing)
-    }
-
-    /// Writes a chunk to each of its places in a temporary file. Returns the first of them.
-    fn write_at_all(&self, tmp: &RelPath, offsets: &[u64], bytes: &[u8]) -> Result<u64, VfsError> {
-        let file = self.vfs.open_or_create(tmp)?;
-        offsets.iter().try_for_each(|offset| write_with_holes(&file, *offset, bytes))?;
-        Ok(offsets.first().copied().unwrap_or_default())
     }
 
     fn store_chunk(

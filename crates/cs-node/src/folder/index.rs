@@ -9,6 +9,7 @@ use std::path::Path;
 
 use redb::{Database, ReadableTable, StorageBackend, TableDefinition, WriteTransaction};
 
+use super::chunk_table::ChunkTable;
 use super::content::{ChunkId, ChunkRef, Content, Version};
 use super::path::RelPath;
 use super::record::{Entry, Kept, Place};
@@ -16,7 +17,6 @@ use super::record::{Entry, Kept, Place};
 const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
 const ENTRIES: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("entries");
 const SOURCES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("sources");
-const CHUNKS: TableDefinition<'_, &[u8], (u64, u32)> = TableDefinition::new("chunks");
 const BLOBS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("blobs");
 const KEPT: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("kept");
 
@@ -51,6 +51,7 @@ pub enum IndexError {
 pub struct Index {
     database: Database,
     open: Option<WriteTransaction>,
+    chunks: ChunkTable,
     removals: u64,
 }
 
@@ -106,7 +107,7 @@ impl Index {
     }
 
     fn start(database: Database) -> Result<Self, IndexError> {
-        let mut index = Self { database, open: None, removals: 0 };
+        let mut index = Self { database, open: None, chunks: ChunkTable::default(), removals: 0 };
         match index.meta("format")? {
             Some(format) if format != [FORMAT] => return Err(IndexError::Corrupt),
             Some(_) => {}
@@ -115,27 +116,30 @@ impl Index {
         let transaction = index.transaction()?;
         transaction.open_table(ENTRIES).map_err(fault)?;
         transaction.open_table(SOURCES).map_err(fault)?;
-        transaction.open_table(CHUNKS).map_err(fault)?;
         transaction.open_table(BLOBS).map_err(fault)?;
         transaction.open_table(KEPT).map_err(fault)?;
+        index.chunks = ChunkTable::load(transaction).map_err(fault)?;
         index.commit()?;
         Ok(index)
     }
 
     fn transaction(&mut self) -> Result<&WriteTransaction, IndexError> {
+        Ok(self.with_chunks()?.0)
+    }
+
+    fn with_chunks(&mut self) -> Result<(&WriteTransaction, &mut ChunkTable), IndexError> {
         let transaction = match self.open.take() {
             Some(open) => open,
             None => self.database.begin_write().map_err(fault)?,
         };
-        Ok(self.open.insert(transaction))
+        Ok((self.open.insert(transaction), &mut self.chunks))
     }
 
     /// Makes all changes durable, with one fsync of the file.
     pub(crate) fn commit(&mut self) -> Result<(), IndexError> {
-        match self.open.take() {
-            Some(transaction) => transaction.commit().map_err(fault),
-            None => Ok(()),
-        }
+        let Some(transaction) = self.open.take() else { return Ok(()) };
+        self.chunks.settle(&transaction).map_err(fault)?;
+        transaction.commit().map_err(fault)
     }
 
     pub(crate) fn meta(&mut self, name: &str) -> Result<Option<Vec<u8>>, IndexError> {
@@ -278,13 +282,8 @@ impl Index {
         let source = self.next_source()?;
         self.put_meta("source", &(source + 1).to_be_bytes())?;
         self.put_place(source, place)?;
-        let transaction = self.transaction()?;
-        let mut chunks = transaction.open_table(CHUNKS).map_err(fault)?;
-        let mut offset = 0;
-        for chunk in list {
-            chunks.insert(located(&chunk.id, source).as_slice(), (offset, chunk.len)).map_err(fault)?;
-            offset += u64::from(chunk.len);
-        }
+        let (transaction, chunks) = self.with_chunks()?;
+        chunks.add(transaction, source, list).map_err(fault)?;
         let mut table = transaction.open_table(BLOBS).map_err(fault)?;
         for (chunk, bytes) in blobs {
             table.insert(located(&chunk.id, source).as_slice(), bytes.as_slice()).map_err(fault)?;
@@ -319,12 +318,9 @@ impl Index {
         list: &[ChunkRef],
         blobs: &[ChunkRef],
     ) -> Result<(), IndexError> {
-        let transaction = self.transaction()?;
+        let (transaction, chunks) = self.with_chunks()?;
         transaction.open_table(SOURCES).map_err(fault)?.remove(source).map_err(fault)?;
-        let mut chunks = transaction.open_table(CHUNKS).map_err(fault)?;
-        for chunk in list {
-            chunks.remove(located(&chunk.id, source).as_slice()).map_err(fault)?;
-        }
+        chunks.remove(transaction, source, list).map_err(fault)?;
         let mut table = transaction.open_table(BLOBS).map_err(fault)?;
         for chunk in blobs {
             table.remove(located(&chunk.id, source).as_slice()).map_err(fault)?;
@@ -334,15 +330,10 @@ impl Index {
 
     /// Returns where a chunk should be: source, place, offset and length.
     pub(crate) fn locate(&mut self, id: &ChunkId) -> Result<Vec<(SourceId, Place, u64, u32)>, IndexError> {
-        let transaction = self.transaction()?;
-        let chunks = transaction.open_table(CHUNKS).map_err(fault)?;
+        let (transaction, chunks) = self.with_chunks()?;
         let sources = transaction.open_table(SOURCES).map_err(fault)?;
         let mut found = Vec::new();
-        let (from, to) = (located(id, 0), located(id, u64::MAX));
-        for row in chunks.range(from.as_slice()..=to.as_slice()).map_err(fault)?.take(MAX_PLACES) {
-            let (key, value) = row.map_err(fault)?;
-            let source = source_in(key.value())?;
-            let (offset, len) = value.value();
+        for (source, (offset, len)) in chunks.find(transaction, id).map_err(fault)? {
             if let Some(place) = sources.get(source).map_err(fault)? {
                 let place = Place::from_bytes(place.value()).map_err(|_| IndexError::Corrupt)?;
                 found.push((source, place, offset, len));
@@ -361,18 +352,15 @@ impl Index {
 
     /// Returns a kept version that has this chunk in its file or its list.
     pub(crate) fn kept_with(&mut self, id: &ChunkId) -> Result<Vec<(SourceId, Kept)>, IndexError> {
-        let transaction = self.transaction()?;
+        let (transaction, chunks) = self.with_chunks()?;
         let (from, to) = (located(id, 0), located(id, u64::MAX));
-        let mut sources = Vec::new();
-        let chunks = transaction.open_table(CHUNKS).map_err(fault)?;
-        for row in chunks.range(from.as_slice()..=to.as_slice()).map_err(fault)?.take(MAX_PLACES) {
-            sources.push(source_in(row.map_err(fault)?.0.value())?);
-        }
+        let mut sources: Vec<_> =
+            chunks.find(transaction, id).map_err(fault)?.iter().map(|it| it.0).collect();
         let blobs = transaction.open_table(BLOBS).map_err(fault)?;
         for row in blobs.range(from.as_slice()..=to.as_slice()).map_err(fault)?.take(MAX_PLACES) {
             sources.push(source_in(row.map_err(fault)?.0.value())?);
         }
-        drop((chunks, blobs));
+        drop(blobs);
         let mut found = Vec::new();
         for source in sources {
             found.extend(self.kept(source)?.map(|kept| (source, kept)));
@@ -409,7 +397,7 @@ impl Index {
 }
 
 /// Maximum number of places that are tried for a chunk, since thousands of files may share it.
-const MAX_PLACES: usize = 8;
+pub(crate) const MAX_PLACES: usize = 8;
 
 fn below(path: &RelPath) -> Vec<u8> {
     let mut key = path.key();
@@ -417,7 +405,7 @@ fn below(path: &RelPath) -> Vec<u8> {
     key
 }
 
-fn located(id: &ChunkId, source: SourceId) -> [u8; 40] {
+pub(crate) fn located(id: &ChunkId, source: SourceId) -> [u8; 40] {
     let mut key = [0; 40];
     let (first, last) = key.split_at_mut(32);
     first.copy_from_slice(id);

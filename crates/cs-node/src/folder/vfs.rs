@@ -183,6 +183,14 @@ pub trait Vfs {
         copy_bytes(&self.open(from)?, &self.open_or_create(to)?)
     }
 
+    /// Makes `to` a copy of `from` that shares its blocks, so that nothing is read or written.
+    ///
+    /// # Errors
+    /// [`VfsError::Unsupported`], the default, if the file system cannot do that.
+    fn share_blocks(&self, _from: &RelPath, _to: &RelPath) -> Result<(), VfsError> {
+        Err(VfsError::Unsupported)
+    }
+
     /// Returns the free space in bytes. `None`, the default, if the file system does not report it.
     fn free_bytes(&self) -> Option<u64> {
         None

@@ -82,6 +82,8 @@ impl Watcher {
         let mut watcher =
             RecommendedWatcher::new(move |event| drop(sender.send(event)), config).map_err(fault)?;
         watcher.watch(&root, RecursiveMode::Recursive).map_err(fault)?;
+        // Each download would cause several events there. If this fails, `add` drops them.
+        let _ = watcher.unwatch(&root.join(super::RESERVED));
         std::thread::Builder::new()
             .name("cosync-watch".into())
             .spawn(move || collect(&root, debounce, &receiver, tell))

@@ -18,6 +18,11 @@ pub(crate) fn copy_some(from: &OwnedFd, to: &OwnedFd) -> Result<usize> {
     fs::copy_file_range(from, None, to, None, 1 << 30)
 }
 
+/// Gives a file the blocks of another one. Btrfs and XFS can do that.
+pub(crate) fn share_blocks(from: &OwnedFd, to: &OwnedFd) -> Result<()> {
+    fs::ioctl_ficlone(to, from)
+}
+
 /// Makes everything on the disk of `root` durable.
 pub(crate) fn sync_disk(root: BorrowedFd<'_>) -> Result<()> {
     fs::syncfs(root)

@@ -17,6 +17,11 @@ pub(crate) fn copy_some(_: &OwnedFd, _: &OwnedFd) -> Result<usize> {
     Err(Errno::NOSYS)
 }
 
+/// Fails, so that the caller copies the bytes.
+pub(crate) fn share_blocks(_: &OwnedFd, _: &OwnedFd) -> Result<()> {
+    Err(Errno::NOSYS)
+}
+
 /// Syncs all disks, and then the cache of this drive. POSIX allows `sync` to return before all data
 /// is written, so this promises less than on Linux.
 pub(crate) fn sync_disk(root: BorrowedFd<'_>) -> Result<()> {
