@@ -6,7 +6,7 @@ use cs_identity::control::MAX_FRONTIER_DOCUMENTS;
 use cs_node::api::{Access, Request};
 use cs_tests::sim::World;
 
-use crate::stories::{file, invite, join, path, put, world_of};
+use crate::stories::{file, invite, path, put, world_of};
 
 const WHILE: Duration = Duration::from_secs(60);
 
@@ -37,7 +37,7 @@ fn a_device_joins_a_space_whose_statements_exceed_one_message() {
     let (mut world, _) = world_of(2, &[Access::Read]);
     // A second grant, so that the revocation lists the files twice.
     let ticket = invite(&mut world, 0, Access::Write).invitation;
-    world.ask(1, join(ticket)).unwrap().unwrap();
+    world.ask(1, Request::Join { ticket, folder: None, limit_s: None }).unwrap().unwrap();
     write_and_revoke(&mut world, 1, 11_000);
     let node = world.add_machine();
     world.run_for(WHILE).unwrap();

@@ -2,6 +2,7 @@
 
 mod bad;
 mod browser;
+mod btrfs;
 #[path = "../../crates/cs-transport/tests/it/caller.rs"]
 mod caller;
 mod chaos;

@@ -25,6 +25,21 @@ impl SmallDisk {
         Ok(mounted.is_ok_and(|output| output.status.success()).then_some(Self(path)))
     }
 
+    /// Mounts a Btrfs of 200 MiB, whose image is next to the directory. `None` without root,
+    /// `mkfs.btrfs` or a kernel that has Btrfs.
+    ///
+    /// # Errors
+    /// Errors of the file system.
+    pub fn btrfs(path: PathBuf) -> io::Result<Option<Self>> {
+        let image = path.with_extension("img");
+        std::fs::create_dir_all(&path)?;
+        File::create(&image)?.set_len(200 << 20)?;
+        let run = |command: &mut Command| command.output().is_ok_and(|output| output.status.success());
+        let is_mounted = run(Command::new("mkfs.btrfs").arg(&image))
+            && run(Command::new("mount").args(["-o", "loop"]).arg(&image).arg(&path));
+        Ok(is_mounted.then_some(Self(path)))
+    }
+
     /// Returns its mount point.
     pub fn path(&self) -> &Path {
         &self.0

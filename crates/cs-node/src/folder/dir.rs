@@ -18,6 +18,7 @@ use rustix::fs::{self, AtFlags, FileType, Mode, OFlags, Timespec, Timestamps};
 use rustix::io::Errno;
 
 use super::RelPath;
+use super::crossing::move_across;
 use super::inherit::inherit;
 use super::unsynced::Unsynced;
 use super::vfs::{Kind, Rename, Stat, Vfs, VfsError, VfsFile, copy_bytes};
@@ -234,6 +235,11 @@ impl Vfs for DirVfs {
         let (from_dir, from_name) = self.parent(from)?;
         let (to_dir, to_name) = self.parent(to)?;
         match system::rename(from_dir.as_fd(), from_name, to_dir.as_fd(), to_name, how) {
+            // No mount is between the two directories, so one of them is in a subvolume.
+            Err(Errno::XDEV) if how == Rename::Exchange => return Err(VfsError::Unsupported),
+            Err(Errno::XDEV) => {
+                move_across((from_dir.as_fd(), from_name), (to_dir.as_fd(), to_name)).map_err(fault)?
+            }
             Err(errno) if errno == Errno::INVAL || is_unsupported(errno) => match how {
                 Rename::NoReplace => rename_without_flags(&from_dir, from_name, &to_dir, to_name)?,
                 Rename::Exchange => return Err(VfsError::Unsupported),
@@ -269,6 +275,13 @@ impl Vfs for DirVfs {
 
     fn set_dir_mode(&self, path: &RelPath, mode: u32) -> Result<(), VfsError> {
         fs::fchmod(self.dir(path)?, Mode::from_raw_mode(mode as fs::RawMode)).map_err(fault)
+    }
+
+    fn is_moved_file(&self, path: &RelPath, before: &Stat, after: &Stat) -> bool {
+        let is_in_subvolume =
+            || Some(stat_of(fs::fstat(self.parent(path).ok()?.0).ok()?, self.root().ok()?.disk).foreign);
+        let clone = Stat { inode: after.inode, mode: before.mode & 0o777, ..*before };
+        before.same_file(after) || clone.same_file(after) && is_in_subvolume() == Some(true)
     }
 
     fn share_blocks(&self, from: &RelPath, to: &RelPath) -> Result<(), VfsError> {

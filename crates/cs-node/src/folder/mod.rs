@@ -61,6 +61,7 @@ mod busy;
 mod chunk_table;
 mod chunker;
 mod content;
+mod crossing;
 mod dir;
 mod download;
 mod events;

@@ -285,7 +285,7 @@ impl<F: Vfs> Folder<F> {
         }
         self.unsynced = true;
         let stat = self.vfs.stat(&to).map_err(FolderError::Disk)?;
-        if !entry.stat.is_some_and(|known| known.same_file(&stat)) {
+        if !entry.stat.is_some_and(|known| self.vfs.is_moved_file(from, &known, &stat)) {
             self.vfs.rename(&to, from, Rename::NoReplace).map_err(FolderError::Disk)?;
             return Ok(Err(Placed::Edited));
         }

@@ -73,8 +73,9 @@ fn adopt_replaced(
 ) -> Result<(), FolderError> {
     for (path, entry) in replaced_files(index)? {
         let (Some(source), Some(stat)) = (entry.source, entry.stat) else { continue };
-        let in_kept =
-            on_disk.get(&source).filter(|kept| kept.same_file(&stat) && !known.contains_key(&source));
+        let in_kept = on_disk
+            .get(&source)
+            .filter(|kept| vfs.is_moved_file(&path, &stat, kept) && !known.contains_key(&source));
         let stray = strays.iter().find(|(_, stray)| stray.same_file(&stat));
         if in_kept.is_none() {
             let Some((stray, _)) = stray else { continue };

@@ -183,6 +183,11 @@ pub trait Vfs {
         copy_bytes(&self.open(from)?, &self.open_or_create(to)?)
     }
 
+    /// Returns whether `after` is the unchanged file that was at `path` before a rename.
+    fn is_moved_file(&self, _path: &RelPath, before: &Stat, after: &Stat) -> bool {
+        before.same_file(after)
+    }
+
     /// Makes `to` a copy of `from` that shares its blocks, so that nothing is read or written.
     ///
     /// # Errors

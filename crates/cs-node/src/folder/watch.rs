@@ -78,12 +78,18 @@ impl Watcher {
         // is no other event for changes through a memory map.
         let kinds = EventKindMask::CORE | EventKindMask::ACCESS_CLOSE;
         let config = Config::default().with_follow_symlinks(false).with_event_kinds(kinds);
-        // Sending fails only if the receiving thread has ended.
-        let mut watcher =
-            RecommendedWatcher::new(move |event| drop(sender.send(event)), config).map_err(fault)?;
+        let own = root.join(super::RESERVED);
+        let pass_on = move |event: notify::Result<Event>| {
+            // Each download causes several events in the private directory. They need not wake a thread.
+            if !event.as_ref().is_ok_and(|event| matches!(&event.paths[..], [path] if path.starts_with(&own)))
+            {
+                // Sending fails only if the receiving thread has ended.
+                let _ = sender.send(event);
+            }
+        };
+        let mut watcher = RecommendedWatcher::new(pass_on, config).map_err(fault)?;
         watcher.watch(&root, RecursiveMode::Recursive).map_err(fault)?;
-        // Each download would cause several events there. If this fails, `add` drops them.
-        let _ = watcher.unwatch(&root.join(super::RESERVED));
+
         std::thread::Builder::new()
             .name("cosync-watch".into())
             .spawn(move || collect(&root, debounce, &receiver, tell))

@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::path::Path;
 
-use rustix::fd::{BorrowedFd, OwnedFd};
+use rustix::fd::{AsRawFd, BorrowedFd, OwnedFd};
 use rustix::fs::{self, AtFlags, Mode, OFlags, ResolveFlags, StatxAttributes, StatxFlags};
 use rustix::io::Result;
 
@@ -21,6 +21,19 @@ pub(crate) fn copy_some(from: &OwnedFd, to: &OwnedFd) -> Result<usize> {
 /// Gives a file the blocks of another one. Btrfs and XFS can do that.
 pub(crate) fn share_blocks(from: &OwnedFd, to: &OwnedFd) -> Result<()> {
     fs::ioctl_ficlone(to, from)
+}
+
+/// Creates a file that gets its name only after `fill` has completed it. The name must be free.
+pub(crate) fn create_whole(
+    dir: BorrowedFd<'_>,
+    name: &OsStr,
+    fill: impl FnOnce(&OwnedFd) -> Result<()>,
+) -> Result<()> {
+    let file =
+        fs::openat(dir, c".", OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC, Mode::RUSR | Mode::WUSR)?;
+    fill(&file)?;
+    // Linking the descriptor itself needs a privilege (open(2), O_TMPFILE).
+    fs::linkat(fs::CWD, format!("/proc/self/fd/{}", file.as_raw_fd()), dir, name, AtFlags::SYMLINK_FOLLOW)
 }
 
 /// Makes everything on the disk of `root` durable.

@@ -22,6 +22,15 @@ pub(crate) fn share_blocks(_: &OwnedFd, _: &OwnedFd) -> Result<()> {
     Err(Errno::NOSYS)
 }
 
+/// Fails. Only subvolumes need this, and they count as other disks here.
+pub(crate) fn create_whole(
+    _: BorrowedFd<'_>,
+    _: &OsStr,
+    _: impl FnOnce(&OwnedFd) -> Result<()>,
+) -> Result<()> {
+    Err(Errno::XDEV)
+}
+
 /// Syncs all disks, and then the cache of this drive. POSIX allows `sync` to return before all data
 /// is written, so this promises less than on Linux.
 pub(crate) fn sync_disk(root: BorrowedFd<'_>) -> Result<()> {

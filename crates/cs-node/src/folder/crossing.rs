@@ -1,0 +1,52 @@
+//! Moves a file between two subvolumes of one disk, which Btrfs refuses as a rename.
+//!
+//! The file is cloned without a name, gets its new name in one step, and loses the old one last. So
+//! a crash leaves it complete under one of the names, or under both.
+
+use std::ffi::OsStr;
+
+use rustix::fd::{AsFd, BorrowedFd};
+use rustix::fs::{self, AtFlags, FileType, Mode, OFlags, Timespec, Timestamps};
+use rustix::io::{Errno, Result};
+
+use super::inherit::inherit;
+use crate::system;
+
+/// An open directory, and a name in it.
+type Name<'a> = (BorrowedFd<'a>, &'a OsStr);
+
+/// Moves a file or link to a free name. Fails with `NOENT` if a user changes it meanwhile.
+pub(crate) fn move_across(from: Name<'_>, to: Name<'_>) -> Result<()> {
+    let stat = || fs::statat(from.0, from.1, AtFlags::SYMLINK_NOFOLLOW);
+    let before = stat()?;
+    match FileType::from_raw_mode(before.st_mode) {
+        FileType::RegularFile => clone(from, to, &before)?,
+        FileType::Symlink => fs::symlinkat(fs::readlinkat(from.0, from.1, Vec::new())?, to.0, to.1)?,
+        _ => return Err(Errno::XDEV),
+    }
+    let version = |stat: fs::Stat| (stat.st_ino, stat.st_size, stat.st_ctime, stat.st_ctime_nsec);
+    let remove_old = || {
+        system::sync(to.0)?;
+        if version(stat()?) != version(before) {
+            return Err(Errno::NOENT);
+        }
+        fs::unlinkat(from.0, from.1, AtFlags::empty())
+    };
+    remove_old().inspect_err(|_| _ = fs::unlinkat(to.0, to.1, AtFlags::empty()))
+}
+
+fn clone(from: Name<'_>, to: Name<'_>, like: &fs::Stat) -> Result<()> {
+    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let old = fs::openat(from.0, from.1, flags, Mode::empty())?;
+    system::create_whole(to.0, to.1, |new| {
+        while system::copy_some(&old, new)? > 0 {}
+        if fs::fstat(new)?.st_size != like.st_size {
+            return Err(Errno::NOENT);
+        }
+        inherit(new, &old);
+        fs::fchmod(new, Mode::from_raw_mode(like.st_mode & 0o777))?;
+        let time = Timespec { tv_sec: like.st_mtime as _, tv_nsec: like.st_mtime_nsec as _ };
+        fs::futimens(new, &Timestamps { last_access: time, last_modification: time })?;
+        system::sync(new.as_fd())
+    })
+}
