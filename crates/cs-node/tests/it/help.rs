@@ -75,13 +75,13 @@ fn the_long_help_tells_exit_codes_and_environment() {
 }
 
 #[test]
-fn the_readme_lists_every_command_and_exit_code() {
-    let readme = include_str!("../../README.md");
+fn the_manual_lists_every_command_and_exit_code() {
+    let manual = include_str!("../../MANUAL.md");
     for command in COMMANDS.iter().filter(|c| **c != "help") {
-        assert!(readme.contains(&format!("`{command}")), "{command}");
+        assert!(manual.contains(&format!("`{command}")), "{command}");
     }
     for code in 0..=11 {
-        assert!(readme.contains(&format!("| {code} |")), "exit code {code}");
+        assert!(manual.contains(&format!("| {code} |")), "exit code {code}");
     }
 }
 
