@@ -118,7 +118,7 @@ impl Catalog {
     fn move_tips(&mut self, space: u32, filing: &Filing) -> Result<(), IndexFault> {
         let own = keys::tip(space, &filing.document, &filing.id);
         if self.index.contains(&own)? {
-            // It was missing before, so it already has a successor here.
+            // Another operation already refers to this one, so it is not a head.
             self.index.remove(&own);
         } else {
             self.index.put(&own, &[HEAD]);
@@ -159,14 +159,14 @@ impl Catalog {
         self.spaces.keys().copied()
     }
 
-    /// The statements of a space, in the order of their places in the log.
+    /// Returns the statements of a space, in the order of their places in the log.
     pub(crate) fn statements(&self, space: &SpaceId) -> Result<Vec<(OpId, Place)>, IndexFault> {
         let Some(space) = self.spaces.get(space) else { return Ok(Vec::new()) };
         let prefix = [b"s".as_slice(), &space.to_be_bytes()].concat();
         self.collect_prefix(&prefix, |_, value| keys::statement_parts(value))
     }
 
-    /// The operations at and under a path, in key order. `None` if the space is unknown.
+    /// Returns the operations at and under a path, in key order. `None` if the space is unknown.
     pub(crate) fn operations(
         &self,
         space: &SpaceId,
@@ -177,7 +177,7 @@ impl Catalog {
         self.index.scan(&from, &to).map(Some)
     }
 
-    /// The documents at and under a path, ascending. Costs one seek for each document.
+    /// Returns the documents at and under a path, ascending. Costs one seek for each document.
     pub(crate) fn documents(
         &self,
         space: &SpaceId,
@@ -189,15 +189,14 @@ impl Catalog {
         while let Some(found) = self.index.scan(&from, &to)?.next_with(|key, _| keys::order_place(key)) {
             let (path, document) = found?.ok_or(IndexFault::Damaged)?;
             from = keys::order_document(*space, &path, &document);
-            // Continues above every clock and ID of this document, and at or below the next
-            // document.
+            // Skips the other operations of this document. This key is above every clock and ID.
             from.extend_from_slice(&[u8::MAX; 41]);
             documents.push((path, document));
         }
         Ok(documents)
     }
 
-    /// The operations of a document by clock, then ID, at all paths that it ever had.
+    /// Returns the operations of a document by clock, then ID, at all paths that it ever had.
     pub(crate) fn document_operations(
         &self,
         space: &SpaceId,
@@ -220,12 +219,12 @@ impl Catalog {
         Ok(operations)
     }
 
-    /// The operations of the document without a successor here, ascending.
+    /// Returns the operations of the document without a successor here, ascending.
     pub(crate) fn heads(&self, space: &SpaceId, document: &DocumentId) -> Result<Vec<OpId>, IndexFault> {
         self.tips(space, document, HEAD)
     }
 
-    /// The missing IDs to which operations of the document refer, ascending.
+    /// Returns the missing IDs to which operations of the document refer, ascending.
     pub(crate) fn missing(&self, space: &SpaceId, document: &DocumentId) -> Result<Vec<OpId>, IndexFault> {
         self.tips(space, document, MISSING)
     }
@@ -246,8 +245,8 @@ impl Catalog {
         self.collect_prefix(&keys::local(prefix), |key, value| Some((key.get(1..)?.to_vec(), value.to_vec())))
     }
 
-    /// The position of the log up to which the index is complete. `None` if the index is new, or
-    /// belongs to another version or log.
+    /// Returns the position of the log up to which the index is complete. `None` if the index is
+    /// new, or belongs to another version or log.
     pub(crate) fn position(&self, salt: &[u8; 32]) -> Result<Option<Position>, IndexFault> {
         Ok(self.index.read(keys::POSITION, |value| keys::decode_position(value, salt))?.flatten())
     }
@@ -290,7 +289,7 @@ impl Catalog {
     }
 }
 
-/// Whether the signature of a record is valid for its contents.
+/// Returns whether the signature of a record is valid for its contents.
 pub(crate) fn is_authentic(kind: Kind, payload: &[u8]) -> bool {
     match kind {
         Kind::Operation => is_signed::<Operation>(payload),

@@ -1,6 +1,6 @@
 //! Rewrites the log without the local facts that were replaced or removed (STORE-13).
 //!
-//! 1. Each segment is copied with the records that still count, in their order. A start removes
+//! 1. Each segment is copied with its live records, in their order. Opening the store removes
 //!    such copies, so a crash here changes nothing.
 //! 2. The index is removed, since the places of all records change.
 //! 3. The copies replace the segments, the oldest first. A removal of a fact is thus dropped only
@@ -24,7 +24,7 @@ use crate::scan::{Next, SegmentReader};
 /// Small batches are joined up to this length, since each has a header.
 const BATCH_BYTES: usize = 64 << 10;
 
-/// Reads the records of the log that still count.
+/// Reads the live records of the log: all signed records, and the present values of local facts.
 pub(crate) struct Sieve<'a, D> {
     disk: &'a D,
     catalog: &'a Catalog,
@@ -38,7 +38,7 @@ impl<'a, D: Disk> Sieve<'a, D> {
         Self { disk, catalog, passed: BTreeSet::new() }
     }
 
-    /// Returns the bytes of the records that still count.
+    /// Returns the size of the live records in bytes.
     pub(crate) fn measure(mut self) -> Result<u64, StoreError> {
         let mut bytes = 0;
         for number in segment_numbers(&self.disk.names().map_err(failed)?) {
@@ -113,7 +113,7 @@ impl<'a, D: Disk> Sieve<'a, D> {
         }
     }
 
-    /// Whether a record is the first one with the present value of its fact.
+    /// Returns whether a record is the first one with the present value of its fact.
     fn counts(&mut self, payload: &[u8]) -> Result<bool, StoreError> {
         let Some((key, value)) = split_local(payload) else { return Ok(true) };
         let is_present = self.catalog.index.read(&keys::local(key), |known| known == value)? == Some(true);

@@ -21,10 +21,10 @@ pub trait Disk: Clone + Debug + Send + Sync + 'static {
     fn lock(&self) -> io::Result<Option<Self::Lock>>;
     /// Opens a file for reading and writing. Creates it if it is missing.
     fn open(&self, name: &str) -> io::Result<Self::File>;
-    /// The names of all files, in no order.
+    /// Returns the names of all files, in no order.
     fn names(&self) -> io::Result<Vec<String>>;
-    /// The length of a file in bytes, or `None` if it is missing. Does not create it. Implement
-    /// this if the disk can answer without a list of all names.
+    /// Returns the length of a file in bytes, or `None` if it is missing. Does not create it.
+    /// Implement this if the disk can answer without a list of all names.
     fn length(&self, name: &str) -> io::Result<Option<u64>> {
         if self.names()?.iter().any(|other| other == name) {
             self.open(name)?.size().map(Some)
@@ -42,7 +42,7 @@ pub trait Disk: Clone + Debug + Send + Sync + 'static {
 
 /// One file of a [`Disk`].
 pub trait DiskFile: Debug + Send + Sync + 'static {
-    /// The length in bytes.
+    /// Returns the length in bytes.
     fn size(&self) -> io::Result<u64>;
     /// Fills `out` from `offset`. Returns `UnexpectedEof` beyond the end.
     fn read_at(&self, offset: u64, out: &mut [u8]) -> io::Result<()>;
@@ -66,14 +66,14 @@ pub struct DirDisk {
 const LOCK_NAME: &str = "lock";
 
 impl DirDisk {
-    /// A disk in `path`, which is created if it is missing. `Store::open` locks it.
+    /// Opens a disk in `path`, which is created if it is missing. `Store::open` locks it.
     pub fn new(path: impl Into<PathBuf>) -> io::Result<Self> {
         let path = path.into();
         create_private_dir(&path)?;
         Ok(Self { path })
     }
 
-    /// The directory that holds the files.
+    /// Returns the directory that holds the files.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
@@ -207,7 +207,7 @@ fn create_private_dir(path: &Path) -> io::Result<()> {
     std::fs::create_dir_all(path)
 }
 
-/// The store has keys among its local facts, so nobody else may read its files.
+/// Opens a file that only its owner can read, since local facts include secret keys.
 fn open_private(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options.read(true).write(true).create(true).truncate(false);

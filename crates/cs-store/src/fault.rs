@@ -94,12 +94,12 @@ impl Damage {
         Self { segment, from, until, salvaged: 0 }
     }
 
-    /// The whole segment is missing.
+    /// Returns the damage for a segment that is missing completely.
     pub(crate) fn absent(segment: u32) -> Self {
         Self::of(segment, 0, 0)
     }
 
-    /// Whether the file of the segment is missing, or has nothing in it.
+    /// Returns whether the file of the segment is missing, or has nothing in it.
     #[must_use]
     pub fn is_absent(&self) -> bool {
         self.until == 0

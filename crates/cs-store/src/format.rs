@@ -33,7 +33,8 @@ impl Kind {
             .find(|kind| *kind as u8 == byte)
     }
 
-    /// Whether a record has a signature, so that salvage can take it from damaged bytes (STORE-8).
+    /// Returns whether a record has a signature, so that salvage can take it from damaged bytes
+    /// (STORE-8).
     pub(crate) fn is_signed(self) -> bool {
         matches!(self, Self::Statement | Self::Operation)
     }
@@ -73,8 +74,8 @@ impl SegmentHeader {
         bytes
     }
 
-    /// Whether the bytes are a header of a later version. If only the version byte is damaged, the
-    /// check is valid with the known version, and the result is `false`.
+    /// Returns whether the bytes are a header of a later version. If only the version byte is
+    /// damaged, the check is valid with the known version, and the result is `false`.
     pub(crate) fn is_newer(bytes: &[u8; SEGMENT_HEADER as usize]) -> bool {
         let (Some(magic), Some(version)) = (bytes.get(..7), bytes.get(7)) else { return false };
         let mut ours = *bytes;
@@ -148,8 +149,8 @@ impl BatchHeader {
         body.len() == self.length as usize && self.checksum(salt, segment, offset, body) == self.check
     }
 
-    /// The check of a batch. It is keyed with the log's salt, so a peer cannot make bytes that look
-    /// like a batch. It covers the place, so a batch written elsewhere is invalid.
+    /// Returns the check of a batch. It is keyed with the log's salt, so a peer cannot make bytes
+    /// that look like a batch. It covers the place, so a batch written elsewhere is invalid.
     fn checksum(&self, salt: &[u8; 32], segment: u32, offset: u32, body: &[u8]) -> [u8; 16] {
         let mut hasher = blake3::Hasher::new_keyed(salt);
         hasher.update(&segment.to_le_bytes()).update(&offset.to_le_bytes());
@@ -210,7 +211,8 @@ pub(crate) struct Record<'a> {
     pub(crate) payload: &'a [u8],
 }
 
-/// The records of a body. `None` for one whose length does not fit, which ends the iteration.
+/// Returns the records of a body. `None` for one whose length does not fit, which ends the
+/// iteration.
 pub(crate) fn records(body: &[u8]) -> impl Iterator<Item = Option<Record<'_>>> {
     let mut at = 0;
     core::iter::from_fn(move || {
@@ -223,7 +225,7 @@ pub(crate) fn records(body: &[u8]) -> impl Iterator<Item = Option<Record<'_>>> {
     })
 }
 
-/// The record whose header is at `at`.
+/// Returns the record whose header is at `at`.
 pub(crate) fn record_at(body: &[u8], at: usize) -> Option<Record<'_>> {
     let kind = *body.get(at)?;
     let length = u32::from_le_bytes(field(body, at + 1)?) as usize;

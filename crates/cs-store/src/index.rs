@@ -47,7 +47,7 @@ impl<E: Into<redb::Error>> From<E> for IndexFault {
     }
 }
 
-/// See the top of this file.
+/// An ordered map in three layers: `staged`, `pending` and the index file.
 #[derive(Debug)]
 pub(crate) struct Index {
     staged: Layer,
@@ -98,7 +98,7 @@ impl Index {
         self.staged.insert(key.into(), None);
     }
 
-    /// The result of `read` for the value of a key.
+    /// Returns the result of `read` for the value of a key.
     pub(crate) fn read<T>(&self, key: &[u8], read: impl FnOnce(&[u8]) -> T) -> Result<Option<T>, IndexFault> {
         if let Some(value) = self.staged.get(key).or_else(|| self.pending.get(key)) {
             return Ok(value.as_ref().map(|value| read(value)));
@@ -110,7 +110,7 @@ impl Index {
         Ok(self.read(key, |_| ())?.is_some())
     }
 
-    /// The entries with keys in `from..to`, ascending.
+    /// Returns the entries with keys in `from..to`, ascending.
     pub(crate) fn scan(&self, from: &[u8], to: &[u8]) -> Result<Scan<'_>, IndexFault> {
         let bounds = (Bound::Included(from), Bound::Excluded(to));
         Ok(Scan {
@@ -170,7 +170,8 @@ impl Stored {
         let mut stored = Self { table: None, database };
         match stored.open_table() {
             Ok(table) => stored.table = Some(table),
-            // The table may not exist yet. If the reason is another one, the write fails as well.
+            // The table may not exist yet. If opening failed for another reason, the write fails as
+            // well.
             Err(_) => stored.write(&Layer::new())?,
         }
         Ok(stored)
@@ -215,7 +216,8 @@ impl core::fmt::Debug for Scan<'_> {
 }
 
 impl Scan<'_> {
-    /// The result of `map` for the next entry, without a copy. After an error the iteration ends.
+    /// Returns the result of `map` for the next entry, without a copy. After an error the iteration
+    /// ends.
     pub(crate) fn next_with<T>(
         &mut self,
         mut map: impl FnMut(&[u8], &[u8]) -> T,
@@ -249,8 +251,8 @@ impl Scan<'_> {
         }
     }
 
-    /// The lower key of the two layers in memory. If both have it, the staged entry wins, and both
-    /// advance.
+    /// Returns the lower key of the two layers in memory. If both have it, the staged entry wins,
+    /// and both advance.
     fn next_layered(&mut self) -> Option<(&Bytes, Option<&Bytes>)> {
         let order = match (self.pending.peek(), self.staged.peek()) {
             (Some((pending, _)), Some((staged, _))) => pending.cmp(staged),

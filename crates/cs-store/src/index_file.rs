@@ -91,21 +91,22 @@ fn cut_short() -> io::Error {
     io::ErrorKind::UnexpectedEof.into()
 }
 
-/// The first block, the number of bytes to skip in it, and the number of blocks that `length` bytes
-/// at `offset` touch.
+/// Returns the first block, the number of bytes to skip in it, and the number of blocks that
+/// `length` bytes at `offset` touch.
 fn blocks_of(offset: u64, length: usize) -> (u64, usize, usize) {
     let skip = (offset % BLOCK as u64) as usize;
     (offset / BLOCK as u64, skip, (skip + length).div_ceil(BLOCK))
 }
 
-/// Whether a block is valid. Block 0 is redb's header, which redb overwrites in place. redb must be
-/// able to read it after a crash in the middle of that, and checks it itself. A block of zeros was
-/// never written.
+/// Returns whether a block is valid. Block 0 is redb's header, which redb overwrites in place. redb
+/// must be able to read it after a crash in the middle of that, and checks it itself. A block of
+/// zeros was never written.
 fn is_sound(number: u64, data: &[u8], check: &[u8]) -> bool {
     number == 0 || check == checksum(number, data) || (check == [0; 8] && data.iter().all(|byte| *byte == 0))
 }
 
-/// The check of a block. It covers the number, so a block written to a wrong place is noticed.
+/// Returns the check of a block. It covers the number, so a block written to a wrong place is
+/// noticed.
 fn checksum(number: u64, data: &[u8]) -> [u8; 8] {
     let mut hasher = blake3::Hasher::new();
     hasher.update(data).update(&number.to_le_bytes());

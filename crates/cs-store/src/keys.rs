@@ -9,7 +9,7 @@
 //! t space document id                     -> tip              heads, and missing IDs
 //! n space number                          -> space id         the `space` of the other keys
 //! l key                                   -> value            local facts
-//! m                                       -> position         the log up to which the index is complete
+//! m                                       -> position         the end of the indexed part of the log
 //! ```
 //! Integers are big-endian, so they sort by value. Each component of a path is a byte 1 and its
 //! tag, and a byte 0 ends the path. So a path is directly before everything under it, and a prefix
@@ -41,7 +41,7 @@ pub(crate) fn order(space: u32, path: &BlindPath, document: &DocumentId, clock: 
     key
 }
 
-/// The prefix of the keys of a document's operations at one path.
+/// Returns the prefix of the keys of a document's operations at one path.
 pub(crate) fn order_document(space: u32, path: &BlindPath, document: &DocumentId) -> Vec<u8> {
     let mut key = order_prefix(space, path);
     key.push(PATH_END);
@@ -49,7 +49,7 @@ pub(crate) fn order_document(space: u32, path: &BlindPath, document: &DocumentId
     key
 }
 
-/// The range of the operations at and under a path.
+/// Returns the range of the operations at and under a path.
 pub(crate) fn order_range(space: u32, prefix: &BlindPath) -> (Vec<u8>, Vec<u8>) {
     let from = order_prefix(space, prefix);
     let mut to = from.clone();
@@ -72,18 +72,18 @@ fn put_components(key: &mut Vec<u8>, path: &BlindPath) {
     }
 }
 
-/// The ID at the end of an order key.
+/// Returns the ID at the end of an order key.
 pub(crate) fn order_id(key: &[u8]) -> Option<OpId> {
     key.last_chunk::<32>().map(|id| OpId::from_bytes(*id))
 }
 
-/// The clock and ID at the end of an order key.
+/// Returns the clock and ID at the end of an order key.
 pub(crate) fn order_clock(key: &[u8]) -> Option<(u64, OpId)> {
     let (rest, id) = key.split_last_chunk::<32>()?;
     Some((u64::from_be_bytes(*rest.last_chunk::<8>()?), OpId::from_bytes(*id)))
 }
 
-/// The path and document of an order key.
+/// Returns the path and document of an order key.
 pub(crate) fn order_place(key: &[u8]) -> Option<(BlindPath, DocumentId)> {
     let (path, rest) = split_path(key.get(5..)?)?;
     Some((path, *rest.first_chunk()?))
@@ -127,7 +127,7 @@ pub(crate) fn document(space: u32, document: &DocumentId, path: &BlindPath) -> V
     key
 }
 
-/// The path of a `d` key.
+/// Returns the path of a `d` key.
 pub(crate) fn document_path(key: &[u8]) -> Option<BlindPath> {
     split_path(key.get(21..)?).map(|(path, _)| path)
 }
@@ -138,12 +138,12 @@ pub(crate) fn tip(space: u32, document: &DocumentId, id: &OpId) -> Vec<u8> {
     key
 }
 
-/// The id of a `t` key.
+/// Returns the id of a `t` key.
 pub(crate) fn tip_id(key: &[u8]) -> Option<OpId> {
     order_id(key)
 }
 
-/// The prefix of the keys of one document in table `d` or `t`.
+/// Returns the prefix of the keys of one document in table `d` or `t`.
 pub(crate) fn of_document(table: u8, space: u32, document: &DocumentId) -> Vec<u8> {
     let mut key = vec![table];
     key.extend_from_slice(&space.to_be_bytes());
@@ -164,7 +164,7 @@ pub(crate) fn local(key: &[u8]) -> Vec<u8> {
     [b"l", key].concat()
 }
 
-/// The lowest key above all keys that begin with `prefix`, which must not be all 255s.
+/// Returns the lowest key above all keys that begin with `prefix`, which must not be all 255s.
 pub(crate) fn after_prefix(prefix: &[u8]) -> Vec<u8> {
     let mut end = prefix.to_vec();
     while let Some(last) = end.pop() {

@@ -69,8 +69,9 @@ impl<D: Disk> Log<D> {
         disk.sync_names()
     }
 
-    /// The place of the next batch: in the current segment, or in a new one if that is full. It
-    /// does not change until the next append, so a record knows its place before it is written.
+    /// Returns the place of the next batch: in the current segment, or in a new one if that is
+    /// full. It does not change until the next append, so a record knows its place before it is
+    /// written.
     pub(crate) fn next_batch(&self) -> Position {
         if self.tail.offset < self.segment_limit {
             return self.tail;
@@ -82,7 +83,7 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// The place of the payload at offset `start` in the next batch.
+    /// Returns the place of the payload at offset `start` in the next batch.
     pub(crate) fn place(&self, start: usize, length: usize) -> Place {
         let position = self.next_batch();
         let offset = position.offset + BATCH_HEADER as u32 + start as u32;
@@ -98,9 +99,9 @@ impl<D: Disk> Log<D> {
         self.append_at(position, batch).map_err(|error| self.recover_from(&error))
     }
 
-    /// Appends an empty batch. It shows that the batch before it is durable. So invalid bytes in
-    /// that one can only be damage, and not an interrupted write (STORE-7). The same then holds for
-    /// the empty batch, which must be durable before the next one is written.
+    /// Appends an empty batch, the seal, which proves that the previous batch was durable. Invalid
+    /// bytes in the previous batch are then damage, not an interrupted write (STORE-7). The seal is
+    /// synced too, since the next batch proves the same about the seal.
     pub(crate) fn seal(&mut self) -> Result<(), AppendFault> {
         if let Some(kind) = self.failed {
             return Err(AppendFault::Failed(kind));
@@ -180,7 +181,7 @@ impl<D: Disk> Log<D> {
         &self.disk
     }
 
-    /// The length of all segments in bytes.
+    /// Returns the length of all segments in bytes.
     pub(crate) fn bytes(&self) -> u64 {
         self.earlier_bytes + u64::from(self.tail.offset)
     }
@@ -199,12 +200,12 @@ impl<D: Disk> Log<D> {
     }
 }
 
-/// The file name of a segment.
+/// Returns the file name of a segment.
 pub(crate) fn segment_name(number: u32) -> String {
     format!("{PREFIX}{number:08}")
 }
 
-/// The numbers of all segments among these names, ascending.
+/// Returns the numbers of all segments among these names, ascending.
 pub(crate) fn segment_numbers(names: &[String]) -> Vec<u32> {
     let number = |name: &String| {
         let number = name.strip_prefix(PREFIX)?.parse().ok()?;

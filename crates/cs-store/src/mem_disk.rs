@@ -59,7 +59,7 @@ impl MemDisk {
         Self::default()
     }
 
-    /// The disk that a start after a power cut would find now. This disk does not change.
+    /// Returns the disk that a start after a power cut would find now. This disk does not change.
     ///
     /// Each sector that was not synced is old, new or (one in sixteen) garbage. Each length is the
     /// old or the new one. Each change of names has happened or not.
@@ -118,14 +118,14 @@ impl MemDisk {
         node.seen.get_mut(byte).map(|stored| *stored ^= mask).is_some()
     }
 
-    /// The content of a file as readers see it.
+    /// Returns the content of a file as readers see it.
     #[must_use]
     pub fn content(&self, name: &str) -> Option<Vec<u8>> {
         let state = self.state();
         state.names.get(name).and_then(|node| state.nodes.get(node)).map(|node| node.seen.clone())
     }
 
-    /// The number of calls so far.
+    /// Returns the number of calls so far.
     #[must_use]
     pub fn traffic(&self) -> Traffic {
         self.state().traffic

@@ -82,8 +82,8 @@ impl Operation {
         Ok(Signed::sign(key, operation))
     }
 
-    /// The associated data for the ciphertext (STORE-23): everything that is signed before it. So
-    /// the ciphertext is only valid with these fields.
+    /// Returns the associated data for the ciphertext (STORE-23): everything that is signed before
+    /// it. So the ciphertext is only valid with these fields.
     #[must_use]
     pub fn aad(&self) -> Vec<u8> {
         let mut out = Vec::new();
@@ -91,7 +91,7 @@ impl Operation {
         out
     }
 
-    /// The facts that the control graph needs to judge the operation, which has this `id`.
+    /// Returns the facts that the control graph needs to judge the operation, which has this `id`.
     #[must_use]
     pub fn facts(&self, id: OpId) -> OpFacts {
         OpFacts {
@@ -107,7 +107,7 @@ impl Operation {
         }
     }
 
-    /// The time that the author claims, in milliseconds since 1970.
+    /// Returns the time that the author claims, in milliseconds since 1970.
     #[must_use]
     pub fn unix_ms(&self) -> u64 {
         self.clock >> 16
@@ -128,8 +128,8 @@ impl Operation {
         envelope.encode_envelope(out);
     }
 
-    /// Which fields follow from others and are omitted (STORE-22). A field that can be omitted must
-    /// be, so each operation has one encoding.
+    /// Returns which fields follow from others and are omitted (STORE-22). A field that can be
+    /// omitted must be, so each operation has one encoding.
     fn flags(&self) -> u8 {
         let genesis = self.space.genesis();
         let mut flags = 0;

@@ -276,7 +276,7 @@ impl<'a, D: Disk> Opening<'a, D> {
     }
 }
 
-/// Removes a last segment that is not longer than its header and has no valid one (STORE-1). A
+/// Removes a last segment that is not longer than its header and has no valid header (STORE-1). A
 /// crash interrupted its creation, so it is empty. It would otherwise look like damage.
 fn drop_unborn_segment<D: Disk>(disk: &D, segments: &mut Vec<u32>) -> Result<(), OpenError> {
     let Some(last) = segments.last().copied() else { return Ok(()) };
@@ -289,7 +289,7 @@ fn drop_unborn_segment<D: Disk>(disk: &D, segments: &mut Vec<u32>) -> Result<(),
     Ok(())
 }
 
-/// The salt in the first valid segment header. All segments have the same.
+/// Returns the salt in the first valid segment header. All segments have the same.
 pub(crate) fn find_salt<D: Disk>(disk: &D, segments: &[u32]) -> Result<Option<[u8; 32]>, OpenError> {
     for number in segments {
         if let (Some(header), _) = SegmentReader::open(disk.open(&segment_name(*number))?, *number)? {

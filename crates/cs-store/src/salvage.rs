@@ -52,8 +52,8 @@ pub(crate) struct Kept {
 }
 
 impl Kept {
-    /// Whether the index has a position in the log. It gets the first one when a log is durable, so
-    /// a log that is missing now was lost.
+    /// Returns whether the index has a position in the log. It gets a position only after the log
+    /// is durable. So if the log is missing now, it was lost.
     pub(crate) fn has_position<D: Disk>(disk: &D, options: &OpenOptions) -> bool {
         let mut kept = Self::default();
         kept.take_from(disk, options);
@@ -78,7 +78,7 @@ impl Kept {
     }
 }
 
-/// The name of the file that will replace a segment.
+/// Returns the name of the file that will replace a segment.
 pub(crate) fn copy_name(number: u32) -> String {
     format!("{NEW_PREFIX}{number:08}")
 }
@@ -257,7 +257,7 @@ impl<D: Disk> Writer<'_, D> {
     }
 }
 
-/// The keys of the local facts that batches from `position` on set or removed.
+/// Returns the keys of the local facts that batches from `position` on set or removed.
 fn locals_since<D: Disk>(disk: &D, position: Position) -> Result<BTreeSet<Vec<u8>>, OpenError> {
     let mut keys = BTreeSet::new();
     for number in segment_numbers(&disk.names()?).into_iter().filter(|number| *number >= position.segment) {

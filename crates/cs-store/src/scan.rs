@@ -67,7 +67,7 @@ impl<F: DiskFile> SegmentReader<F> {
         Ok(Next::Broken { later: self.find_later(offset, expected)?, size: self.size })
     }
 
-    /// The bytes of `from..to`, as far as the file has them.
+    /// Returns the bytes of `from..to`, as far as the file has them.
     pub(crate) fn bytes(&self, from: u32, to: u32) -> io::Result<Vec<u8>> {
         let to = to.min(self.size);
         let mut bytes = vec![0; to.saturating_sub(from) as usize];

@@ -242,7 +242,7 @@ impl<D: Disk> Store<D> {
         self.write_index()
     }
 
-    /// The signed bytes of an operation.
+    /// Returns the signed bytes of an operation.
     ///
     /// # Errors
     /// [`StoreError`], and [`StoreError::Corrupt`] if the record in the log was damaged.
@@ -250,7 +250,7 @@ impl<D: Disk> Store<D> {
         self.record(id, Kind::Operation)
     }
 
-    /// The signed bytes of a statement.
+    /// Returns the signed bytes of a statement.
     ///
     /// # Errors
     /// The same as [`Store::operation`].
@@ -258,7 +258,7 @@ impl<D: Disk> Store<D> {
         self.record(id, Kind::Statement)
     }
 
-    /// Whether an operation or statement with this ID is here.
+    /// Returns whether an operation or statement with this ID is here.
     ///
     /// # Errors
     /// [`StoreError::IndexDamaged`].
@@ -266,12 +266,13 @@ impl<D: Disk> Store<D> {
         Ok(self.catalog.contains(id)?)
     }
 
-    /// The spaces that have a statement or an operation here, ascending.
+    /// Returns the spaces that have a statement or an operation here, ascending.
     pub fn spaces(&self) -> impl Iterator<Item = SpaceId> + '_ {
         self.catalog.spaces()
     }
 
-    /// The statements of a space with their signed bytes, in the order in which they were staged.
+    /// Returns the statements of a space with their signed bytes, in the order in which they were
+    /// staged.
     ///
     /// # Errors
     /// [`StoreError::IndexDamaged`]. The iterator returns the errors of [`Store::operation`].
@@ -279,8 +280,8 @@ impl<D: Disk> Store<D> {
         Ok(Records::new(self, self.catalog.statements(space)?))
     }
 
-    /// The IDs of all operations of a space, by path, document, clock and ID. A million take about
-    /// 0.3 s.
+    /// Returns the IDs of all operations of a space, by path, document, clock and ID. A million
+    /// take about 0.3 s.
     ///
     /// # Errors
     /// [`StoreError::IndexDamaged`], also from the iterator.
@@ -288,7 +289,8 @@ impl<D: Disk> Store<D> {
         self.operations_under(space, &BlindPath::root())
     }
 
-    /// The IDs of the operations at and under a path, in the same order as [`Store::operations`].
+    /// Returns the IDs of the operations at and under a path, in the same order as
+    /// [`Store::operations`].
     ///
     /// # Errors
     /// [`StoreError::IndexDamaged`], also from the iterator.
@@ -296,8 +298,9 @@ impl<D: Disk> Store<D> {
         Ok(Ids { scan: self.catalog.operations(space, prefix)? })
     }
 
-    /// The locations of all operations of a space, in the order of [`Store::operations`]. With
-    /// them, [`Store::operation_at`] reads a whole space without further look-ups in the index.
+    /// Returns the locations of all operations of a space, in the order of [`Store::operations`].
+    /// With them, [`Store::operation_at`] reads a whole space without further look-ups in the
+    /// index.
     ///
     /// # Errors
     /// [`StoreError::IndexDamaged`].
@@ -312,7 +315,7 @@ impl<D: Disk> Store<D> {
             .collect()
     }
 
-    /// The signed bytes of the operation at a location.
+    /// Returns the signed bytes of the operation at a location.
     ///
     /// # Errors
     /// The same as [`Store::operation`].
@@ -320,9 +323,9 @@ impl<D: Disk> Store<D> {
         self.read(id, *place)
     }
 
-    /// The operations of a document with their signed bytes, by clock, then ID. An operation comes
-    /// after those that its author had seen, unless an author used a false clock (STORE-21). Takes
-    /// 56 bytes of memory for each.
+    /// Returns the operations of a document with their signed bytes, by clock, then ID. An
+    /// operation comes after those that its author had seen, unless an author used a false clock
+    /// (STORE-21). Takes 56 bytes of memory for each.
     ///
     /// # Errors
     /// [`StoreError::IndexDamaged`]. The iterator returns the errors of [`Store::operation`].
@@ -336,7 +339,7 @@ impl<D: Disk> Store<D> {
         Ok(Records::new(self, places))
     }
 
-    /// The documents at and under a path, ascending, with their paths.
+    /// Returns the documents at and under a path, ascending, with their paths.
     ///
     /// # Errors
     /// [`StoreError::IndexDamaged`].
@@ -348,8 +351,8 @@ impl<D: Disk> Store<D> {
         Ok(self.catalog.documents(space, prefix)?)
     }
 
-    /// The operations of a document to which no other one refers as a dependency or backlink,
-    /// ascending.
+    /// Returns the operations of a document to which no other one refers as a dependency or
+    /// backlink, ascending.
     ///
     /// # Errors
     /// [`StoreError::IndexDamaged`].
@@ -357,8 +360,8 @@ impl<D: Disk> Store<D> {
         Ok(self.catalog.heads(space, document)?)
     }
 
-    /// The missing IDs to which operations of a document refer as dependencies or backlinks,
-    /// ascending.
+    /// Returns the missing IDs to which operations of a document refer as dependencies or
+    /// backlinks, ascending.
     ///
     /// # Errors
     /// [`StoreError::IndexDamaged`].
@@ -366,7 +369,7 @@ impl<D: Disk> Store<D> {
         Ok(self.catalog.missing(space, document)?)
     }
 
-    /// The value of a local fact.
+    /// Returns the value of a local fact.
     ///
     /// # Errors
     /// [`StoreError::IndexDamaged`].
@@ -374,7 +377,7 @@ impl<D: Disk> Store<D> {
         Ok(self.catalog.local(key)?)
     }
 
-    /// The local facts whose keys begin with `prefix`, ascending, with their whole keys.
+    /// Returns the local facts whose keys begin with `prefix`, ascending, with their whole keys.
     ///
     /// # Errors
     /// [`StoreError::IndexDamaged`].
@@ -382,13 +385,13 @@ impl<D: Disk> Store<D> {
         Ok(self.catalog.local_prefix(prefix)?)
     }
 
-    /// About how much memory a [`Store::checkpoint`] would free, in bytes.
+    /// Returns about how much memory a [`Store::checkpoint`] would free, in bytes.
     #[must_use]
     pub fn pending_bytes(&self) -> usize {
         self.catalog.index.pending_bytes()
     }
 
-    /// The length of the log in bytes.
+    /// Returns the length of the log in bytes.
     #[must_use]
     pub fn log_bytes(&self) -> u64 {
         self.log.bytes()

@@ -129,7 +129,7 @@ impl<D: Disk> Vault<D> {
         Ok(vault)
     }
 
-    /// The limit for bytes on the disk.
+    /// Returns the limit for bytes on the disk.
     #[must_use]
     pub fn room(&self) -> u64 {
         self.room
@@ -140,7 +140,8 @@ impl<D: Disk> Vault<D> {
         self.room = room;
     }
 
-    /// The number of bytes used on the disk. Small objects count as a block of the file system.
+    /// Returns the number of bytes used on the disk. Small objects count as a block of the file
+    /// system.
     #[must_use]
     pub fn used(&self) -> u64 {
         self.used
@@ -221,8 +222,8 @@ impl<D: Disk> Vault<D> {
         Ok(true)
     }
 
-    /// The names and lengths of all objects after the given name, or of all objects, ascending by
-    /// name. Reads one directory at a time, and no object.
+    /// Returns the names and lengths of all objects after the given name, or of all objects,
+    /// ascending by name. Reads one directory at a time, and no object.
     pub fn inventory(
         &self,
         after: Option<[u8; 32]>,
@@ -243,8 +244,8 @@ impl<D: Disk> Vault<D> {
         Ok(length.map(|length| (name, length.saturating_sub(CHECK_LENGTH))))
     }
 
-    /// The objects of one directory, ascending. Other files are ignored, and so are objects in the
-    /// wrong directory.
+    /// Returns the objects of one directory, ascending. Other files are ignored, and so are objects
+    /// in the wrong directory.
     fn names(&self, index: usize) -> Result<Vec<[u8; 32]>, VaultError> {
         let Some(shelf) = self.shelves.get(index) else { return Ok(Vec::new()) };
         let names = shelf.names()?;
@@ -254,7 +255,7 @@ impl<D: Disk> Vault<D> {
         Ok(names)
     }
 
-    /// The file of an object, and the length of the object in it.
+    /// Returns the file of an object, and the length of the object in it.
     fn open_object(&self, name: &[u8; 32]) -> Result<Option<(D::File, usize)>, VaultError> {
         let (shelf, file) = (self.shelf(name), hex(name));
         let Some(length) = shelf.length(&file)? else { return Ok(None) };
@@ -267,7 +268,8 @@ impl<D: Disk> Vault<D> {
         self.shelves.get(self.shelf_index(name)).expect("the index is that of a shelf, and there is one")
     }
 
-    /// Chosen by the first byte, so that names ascend from one directory to the next.
+    /// Chooses the directory by the first byte, so that names ascend from one directory to the
+    /// next.
     fn shelf_index(&self, name: &[u8; 32]) -> usize {
         let [first, ..] = name;
         usize::from(*first) * self.shelves.len() / SHELVES
@@ -286,13 +288,13 @@ fn write<D: Disk>(shelf: &D, parts: &[&[u8]]) -> io::Result<()> {
     file.sync()
 }
 
-/// The check after an object in its file. It covers the name, so that no object passes for another
-/// one.
+/// Returns the check after an object in its file. It covers the name, so a file with the wrong name
+/// fails the check.
 fn check(name: &[u8; 32], bytes: &[u8]) -> [u8; 32] {
     *blake3::Hasher::new_derive_key(CHECK).update(name).update(bytes).finalize().as_bytes()
 }
 
-/// The bytes that an object of this length uses on the disk.
+/// Returns the bytes that an object of this length uses on the disk.
 fn charge(length: u64) -> u64 {
     length.saturating_add(CHECK_LENGTH).div_ceil(UNIT).saturating_mul(UNIT)
 }

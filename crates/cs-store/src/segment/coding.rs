@@ -35,31 +35,31 @@ impl Coding {
         Ok(Self { data: data as u8, locals: locals as u8, globals: globals as u8 })
     }
 
-    /// The number of data shards; 1 for copies.
+    /// Returns the number of data shards; 1 for copies.
     #[must_use]
     pub fn data(self) -> usize {
         usize::from(self.data)
     }
 
-    /// The number of parities over one group of data shards; 0 without a local code.
+    /// Returns the number of parities over one group of data shards; 0 without a local code.
     #[must_use]
     pub fn locals(self) -> usize {
         usize::from(self.locals)
     }
 
-    /// The number of parities over all data shards. For copies, the number of extra ones.
+    /// Returns the number of parities over all data shards. For copies, the number of extra ones.
     #[must_use]
     pub fn globals(self) -> usize {
         usize::from(self.globals)
     }
 
-    /// The number of all shards, and so of keepers.
+    /// Returns the number of all shards, and so of keepers.
     #[must_use]
     pub fn total(self) -> usize {
         self.data() + self.locals() + self.globals()
     }
 
-    /// Whether every shard is the whole segment.
+    /// Returns whether every shard is the whole segment.
     #[must_use]
     pub fn is_copies(self) -> bool {
         self.data == 1

@@ -16,7 +16,7 @@ pub const MAX_INFO: usize = 128 + MAX_CHUNKS * (32 + 32 + 3) + MAX_BLOCKS * 32;
 /// A data shard is at most half of the segment.
 const MAX_BLOCKS: usize = MAX_SHARDS * (MAX_SEGMENT / 2 / BLOCK);
 const VERSION: u8 = 1;
-/// The last byte of an info's name, where shards have their number.
+/// The last byte of an info's name, at the place where the name of a shard has its number.
 const INFO: u8 = u8::MAX;
 
 /// The description of a segment (STORE-32). Its maker signs it, and every keeper of a shard has it.
@@ -61,7 +61,8 @@ pub struct Piece {
     pub length: u32,
 }
 
-/// The name under which keepers store a shard of a segment, or its info for `None` (STORE-34).
+/// Returns the name under which keepers store a shard of a segment, or its info for `None`
+/// (STORE-34).
 ///
 /// It is the ID of the segment with another last byte. So in a sorted list of names, all shards of
 /// a segment are next to each other, followed by the info.
@@ -84,7 +85,7 @@ pub fn parse_name(name: &[u8; 32]) -> Option<([u8; 31], Option<usize>)> {
 }
 
 impl ChunkEntry {
-    /// Whether these are the sealed bytes of the chunk.
+    /// Returns whether these are the sealed bytes of the chunk.
     #[must_use]
     pub fn is_intact(&self, bytes: &[u8]) -> bool {
         bytes.len() == self.length as usize && blake3::hash(bytes) == self.hash
@@ -92,20 +93,20 @@ impl ChunkEntry {
 }
 
 impl SegmentInfo {
-    /// The length of each shard in bytes.
+    /// Returns the length of each shard in bytes.
     #[must_use]
     pub fn shard_length(&self) -> u32 {
         shard_length(&self.chunks, self.coding)
     }
 
-    /// The chunk with this sealed name.
+    /// Returns the chunk with this sealed name.
     #[must_use]
     pub fn chunk(&self, name: &[u8; 32]) -> Option<&ChunkEntry> {
         self.chunks.iter().find(|chunk| chunk.name == *name)
     }
 
-    /// The pieces of the shards that have this chunk, in order. For copies, they refer to the first
-    /// one, and every other copy has the same bytes.
+    /// Returns the pieces of the shards that have this chunk, in order. For copies, they refer to
+    /// the first copy, and every other copy has the same bytes.
     #[must_use]
     pub fn pieces(&self, name: &[u8; 32]) -> Option<Vec<Piece>> {
         let position = self.chunks.iter().position(|chunk| chunk.name == *name)?;
@@ -123,9 +124,9 @@ impl SegmentInfo {
         Some(pieces)
     }
 
-    /// A random block of a shard, to check whether its keeper still has it (STORE-33). `chance` is
-    /// a random number that the keeper cannot know in advance. [`SegmentInfo::is_intact`] checks
-    /// the answer.
+    /// Chooses a random block of a shard, to check whether its keeper still has it (STORE-33).
+    /// `chance` is a random number that the keeper cannot know in advance.
+    /// [`SegmentInfo::is_intact`] checks the answer.
     #[must_use]
     pub fn audit(&self, shard: usize, chance: u64) -> Piece {
         let shard_length = self.shard_length();
@@ -134,8 +135,8 @@ impl SegmentInfo {
         Piece { shard, offset, length: (shard_length - offset).min(BLOCK as u32) }
     }
 
-    /// Whether `bytes` are what the shard has from `offset` on. The range must begin and end with a
-    /// block, so it can be a whole shard or an audited block.
+    /// Returns whether `bytes` are what the shard has from `offset` on. The range must begin and
+    /// end with a block, so it can be a whole shard or an audited block.
     #[must_use]
     pub fn is_intact(&self, shard: usize, offset: u32, bytes: &[u8]) -> bool {
         let (offset, shard_length) = (offset as usize, self.shard_length() as usize);
@@ -155,7 +156,7 @@ impl SegmentInfo {
     }
 }
 
-/// The hash of each block.
+/// Returns the hash of each block.
 pub(crate) fn block_hashes(shard: &[u8]) -> impl Iterator<Item = [u8; 32]> {
     shard.chunks(BLOCK).map(|block| *blake3::hash(block).as_bytes())
 }
@@ -164,7 +165,7 @@ fn shard_length(chunks: &[ChunkEntry], coding: Coding) -> u32 {
     chunks.iter().map(|chunk| chunk.length).sum::<u32>().div_ceil(coding.data() as u32)
 }
 
-/// The number of block hashes. It follows from the other fields, so it is not encoded.
+/// Returns the number of block hashes. It follows from the other fields, so it is not encoded.
 fn block_count(chunks: &[ChunkEntry], coding: Coding) -> usize {
     let hashed = if coding.is_copies() { 1 } else { coding.total() };
     hashed * (shard_length(chunks, coding) as usize).div_ceil(BLOCK)

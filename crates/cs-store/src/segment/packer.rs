@@ -99,8 +99,8 @@ impl Segment {
 }
 
 impl CodedSegment {
-    /// The bytes for the keeper of this shard, from 0 to `info.coding.total() - 1`. Empty for any
-    /// other number.
+    /// Returns the bytes for the keeper of this shard, from 0 to `info.coding.total() - 1`. Empty
+    /// for any other number.
     #[must_use]
     pub fn shard(&self, shard: usize) -> &[u8] {
         let index = if self.info.coding.is_copies() && shard < self.info.coding.total() { 0 } else { shard };

@@ -19,7 +19,7 @@ fn flip(disk: &MemDisk, name: &str, byte: usize) {
     assert!(disk.flip_bit(name, byte as u64 * 8 + 3), "{name} has no byte {byte}");
 }
 
-/// The offset of `needle` in the log.
+/// Returns the offset of `needle` in the log.
 fn find(disk: &MemDisk, needle: &[u8]) -> usize {
     let log = disk.content(SEGMENT).unwrap();
     log.windows(needle.len()).position(|window| window == needle).unwrap()

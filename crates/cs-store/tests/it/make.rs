@@ -15,7 +15,7 @@ pub(crate) fn path(components: &[u8]) -> BlindPath {
     BlindPath::new(components.iter().map(|byte| Tag::from_bytes([*byte; 16])).collect()).unwrap()
 }
 
-/// The first operation of author 1 on a document. Change its fields, then sign it.
+/// Returns the first operation of author 1 on a document. Change its fields, then sign it.
 pub(crate) fn draft(space_number: u8, at: &[u8], document: DocumentId, clock: u64) -> Operation {
     Operation {
         space: space(space_number),

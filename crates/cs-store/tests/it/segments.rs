@@ -33,7 +33,7 @@ fn packed(lengths: &[usize]) -> Segment {
     packer.finish().expect("there are chunks")
 }
 
-/// The simplest parity: the sum of all data shards.
+/// Computes the simplest parity: the sum of all data shards.
 fn sum(data: &[Vec<u8>], parity: &mut [Vec<u8>]) -> Result<(), ()> {
     for shard in data {
         parity[0].iter_mut().zip(shard).for_each(|(sum, byte)| *sum ^= byte);
