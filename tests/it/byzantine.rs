@@ -23,7 +23,8 @@ enum Claims {
     Roots,
 }
 
-/// What a reader's disk has of a space. It is enough to seal and sign any operation.
+/// Forges an operation with the keys on a reader's disk. They are enough to seal and sign any
+/// operation.
 fn forged(world: &mut World, reader: usize, writer: usize, space: SpaceId, claims: Claims) -> Vec<u8> {
     let (graph, secrets, number) = secrets_of(world, reader, space);
     let tags = secrets.blind.tags(&[b"forged"]).into_iter().map(Tag::from_bytes).collect();

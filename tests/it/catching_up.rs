@@ -153,11 +153,11 @@ fn an_edit_that_gossip_carries_causes_no_reconciliation() {
     }
 }
 
-/// NODE-4. A peer holds only 16,384 operations that come before those that they name.
+/// NODE-4. A peer holds only 16,384 operations that arrive before their dependencies.
 #[test]
 fn a_long_history_arrives_in_its_order() {
     let mut pair = Pair::sharing();
-    // Both ways to sort: the missing operations are most of all, and then few of all.
+    // Covers both ways to sort: the peer first lacks most operations, and then only a few.
     for edits in [1_500, 40] {
         pair.meet(false);
         pair.edit(0, edits);

@@ -132,8 +132,8 @@ fn an_edit_that_is_larger_than_an_operation_is_one_edit_for_people() {
     world.converge(LIMIT).unwrap();
     assert_eq!((get(&mut world, 0).0, edits(&mut world, 0)), (json!("small"), 3));
 
-    // A device that has met nobody since it started keeps the edit until then, also through a
-    // restart.
+    // A device that has met no member since its start keeps the edit until it meets one, even over
+    // a restart.
     world.partition(|node| node == 1);
     for _ in 0..2 {
         world.kill(1);

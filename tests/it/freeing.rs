@@ -162,7 +162,7 @@ fn version(world: &mut World, node: usize, name: &str) -> Key32 {
     id.into()
 }
 
-/// NODE-26: node 0 asks as its own program would, and then stops answering.
+/// NODE-26: node 0 asks node 1 to keep a file, and never releases it from that promise.
 #[test]
 fn a_promise_outlives_a_restart_and_ends_by_itself() {
     let (mut world, space) = with_film(142, 2);
@@ -178,7 +178,7 @@ fn a_promise_outlives_a_restart_and_ends_by_itself() {
     assert!(world.ask(1, Request::Leave { space: None }).unwrap().is_err(), "somebody relies on it");
     world.run_for(60 * SECOND).unwrap();
     assert_eq!(free(&mut world, 1, "films/one", 1).files, 1);
-    // A node that learns that nobody relies on it does not have to wait.
+    // After `Done`, a node can free the file without waiting for its promise to expire.
     assert!(world.inject(0, 2, say(Freeing::Keep { version, number: 2 })));
     world.run_for(SECOND).unwrap();
     assert!(world.inject(0, 2, say(Freeing::Done { version })));

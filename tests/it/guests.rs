@@ -48,7 +48,7 @@ fn inside(name: &str) -> String {
     format!("{PART}/{name}")
 }
 
-/// Writes a file of the part on any of the three machines.
+/// Writes a file of the guest's directory on any of the three machines.
 fn write(world: &mut World, node: usize, name: &str, bytes: &[u8]) {
     if node == GUEST {
         world.edit(GUEST, "/g", &[name], |vfs| assert!(vfs.put(&path(name), bytes)));
@@ -119,7 +119,7 @@ fn successive_edits_on_all_sides_are_not_a_conflict() {
             let end = world.now() + 15 * SECOND;
             let is_there = |world: &World| everywhere(world, &name) == same(&last);
             assert!(world.run_until(end, is_there).unwrap(), "seed {seed}, round {round}");
-            // The edit must also have come to rest in both spaces.
+            // The edit must also cause no further changes in either space.
             world.run_for(SECOND).unwrap();
         }
         world.converge(LIMIT).unwrap();

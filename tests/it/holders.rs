@@ -17,7 +17,8 @@ fn sent(world: &mut World, node: usize) -> u64 {
     }
 }
 
-/// Without that, the new device would wait for 2 MB from the slow one, which takes 400 s.
+/// If it did not change its source, the new device would wait for 2 MB from the slow device, which
+/// takes 400 s.
 #[test]
 fn a_device_that_becomes_slow_does_not_delay_what_another_one_has_too() {
     let weather = Weather { bandwidth: 256 << 10, ..Weather::default() };

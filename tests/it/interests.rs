@@ -61,7 +61,7 @@ fn edits_of_other_paths_cost_a_device_nothing() {
         world.received(1) - before
     };
     let (idle, busy) = (received_with(0), received_with(120));
-    // The regular health reports have other numbers then.
+    // The margin is for the regular health reports, whose size depends on their numbers.
     assert!(busy < idle + 240, "{busy} bytes with edits, {idle} without");
     assert_eq!(world.spaces(1)[0].operations, 3, "one file and two directories");
     assert!(!world.spaces(0)[0].devices[0].complete);

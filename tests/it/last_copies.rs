@@ -1,5 +1,5 @@
-//! `safe` and `leave --delete-files` count only copies that exist (NODE-26, NODE-38). A join replaces
-//! only what the user chose.
+//! `safe` and `leave --delete-files` count only copies that exist (NODE-26, NODE-38). A join
+//! replaces only what the user chose.
 
 use std::time::Duration;
 

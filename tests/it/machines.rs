@@ -1,4 +1,4 @@
-//! Every machine of the workspace, as the laws need it.
+//! Every machine of the workspace, adapted to the trait that the laws check.
 
 use cs_dht::{Config as DhtConfig, Contact, Dht, Key, Mode, RpcId};
 use cs_gossip::reconcile::{self, Index};

@@ -342,8 +342,8 @@ fn files_without_a_common_version_or_that_are_no_text_stay_a_conflict() {
     assert!(world.directory(0, "/d").unwrap().get(&path("new")).is_some());
 }
 
-/// Returns three devices on a fast network. The first and the last one cannot reach each other. So
-/// the one between asks for content at the moment when the last one asks it.
+/// Returns three devices on a fast network. Devices 0 and 2 cannot reach each other. So device 2
+/// asks device 1 for content that device 1 is still fetching.
 fn chain(seed: u64) -> World {
     let weather = Weather { delay: (SECOND / 2000, SECOND / 500), loss_per_mille: 0, ..Weather::default() };
     let mut world = World::new(seed, 3, weather);

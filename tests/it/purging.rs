@@ -67,7 +67,7 @@ fn a_purged_file_leaves_all_devices_and_keepers_also_those_that_were_away() {
     put(&mut world, 0, "secret", &first);
     world.run_for(20 * SECOND).unwrap();
     put(&mut world, 0, "secret", &second);
-    // It has the same content as a part of the purged one.
+    // This file shares content with the file that will be purged.
     put(&mut world, 0, "copy", &second);
     world.run_for(20 * SECOND).unwrap();
     for name in ["stays", "secret", "copy"] {
@@ -87,7 +87,8 @@ fn a_purged_file_leaves_all_devices_and_keepers_also_those_that_were_away() {
     let left = used(&world, keeper);
     assert!((1_600_000..2_000_000).contains(&left), "{left}");
 
-    // The device that was away learns of it from another one, and the manager from that one too.
+    // Device 2 was off, and learns of the purge from device 1. The manager later gets the
+    // confirmation of device 2.
     world.kill(0);
     world.start_after(2, SECOND);
     until(&mut world, 1, &["confirmed", "confirmed", "confirmed", "-"]);

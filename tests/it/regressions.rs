@@ -24,7 +24,8 @@ fn a_neighbour_slower_than_the_longest_wait_is_no_panic() {
     }
 }
 
-/// A new file that a revoked member wrote outside of the cut stayed in folders that already had it.
+/// A new file that a revoked member wrote, and that the revocation did not accept, stayed in
+/// folders that already had it.
 #[test]
 fn files_outside_a_cut_are_removed_from_the_folder() {
     let (mut world, space) = world_of(30, &[Access::Write, Access::Write]);

@@ -163,7 +163,7 @@ fn an_edit_survives_a_concurrent_deletion_completely() {
         put(&mut world, 1, TODO, b"{\n  \"kept\": true,\n  \"n\": 2\n}\n");
         world.run_for(5 * SECOND).unwrap();
         if is_restarted {
-            // It learns of the deletion before it may sign anything.
+            // After the restart, device 1 learns of the deletion before it may sign its edit.
             world.kill(1);
             world.start_after(1, SECOND);
             world.run_for(5 * SECOND).unwrap();

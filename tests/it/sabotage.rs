@@ -28,12 +28,12 @@ pub(crate) trait Fault: Debug {
         false
     }
 
-    /// Whether the deadline is the present time.
+    /// Returns whether the deadline is the present time.
     fn is_restless(_seen: &Seen) -> bool {
         false
     }
 
-    /// Whether refusals change the state.
+    /// Returns whether refusals change the state.
     fn is_resentful() -> bool {
         false
     }

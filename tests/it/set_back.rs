@@ -270,8 +270,8 @@ fn a_file_that_both_sides_of_a_forked_log_deleted_comes_back() {
     }
 }
 
-/// The changes of a forked log count only once another writer has endorsed them. An edit of what
-/// was there before must not remove them.
+/// The changes of a forked log count only once another writer has endorsed them. An edit that is
+/// based on an earlier read must not remove these changes.
 #[test]
 fn an_edit_removes_nothing_that_began_to_count_after_it_was_read() {
     let (mut world, space) = world_of(66, &[Access::Write, Access::Write]);
@@ -476,8 +476,8 @@ fn a_forked_log_of_the_only_writer_loses_no_file() {
     }
 }
 
-/// The file was written after the backup, from a document that lacked changes. So what it lacks was
-/// removed by nobody.
+/// After a restore, the base version of the edited file is unknown. So keys that the file lacks do
+/// not count as removed.
 #[test]
 fn a_state_directory_from_a_backup_removes_nothing_from_a_document() {
     let (mut world, space) = world_of(68, &[Access::Write]);

@@ -1,4 +1,4 @@
-//! The machines of cs-shard, as the laws need them.
+//! The machines of cs-shard, adapted to the trait that the laws check.
 
 use crate::machines::without_time;
 use cs_identity::{NodeId, SecretKey};

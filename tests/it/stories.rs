@@ -531,8 +531,8 @@ fn a_resumed_device_gets_missed_edits_at_once() {
     }
 }
 
-/// NODE-2, a regression: requests about a space that was paused before the answer were waited for,
-/// up to 30 s after it was resumed.
+/// NODE-2, a regression: a space was paused while requests were open. After it was resumed, the
+/// node waited up to 30 s for their answers.
 #[test]
 fn a_pause_during_a_catch_up_causes_no_delay_after_it() {
     for (node, after_ms) in (0..2).flat_map(|node| (0..12).map(move |step| (node, 40 + 20 * step))) {

@@ -109,7 +109,8 @@ fn constant_edits_survive_nodes_that_are_killed_at_random() {
         std::env::var("COSYNC_CHAOS_SECONDS").ok().and_then(|text| text.parse().ok()).unwrap_or(SECONDS);
     let lab = Lab::new();
     let Pair { setups, nodes, folders } = Pair::in_sync(&lab, &[("base.txt", "base")]);
-    // Deletions of more than a quarter need a person. These files make a quarter many.
+    // Deletions of more than a quarter of the files are held back. These extra files keep the
+    // deletions of the test below that.
     for number in 0..200 {
         fs::write(folders[0].join(format!("still-{number}.txt")), number.to_string()).unwrap();
     }

@@ -245,7 +245,7 @@ fn refusal(host: &Host) -> Event {
 
 #[test]
 fn endless_pages_and_xml_bombs_cost_little_and_have_no_effect() {
-    /// More than is read of an answer, and less than would cause harm.
+    /// More bytes than the node may read of an answer, but too few to exhaust memory.
     const READ_MAX: u64 = 8 << 20;
     let Some(internet) = Internet::new() else { return };
     let home = internet.home(Kind::Port, 1).expect("it needs no miniupnpd");

@@ -146,8 +146,8 @@ struct Matrix<'a> {
 }
 
 impl<'a> Matrix<'a> {
-    /// Starts two nodes of each kind. Returns `None` if this machine lacks a program, which is
-    /// reported.
+    /// Starts two nodes of each kind. Returns `None` if this machine lacks a program, and reports
+    /// the test as skipped.
     fn new(lab: &'a Lab, internet: &Internet, contacts: &[String]) -> Option<Self> {
         let place = |end: End, turn: usize| -> Option<Place> {
             let name = format!("{}{turn}", end.name());

@@ -316,7 +316,7 @@ fn a_member_that_any_network_reaches_serves_the_others_and_another_one_takes_ove
             .then_some(())
     });
     assert!(served.is_some(), "{:?}, {:?}", net(&b), net(&hubs[0]));
-    // A third device joins one that nobody can reach, from another such home. Neither knows it.
+    // `c` joins a space of `b`. Neither accepts connections from outside, and no hub is configured.
     let (from, to) = (lab.folder("from", &[("own.txt", "own")]), lab.folder("to", &[]));
     let invited = b.share(&from, Access::Write).unwrap();
     c.join(&invited.invitation, &to).unwrap();

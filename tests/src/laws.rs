@@ -23,7 +23,7 @@ pub struct Packet {
     pub bytes: Vec<u8>,
 }
 
-/// A machine, as the laws need it.
+/// The interface through which the laws check a protocol state machine.
 pub trait Machine: Sized {
     /// Creates a machine. `role` is 0 for the one that is checked and 1 for the other.
     fn new(start: Duration, role: u8) -> Self;
@@ -47,7 +47,7 @@ pub trait Machine: Sized {
     /// Returns the next output as text, with its packet if it has one.
     fn poll_output(&mut self) -> Option<(String, Option<Packet>)>;
 
-    /// The next deadline.
+    /// Returns the next deadline.
     fn poll_timeout(&self) -> Option<Duration>;
 
     /// Returns the state of the machine without the time. All outputs are drained before.

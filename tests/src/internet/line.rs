@@ -1,4 +1,4 @@
-//! A line between two hosts that is long, narrow or lossy.
+//! A line between two hosts with delay, a rate limit or packet loss.
 //!
 //! Both ends are VXLAN devices (RFC 7348). Their frames pass through a socket here, which delays or
 //! drops them. This needs no kernel module for such lines, and no device that only an `ioctl` can
@@ -30,7 +30,7 @@ pub struct Quality {
     pub rate: Option<u64>,
 }
 
-/// Longest wait before a narrow line.
+/// Longest time that a packet waits in the queue of a line with a rate limit.
 const QUEUE: Duration = Duration::from_millis(100);
 /// How often the line checks whether to end.
 const LOOK: Duration = Duration::from_millis(100);
@@ -106,7 +106,7 @@ struct Carrier {
     ends: [SocketAddr; 2],
     quality: Quality,
     chance: ChaCha8Rng,
-    /// When the narrow part is free again, for each direction.
+    /// When the rate limit allows the next packet, for each direction.
     free_at: [Instant; 2],
     passed: Arc<AtomicU64>,
     lost: Arc<AtomicU64>,

@@ -97,7 +97,7 @@ impl Router {
         )
     }
 
-    /// Packets to the outer address that are not an answer.
+    /// Returns the rules for packets to the outer address that are not an answer.
     fn inward(self, outer: Ipv4Addr) -> String {
         let to_router = format!("ip daddr {outer} meta l4proto udp");
         let from = if self.hairpin { "" } else { "iifname wan" };
@@ -109,7 +109,7 @@ impl Router {
         }
     }
 
-    /// The first packets of a flow.
+    /// Returns the rules for the first packets of a flow.
     fn outward(self, outer: Ipv4Addr) -> String {
         let mut rules = String::new();
         match self.mapping {
@@ -118,7 +118,8 @@ impl Router {
                 let known = "meta l4proto udp snat ip to ip saddr . udp sport map @outer";
                 let _ = writeln!(rules, "oifname wan ip saddr != {outer} {known}");
                 if self.hairpin {
-                    // For hosts inside, the other one is outside too.
+                    // Hairpinning: the receiver sees the outer address of the sender, although both
+                    // are inside.
                     let _ = writeln!(rules, "    oifname lan {leaves} ip saddr != {outer} {known}");
                     let inside = "ip saddr 192.168.0.0/16";
                     let _ = writeln!(
@@ -141,8 +142,8 @@ impl Router {
         rules + "    oifname wan meta nfproto ipv4 masquerade"
     }
 
-    /// The assigned ports, for the next flow from the same inner port and for packets from other
-    /// hosts.
+    /// Returns the rules that record the assigned ports, for the next flow from the same inner port
+    /// and for packets from other hosts.
     fn learn(self, outer: Ipv4Addr) -> String {
         if self.mapping != Mapping::EndpointIndependent {
             return String::new();

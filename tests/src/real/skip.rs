@@ -4,7 +4,7 @@ use std::io::Write;
 
 /// Reports that the calling test is skipped, and why. `cargo xtask` counts it as skipped.
 ///
-/// Writes past the capture of the test harness, so that a skipped test does not look like a
+/// Bypasses the output capture of the test harness, so that a skipped test does not look like a
 /// successful one.
 pub fn skipped(why: &str) {
     // Standard output may be closed.

@@ -17,7 +17,7 @@ pub enum Violation {
         /// The number of the node that would loop.
         node: usize,
     },
-    /// A node of the first version got a message that it takes for a fault.
+    /// A node of the first version got a message that it treats as a protocol violation.
     #[error("n{node} is of the first version, but got a message of a later one")]
     NotUnderstood {
         /// The number of the node that got the message.
@@ -97,8 +97,8 @@ pub(crate) struct Ledger {
 /// A path, and the fingerprint of a content that it had.
 type Said = (String, String);
 
-/// Returns confirmed contents that are unknown. The file of a document has no versions: its edits
-/// are those of the document.
+/// Returns the first confirmed content that is not in `known`. The file of a document has no
+/// versions: its edits are those of the document.
 fn unknown<'a>(said: &'a BTreeSet<Said>, known: &'a BTreeSet<Said>) -> Option<&'a Said> {
     let is_document = |path: &String| known.contains(&(path.clone(), String::new()));
     said.difference(known).find(|(path, _)| !is_document(path))

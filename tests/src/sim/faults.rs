@@ -149,13 +149,14 @@ impl World {
         self.input(node, Input::NetworkChanged { addrs });
     }
 
-    /// Cuts the way from one machine to another until the network heals.
+    /// Drops all packets from one machine to another until the network heals.
     pub fn cut(&mut self, from: usize, to: usize) {
         self.network.set_cut(from, to, true);
         self.reachability_changed();
     }
 
-    /// Cuts the ways between two groups of machines. `is_left` returns which group a machine is in.
+    /// Drops all packets between two groups of machines. `is_left` returns which group a machine is
+    /// in.
     pub fn partition(&mut self, is_left: impl Fn(usize) -> bool) {
         let nodes = self.len();
         for from in 0..nodes {

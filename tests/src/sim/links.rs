@@ -170,8 +170,8 @@ impl World {
         }
     }
 
-    /// Updates sessions after ways between machines changed. Silent sessions begin to time out, and
-    /// others deliver delayed messages.
+    /// Updates sessions after links between machines were cut or restored. Silent sessions begin to
+    /// time out, and others deliver delayed messages.
     pub(crate) fn reachability_changed(&mut self) {
         let now = self.now();
         let ids: Vec<u64> = self.network.sessions.keys().copied().collect();
@@ -259,7 +259,7 @@ fn without_abilities(bytes: Vec<u8>) -> Vec<u8> {
     }
 }
 
-/// Returns whether the first version takes a message for a fault.
+/// Returns whether the first version treats a message as a protocol violation.
 fn is_new(bytes: &[u8]) -> bool {
     matches!(
         Message::from_bytes(bytes),

@@ -232,7 +232,7 @@ impl World {
         if let Some(since) = machine.asleep_since
             && due.what.waits_for_the_sleeping()
         {
-            // It checks again when it is awake.
+            // Postpones the event by a second at a time, until the machine is awake.
             let at = due.at.max(since) + Duration::from_secs(1);
             self.plan(at, due.node, due.what);
             return Ok(());
