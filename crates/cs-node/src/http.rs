@@ -185,7 +185,8 @@ async fn follow(State(caller): State<Caller>, headers: HeaderMap) -> Response {
             let headers = [
                 (header::CONTENT_TYPE, MEDIA_TYPE),
                 (header::CACHE_CONTROL, "no-store"),
-                // This connection counts as asked, so no other request may follow on it.
+                // `is_asked` stays set for this connection, so it must not be used for another
+                // request.
                 (header::CONNECTION, "close"),
             ];
             (headers, axum::body::Body::new(Messages(messages))).into_response()

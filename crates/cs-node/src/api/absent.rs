@@ -34,8 +34,8 @@ pub struct AbsentEntry {
     /// The permission bits that it would have in the folder, if the defaults of the system allow
     /// all of them.
     pub mode: u32,
-    /// The version that belongs in the folder; empty for a directory that is known only by what is
-    /// below it.
+    /// The version that belongs in the folder; empty for a directory that exists only as the parent
+    /// of other paths.
     pub version: String,
     /// The target of a link, lossily as UTF-8.
     pub target: String,
@@ -50,9 +50,8 @@ pub struct Layout {
     pub version: String,
     /// Size of the file in bytes.
     pub size: u64,
-    /// Whether these are not the chunks of the file, but those of the list of its chunks. Files
-    /// above some 16 MB have such a list. [`decode_list`](crate::folder::wire::decode_list) reads
-    /// it.
+    /// Whether the chunks hold the file's chunk list instead of its content. This is the case for
+    /// files above about 20 MiB. [`decode_list`](crate::folder::wire::decode_list) reads it.
     pub is_list: bool,
     /// The chunks in order, each as [`ChunkRef::encode`](crate::folder::ChunkRef::encode) writes
     /// it, in Base64.

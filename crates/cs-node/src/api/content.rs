@@ -48,8 +48,8 @@ pub struct LogEntry {
     /// empty for documents.
     #[serde(default)]
     pub content: String,
-    /// Whether this change is a draft. Its final ID comes when this device has reconciled with
-    /// another member.
+    /// Whether this change is a draft: an edit that is not signed yet. It gets its final ID when
+    /// this device has reconciled with another member.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_draft: bool,
 }

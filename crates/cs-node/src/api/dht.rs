@@ -55,7 +55,7 @@ pub struct DhtRecord {
     pub publisher: Option<String>,
     /// Its sequence number. Of two records the one with the higher number is valid.
     pub seq: u64,
-    /// Unix time in milliseconds at which it ends, if it has one.
+    /// Unix time in milliseconds at which the record expires, if it does.
     pub expires_unix_ms: Option<u64>,
     /// The addresses of the publisher, if the record has them.
     pub addresses: Vec<String>,
@@ -89,7 +89,7 @@ pub struct DhtView {
     pub lookups: Vec<DhtLookup>,
 }
 
-/// The course of a lookup.
+/// The steps and the cost of a lookup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DhtLookup {
     /// Whether a user asked for it. The node does others by itself.

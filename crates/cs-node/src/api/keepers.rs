@@ -29,11 +29,13 @@ pub struct Safety {
     pub holdings: Vec<DeviceHolding>,
     /// Keepers of the space.
     pub keepers: Vec<Keeper>,
-    /// Most files that may be only on this device, and would be lost with it.
+    /// An upper bound for the number of files that are only on this device, and would be lost with
+    /// it.
     #[serde(default)]
     pub only_here: u64,
     /// Some of the files that neither a keeper nor another device has, at most
-    /// [`Safety::EXAMPLES`]. Empty if another device has a part of them: it does not report which.
+    /// [`Safety::EXAMPLES`]. Empty if another device has some of the files, since devices do not
+    /// report which files they have.
     pub examples: Vec<String>,
 
     /// Why the folder could not be checked. It may then have files that are not counted here.

@@ -16,7 +16,8 @@ pub enum Direction {
 }
 
 /// A limit for the content that this device exchanges with others. For the same direction and
-/// device, a limit with times goes before one without. Where times overlap, the newer limit holds.
+/// device, a limit with times overrides a limit without times. Where times overlap, the newer limit
+/// holds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Limit {
@@ -61,8 +62,8 @@ pub struct Times {
 pub(crate) const DAY: u16 = 24 * 60;
 
 impl Times {
-    /// Creates a part of the day from two minutes of it, each below 1,440. `None` if it would be
-    /// empty.
+    /// Creates a part of the day from its start and end, in minutes since midnight (below 1,440).
+    /// `None` if it would be empty.
     pub(crate) fn new(from: u16, to: u16) -> Option<Self> {
         (from < DAY && to < DAY && from != to).then_some(Self { from, to })
     }
@@ -81,7 +82,7 @@ impl Times {
     }
 }
 
-/// A text is not a part of the day.
+/// The error for a text that is not a range of times such as `08:00-18:00`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected two different times of day, such as 8:00-18:00 or 22:00-6:00")]
 pub struct NoTimes;

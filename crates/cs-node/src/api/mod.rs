@@ -1,7 +1,7 @@
 //! The local API: requests to a running node and its replies, one JSON object each way.
 //!
-//! The command line uses only this API, so programs can do everything that it can. With `--json`,
-//! it prints each reply with [`API_VERSION`]. Within one version, fields are only added.
+//! The command line uses only this API, so programs can do everything that `cosync` can. With
+//! `--json`, it prints each reply with [`API_VERSION`]. Within one version, fields are only added.
 
 mod absent;
 mod content;

@@ -27,14 +27,14 @@ pub struct Net {
     pub port_mapping: Option<PortMapping>,
     /// Its relays, best first.
     pub relays: Vec<NetRelay>,
-    /// The hubs that pass on signals and relay for it.
+    /// The hubs that help other devices to connect to this node.
     pub hubs: Vec<NetHub>,
     /// Its sessions with their paths.
     pub sessions: Vec<NetSession>,
     /// `member`, `hub-for-members` (of its spaces) or `hub` (for every device).
     #[serde(default)]
     pub role: String,
-    /// The public network around its hubs. `None` while no hub counts it.
+    /// The size of the public network, as its hubs count it. `None` until a hub reports it.
     #[serde(default)]
     pub network: Option<NetCount>,
     /// The connected devices and keepers that were asked for content, with their load.
@@ -74,7 +74,7 @@ pub struct NetRelay {
     pub rtt_us: Option<u64>,
 }
 
-/// A hub of this node: it passes signals on and relays.
+/// A hub of this node. It forwards the messages that set up connections, and relays traffic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NetHub {
     /// The node ID of the hub.

@@ -177,7 +177,7 @@ pub enum Reply {
     ThisDevice {
         /// Its name: the one that the user gave it, or otherwise its own.
         name: Option<String>,
-        /// Whether a new device can find this one by a short code. That takes a local network, a
+        /// Whether a new device can find this one by a short code. That needs a local network, a
         /// bootstrap node or a hub.
         is_found_by_code: bool,
     },

@@ -124,7 +124,8 @@ pub enum Request {
         /// The space, by its name or ID.
         space: Option<String>,
     },
-    /// Returns how the folder of a space compares with it, after a join with [`Ours::Ask`].
+    /// Returns how the folder of a space compares with the files of the space, after a join with
+    /// [`Ours::Ask`].
     Comparison {
         /// The space, by its name or ID.
         space: Option<String>,
@@ -359,8 +360,8 @@ pub enum Request {
         path: String,
     },
     /// Returns one chunk of a file: from the folder, or from another device. If no connected device
-    /// has it, the problem is [`ProblemCode::Unreachable`](super::ProblemCode::Unreachable). It
-    /// comes after 30 seconds at the latest.
+    /// has it, the problem is [`ProblemCode::Unreachable`](super::ProblemCode::Unreachable). The
+    /// answer comes after 30 seconds at the latest.
     Chunk {
         /// The space, by its name or ID.
         space: Option<String>,
@@ -416,8 +417,8 @@ pub enum Request {
         /// The name; `None` removes it.
         name: Option<String>,
     },
-    /// Confirms to the members of a space that this user knows the person whose device it is, or
-    /// withdraws that.
+    /// Confirms to the members of a space that this user knows the person whose device it is. Can
+    /// also withdraw this confirmation.
     Trust {
         /// The space; `None` means every space of which the device is a member.
         space: Option<String>,
@@ -587,7 +588,8 @@ pub enum Request {
     HealthOfAll,
     /// Returns the node's network: its NAT, mapped port, relays, and the paths of its sessions.
     Net,
-    /// Searches the whole folder for changes. A running node answers when it has taken them.
+    /// Searches the whole folder for changes. A running node answers when it has recorded the
+    /// changes.
     Scan {
         /// The space, by its name or ID.
         space: Option<String>,

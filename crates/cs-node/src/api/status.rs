@@ -88,7 +88,7 @@ pub struct Space {
     pub keeps: Option<Keeps>,
 }
 
-/// Room of a space on a keeper.
+/// The disk usage of a space on a keeper, and its limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Keeps {

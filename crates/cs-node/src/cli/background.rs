@@ -1,4 +1,4 @@
-//! Starts a node in the background, and stops the one that runs.
+//! Starts a node in the background, and stops a running node.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;

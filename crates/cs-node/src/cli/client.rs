@@ -12,7 +12,7 @@ use crate::cli::text::Output;
 use crate::input::json;
 
 /// Largest JSON text read from standard input, in bytes. It is larger than the limit of the API,
-/// since white space does not count there.
+/// since white space is removed before the request is sent.
 const MAX_INPUT: u64 = 64 << 20;
 
 /// The state directory and the output of a command.

@@ -109,8 +109,8 @@ async fn answer(line: &Line, comparison: Comparison) -> Option<Ours> {
         () = &mut stopped => return None,
     };
     if matches!(line, Line::Socket(_)) {
-        // A signal that was caught once does not end the process by itself any more. A node in this
-        // process catches it too, and stops in an orderly way.
+        // Installing the handler has disabled the default action of the signal, so this task ends
+        // the process. A node in this process would handle the signal itself.
         tokio::spawn(async move {
             stopped.await;
             std::process::exit(130)
@@ -141,7 +141,7 @@ fn ask(comparison: &Comparison) -> Ours {
     }
 }
 
-/// Describes what the folder brings, for a person.
+/// Describes how the files of the folder compare with the space, for a person.
 pub(crate) fn summary(comparison: &Comparison) -> String {
     let mut text = String::new();
     if comparison.differ > 0 {

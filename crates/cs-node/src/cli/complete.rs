@@ -28,7 +28,8 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// The most changes that are searched for deleted paths.
 const CHANGES: usize = 10_000;
 
-/// Whether the shell that asks is bash. The variable is removed before the answer is made.
+/// Whether the shell that asks is bash. It is saved here because clap removes [`VARIABLE`] before
+/// it calls the completers.
 static IS_BASH: OnceLock<bool> = OnceLock::new();
 
 /// If a shell asks for completions, prints them and ends the process.
@@ -132,7 +133,7 @@ fn path_completer(has_deleted: bool) -> ArgValueCompleter {
     })
 }
 
-/// Returns a completer that offers those texts of a list that continue the typed one.
+/// Returns a completer that offers the items of a list that begin with the typed text.
 fn one_of(list: impl Fn(&str) -> Vec<String> + Send + Sync + 'static) -> ArgValueCompleter {
     ArgValueCompleter::new(move |typed: &OsStr| {
         // Shells pass the word as it was typed. Only bash inserts the answer without quoting it.
@@ -189,7 +190,7 @@ fn entries(begun: &str, has_deleted: bool) -> Vec<(String, bool)> {
     found.unwrap_or_default()
 }
 
-/// Returns the paths that continue an unfinished one, up to the next directory.
+/// Returns the paths that begin with `begun`, up to the next directory.
 fn next(begun: &str, entries: &[(String, bool)]) -> BTreeSet<String> {
     let step = |(path, is_dir): &(String, bool)| {
         let rest = path.strip_prefix(begun)?;
@@ -200,7 +201,7 @@ fn next(begun: &str, entries: &[(String, bool)]) -> BTreeSet<String> {
     entries.iter().filter_map(step).collect()
 }
 
-/// Sends a request to the node that the command line means, with the space that it names.
+/// Sends a request to the node. The command line being completed selects the node and the space.
 fn ask<T>(work: impl AsyncFnOnce(&Client, Option<String>) -> Option<T>) -> Option<T> {
     let words = std::env::args_os().skip_while(|word| word != "--").skip(1);
     let typed = Args::command().ignore_errors(true).try_get_matches_from(words).ok()?;

@@ -6,7 +6,7 @@ use cs_node::api::{Problem, ProblemCode};
 const REMOVAL: &str =
     "`cosync rm PATH` deletes a file on all devices. `cosync leave` removes a space from this device.";
 
-/// Commands that no tip may propose for a misspelled one, since they take something away.
+/// Commands that remove or stop something. They are never suggested for a misspelled command.
 const HARMFUL: &[&str] = &["purge", "rm", "leave", "unshare", "free", "revoke", "revert", "skip", "down"];
 
 /// These names are not aliases, since each could mean several things here or has a better

@@ -91,7 +91,7 @@ fn without(text: &str, patterns: &[String]) -> Result<String, Problem> {
 }
 
 /// Returns the pattern that a user means. A place on disk, such as `./keys`, becomes a path from
-/// the top of the folder: the ignore file knows no others.
+/// the top of the folder: all paths in the ignore file start there.
 fn pattern(typed: &str, folder: &Path, here: &Path) -> Result<String, Problem> {
     let refuse = |why: &str, hint: &str| {
         Problem::new(ProblemCode::Usage, format!("`{typed}` is not a pattern{why}."), hint)

@@ -64,8 +64,8 @@ pub(crate) async fn print(
     client.out.text(&format!("{text}{code}"))
 }
 
-/// Returns whether a new device can find this one by a short code. An older node does not say, and
-/// is assumed to be found.
+/// Returns whether a new device can find this one by a short code. An older node does not report
+/// this; the result is then `true`.
 pub(crate) async fn is_found_by_code(line: &Line) -> bool {
     !matches!(line.ask(Request::ThisDevice).await, Ok(Reply::ThisDevice { is_found_by_code: false, .. }))
 }
@@ -84,8 +84,8 @@ fn has_room(texts: &[&str]) -> bool {
     is_wide && needed <= usize::from(height.0)
 }
 
-/// Returns the invitation as a QR code of half blocks, light on dark. Capitals make it smaller and
-/// mean the same.
+/// Returns the invitation as a QR code of half blocks, light on dark. It uses capital letters,
+/// which make the QR code smaller. Invitations ignore case.
 fn qr_code(invited: &Invited) -> Option<String> {
     let text = invited.invitation.to_ascii_uppercase();
     let code = QrCode::with_error_correction_level(text, EcLevel::L).ok()?;

@@ -1,5 +1,5 @@
-//! Progress on the terminal: one line for each space, which is redrawn. Elsewhere a line is printed
-//! only when it changes.
+//! Progress on the terminal: one line for each space, which is redrawn. Without a terminal, a line
+//! is printed only when it changes.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -18,7 +18,7 @@ use crate::cli::words::{count, safe, size, span};
 /// After this time, a command that waits shows what it waits for.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// How often the state is read: on a terminal, and elsewhere.
+/// How often the state is read: `REDRAW` on a terminal, `REPEAT` without a terminal.
 const REDRAW: Duration = Duration::from_millis(250);
 const REPEAT: Duration = Duration::from_secs(1);
 

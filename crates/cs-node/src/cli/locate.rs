@@ -54,7 +54,7 @@ fn translate(folders: &[Folder], here: &Path, subject: &mut Subject<'_>) -> Resu
     let here_in = find(folders, here).map(|(folder, _)| folder);
     for path in subject.paths.iter_mut().filter(|path| is_place(path)) {
         let place = here.join(at_home(Path::new(path.as_str())));
-        // A path typed in a folder means that folder, also if another space is inside it.
+        // The folder of the current directory has priority over the folder of a space inside it.
         let around = here_in.filter(|folder| find(std::slice::from_ref(folder), &place).is_some());
         let folders = around.map_or(folders, std::slice::from_ref);
         let Some((folder, inside)) = find(folders, &place) else {

@@ -233,7 +233,7 @@ async fn ask(client: &Client, command: Command) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Makes an error of an empty list if the user named a path.
+/// Returns an error if the user named a path and the reply lists nothing.
 fn refuse_nothing(reply: &Reply, named: Option<String>) -> Result<(), Problem> {
     let Some(path) = named else { return Ok(()) };
     match reply {

@@ -120,7 +120,7 @@ pub(crate) async fn relocate(client: &Client, named: Option<String>, to: &Path) 
     client.out.reply(&reply?)
 }
 
-/// Returns whether a directory has nothing but what cosync keeps in it.
+/// Returns whether a directory has no entry other than `.cosync`.
 fn is_hollow(dir: &Path) -> bool {
     let names = std::fs::read_dir(dir).map(|entries| entries.flatten().map(|entry| entry.file_name()));
     names.is_ok_and(|names| names.eq([RESERVED]))
@@ -194,8 +194,8 @@ pub(crate) async fn leave(
     client.out.reply(&Reply::Done { message: message + "." })
 }
 
-/// Removes all empty directories, and the private files of the node except old versions. Returns how
-/// many files and old versions are left.
+/// Removes all empty directories, and the private files of the node except old versions. Returns
+/// how many files and old versions are left.
 fn remove_empty(folder: &Path) -> io::Result<(u64, u64)> {
     let old = DirVfs::open(folder).map(|vfs| count_old_files(&vfs)).map_err(io::Error::other)?;
     let mut private = 0;

@@ -70,7 +70,7 @@ fn sentence(pause: &Pause, now: &ZonedDateTime) -> String {
 /// Shows the state of the node, with the ends of pauses.
 pub(crate) async fn status(client: &Client) -> Result<(), Problem> {
     let reply = client.ask(Request::Status).await?;
-    // An older node does not know the question, and has no such pauses.
+    // An older node does not know this request, and has no such pauses.
     let Ok(Reply::Pauses { pauses }) = client.ask(Request::Pauses).await else {
         return client.out.reply(&reply);
     };

@@ -27,7 +27,7 @@ pub(crate) fn to_join(home: &Home, dir: &Path) -> Result<String, Problem> {
         .map_err(|error| unusable(dir, &plain(&error), "Name a directory, such as `~/notes`."))?;
     let mut missing: Vec<&std::ffi::OsStr> = Vec::new();
     let mut at: &Path = &absolute;
-    // A link to nothing counts as existing, so that resolving it fails.
+    // A dangling link counts as existing, so that resolving it fails.
     let real = loop {
         match at.symlink_metadata() {
             Ok(_) => {
@@ -47,8 +47,8 @@ pub(crate) fn to_join(home: &Home, dir: &Path) -> Result<String, Problem> {
     };
     existing(&real, if missing.is_empty() { dir } else { at })?;
     if let Some(first) = missing.last() {
-        // Creates and removes it for a test, since permissions alone do not show whether that
-        // works.
+        // Creates and removes the first missing directory as a test. Permissions alone do not show
+        // whether it can be created.
         let probe = real.join(first);
         let made = std::fs::create_dir(&probe).and_then(|()| std::fs::remove_dir(&probe));
         made.map_err(|error| {

@@ -48,7 +48,8 @@ pub(crate) async fn folder(
     }
 }
 
-/// Returns a directory with the name of the space, and a number after it if that one is not empty.
+/// Returns a directory with the name of the space. Appends a number if a directory of that name is
+/// not empty.
 fn free(above: &Path, name: &str) -> PathBuf {
     let name = recovery::folder_name(name);
     let numbered = (2..100).map(|number| above.join(format!("{}-{number}", name.display())));

@@ -58,7 +58,7 @@ fn confirm(path: &str) -> Result<(), Problem> {
         "Remove {} and all its versions from every device and keeper? Nothing brings them back. [y/N] ",
         safe(path)
     );
-    // Without the question on the screen, nobody answers `y`.
+    // A failure is harmless: a user who sees no question does not answer `y`.
     let _ = std::io::stderr().flush();
     let mut answer = String::new();
     let read = std::io::stdin().read_line(&mut answer);

@@ -6,7 +6,7 @@ use super::args::{Command, ConflictsCommand, DeletionsCommand, DeviceCommand, Po
 use super::{client, dht, limits, pausing};
 use crate::input::ticket::tidy;
 
-/// Returns the request of a command that consists of one.
+/// Returns the request for a command that needs only one request.
 pub(crate) fn of(command: Command) -> Result<Request, Problem> {
     Ok(match command {
         Command::Status { .. } => Request::Status,

@@ -75,8 +75,8 @@ async fn listed(
     }
 }
 
-/// Returns the conflicts that these arguments mean. An argument that means none is returned as it
-/// is, and the node then reports that it is not in conflict.
+/// Returns the conflicts that these arguments match. An argument without a match is returned
+/// unchanged, and the node then reports that it is not in conflict.
 fn chosen(arguments: &[String], listed: &[Conflict]) -> Vec<String> {
     let mut chosen: Vec<String> = Vec::new();
     for argument in arguments {
@@ -139,7 +139,7 @@ async fn edit(client: &Client, space: &Option<String>, path: &str) -> Result<Rep
     answer
 }
 
-/// Writes the files, runs the tool, and returns what it left in the last one.
+/// Writes the files, runs the tool, and returns the content of `$MERGED`.
 fn run_tool(dir: &Path, path: &str, texts: [&[u8]; 4]) -> Result<Vec<u8>, Problem> {
     let failed = |what: String| Problem::new(ProblemCode::Failed, what, "The conflict stays as it was.");
     let io =

@@ -14,8 +14,8 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// How long connected devices have to answer whether they have the content.
 const ANSWERS: Duration = Duration::from_secs(3);
 
-/// Restores paths and waits for their content. If the last of two texts is not a path, it is the
-/// version to which the first one is restored.
+/// Restores paths and waits for their content. If the second of two arguments is not a path, it is
+/// the version to restore.
 pub(crate) async fn run(
     client: &Client,
     space: Option<String>,

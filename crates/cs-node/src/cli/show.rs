@@ -176,8 +176,8 @@ pub(crate) fn holding(device: &DeviceHolding, now_ms: u64) -> String {
     text
 }
 
-/// Lists what needs a person, one line each. Unless this is the only space, the proposed commands
-/// name it.
+/// Lists the problems and decisions that wait for the user, one line each. Unless this is the only
+/// space, the proposed commands name it.
 fn worries(space: &Space, is_one: bool, now_ms: u64) -> String {
     let name = safe(&space.name);
     let named = match space.name.contains(|c: char| !c.is_alphanumeric() && !"-_.".contains(c)) {
@@ -263,7 +263,7 @@ pub(crate) fn code(invited: &Invited, now_ms: u64) -> String {
     )
 }
 
-/// Returns the command for any device, for the case that none can find the short code.
+/// Returns the command for any device, for the case that no device can find the short code.
 pub(crate) fn only_invitation(invited: &Invited, now_ms: u64) -> String {
     let terms = terms(invited, now_ms);
     format!("On the other device, run this ({terms}):\n\n  cosync join {}\n", invited.invitation)

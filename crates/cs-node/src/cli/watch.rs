@@ -1,4 +1,4 @@
-//! `cosync watch`: prints what happens, and runs a program when something needs a person.
+//! `cosync watch`: prints what happens, and runs a program when the user has to act.
 
 use std::ffi::{OsStr, OsString};
 use std::process::Stdio;
@@ -58,7 +58,7 @@ pub(crate) async fn run(client: &Client, watch: Watch) -> Result<(), Problem> {
     }
 }
 
-/// Prints an event, and runs the program if the event needs a person.
+/// Prints an event, and runs the program if the user has to act.
 async fn report(client: &Client, watch: &Watch, event: &Event) -> Result<(), Problem> {
     let object = serde_json::to_value(event).expect("it has text and numbers alone");
     client.out.own("event", object, &shown(event))?;

@@ -237,7 +237,7 @@ pub(crate) fn text_of(path: &Path) -> Result<Option<String>, Problem> {
         Ok(bytes) => decode(&bytes)
             .map(Some)
             .or_else(|place| refuse(format!(", {place}"), "Save it as UTF-8 with an editor.")),
-        // Another part reports a state directory that cannot be created.
+        // The code that creates the state directory reports if its path is unusable.
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
             Ok(None)
         }

@@ -241,7 +241,7 @@ impl FromStr for Size {
         let unit = unit.trim_start().to_ascii_uppercase();
         let factor = match UNITS.iter().find(|(name, _)| *name == unit) {
             Some((_, factor)) => *factor,
-            // A number without a unit is most often wrong by a factor of a thousand million.
+            // Only 0 needs no unit. A user who types `200` probably means gigabytes, not bytes.
             None if number == 0 && unit.is_empty() => 1,
             None => return Err(wrong),
         };

@@ -32,14 +32,14 @@ pub(crate) type Received = tokio::sync::mpsc::Receiver<(SpaceId, News)>;
 /// A report of a folder.
 #[derive(Debug)]
 pub(crate) enum News {
-    /// An event for the core, with the readers of edited files where a user chose them.
+    /// An event for the core, with the read permissions that a user has set on edited files.
     Event(FolderEvent, Vec<(RelPath, Access)>),
     /// Paths whose old versions were removed.
     Purged(Vec<RelPath>),
 
     /// The scan that a client waits for has ended. Its changes were reported before.
     Scanned(Answer),
-    /// What a person should know, and whether the system reports changes in the folder.
+    /// A warning for the user, and whether the system reports changes in the folder.
     Notice { text: Option<String>, is_watched: bool },
 }
 
@@ -71,7 +71,7 @@ struct Open {
 /// A message to the thread of a folder.
 enum Told {
     Do(FolderCommand),
-    /// Sets the readers of the files of the next `Apply`.
+    /// Sets the read permissions of the files of the next `Apply`.
     Expect(Vec<(RelPath, Access)>),
     /// Lists paths whose content the next `Apply` removes from this device only. Each has the Unix
     /// time until which that is allowed.
@@ -130,7 +130,8 @@ impl Folders {
         Ok(())
     }
 
-    /// Sends a command to an open folder. `access` has the readers of the files that are applied.
+    /// Sends a command to an open folder. `access` has the read permissions of the files that are
+    /// applied.
     pub(crate) fn command(&self, space: SpaceId, command: FolderCommand, access: Vec<(RelPath, Access)>) {
         if let Some(folder) = self.open.get(&space) {
             if !access.is_empty() {
@@ -266,7 +267,7 @@ fn serve(
     }
 }
 
-/// What a person should know about a folder that works.
+/// Warnings for the user that do not stop the folder.
 #[derive(Default)]
 struct Notices {
     /// Why changes are not seen at once.
@@ -364,8 +365,8 @@ fn open(home: &Home, opening: &Opening) -> Result<Folder<DirVfs>, FolderError> {
     opened
 }
 
-/// Returns the ignore files of the shared folders around a directory, each with the place of the
-/// directory there.
+/// Returns the ignore files of the shared folders around a directory, each with the path of the
+/// directory in that folder.
 fn outer_rules(dir: &Path) -> Vec<(RelPath, Vec<u8>)> {
     let shared = dir.ancestors().skip(1).filter(|above| above.join(RESERVED).join("folder").exists());
     let rules = |above: &Path| {
@@ -407,7 +408,7 @@ fn opening_failed(dir: &Path, error: FolderError) -> FolderEvent {
 mod tests {
     use super::*;
 
-    /// A thread that waited to send its news once kept the node from ending.
+    /// A regression: a thread that waited to send its news kept the node from ending.
     #[test]
     fn a_folder_whose_news_nobody_takes_can_be_closed() {
         let temp = tempfile::tempdir().expect("a directory for the test");
@@ -423,8 +424,8 @@ mod tests {
         folders.close_all(news);
     }
 
-    /// `move` closes a folder and opens it again at once. The new thread once found the index in
-    /// use.
+    /// A regression: `move` closes a folder and opens it again at once. The new thread found the
+    /// index in use.
     #[test]
     fn a_folder_that_was_just_closed_can_be_opened() {
         let temp = tempfile::tempdir().expect("a directory for the test");

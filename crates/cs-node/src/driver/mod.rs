@@ -86,7 +86,7 @@ pub(crate) type Answer = oneshot::Sender<Result<Reply, Problem>>;
 /// The most requests that wait for the core.
 const REQUESTS: usize = 64;
 
-/// The most news of folders that wait for the core. With more, the folder's thread waits.
+/// The most reports from folders that wait for the core. With more, the folder's thread waits.
 const NEWS: usize = 64;
 
 /// The most inputs that are taken before the outputs are handled. One commit serves all of them.

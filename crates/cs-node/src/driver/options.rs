@@ -16,7 +16,7 @@ pub struct Options {
     pub bootstrap: Vec<(NodeId, SocketAddr)>,
     /// Whether this is a bootstrap node. It is also a hub.
     pub is_bootstrap: bool,
-    /// Whether this is a hub, which passes signals on and relays for every device.
+    /// Whether this is a hub, which helps every device to connect, and relays its traffic.
     pub is_hub: bool,
     /// Relays to use before those of hubs, best first.
     pub relays: Vec<Relay>,

@@ -96,7 +96,7 @@ impl Router {
         self.v4.mapped().into_iter().chain(self.v6.mapped()).collect()
     }
 
-    /// Takes an address of this node as a peer sees it.
+    /// Records an address of this node as a peer sees it.
     pub(crate) fn observed(&self, address: IpAddr) {
         if let Some(mapping) = &self.v4.mapping {
             mapping.observed(address);

@@ -113,8 +113,8 @@ struct Backlog {
 }
 
 impl Backlog {
-    /// With a limit, only as much may wait as is sent in half a second. So a small edit soon has
-    /// its turn.
+    /// With a limit, only as much may wait as is sent in half a second. So a small edit does not
+    /// wait long in the queue.
     fn new(limit: Option<u64>) -> Self {
         let Some(rate) = limit else {
             return Self { bytes: SEND_BACKLOG, reads: READS, interval: BACKLOG_INTERVAL };

@@ -1,5 +1,5 @@
-//! Finds out what happened on this device, by comparing its present state with that at the last
-//! look.
+//! Finds out what happened on this device, by comparing its present state with the state at the
+//! last poll.
 //!
 //! `cosync watch` prints these events, and `GET /events` on the socket of the node sends them to
 //! programs. The kinds are:
@@ -13,7 +13,7 @@
 //! | `conflict`, `held-deletions` | more conflicts or deletions wait for a decision |
 //! | `problem`, `stopped` | a path cannot be synced, or a whole folder |
 //! | `missed` | there were more events than these: ask for the present state |
-//! | `node-ended`, `node-started` | the node has ended, or runs again; only `cosync watch` reports this |
+//! | `node-ended`, `node-started` | the node has ended, or runs again (only in `cosync watch`) |
 
 mod reader;
 pub(crate) mod stream;
@@ -28,22 +28,23 @@ pub use reader::Reader;
 /// A device that was not seen for this long is reported once.
 const AWAY_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
-/// Compares the state of a node with the state at the last look.
+/// Compares the state of a node with the state at the last poll.
 #[derive(Debug, Default)]
 pub(crate) struct Watcher {
-    /// `None` before the first look, which reports only what needs a person.
+    /// `None` before the first poll, which reports only events on which the user has to act.
     spaces: Option<Vec<Space>>,
     /// The number of the last change of a file or document.
     last_change: Option<u64>,
-    /// Unix time of the last look in milliseconds; 0 before the first.
+    /// Unix time of the last poll in milliseconds; 0 before the first.
     unix_ms: u64,
 }
 
 impl Watcher {
-    /// Returns what is new since the last look. `ask` sends a request to the node.
+    /// Polls the node, and returns the events since the last poll. `ask` sends a request to the
+    /// node.
     ///
     /// # Errors
-    /// The [`Problem`] of the node. The next look reports what this one would have.
+    /// The [`Problem`] of the node. No event is lost: the next poll reports it.
     pub(crate) async fn look<A>(&mut self, ask: impl Fn(Request) -> A) -> Result<Vec<Event>, Problem>
     where
         A: Future<Output = Result<Reply, Problem>>,
@@ -58,13 +59,13 @@ impl Watcher {
         Ok(events)
     }
 
-    /// Returns what needs a person now, as the first look does.
+    /// Returns the events on which the user still has to act, as the first poll does.
     fn standing(&self) -> Vec<Event> {
         let all = self.spaces.iter().flatten().flat_map(|space| compare(None, space, 0..self.unix_ms));
         all.filter(|event| event.needs_you).collect()
     }
 
-    /// Takes the present state of all spaces.
+    /// Stores the present state of all spaces, and returns the events since the last poll.
     fn compare_all(&mut self, spaces: Vec<Space>, unix_ms: u64) -> Vec<Event> {
         let before = |id: &str| self.spaces.iter().flatten().find(|before| before.id == id);
         let new = spaces.iter().flat_map(|space| compare(before(&space.id), space, self.unix_ms..unix_ms));
@@ -74,7 +75,7 @@ impl Watcher {
     }
 }
 
-/// Returns what is new in a space since the last look, except changes of files.
+/// Returns what is new in a space since the last poll, except changes of files.
 fn compare(before: Option<&Space>, now: &Space, time: Range<u64>) -> Vec<Event> {
     let grown = |read: fn(&Space) -> u64| read(now) > before.map_or(0, read);
     let mut events = Vec::new();

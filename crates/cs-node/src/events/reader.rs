@@ -60,7 +60,7 @@ impl Reader {
         }
         let problem = response.into_body().collect().await.map_err(|_| ended())?.to_bytes();
         connection.abort();
-        // A node of an older version does not know this path, and returns no problem.
+        // A node of an older version does not know this path, and its answer is not a `Problem`.
         Err(serde_json::from_slice(&problem).unwrap_or_else(|_| strange()))
     }
 
@@ -87,7 +87,7 @@ impl Reader {
         }
     }
 
-    /// Takes the ID of a message, and returns its event if it has one.
+    /// Remembers the ID of a message, and returns its event if it has one.
     fn read(&mut self, message: &str) -> Option<Event> {
         let mut event = None;
         for line in message.lines() {

@@ -39,7 +39,7 @@ const ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 /// The most programs that read at the same time. Each takes a connection of the local API.
 pub(crate) const READERS: usize = 16;
 
-/// The most messages that wait for a program. One look makes at most one message.
+/// The most messages that wait for a program. One poll of the node makes at most one message.
 const QUEUE: usize = 16;
 
 /// The connection to the task that sends events. Cheap to clone.
@@ -70,8 +70,8 @@ impl Stream {
         Self(sender)
     }
 
-    /// Returns the messages for a new reader: first what needs a person now, or the events after
-    /// `last`. `hang_up` is notified when the reader is too slow.
+    /// Returns the messages for a new reader: first the events on which the user still has to act,
+    /// or the events after `last`. `hang_up` is notified when the reader is too slow.
     ///
     /// # Errors
     /// A [`Problem`] if there are too many readers, or if the node has ended.
@@ -92,7 +92,7 @@ async fn serve(node: Handle, mut arriving: mpsc::Receiver<Arriving>) {
     // While nobody reads, the node is not asked.
     while let Some(first) = arriving.recv().await {
         let mut run = Run::new(random());
-        // Each reader gets the results of the first look when it arrives.
+        // Each reader gets the results of the first poll when it arrives.
         if run.watcher.look(|request| node.ask(request)).await.is_err() {
             continue;
         }
@@ -157,7 +157,8 @@ impl Run {
         }
     }
 
-    /// Returns the events after `last`. If these are not known, returns what needs a person now.
+    /// Returns the events after `last`. If these are not known, returns the events on which the
+    /// user still has to act.
     fn greeting(&self, last: Option<&str>) -> Bytes {
         let retry = INTERVAL.as_millis();
         if let Some(number) = last.and_then(|last| self.resumes_after(last)) {
@@ -213,7 +214,7 @@ impl Run {
         }
     }
 
-    /// Whether nobody has read for a long time.
+    /// Returns whether nobody has read for a long time.
     fn is_over(&self) -> bool {
         self.readers.is_empty() && self.read_at.elapsed() >= LINGER
     }

@@ -1,5 +1,5 @@
-//! The readers of a file. They are synced with it, so that a private file is private on all
-//! devices.
+//! The read permissions of a file. They are synced with the file, so that a private file is private
+//! on all devices.
 //!
 //! This is an extension of the [`FileVersion`]. Versions that older nodes write do not have it.
 //! Then the access of the path stays as it was. Finer permissions than [`Access`] are not synced.

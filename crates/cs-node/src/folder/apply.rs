@@ -59,8 +59,8 @@ impl From<Placed> for Applied {
 pub(crate) struct Emptying {
     /// The versions of its removal.
     versions: Vec<Version>,
-    /// The number of removals in the index when the directory last held files that others know.
-    /// While the number is the same, the directory cannot be empty.
+    /// The number of removals in the index when the directory last held files that other devices
+    /// know. While the number is the same, the directory cannot be empty.
     held_files_at: Option<u64>,
 }
 
@@ -112,8 +112,8 @@ impl<F: Vfs> Folder<F> {
         let stat = match self.look(path, entry.as_ref(), *content == Content::Dir, unix_ms)? {
             Found::AsKnown(stat) => stat,
             Found::Edited => return Ok(Applied::Edited),
-            // The disk has found another path, whose name has another spelling. So this path is
-            // missing already.
+            // The file on disk is a different path with a colliding name. So this path is missing
+            // already.
             Found::Refused(Why::NameCollision) if *content == Content::Deleted => None,
             Found::Refused(why) => return Ok(Applied::Refused(why)),
         };
@@ -173,8 +173,8 @@ impl<F: Vfs> Folder<F> {
                 Placed::Edited => self.unstage(&staged)?,
                 Placed::Refused(why) => {
                     self.staged.insert(path.clone(), Staged { tried: true, ..staged });
-                    // The directory that this file replaces still has files that others know. They
-                    // are about to be removed, so the file waits.
+                    // The directory that this file replaces still has files that other devices
+                    // know. They are about to be removed, so the file waits.
                     if why == Why::NotEmpty && self.index.has_shared_below(&path)? {
                         continue;
                     }
@@ -199,7 +199,8 @@ impl<F: Vfs> Folder<F> {
         Ok(results)
     }
 
-    /// Notes that a path has its version. The rules of a new ignore file hold from then on.
+    /// Clears the problem of a path after its version was written. If the path is the ignore file,
+    /// reads its rules again.
     fn note_placed(&mut self, path: &RelPath) {
         self.apply_problems.remove(path);
         if path.as_bytes() == IGNORE_FILE.as_bytes() {
@@ -368,7 +369,7 @@ impl<F: Vfs> Folder<F> {
             return Ok(Placed::Refused(why(error)));
         }
         let Ok(stat) = self.vfs.stat(path) else { return Ok(Placed::Edited) };
-        // The time that was just set could hide an edit at this moment.
+        // Setting the modification time could hide a concurrent edit.
         let racy = is_touched || is_racy(&stat, unix_ms);
         self.record(
             path,
@@ -428,8 +429,8 @@ impl<F: Vfs> Folder<F> {
             if self.vfs.rename(&from, &tmp, Rename::NoReplace).is_err() {
                 continue;
             }
-            // It stays in the list of kept files until it is in place. After an interruption it
-            // goes back.
+            // It stays in the list of kept files until it is in place. After a crash, recovery
+            // moves it back to `kept/`.
             self.unsynced = true;
             let becomes = Some((path.clone(), versions.to_vec()));
             self.index.put_kept(source, &Kept { content: content.clone(), becomes, ..kept })?;

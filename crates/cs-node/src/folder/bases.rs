@@ -5,7 +5,7 @@
 //! an old version and begins to age. Copies are made when the folder has nothing else to do. They
 //! take at most half of the room for old versions, and are removed when other files need the room.
 //!
-//! Files of documents get none. Their old values are in the history of the document.
+//! Files of documents are not copied. Their old values are in the history of the document.
 
 use std::collections::BTreeSet;
 
@@ -89,7 +89,7 @@ impl<F: Vfs> Folder<F> {
         Ok(true)
     }
 
-    /// Notes that a path holds a version that others know, so that it is copied later.
+    /// Notes that a path holds a version that other devices know, so that it is copied later.
     pub(crate) fn want_copy(&mut self, path: &RelPath, entry: &Entry) -> Result<(), FolderError> {
         if !self.bases.is_on || !may_merge(path, entry) {
             return Ok(());

@@ -2,7 +2,7 @@
 //!
 //! Names of chunks are random. So in a table that is ordered by them, each new row rewrites a page
 //! of its own. New rows therefore go to the end of a second table, and are also kept in memory.
-//! They move to the first table when they are so many that they share its pages.
+//! They move to the first table in a large batch, so that several rows share each rewritten page.
 
 use std::collections::BTreeMap;
 
@@ -17,11 +17,12 @@ type Range = (u64, u32);
 const BY_CHUNK: TableDefinition<'_, &[u8], Range> = TableDefinition::new("chunks");
 const NEW: TableDefinition<'_, (SourceId, ChunkId), Range> = TableDefinition::new("new chunks");
 
-/// The new rows move when they are a quarter of the others, but within these limits.
+/// The new rows move when their number reaches a quarter of the rows in [`BY_CHUNK`]. These two
+/// constants bound that threshold.
 const LEAST_NEW: u64 = 4_096;
 const MOST_NEW: u64 = 131_072;
 
-/// The new rows.
+/// A copy of the table [`NEW`] in memory, ordered by chunk.
 #[derive(Default)]
 pub(crate) struct ChunkTable(BTreeMap<(ChunkId, SourceId), Range>);
 

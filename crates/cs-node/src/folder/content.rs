@@ -142,7 +142,8 @@ pub struct Extension {
     pub bytes: Vec<u8>,
 }
 
-/// The plaintext body of a file operation. It has the path, since that of the operation is blinded.
+/// The plaintext body of a file operation. It has the path, since the operation itself has the path
+/// only with hidden names.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FileVersion {
     /// The path in the folder.

@@ -1,4 +1,4 @@
-//! Moves a file between two subvolumes of one disk, which Btrfs refuses as a rename.
+//! Moves a file between two subvolumes of one disk, where Btrfs refuses a rename.
 //!
 //! The file is cloned without a name, gets its new name in one step, and loses the old one last. So
 //! a crash leaves it complete under one of the names, or under both.

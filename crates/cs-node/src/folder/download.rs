@@ -176,14 +176,14 @@ impl Download {
     }
 }
 
-/// The use of a chunk for one download.
+/// The result of writing a chunk for one download.
 enum Stored {
     Good,
     /// Its length differs from the list. So the list is wrong, and the file can never be complete.
     Mislabelled,
 }
 
-/// The start of a download.
+/// The result of starting a download.
 pub(crate) enum Fetch {
     /// All chunks were on this disk.
     Complete,
@@ -282,8 +282,8 @@ impl<F: Vfs> Folder<F> {
         let _ = self.vfs.remove_file(&unfit.tmp);
     }
 
-    /// Handles a complete file that will not be placed. It no longer provides chunks, or goes back
-    /// to the kept files.
+    /// Handles a complete file that will not be placed. Its temporary file no longer provides
+    /// chunks. If it came from `kept/`, it moves back there.
     pub(crate) fn unstage(&mut self, staged: &Staged) -> Result<(), FolderError> {
         self.downloads.forget_tmp(&staged.tmp, &staged.full.list);
         let Some(source) = staged.source else { return Ok(()) };
@@ -470,7 +470,7 @@ impl<F: Vfs> Folder<F> {
             return Ok(Fetch::Refused(Why::BadChunkList));
         };
         if full.list.is_empty() {
-            // No chunk has created it.
+            // An empty file has no chunks, so no write has created it yet.
             self.vfs.open_or_create(&tmp).map_err(FolderError::Disk)?;
         }
         self.complete(path, &tmp, &content).map_err(FolderError::Disk)?;

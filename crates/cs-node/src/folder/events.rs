@@ -12,7 +12,7 @@ pub enum FolderCommand {
         /// The path; `None` for everything.
         scope: Option<RelPath>,
     },
-    /// The core took local changes, which are now these versions.
+    /// The core accepted local changes, which are now these versions.
     Confirm {
         /// Each path with its reported content, and the versions that this content now belongs to.
         changes: Vec<(RelPath, Content, Vec<OpId>)>,

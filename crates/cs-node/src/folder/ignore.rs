@@ -1,7 +1,7 @@
 //! The ignore file: `.cosyncignore` at the top of the folder, in the syntax of `.gitignore`.
 //!
 //! If the folder is inside another shared folder, the ignore file of the outer folder applies too.
-//! Otherwise guests would get files that their host keeps to itself.
+//! Otherwise guests would get files that the outer folder excludes.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -27,10 +27,11 @@ const SHOWN: usize = 80;
 #[derive(Debug)]
 pub(crate) struct IgnoreRules {
     rules: Gitignore,
-    /// The rules of shared folders around this one, each with the place of this folder there.
+    /// The rules of shared folders around this one, each with the path of this folder inside it.
     outer: Vec<(RelPath, Gitignore)>,
     read_from: Option<Stat>,
-    /// The text of the ignore file. The places and texts of outer ones follow, each after a NUL.
+    /// The text of the ignore file. The paths and ignore files of outer folders follow, each after
+    /// a NUL.
     pub(crate) text: Vec<u8>,
     /// Number of invalid lines.
     pub(crate) bad_lines: usize,
@@ -51,8 +52,8 @@ impl IgnoreRules {
     }
 
     /// Reads the file again if it has changed. Keeps the rules if it cannot be read. `outer` has
-    /// the ignore files of the shared folders around this one, each with the place of this folder
-    /// there.
+    /// the ignore files of the shared folders around this one, each with the path of this folder
+    /// inside it.
     pub(crate) fn refresh(&mut self, vfs: &impl Vfs, outer: &[(RelPath, Vec<u8>)]) {
         let Ok(path) = RelPath::new(IGNORE_FILE) else { return };
         let known = self.text.split(|&byte| byte == 0).next().unwrap_or_default();
@@ -142,7 +143,7 @@ pub(crate) fn is_reserved(path: &RelPath) -> bool {
     path.components().any(|name| name.eq_ignore_ascii_case(RESERVED.as_bytes()))
 }
 
-/// A line with a NUL matches no name, and still matches none after this.
+/// Replaces each NUL by the byte 1, since NUL is the separator in [`IgnoreRules::text`].
 fn without_nul(text: &[u8]) -> Vec<u8> {
     text.iter().map(|&byte| if byte == 0 { 1 } else { byte }).collect()
 }

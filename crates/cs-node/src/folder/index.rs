@@ -238,7 +238,7 @@ impl Index {
         Ok(paths)
     }
 
-    /// Returns whether others know of anything below a directory.
+    /// Returns whether other devices know of anything below a directory.
     pub(crate) fn has_shared_below(&mut self, dir: &RelPath) -> Result<bool, IndexError> {
         let table = self.transaction()?.open_table(ENTRIES).map_err(fault)?;
         for row in table.range(dir.key().as_slice()..).map_err(fault)?.skip(1) {
@@ -350,7 +350,7 @@ impl Index {
         Ok(rows.next().transpose().map_err(fault)?.map(|(_, value)| value.value().to_vec()))
     }
 
-    /// Returns a kept version that has this chunk in its file or its list.
+    /// Returns old versions that have this chunk in their file or their chunk list.
     pub(crate) fn kept_with(&mut self, id: &ChunkId) -> Result<Vec<(SourceId, Kept)>, IndexError> {
         let (transaction, chunks) = self.with_chunks()?;
         let (from, to) = (located(id, 0), located(id, u64::MAX));

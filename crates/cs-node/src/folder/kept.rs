@@ -115,8 +115,7 @@ impl<F: Vfs> Folder<F> {
     }
 }
 
-/// Returns a kept file, which is now at `from`, to the old versions, after it was not used for
-/// another path.
+/// Moves a file from `from` back to `kept/`. It was taken out for another path, but was not used.
 pub(crate) fn keep_again(
     vfs: &impl Vfs,
     index: &mut Index,

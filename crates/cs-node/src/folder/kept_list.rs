@@ -23,7 +23,7 @@ use super::{Folder, FolderError, KEPT, RelPath, own, shows_document};
 /// The list is rewritten if more than this many bytes are about files that are gone.
 const MAX_SLACK: u64 = 1 << 20;
 
-/// Bytes that one step of an adoption reads.
+/// Bytes that one call of [`Folder::adopt_kept`] reads.
 const STEP_BYTES: u64 = 16 << 20;
 
 /// Kept files that the index does not know.
@@ -34,7 +34,7 @@ pub(crate) struct Strays {
 }
 
 impl<F: Vfs> Folder<F> {
-    /// Adds a kept file to the list. If this fails, only a new index would miss it.
+    /// Adds a kept file to the list. A failure matters only if the index is lost later.
     pub(crate) fn list_kept(&self, source: SourceId, kept: &Kept) {
         let append = || {
             let file = self.vfs.open_or_create(&kept_list())?;
@@ -76,7 +76,8 @@ impl<F: Vfs> Folder<F> {
     /// Finds the kept files that the index does not know. For a new index these are all.
     ///
     /// If index and folder were restored from backups of different times, they may use one number
-    /// for two files. The index would then remove the wrong file, so it forgets its own.
+    /// for two files. The index would then remove the wrong file, so its row for that number is
+    /// dropped.
     pub(crate) fn find_strays(&mut self) -> Result<(), FolderError> {
         let listed = self.vfs.list(Some(&own(&[KEPT]))).map_err(FolderError::Disk)?;
         let files = listed.iter().filter(|(_, stat)| stat.kind == Kind::File);

@@ -77,7 +77,7 @@ pub(crate) fn renew(vfs: &impl Vfs, index: &mut Index, marker: &[u8]) -> Result<
 /// syncs leaves a smaller gap.
 const BEHIND_NS: i64 = 5_000_000_000;
 
-/// Returns whether the index is an older copy: the marker was renewed after it was saved.
+/// Returns whether the index is an older copy: the marker was renewed after the index was saved.
 pub(crate) fn is_newer(vfs: &impl Vfs, index: &mut Index) -> Result<bool, FolderError> {
     let seen = index.meta(SEEN)?;
     let Some([_, time, ..]) = seen.as_ref().map(|seen| seen.as_chunks::<8>().0) else { return Ok(false) };
@@ -88,9 +88,9 @@ pub(crate) fn is_newer(vfs: &impl Vfs, index: &mut Index) -> Result<bool, Folder
 /// Returns whether the directory is not the one that [`remember`] saw last. Either it is a copy, or
 /// its disk was put back to an older state.
 ///
-/// A copy has another marker file. A change of owner or permissions keeps the inode, and a new
-/// mount of some disks keeps the time. So both must differ. But a disk may give the inode of a
-/// removed file to its copy. So an older content of the marker shows a copy too.
+/// The marker of a copy has another inode and another ctime. Both must differ: `chmod` and `chown`
+/// change only the ctime, and mounting some disks again changes only the inode. A copy may also
+/// reuse the inode of the removed marker. So an older modification time also counts as a copy.
 pub(crate) fn is_replaced(vfs: &impl Vfs, index: &mut Index) -> Result<bool, FolderError> {
     let seen = index.meta(SEEN)?;
     let Some([inode, time, written @ ..]) = seen.as_ref().map(|seen| seen.as_chunks::<8>().0) else {

@@ -70,8 +70,8 @@ impl<F: Vfs> Folder<F> {
         self.vfs.list(Some(dir)).is_ok_and(|found| !found.is_empty() && found.iter().all(is_private))
     }
 
-    /// Returns whether a directory stayed on the disk after it was deleted, since it is hollow. It
-    /// is not a new one.
+    /// Returns whether a directory stayed on the disk after it was deleted, because it contains the
+    /// `.cosync` of an inner folder. A scan must not report it as new.
     pub(crate) fn is_left_over(&mut self, dir: &RelPath) -> Result<bool, FolderError> {
         let is_known = self.index.entry(dir)?.is_some_and(|entry| entry.is_present());
         Ok(!is_known && self.is_hollow(dir))
@@ -146,8 +146,8 @@ impl<F: Vfs> Folder<F> {
         self.forget_source(&entry)?;
         if entry.versions.is_empty() {
             self.index.remove_entry(path)?;
-            // Nobody else knows the path. If the core refused it, the core shows it until it is
-            // gone.
+            // No other device knows the path. If the core refused the change, it lists the path as
+            // a problem until this removal is reported.
             if self.withdrawn.remove(path) {
                 self.report(scan, path, Entry::tombstone(Vec::new()), sink);
             }

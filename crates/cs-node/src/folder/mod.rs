@@ -8,8 +8,8 @@
 //! # Order of calls
 //!
 //! ```text
-//!   user edits ──► begin_scan, scan_step ──► LocalChange ──► the core writes an operation ──► confirm
-//!   operations of others ──► apply ──► Needs(chunks) ──► write_chunk … ──► Staged ──► flush ──► Placed::Done
+//!   user edits ──► begin_scan, scan_step ──► LocalChange ──► new operation ──► confirm
+//!   operations of others ──► apply ──► Needs ──► write_chunk … ──► Staged ──► flush ──► Done
 //!                               └────► Edited: the user was faster; scan again, then decide again
 //!   a peer asks for a chunk ──► read_chunk
 //! ```
@@ -48,7 +48,7 @@
 //!
 //! # Limits
 //!
-//! Of a file's metadata, only the modification time, the executable bit and the readers
+//! Of a file's metadata, only the modification time, the executable bit and the read permissions
 //! ([`Access`]) are synced. Owners, groups, access lists and extended attributes are not, but stay
 //! when a file is replaced. Hard links become separate files. Other file systems that are mounted
 //! inside the folder are not synced. A program that keeps a replaced file open continues to write
@@ -202,7 +202,8 @@ pub struct Folder<F: Vfs> {
     /// When the marker last got the present time.
     marked_ms: u64,
     rules: IgnoreRules,
-    /// The ignore files of shared folders around this one, with the place of this folder there.
+    /// The ignore files of shared folders around this one, with the path of this folder inside
+    /// them.
     outer_rules: Vec<(RelPath, Vec<u8>)>,
     /// The ignore rules of the last full scan.
     former_rules: IgnoreRules,
@@ -228,7 +229,7 @@ pub struct Folder<F: Vfs> {
     awaiting: BTreeSet<RelPath>,
     /// Paths with a change that the core refused. It stays until another version is applied there.
     withdrawn: BTreeSet<RelPath>,
-    /// The expected readers of files that are being applied, if known.
+    /// The expected read permissions of files that are being applied, if known.
     expected: BTreeMap<RelPath, Access>,
     scan_problems: BTreeMap<RelPath, Why>,
     apply_problems: BTreeMap<RelPath, Why>,
@@ -278,8 +279,8 @@ impl<F: Vfs> Folder<F> {
             make_dir_if_missing(&vfs, &own(&[name]))?;
         }
         marker::hide_from_git(&vfs);
-        // It also has files that only their owner may read. This fails on a disk without
-        // permissions, or if the directory has another owner.
+        // `.cosync` has copies of files that only their owner may read. This fails on a disk
+        // without permissions, or if the directory has another owner.
         let _ = vfs.set_dir_mode(&own(&[]), 0o700);
         vfs.sync().map_err(FolderError::Disk)?;
         index.put_meta("marker", &marker)?;
@@ -349,7 +350,7 @@ impl<F: Vfs> Folder<F> {
             .collect())
     }
 
-    /// Confirms a local change that the core took, or that is equal to a version that it knows.
+    /// Confirms a local change that the core accepted, or that is equal to a version that it knows.
     /// From now on, `content` at `path` belongs to `versions`.
     ///
     /// Returns true if the path still holds that. Returns false if it was changed again. The next
@@ -417,14 +418,14 @@ impl<F: Vfs> Folder<F> {
             .chain(self.endangered())
     }
 
-    /// Returns what a person should know about invalid lines in the ignore file.
+    /// Returns a warning for the user about invalid lines in the ignore file.
     pub(crate) fn ignore_notice(&self) -> Option<String> {
         self.rules.notice()
     }
 
-    /// Sets the ignore files of the shared folders around this one, each with the place of this
-    /// folder there. Paths that they name are not synced here either. Without a call, there are
-    /// none.
+    /// Sets the ignore files of the shared folders around this one, each with the path of this
+    /// folder inside them. Paths that they name are not synced here either. Without a call, there
+    /// are none.
     pub fn set_outer_rules(&mut self, outer: Vec<(RelPath, Vec<u8>)>) {
         if outer != self.outer_rules {
             self.outer_rules = outer;

@@ -44,7 +44,7 @@ impl<F: Vfs> Folder<F> {
         unix_ms: u64,
     ) -> Result<Found, FolderError> {
         Ok(match self.look_now(path, entry, is_dir, unix_ms)? {
-            // The scan that reports the edit has to wait too.
+            // Reads of this file are paused, so no scan can report the edit yet.
             Found::Edited if self.busy.rests(path, unix_ms) => Found::Refused(Why::Changing),
             found => found,
         })
@@ -306,7 +306,7 @@ impl<F: Vfs> Folder<F> {
     }
 }
 
-/// Returns the reason for a path when a call of the file system failed.
+/// Converts an error of the file system to the problem of a path.
 pub(crate) fn why(error: VfsError) -> Why {
     match error {
         VfsError::NotEmpty => Why::NotEmpty,

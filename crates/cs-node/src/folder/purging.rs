@@ -1,4 +1,4 @@
-//! Removes the old versions of a path for good (NODE-34).
+//! Removes the old versions of a path permanently (NODE-34).
 
 use super::vfs::Vfs;
 use super::{Folder, FolderError, RelPath};

@@ -25,7 +25,7 @@ pub(crate) struct Entry {
     pub(crate) racy: bool,
     /// The number of the file as a source of chunks.
     pub(crate) source: Option<u64>,
-    /// Whether a user chose its readers, and that is not confirmed yet.
+    /// Whether a user changed its read permissions, and that is not confirmed yet.
     pub(crate) is_chosen: bool,
 }
 

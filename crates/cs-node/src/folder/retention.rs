@@ -61,12 +61,12 @@ enum Worth {
 pub(crate) struct Keeping {
     pub(crate) limit: KeptLimit,
     pub(crate) bytes: u64,
-    /// Below this size, the single versions need no check.
+    /// The limit is checked again when the old versions exceed this many bytes.
     look_above: u64,
     /// Versions that will be removed, and that are nowhere else on this device.
     pub(crate) warned: BTreeMap<SourceId, Warning>,
-    /// The warning about previous versions of files that changed. One counts for all of them, so
-    /// that a full disk delays many new files only once.
+    /// The warning about previous versions of files that changed. One warning covers all of them,
+    /// so that a full disk delays many new files only once.
     previous: Option<Notice>,
     /// The wall clock at the last call that passed it.
     pub(crate) unix_ms: u64,
@@ -312,7 +312,8 @@ impl<F: Vfs> Folder<F> {
         Ok(removed)
     }
 
-    /// Returns the files of which a version will be removed that is nowhere else on this device.
+    /// Returns the paths with an old version that will be removed and has no other copy on this
+    /// device.
     pub(crate) fn endangered(&self) -> impl Iterator<Item = (&RelPath, Why)> {
         self.keeping.warned.values().map(|warning| match warning.worth {
             Worth::Last => (&warning.path, Why::LastCopy),

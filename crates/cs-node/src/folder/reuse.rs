@@ -8,7 +8,8 @@ use super::{ChunkId, ChunkRef, Folder, FolderError, RelPath, Vfs, VfsError, VfsF
 /// Chunks, each with its length and the offsets it belongs at.
 pub(crate) type Lacking = BTreeMap<ChunkId, (u32, Vec<u64>)>;
 
-/// A file of this many bytes begins as a clone of its old version, if the file system can clone.
+/// A file of at least this many bytes begins as a clone of its old version, if the file system can
+/// clone.
 const CLONE_FROM: u64 = 4 << 20;
 
 impl<F: Vfs> Folder<F> {
@@ -19,8 +20,8 @@ impl<F: Vfs> Folder<F> {
         let mut length = self.vfs.stat(tmp).map_or(0, |stat| stat.size);
         let mut begun = (length > 0).then_some(tmp);
         if begun.is_none() && size >= CLONE_FROM && self.vfs.share_blocks(path, tmp).is_ok() {
-            // The original is checked, since the system may have it in memory. If a user edits it
-            // meanwhile, the new file does not replace it.
+            // Hashes the original instead of the clone, since the original may be in the page
+            // cache. If a user edits the original meanwhile, the new file does not replace it.
             (begun, length) = (Some(path), u64::MAX);
         }
         if length > size && self.vfs.open_or_create(tmp).and_then(|file| file.set_len(size)).is_err() {

@@ -149,8 +149,8 @@ impl<F: Vfs> Folder<F> {
     }
 
     /// Adds paths to a scan under way, so that both halves of a rename are seen before deletions
-    /// are reported. Returns them if the scan has to end first. Otherwise constant changes could
-    /// delay deletions for ever.
+    /// are reported. Returns the paths if the scan has to end first. Otherwise constant changes
+    /// could delay deletions for ever.
     pub(crate) fn widen_scan(
         &mut self,
         scan: &mut Scan<F>,
@@ -240,8 +240,8 @@ impl<F: Vfs> Folder<F> {
         Ok(Some(tops))
     }
 
-    /// On a disk that folds names, a new or missing name may be another spelling of an existing
-    /// one. Then returns their directory, which must be listed. `None` is the root.
+    /// On a disk that ignores case or Unicode form, a new or missing name may be another spelling
+    /// of an existing one. Then returns their directory, which must be listed. `None` is the root.
     fn spelled_top(&mut self, path: RelPath) -> Result<Option<RelPath>, FolderError> {
         if !self.folds_names {
             return Ok(Some(path));
@@ -324,7 +324,7 @@ impl<F: Vfs> Folder<F> {
         Ok(())
     }
 
-    /// Replaces names that the disk lists in another Unicode form by those that others know.
+    /// Replaces names that the disk lists in another Unicode form by those that other devices know.
     fn respell(&self, found: &mut BTreeMap<RelPath, Stat>, known: &BTreeMap<RelPath, Entry>) {
         let letters = |path: &RelPath| String::from_utf8_lossy(path.name()).to_lowercase();
         let unlisted: Vec<&RelPath> = known.keys().filter(|path| !found.contains_key(path)).collect();
@@ -485,14 +485,15 @@ impl<F: Vfs> Folder<F> {
         } else if self.waits_for_answer(path) {
             return Ok(());
         } else if entry.content.same_data(&content) {
-            // Only its time or its readers have changed.
+            // Only its time or its read permissions have changed.
             entry = Entry { stat: Some(stat), content, racy, pending: true, is_chosen, ..entry };
         } else {
             self.forget_source(&entry)?;
             self.look_at_other_names(scan, path, &stat);
             let is_file = matches!(content, Content::File { .. });
-            // A backup has old edits. They are based on versions that nobody knows any more. If the
-            // index is a backup, the file of a document may have been written since.
+            // If the folder was restored from a backup, the base version of a changed file is
+            // unknown. The same holds for the file of a document if the index was restored. The
+            // node may have rewritten that file after the backup.
             let is_baseless = self.is_replaced || self.is_behind && shows_document(&entry.versions);
             let versions = if is_baseless { Vec::new() } else { entry.versions };
             let place = Place::Path(path.clone());
@@ -558,7 +559,7 @@ fn note_unreadable<F: Vfs>(scan: &mut Scan<F>, path: RelPath, error: VfsError) {
 }
 
 /// Ignores differences that come from file systems without an executable bit or with coarse times.
-/// Both only count as changed if they changed since they were recorded.
+/// The bit and the time count as edited only if they differ from the recorded stat.
 fn keep_meta(content: &mut Content, entry: &Entry, stat: &Stat) {
     if let (
         Content::File { exec, mtime_ns, .. },

@@ -147,11 +147,11 @@ pub trait Vfs {
     fn remove_dir(&self, path: &RelPath) -> Result<(), VfsError>;
     /// Renames a path. `how` decides what happens if `to` exists.
     fn rename(&self, from: &RelPath, to: &RelPath, how: Rename) -> Result<(), VfsError>;
-    /// Makes all changes of this value durable, and the files of [`Vfs::must_last`].
+    /// Makes all changes made through `self` durable, and the files of [`Vfs::must_last`].
     fn sync(&self) -> Result<(), VfsError>;
 
-    /// Returns whether the directory lists exactly this name. A file system that folds names also
-    /// finds a path by other spellings.
+    /// Returns whether the directory lists exactly this name. A file system that ignores case or
+    /// Unicode form also finds a path by other spellings.
     fn is_listed(&self, path: &RelPath) -> bool {
         let listed = self.list(path.parent().as_ref());
         listed.is_ok_and(|entries| entries.iter().any(|(name, _)| name == path.name()))

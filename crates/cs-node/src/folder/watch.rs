@@ -80,7 +80,8 @@ impl Watcher {
         let config = Config::default().with_follow_symlinks(false).with_event_kinds(kinds);
         let own = root.join(super::RESERVED);
         let pass_on = move |event: notify::Result<Event>| {
-            // Each download causes several events in the private directory. They need not wake a thread.
+            // Each download causes several events in the private directory. They need not wake a
+            // thread.
             if !event.as_ref().is_ok_and(|event| matches!(&event.paths[..], [path] if path.starts_with(&own)))
             {
                 // Sending fails only if the receiving thread has ended.

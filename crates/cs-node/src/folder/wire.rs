@@ -7,10 +7,11 @@
 //!             | 1                                         directory
 //!             | 2 flags(1 byte) size(varint) mtime(zigzag varint) count(varint) ref*    file
 //!             | 3 target(bytes)                           symbolic link
-//! flags       = bit 0: executable; bit 1: the refs are chunks of the encoded list; the rest is zero
+//! flags       = bit 0: executable; bit 1: the refs are chunks of the encoded list; other bits: 0
 //! ref         = id(32 bytes) len(varint)
 //! extensions  = count(varint) (kind(varint, ascending) bytes)*
-//!               kind 1: who may read it, one byte: 0 everybody, 1 owner and group, 2 owner; without it, as before
+//!               kind 1: who may read it, one byte: 0 everybody, 1 owner and group, 2 owner;
+//!                       without this extension, the permissions do not change
 //!               kind 2: a merge of what the operation names, with no edit of its own; no bytes
 //! bytes       = length(varint) byte*
 //! list        = ref*                                      (the whole of a decoded chunk list)

@@ -90,8 +90,9 @@ impl<F: Vfs> Agent<F> {
             let page = self.folder.materialised_after(after.as_ref(), PAGE)?;
             let Some((last, _)) = page.last() else { break };
             after = Some(last.clone());
-            // A missing path has versions too. After a state directory was restored, these may be
-            // versions that had a file. The core must not think that the folder holds them.
+            // The index also has versions for deleted paths. After a restore of the state
+            // directory, these may be versions with content. They are left out, since the folder
+            // lacks that content.
             let is_there = |m: &Materialised| m.content != Content::Deleted || m.pending;
             let holds = page.into_iter().filter(|(_, m)| is_there(m) && !m.versions.is_empty());
             tell(FolderEvent::Holds { paths: holds.map(|(path, m)| (path, m.versions)).collect() });
@@ -145,12 +146,12 @@ impl<F: Vfs> Agent<F> {
         self.folder.protect(versions);
     }
 
-    /// Whether the next step may begin a scan, which reads the ignore file again.
+    /// Returns whether the next step may begin a scan, which reads the ignore file again.
     pub fn begins_scan(&self) -> bool {
         self.scan.is_none() && self.scope.is_some()
     }
 
-    /// Whether a scan of the whole folder may be waiting or under way.
+    /// Returns whether a scan of the whole folder may be waiting or under way.
     pub(crate) fn is_scanning(&self) -> bool {
         self.scan.is_some() || self.scope == Some(Scope::All)
     }
@@ -160,7 +161,7 @@ impl<F: Vfs> Agent<F> {
         self.folder.set_outer_rules(outer);
     }
 
-    /// Sets the readers of the files in the next `Apply`.
+    /// Sets the read permissions of the files in the next `Apply`.
     pub fn expect_access(&mut self, access: Vec<(RelPath, Access)>) {
         access.iter().for_each(|(path, access)| self.folder.expect_access(path, *access));
     }
@@ -181,8 +182,8 @@ impl<F: Vfs> Agent<F> {
         std::mem::take(&mut self.purged)
     }
 
-    /// Returns the readers of edited files, where users of this device chose them. The edits must
-    /// be reported and not answered yet.
+    /// Returns the read permissions of edited files, where users of this device chose them. The
+    /// edits must be reported and not answered yet.
     pub fn chosen_access(&mut self, event: &FolderEvent) -> Vec<(RelPath, Access)> {
         let FolderEvent::Changed { changes } = event else { return Vec::new() };
         // The next step reports an index that fails.

@@ -93,7 +93,7 @@ fn take(typed: &[String]) -> Result<(String, Vec<String>), Problem> {
     };
     let before = words.iter().take_while(|word| is_command(word)).count();
     words.drain(..before);
-    // Blanks within a code split it into several words, which are all in capitals or all not.
+    // Blanks within a code split it into several words, which all have the same case.
     let is_mixed = |words: &[&str]| {
         let has = |is_it: fn(&char) -> bool| words.iter().any(|word| word.chars().any(|c| is_it(&c)));
         has(char::is_ascii_uppercase) && has(char::is_ascii_lowercase)
@@ -195,7 +195,7 @@ mod tests {
         for typed in [&["hello"][..], &[""], &[], &["K7Q2M-9XH4"], &["cosync", "join"], &["./notes", "dir"]] {
             assert_eq!(take(&words(typed)).unwrap_err().code, ProblemCode::BadInvitation, "{typed:?}");
         }
-        // The folder is not the other half.
+        // The name of the folder must not be read as the second half of the code.
         assert!(take(&words(&["ABCDE", "notes"])).unwrap_err().message.contains("too short"));
     }
 }

@@ -65,7 +65,8 @@ pub(crate) fn invitation(invited: &Invited, is_for_keeper: bool, is_found_by_cod
     }
 }
 
-/// Returns a text as a QR code. Capitals make it smaller and mean the same.
+/// Returns a text as a QR code. It uses capital letters, which make the QR code smaller.
+/// Invitations ignore case.
 fn qr(text: &str) -> Markup {
     let code = QrCode::with_error_correction_level(text.to_ascii_uppercase(), EcLevel::L);
     let Ok(code) = code else { return html! {} };

@@ -44,7 +44,7 @@ function update(old, now) {
     return;
   }
   for (const { name } of [...old.attributes]) {
-    // The user opens details.
+    // A `<details>` element that the user opened stays open.
     if (!now.hasAttribute(name) && name !== "open") old.removeAttribute(name);
   }
   for (const { name, value } of now.attributes) {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use cs_node::api::Space;
 
-/// Shortest time over which a speed is measured. Several pages may look at once.
+/// Shortest time over which a speed is measured. Several pages may poll at once.
 const SPAN: Duration = Duration::from_millis(1500);
 
 /// If two samples are further apart than this, their average would not show the present speed.
@@ -31,7 +31,7 @@ pub(crate) struct Rate {
 }
 
 impl Rates {
-    /// Returns the speed since the last look. It is 0 at the first one.
+    /// Returns the speed since the last sample. The first call returns 0.
     pub(crate) fn look(&mut self, now: Instant, space: &Space) -> Rate {
         let (received, sent) = (space.bytes_received, space.bytes_sent);
         let first = Look { at: now, received, sent, rate: Rate::default() };

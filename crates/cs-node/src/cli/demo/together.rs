@@ -33,7 +33,8 @@ pub(crate) async fn start(stage: &mut Stage) -> Evidence {
     }
     let actors = [&stage.lighthouse, &stage.alice, &stage.bob, &stage.carol];
     for actor in actors {
-        // Each node was given one address at most, and learned the others from that one.
+        // Each node was given one address at most, and learned the others from the node at that
+        // address.
         wait(&format!("{} knows the three others", actor.name), async || {
             let known = actor.status().await?.dht_contacts;
             Ok(if known == 3 { Look::Seen(()) } else { Look::NotYet(format!("it knows {known}")) })

@@ -1,7 +1,7 @@
-//! The parts of files that were read lately, on disk and within a limit.
+//! Caches the chunks of files that were read recently, on disk and within a limit.
 //!
-//! They are in one file that has no name. So the disk has nothing left of it when the process ends,
-//! however it ends.
+//! They are in one file that has no name. So the system frees its disk space when the process ends,
+//! even after a crash.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -12,7 +12,7 @@ use std::path::Path;
 use cs_node::folder::{ChunkId, ChunkRef};
 use rustix::fs::{FallocateFlags, fallocate};
 
-/// The distance between the places of two parts in the file.
+/// The size of the slot for one chunk in the cache file, in bytes.
 const PLACE: u64 = ChunkRef::MAX_LEN as u64;
 
 #[derive(Debug)]
@@ -25,11 +25,11 @@ struct Part {
 #[derive(Debug)]
 pub(crate) struct Cache {
     file: File,
-    /// The most bytes of all parts together.
+    /// The most bytes of all chunks together.
     limit: u64,
     bytes: u64,
     parts: BTreeMap<ChunkId, Part>,
-    /// The parts by the time of their last read, as a count of reads.
+    /// The chunks in the order of their last read. The key is a counter of reads.
     by_age: BTreeMap<u64, ChunkId>,
     reads: u64,
     free: Vec<u64>,
@@ -50,7 +50,7 @@ impl Cache {
         self.parts.contains_key(id)
     }
 
-    /// Returns a part, which is then the newest one.
+    /// Returns a chunk, and marks it as the most recently used.
     pub(crate) fn read(&mut self, id: &ChunkId) -> Option<Vec<u8>> {
         let part = self.parts.get_mut(id)?;
         let mut bytes = vec![0; part.len as usize];
@@ -62,7 +62,7 @@ impl Cache {
         Some(bytes)
     }
 
-    /// Keeps a part, and removes those that were not read for longest if there is no room. Keeps
+    /// Stores a chunk. Evicts the least recently used chunks to stay within the limit. Stores
     /// nothing if the disk is full.
     pub(crate) fn keep(&mut self, id: ChunkId, bytes: &[u8]) {
         let len = bytes.len() as u64;
@@ -90,7 +90,7 @@ impl Cache {
     fn remove(&mut self, id: &ChunkId) {
         let Some(part) = self.parts.remove(id) else { return };
         self.bytes -= u64::from(part.len);
-        // Without this, the disk would keep the room of the longest part that was ever there.
+        // Frees the blocks of the slot. Otherwise it would stay as large as its longest chunk ever.
         let hole = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
         let _ = fallocate(&self.file, hole, part.place * PLACE, PLACE);
         self.free.push(part.place);

@@ -1,7 +1,7 @@
 //! A file whose content is on other devices, while a program reads it.
 //!
-//! It is one version from the first read to the last, whatever happens to the path meanwhile. While
-//! a program reads sequentially, the next parts are fetched before it asks for them.
+//! All reads return the same version, even if the path changes meanwhile. While a program reads
+//! sequentially, the next chunks are fetched before it asks for them.
 
 use std::sync::{Arc, Mutex};
 
@@ -21,10 +21,10 @@ const AHEAD: std::ops::RangeInclusive<u64> = (256 << 10)..=(8 << 20);
 /// the last one still counts as sequential.
 const NEAR: u64 = 512 << 10;
 
-/// The most parts of a long list that are fetched at once.
+/// The most chunks of an encoded chunk list that are fetched at once.
 const LIST_STEP: usize = 32;
 
-/// The parts of a file, each with the place at which it begins.
+/// The chunks of a file, each with its offset.
 type Parts = Vec<(u64, ChunkRef)>;
 
 #[derive(Debug)]
@@ -42,10 +42,10 @@ struct Reading {
     end: u64,
     /// The number of bytes that are fetched ahead.
     ahead: u64,
-    /// The first part that was not asked for yet.
+    /// The first chunk that was not asked for yet.
     next: usize,
-    /// How often the program has jumped to another place. What was to be fetched before a jump is
-    /// not needed any more.
+    /// How often the program has jumped to another offset. A jump cancels the read-ahead that has
+    /// not started yet.
     jumps: u64,
 }
 
@@ -58,7 +58,7 @@ impl Content {
         self.layout.size
     }
 
-    /// Returns the bytes from a place on. There are fewer than asked for only at the end.
+    /// Returns `len` bytes at the offset `from`, or fewer at the end of the file.
     pub(crate) async fn read(self: &Arc<Self>, from: u64, len: u32) -> Result<Vec<u8>, Errno> {
         let until = (from + u64::from(len)).min(self.size());
         if from >= until {
@@ -80,7 +80,7 @@ impl Content {
         Ok(bytes)
     }
 
-    /// Fetches several parts at the same time.
+    /// Fetches several chunks at the same time.
     fn fetch(
         self: &Arc<Self>,
         chunks: Vec<ChunkRef>,
@@ -121,8 +121,8 @@ impl Content {
         Ok(chunks.into_iter().map(place).collect())
     }
 
-    /// Fetches the parts after a read if the program reads sequentially. `next` is the part after
-    /// it.
+    /// Fetches chunks ahead if the program reads sequentially. `next` is the index of the first
+    /// chunk after this read.
     fn read_ahead(self: &Arc<Self>, parts: &Parts, from: u64, until: u64, next: usize) {
         let (wanted, jumps) = {
             let mut reading = lock(&self.reading);
@@ -145,7 +145,7 @@ impl Content {
                 let Ok(_permit) = content.space.ahead.acquire().await else { return };
                 let is_needed = lock(&content.reading).jumps == jumps && !content.space.has(&chunk.id);
                 if is_needed {
-                    // A read of this part reports the error.
+                    // A read of this chunk reports the error.
                     let _ = content.space.part(&content.layout.version, chunk).await;
                 }
             });

@@ -1,8 +1,8 @@
-//! Answers the kernel.
+//! Answers the FUSE requests of the kernel.
 //!
-//! All changes go to the folder, from which the node takes them as any other edit. To change a file
-//! that is not in the folder, it is fetched first. To rename or delete it, its content is not
-//! needed, so the node does that.
+//! Changes are written to the folder, where the node finds them like any other edit. A file that is
+//! not in the folder is fetched before it is changed. Renaming or deleting such a file needs no
+//! content, so the mount sends a request to the node instead.
 
 use std::ffi::OsStr;
 use std::os::unix::fs::FileExt;
@@ -25,7 +25,7 @@ use crate::cli::mount::content::Content;
 use crate::cli::mount::mounted::{Found, Mounted, Open, identity, kind};
 use crate::cli::mount::space::{LIST_AGE, lock};
 
-/// How long the kernel uses names and attributes. It sees changes by the node and in the folder
+/// How long the kernel caches names and attributes. It sees changes by the node and in the folder
 /// after this time.
 const AGE: Duration = Duration::from_secs(1);
 

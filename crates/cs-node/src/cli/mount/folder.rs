@@ -64,7 +64,8 @@ impl Folder {
         }
     }
 
-    /// Returns the names in a directory with their kinds and numbers. Empty if it is not here.
+    /// Returns the names in a directory with their kinds and inode numbers. Empty if the folder
+    /// lacks the directory.
     pub(crate) fn list(&self, path: &Path) -> io::Result<Vec<(OsString, FileType, u64)>> {
         let dir = match self.open_with(path, OFlags::RDONLY | OFlags::DIRECTORY, Mode::empty()) {
             Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => return Ok(Vec::new()),
@@ -171,7 +172,7 @@ impl Folder {
     }
 }
 
-/// Returns a time for the system. `None` leaves it as it is.
+/// Converts a time for `utimensat`. `None` leaves the time of the file unchanged.
 fn timespec(time: Option<SystemTime>) -> Timespec {
     let Some(time) = time else { return Timespec { tv_sec: 0, tv_nsec: UTIME_OMIT } };
     match time.duration_since(UNIX_EPOCH) {

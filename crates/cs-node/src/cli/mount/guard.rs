@@ -1,4 +1,4 @@
-//! A process that removes the mount if the one that serves it is killed.
+//! A process that removes the mount if the process that serves the mount is killed.
 //!
 //! Otherwise every program that looks at the directory would get the error "Transport endpoint is
 //! not connected" until somebody unmounts it. The guard ends with the process that it watches.
@@ -23,8 +23,8 @@ const DONE: &[u8] = b"done";
 /// The type of a FUSE file system (`FUSE_SUPER_MAGIC` in `linux/magic.h`).
 const FUSE: u64 = 0x6573_5546;
 
-/// How often the guard looks whether the kernel has noticed the end of the process, and how long
-/// it waits between two looks.
+/// How many times the guard checks whether the kernel has noticed the end of the process, and the
+/// interval of these checks.
 const LOOKS: (u32, Duration) = (100, Duration::from_millis(50));
 
 #[derive(Debug)]
@@ -59,7 +59,8 @@ impl Guard {
     }
 }
 
-/// Waits until the process that serves the mount has ended, and removes what it left.
+/// Waits until the process that serves the mount has ended, and unmounts the directory if that
+/// process did not.
 pub(crate) fn watch(dir: &Path) {
     let mut said = Vec::new();
     let _ = io::stdin().read_to_end(&mut said);
@@ -82,7 +83,7 @@ pub(crate) fn remove_dead(dir: &Path) -> bool {
 
 /// Unmounts a directory, even if programs still use it.
 fn detach(dir: &Path) {
-    // Only root may use the first program. The others needed the second one for the mount too.
+    // Only root may use `umount`. Other users have `fusermount3`, since mounting needed it too.
     for (program, options) in [("umount", ["-l", "--"].as_slice()), ("fusermount3", &["-u", "-z", "--"])] {
         let ended = Command::new(program).args(options).arg(dir).stderr(Stdio::null()).status();
         if ended.is_ok_and(|status| status.success()) {

@@ -1,4 +1,4 @@
-//! The numbers by which the kernel names files.
+//! The inode numbers of the files in the mount.
 //!
 //! A file that takes the place of another one gets a number of its own. So a program that still
 //! reads the former file never sees bytes of the new one. Numbers come from the path and the
@@ -17,7 +17,7 @@ const TOP: u64 = 1;
 pub(crate) enum Identity {
     /// A directory stays the same when its content arrives.
     Directory,
-    /// A file in the folder, by its number there.
+    /// A file in the folder, by its inode number on that disk.
     Here(u64),
     /// A version whose content is on other devices.
     Absent(String),
@@ -28,7 +28,7 @@ struct Inode {
     /// `None` once something else is at its path.
     path: Option<PathBuf>,
     identity: Identity,
-    /// How often the kernel got this number and has not forgotten it.
+    /// The kernel's reference count: its lookups of this inode, minus those that it has released.
     lookups: u64,
 }
 
@@ -44,7 +44,7 @@ impl Inodes {
         Self { known: BTreeMap::from([(TOP, top)]), by_path: BTreeMap::from([(PathBuf::new(), TOP)]) }
     }
 
-    /// Returns the number of a file for the kernel, which forgets it later.
+    /// Returns the inode number of a file, and counts one reference by the kernel.
     pub(crate) fn look_up(&mut self, path: &Path, identity: Identity) -> u64 {
         let number = self.number(path, &identity);
         if self.by_path.get(path) != Some(&number) {
@@ -73,7 +73,7 @@ impl Inodes {
         number
     }
 
-    /// Forgets as many lookups of a number.
+    /// Releases `lookups` references to an inode.
     pub(crate) fn forget(&mut self, number: u64, lookups: u64) {
         let Some(inode) = self.known.get_mut(&number).filter(|_| number != TOP) else { return };
         inode.lookups = inode.lookups.saturating_sub(lookups);

@@ -9,10 +9,10 @@
 //! | `filesystem` | answers the kernel |
 //! | `mounted` | finds files: in the folder, or in the lists of the node |
 //! | `folder` | reads and changes the files in the folder |
-//! | `inodes` | has the numbers by which the kernel names files |
+//! | `inodes` | assigns inode numbers |
 //! | `space` | asks the node |
 //! | `content` | reads a file whose content is on other devices |
-//! | `cache` | keeps the parts that were read |
+//! | `cache` | keeps the chunks that were read |
 
 mod cache;
 mod content;
@@ -56,7 +56,7 @@ const DEVICE: &str = "/dev/fuse";
 /// How long programs may finish what they do in the mount. After that, they get errors.
 const END_LIMIT: Duration = Duration::from_secs(2);
 
-/// The wait between two connections to the node, if it ends them.
+/// The delay before connecting again, after the node has closed the connection.
 const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Mounts a space, and serves it until it is unmounted.
@@ -104,15 +104,15 @@ pub(crate) async fn run(client: &Client, mount: Mount) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Mounts the space, and answers the kernel on a thread of its own. The receiver gets the end of
-/// the mount.
+/// Mounts the space, and answers the kernel on a thread of its own. The returned receiver is
+/// notified when the mount ends.
 fn serve(
     client: &Client,
     top: &Absent,
     dir: &Path,
     cache: u64,
 ) -> io::Result<(SessionUnmounter, oneshot::Receiver<()>)> {
-    // The kernel has applied the mask of each program already.
+    // Clears our umask, since the kernel has already applied the umask of the calling program.
     let umask = rustix::process::umask(Mode::empty()).as_raw_mode();
     let folder = top.folder.as_ref().map(|folder| Folder::open(Path::new(folder), umask)).transpose()?;
     let space = Space::new(client.line(), top.space.clone(), Cache::new(client.home.path(), cache)?);
@@ -139,16 +139,17 @@ fn serve(
 /// Waits until the node has ended.
 async fn until_gone(home: &Home) {
     while let Ok(mut stream) = UnixStream::connect(home.socket()).await {
-        // The node sends nothing without a request. It may close the connection for a new one.
+        // The node sends nothing without a request. It may close this connection to make room for
+        // another client.
         let _ = stream.read_u8().await;
         sleep(RECONNECT_INTERVAL).await;
     }
 }
 
-/// Returns the absolute path of an empty directory that is apart from all folders and from the
+/// Returns the absolute path of an empty directory that overlaps neither a shared folder nor the
 /// state directory.
 async fn empty(client: &Client, dir: &Path) -> Result<String, Problem> {
-    // Left by a process that was killed together with its guard.
+    // A mount remains if its process was killed together with its guard.
     guard::remove_dead(dir);
     let real = place::to_share(&client.home, dir)?;
     let unusable = |why: &str| {

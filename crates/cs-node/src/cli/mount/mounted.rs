@@ -1,5 +1,4 @@
-//! Finds the files of the mount: those of the folder, and between them those whose content is on
-//! other devices.
+//! Finds the files of the mount: those of the folder, and those whose content is on other devices.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -47,7 +46,7 @@ pub(crate) struct Mounted {
     /// `None` if this device has the space without a folder. Then nothing can be changed.
     folder: Option<Folder>,
     pub(crate) inodes: Mutex<Inodes>,
-    /// What is open, by its handle, with the number of the file.
+    /// The open files and directories by handle, each with its inode number.
     open: Mutex<BTreeMap<u64, (u64, Arc<Open>)>>,
     /// The permission bits that files do not get.
     umask: u32,
@@ -60,12 +59,12 @@ impl Mounted {
         Self { space, folder, inodes, open, umask, mounted_at: SystemTime::now() }
     }
 
-    /// Returns the path of a number.
+    /// Returns the path of an inode.
     pub(crate) fn path(&self, number: INodeNo) -> Result<PathBuf> {
         lock(&self.inodes).path(number.0).map(Path::to_owned).ok_or(Errno::ESTALE)
     }
 
-    /// Returns the path of a name in a directory. The node's own directory has none.
+    /// Returns the path of a name in a directory. Fails for `.cosync`, which the mount hides.
     pub(crate) fn below(&self, parent: INodeNo, name: &OsStr) -> Result<PathBuf> {
         if name == RESERVED {
             return Err(Errno::ENOENT);
@@ -97,7 +96,7 @@ impl Mounted {
         Err(Errno::ENOENT)
     }
 
-    /// Returns the attributes of what was found, without its number.
+    /// Returns the attributes of a file or directory, without its inode number.
     fn attributes(&self, found: &Found) -> Result<FileAttr> {
         match found {
             Found::Here(stat) => {
@@ -135,7 +134,8 @@ impl Mounted {
         }
     }
 
-    /// Returns the attributes of a path for the kernel, which then knows its number.
+    /// Returns the attributes of a path with its inode number, and counts one reference by the
+    /// kernel.
     pub(crate) async fn entry(&self, path: &Path) -> Result<FileAttr> {
         let found = self.find(path).await?;
         let attr = self.attributes(&found)?;
@@ -143,8 +143,8 @@ impl Mounted {
         Ok(FileAttr { ino: INodeNo(number), ..attr })
     }
 
-    /// Returns the present attributes of a file. If another one is at its path now, they come from
-    /// a program that has it open.
+    /// Returns the present attributes of a file. If the file was replaced or removed, they come
+    /// from an open handle.
     pub(crate) async fn attributes_of(&self, number: INodeNo) -> Result<FileAttr> {
         let path = lock(&self.inodes).path(number.0).map(Path::to_owned);
         let found = match path {
@@ -188,7 +188,7 @@ impl Mounted {
         }
     }
 
-    /// The same for a file that the kernel knows by its number, which stays.
+    /// The same as [`Self::bring`] for an inode. The file keeps its inode number.
     pub(crate) async fn bring_number(&self, number: INodeNo) -> Result<PathBuf> {
         let path = self.path(number)?;
         self.bring(&path).await?;

@@ -1,4 +1,5 @@
-//! Asks the node for what the folder does not have. Every wait ends.
+//! Asks the node for entries and content that the folder does not have. Each request has a time
+//! limit.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,25 +16,25 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::cli::client::Line;
 use crate::cli::mount::cache::Cache;
 
-/// How long the list of a directory is used.
+/// How long the list of a directory is cached.
 pub(crate) const LIST_AGE: Duration = Duration::from_secs(1);
 
 /// The longest wait for an answer of the node, and for progress of a file that is being fetched.
 /// The node itself gives up a chunk after 30 s.
 const ANSWER_LIMIT: Duration = Duration::from_secs(35);
 
-/// While no connected device has a content, it is asked for again for this long. After that, other
-/// reads fail at once for the same time. Otherwise `grep -r` would wait for each file.
+/// How long a read retries while no connected device has the content. After it has failed, other
+/// reads do not retry for the same duration. Otherwise `grep -r` would wait for each file.
 const REACH_LIMIT: Duration = Duration::from_secs(10);
 
 /// The time between two attempts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(300);
 
-/// The most parts that are fetched before a program asks for them. A jump to another place waits
+/// The most chunks that are fetched before a program asks for them. A read at another offset waits
 /// for these.
 const AHEAD: usize = 16;
 
-/// The bytes of a part, or the error of the attempt to get it.
+/// The bytes of a chunk, or the error of the attempt to get it.
 type Fetched = Result<Arc<Vec<u8>>, Errno>;
 
 /// For each directory, the entries that the folder lacks, and when the node reported them.
@@ -46,7 +47,7 @@ pub(crate) struct Space {
     id: Option<String>,
     lists: Mutex<Lists>,
     cache: Mutex<Cache>,
-    /// The parts that are being fetched. Programs that need the same one wait for it together.
+    /// The chunks that are being fetched. Programs that need the same one wait for it together.
     coming: Mutex<BTreeMap<ChunkId, Arc<OnceCell<Fetched>>>>,
     pub(crate) ahead: Semaphore,
     /// When the last read failed because no device has the content.
@@ -66,10 +67,10 @@ impl Space {
         }
     }
 
-    /// Returns the entries of a directory that the folder does not have. The list is at most this
+    /// Returns the entries of a directory that the folder does not have. The list is at most `age`
     /// old.
     pub(crate) async fn list(&self, dir: &Path, age: Duration) -> Result<Arc<Vec<AbsentEntry>>, Errno> {
-        // The node knows no name that is not UTF-8, except those in the folder.
+        // Paths in the API are UTF-8, so such a directory shows only the entries in the folder.
         let Some(path) = dir.to_str().map(str::to_owned) else { return Ok(Arc::default()) };
         let known = lock(&self.lists).get(dir).filter(|(at, _)| at.elapsed() < age).cloned();
         if let Some((_, list)) = known {
@@ -152,12 +153,12 @@ impl Space {
         }
     }
 
-    /// Whether a part need not be fetched any more.
+    /// Returns whether a chunk need not be fetched any more.
     pub(crate) fn has(&self, id: &ChunkId) -> bool {
         lock(&self.cache).has(id) || lock(&self.coming).contains_key(id)
     }
 
-    /// Returns a part of a file: from the cache, or from wherever the node finds it.
+    /// Returns a chunk of a file: from the cache, or from wherever the node finds it.
     pub(crate) async fn part(&self, version: &str, chunk: ChunkRef) -> Fetched {
         if let Some(bytes) = lock(&self.cache).read(&chunk.id) {
             return Ok(Arc::new(bytes));
@@ -215,12 +216,12 @@ fn errno(problem: &Problem) -> Errno {
     }
 }
 
-/// Returns a path as the node takes it.
+/// Converts a path to UTF-8 for a request.
 fn text(path: &Path) -> Result<String, Errno> {
     path.to_str().map(str::to_owned).ok_or(Errno::ENOENT)
 }
 
-/// Locks a value. Each change of it is complete, even if a thread panicked.
+/// Locks a mutex and ignores poisoning. A panic leaves none of these values half changed.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

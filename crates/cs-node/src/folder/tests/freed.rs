@@ -40,7 +40,8 @@ fn a_freed_file_makes_room_and_can_come_back() {
     assert_eq!(peer.vfs.get(&path("x")), Some(b"text".to_vec()));
 }
 
-/// If it were a deletion, others would delete their copies, which are the last ones.
+/// If freeing counted as a deletion, other devices would delete their copies, which are the last
+/// ones.
 #[test]
 fn no_crash_makes_a_deletion_of_what_was_freed() {
     let deletes = |seed: u64, finishes_after_flush: Option<bool>| {

@@ -147,8 +147,8 @@ fn a_kept_file_that_was_placed_just_before_a_crash_and_removed_after_it_stays_re
     }
 }
 
-/// A regression: the directory stood for the removed file, whose content all devices then searched
-/// in vain.
+/// A regression: a directory took over the version of the removed file. All devices then searched
+/// for content that no device had.
 #[test]
 fn no_directory_takes_the_place_of_a_removed_file_before_the_removal_is_told() {
     let mut a = Peer::new(0);
