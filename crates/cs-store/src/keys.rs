@@ -9,7 +9,7 @@
 //! t space document id                     -> tip              heads, and missing IDs
 //! n space number                          -> space id         the `space` of the other keys
 //! l key                                   -> value            local facts
-//! m                                       -> position         the end of the indexed part of the log
+//! m                                       -> position         how far the log is indexed
 //! ```
 //! Integers are big-endian, so they sort by value. Each component of a path is a byte 1 and its
 //! tag, and a byte 0 ends the path. So a path is directly before everything under it, and a prefix

@@ -124,8 +124,7 @@ pub enum Request {
         /// The space, by its name or ID.
         space: Option<String>,
     },
-    /// Returns how the folder of a space compares with the files of the space, after a join with
-    /// [`Ours::Ask`].
+    /// Returns how a folder compares with its space, after a join with [`Ours::Ask`].
     Comparison {
         /// The space, by its name or ID.
         space: Option<String>,
@@ -588,8 +587,7 @@ pub enum Request {
     HealthOfAll,
     /// Returns the node's network: its NAT, mapped port, relays, and the paths of its sessions.
     Net,
-    /// Searches the whole folder for changes. A running node answers when it has recorded the
-    /// changes.
+    /// Scans the whole folder. A running node answers when it has recorded the changes.
     Scan {
         /// The space, by its name or ID.
         space: Option<String>,
