@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use cs_node::api::{Access, Ours, ProblemCode, Request, SpaceState};
 use cs_tests::sim::World;
+use serde_json::{Value, json};
 
 use crate::keeping::{content, until_kept, used, world_with};
 use crate::stories::{conflicts, file, invite, join, put, world_of};
@@ -92,6 +93,7 @@ fn a_request_about_another_path_gets_its_operations_first() {
     world.kill(0);
     assert_eq!(world.ask(1, want(&["a"])).unwrap().unwrap_err().code, ProblemCode::Unreachable);
     world.start_after(0, SECOND);
+    world.run_for(WHILE).unwrap();
     world.ask(1, want(&[])).unwrap().unwrap();
     assert_at_rest(&mut world);
     assert_eq!((world.spaces(1)[0].files, world.spaces(1)[0].files_elsewhere), (4, 2));
@@ -153,4 +155,15 @@ fn keepers_keep_what_the_only_running_device_does_not_know() {
     (2..4).for_each(|node| world.wake(node));
     world.run_for(3 * 3600 * SECOND).unwrap();
     assert!(used(&world, 2) > 1_000_000);
+}
+
+#[test]
+fn a_file_with_the_name_of_an_unknown_document_merges_with_it() {
+    let mut world = world_with_phone(9);
+    let (path, value) = ("settings.json".to_owned(), json!({ "a": 1 }));
+    world.ask(0, Request::Put { space: None, path: path.clone(), value }).unwrap().unwrap();
+    put(&mut world, 1, &path, br#"{"b": 2}"#);
+    assert_at_rest(&mut world);
+    let value: Value = serde_json::from_slice(&file(&world, 0, &path).unwrap()).unwrap();
+    assert_eq!(value, json!({ "a": 1, "b": 2 }));
 }

@@ -136,7 +136,7 @@ fn every_page_fits_a_phone_asks_no_other_host_and_shows_names_as_text() {
         ("//nav//a[.='Network']", "Network", "Addresses of this device"),
         ("//nav//a[.='Devices']", "Devices", "Invite a keeper"),
         // The answer is above the same page.
-        ("//button[.='Invite']", "Devices", "scan this"),
+        ("//button[.='Invite']", "Devices", "works once"),
     ];
     for (link, heading, text) in pages {
         go(&mut page, link, heading);

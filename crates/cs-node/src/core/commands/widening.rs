@@ -57,7 +57,7 @@ impl Node {
         if !self.widen_for(&one.request) {
             return self.command(one.id, one.request);
         }
-        if self.cx.now < one.until {
+        if self.cx.now < one.until && !self.peers.is_empty() {
             return self.deferred.push(one);
         }
         let problem = Problem::new(

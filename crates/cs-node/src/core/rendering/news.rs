@@ -46,7 +46,8 @@ impl Space {
                 let rest = paths.into_iter().filter(|(path, versions)| !self.find_shown(cx, path, versions));
                 Some(FolderEvent::Holds { paths: rest.collect() })
             }
-            FolderEvent::Changed { changes } => {
+            FolderEvent::Changed { mut changes } => {
+                self.hold_unknown(cx, &mut changes);
                 Some(FolderEvent::Changed { changes: self.take_document_changes(cx, changes) })
             }
             other => Some(other),

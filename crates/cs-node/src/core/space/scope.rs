@@ -14,7 +14,7 @@ use cs_store::Operation;
 use crate::core::context::Context;
 use crate::core::parts::interest::Interest;
 use crate::core::space::{Link, Space};
-use crate::folder::{IGNORE_FILE, RESERVED, RelPath};
+use crate::folder::{Content, IGNORE_FILE, LocalChange, RESERVED, RelPath};
 use crate::wire::{ABILITY_INTEREST, Set};
 
 /// The key prefixes of the two fields of [`Scope`]. The space's ID follows.
@@ -76,10 +76,23 @@ impl Space {
         self.keys.blind(path).and_then(Result::ok).unwrap_or_default()
     }
 
-    /// Whether this device gets the versions of a path.
+    /// Whether this device has the versions of a path.
     pub(crate) fn is_in_scope(&self, path: &RelPath) -> bool {
-        let wanted = &self.scope.wanted;
-        wanted.is_whole() || wanted.holds(&self.prefix_of(path)) || wanted.is_below(&self.prefix_of(path))
+        let known = &self.scope.known;
+        known.is_whole() || known.holds(&self.prefix_of(path)) || known.is_below(&self.prefix_of(path))
+    }
+
+    /// Takes the edits of unknown paths out of a list, and asks for their versions. Until these are
+    /// here, the device cannot know whether a path is a document, or who may read it.
+    pub(crate) fn hold_unknown(&mut self, cx: &mut Context, changes: &mut Vec<LocalChange>) {
+        if self.scope.known.is_whole() || self.files.joining.ours.is_some() {
+            return;
+        }
+        let is_unknown = |it: &mut LocalChange| it.content != Content::Deleted && !self.is_in_scope(&it.path);
+        let paths: Vec<RelPath> = changes.extract_if(.., is_unknown).map(|change| change.path).collect();
+        self.widen(cx, paths.iter().map(|path| self.prefix_of(path)).collect::<Vec<_>>());
+        let why = "it is outside of the part that this device joined, and waits for another device";
+        paths.into_iter().for_each(|path| self.leave_edit(cx, path, why.to_owned()));
     }
 
     /// Adds prefixes to the interest, and informs the peers.
@@ -146,6 +159,7 @@ impl Space {
         if self.links.get(peer).is_some_and(|link| self.scope.is_within(link)) {
             if self.scope.is_growing() {
                 self.scope.known = self.scope.wanted.clone();
+                self.write_again(cx);
                 self.keep_scope(cx);
             }
         } else if self.files.joining.ours.is_some()
