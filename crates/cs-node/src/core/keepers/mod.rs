@@ -274,6 +274,8 @@ impl Space {
             return;
         }
         if is_new {
+            // A sample may have failed only because this keeper was away.
+            self.keepers.storing.unsound.clear();
             let are_all_here = self.keepers.offers.len() >= self.all_keepers().len();
             self.keepers.storing.rest(if are_all_here { cx.now } else { cx.now + OTHERS_LIMIT });
             self.keepers.confirmed.doubt_soon(cx.now);

@@ -70,8 +70,10 @@ struct Sought {
     checked_by: Option<Arc<SegmentInfo>>,
     /// Whether a read has given wrong bytes.
     is_suspect: bool,
-    /// The segment that is being checked, if the chunk is read only for that.
+    /// The segment that is being checked, if the chunk is its sample.
     sample_of: Option<Segment>,
+    /// Whether the folder waits for the chunk.
+    is_fetched: bool,
 }
 
 /// One piece of a chunk. It is read directly from one source, or computed from several: the same
@@ -103,11 +105,11 @@ impl Part {
 }
 
 impl Reading {
-    /// Ends the reading of a chunk. Returns its segment if it was a sample.
-    fn forget(&mut self, chunk: &ChunkId) -> Option<Segment> {
-        let sought = self.chunks.remove(chunk)?;
+    /// Ends the reading of a chunk, and returns its state.
+    fn forget(&mut self, chunk: &ChunkId) -> Sought {
+        let sought = self.chunks.remove(chunk).unwrap_or_default();
         sought.secrets.keys().for_each(|name| _ = self.names.remove(name));
-        sought.sample_of
+        sought
     }
 
     /// Chooses the segment that a chunk is read from: the one with the most shards to spare.
@@ -153,8 +155,8 @@ impl Space {
             let secrets = secrets.into_iter().map(|secret| (secret.name(chunk), secret)).collect();
             let reading = &mut self.keepers.reading;
             // A chunk that is asked for again was given up before.
-            reading.forget(chunk);
-            let sought = Sought { secrets, ..Sought::default() };
+            let sample_of = reading.forget(chunk).sample_of;
+            let sought = Sought { secrets, sample_of, is_fetched: true, ..Sought::default() };
             reading.names.extend(sought.secrets.keys().map(|name| (*name, *chunk)));
             wanted.extend(sought.secrets.keys().map(|name| (*name, *chunk)));
             reading.chunks.insert(*chunk, sought);
@@ -175,8 +177,11 @@ impl Space {
 
     /// Reads a chunk from one segment, only to check that segment.
     pub(crate) fn read_sample(&mut self, cx: &mut Context, segment: Segment, pair: (OpId, ChunkId)) {
+        let is_fetched = self.keepers.reading.chunks.get(&pair.1).is_some_and(|sought| sought.is_fetched);
         self.read_from_keepers(cx, &[pair]);
-        self.keepers.reading.chunks.entry(pair.1).and_modify(|sought| sought.sample_of = Some(segment));
+        if let Some(sought) = self.keepers.reading.chunks.get_mut(&pair.1) {
+            (sought.sample_of, sought.is_fetched) = (Some(segment), is_fetched);
+        }
     }
 
     /// Takes a keeper's answer about which chunks it has.
@@ -406,9 +411,12 @@ impl Space {
         if data.is_none() {
             self.files.fetch.holders.drop_sources(&chunk);
         }
-        match self.keepers.reading.forget(&chunk) {
-            Some(segment) => self.sampled(cx, segment, data.is_some()),
-            None => self.on_chunk(cx, *KEEPERS, chunk, data),
+        let Sought { sample_of, is_fetched, .. } = self.keepers.reading.forget(&chunk);
+        if let Some(segment) = sample_of {
+            self.sampled(cx, segment, data.is_some());
+        }
+        if is_fetched {
+            self.on_chunk(cx, *KEEPERS, chunk, data);
         }
     }
 

@@ -48,7 +48,7 @@ pub(crate) struct Storing {
     rests_until: Duration,
     batch: Option<Batch>,
     /// Segments of which a sample could not be read back.
-    unsound: BTreeSet<Segment>,
+    pub(crate) unsound: BTreeSet<Segment>,
     /// Set while this device searches the keepers for all files, to find the segments in use.
     pub(crate) sweep: Option<Sweep>,
 }
