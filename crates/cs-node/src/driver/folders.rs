@@ -223,7 +223,7 @@ fn serve(
     loop {
         loop {
             match told.try_recv() {
-                Ok(Told::Close) | Err(TryRecvError::Disconnected) => return,
+                Ok(Told::Close) | Err(TryRecvError::Disconnected) => return agent.close(),
                 Ok(told) => take(told, &mut agent, &mut lookout, &mut reporter),
                 Err(TryRecvError::Empty) => break,
             }
@@ -252,7 +252,7 @@ fn serve(
         lookout.is_idle();
         let rest = agent.rests_until().map(|at| Duration::from_millis(at.saturating_sub(unix_ms())));
         match told.recv_timeout(rest.map_or(lookout.wait(), |rest| rest.min(lookout.wait()))) {
-            Ok(Told::Close) | Err(RecvTimeoutError::Disconnected) => return,
+            Ok(Told::Close) | Err(RecvTimeoutError::Disconnected) => return agent.close(),
             Ok(told) => take(told, &mut agent, &mut lookout, &mut reporter),
             Err(RecvTimeoutError::Timeout) => agent.look_again(unix_ms()),
         }

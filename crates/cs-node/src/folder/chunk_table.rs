@@ -17,9 +17,10 @@ type Range = (u64, u32);
 const BY_CHUNK: TableDefinition<'_, &[u8], Range> = TableDefinition::new("chunks");
 const NEW: TableDefinition<'_, (SourceId, ChunkId), Range> = TableDefinition::new("new chunks");
 
-/// The new rows move when their number reaches a quarter of the rows in [`BY_CHUNK`]. These two
-/// constants bound that threshold.
-const LEAST_NEW: u64 = 4_096;
+/// In a table of fewer rows, new ones move with each commit.
+const SMALL: u64 = 4_096;
+
+/// In a larger one, they move when they are a quarter of the others, or this many.
 const MOST_NEW: u64 = 131_072;
 
 /// A copy of the table [`NEW`] in memory, ordered by chunk.
@@ -54,13 +55,23 @@ impl ChunkTable {
 
     /// Moves the new rows if there are enough of them. Call this before a commit.
     pub(crate) fn settle(&mut self, transaction: &WriteTransaction) -> Result<(), Error> {
-        let mut table = transaction.open_table(BY_CHUNK)?;
-        if self.0.len() as u64 >= (table.len()? / 4).clamp(LEAST_NEW, MOST_NEW) {
-            for ((id, source), range) in std::mem::take(&mut self.0) {
-                table.insert(located(&id, source).as_slice(), range)?;
-            }
-            transaction.delete_table(NEW)?;
+        let others = transaction.open_table(BY_CHUNK)?.len()?;
+        if others < SMALL || self.0.len() as u64 >= (others / 4).min(MOST_NEW) {
+            self.move_new(transaction)?;
         }
+        Ok(())
+    }
+
+    /// Moves all new rows to the first table, which is the only one that the first version reads.
+    pub(crate) fn move_new(&mut self, transaction: &WriteTransaction) -> Result<(), Error> {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+        let mut table = transaction.open_table(BY_CHUNK)?;
+        for ((id, source), range) in std::mem::take(&mut self.0) {
+            table.insert(located(&id, source).as_slice(), range)?;
+        }
+        transaction.delete_table(NEW)?;
         Ok(())
     }
 
@@ -108,7 +119,7 @@ mod tests {
     fn chunks_are_found_after_a_restart_whether_or_not_their_rows_have_moved() {
         let chunk = |n: u64| ChunkRef { id: *blake3::hash(&n.to_le_bytes()).as_bytes(), len: 10 };
         let (file, lists) =
-            (MemIndexFile::new(), [LEAST_NEW, 5].map(|len| (0..len).map(chunk).collect::<Vec<_>>()));
+            (MemIndexFile::new(), [SMALL, 5].map(|len| (0..len).map(chunk).collect::<Vec<_>>()));
         let open = || Index::with_backend(file.clone()).unwrap();
         let sources =
             || open().locate(&chunk(3).id).unwrap().iter().map(|it| (it.0, it.2)).collect::<Vec<_>>();
@@ -117,6 +128,8 @@ mod tests {
             index.add_source(&Place::Kept, list, &[]).unwrap();
             index.commit().unwrap();
         }
+        assert_eq!(sources(), [(1, 30), (2, 30)]);
+        open().close().unwrap();
         assert_eq!(sources(), [(1, 30), (2, 30)]);
     }
 }

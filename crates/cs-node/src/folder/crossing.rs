@@ -43,8 +43,9 @@ fn clone(from: Name<'_>, to: Name<'_>, like: &fs::Stat) -> Result<()> {
         if fs::fstat(new)?.st_size != like.st_size {
             return Err(Errno::NOENT);
         }
-        inherit(new, &old);
-        fs::fchmod(new, Mode::from_raw_mode(like.st_mode & 0o777))?;
+        // Another group gets no more rights than everybody.
+        let kept = if inherit(new, &old) { 0o777 } else { 0o707 | (like.st_mode & 0o007) << 3 };
+        fs::fchmod(new, Mode::from_raw_mode(like.st_mode & kept))?;
         let time = Timespec { tv_sec: like.st_mtime as _, tv_nsec: like.st_mtime_nsec as _ };
         fs::futimens(new, &Timestamps { last_access: time, last_modification: time })?;
         system::sync(new.as_fd())

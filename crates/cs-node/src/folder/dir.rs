@@ -280,7 +280,7 @@ impl Vfs for DirVfs {
     fn is_moved_file(&self, path: &RelPath, before: &Stat, after: &Stat) -> bool {
         let is_in_subvolume =
             || Some(stat_of(fs::fstat(self.parent(path).ok()?.0).ok()?, self.root().ok()?.disk).foreign);
-        let clone = Stat { inode: after.inode, mode: before.mode & 0o777, ..*before };
+        let clone = Stat { inode: after.inode, mode: after.mode, ..*before };
         before.same_file(after) || clone.same_file(after) && is_in_subvolume() == Some(true)
     }
 

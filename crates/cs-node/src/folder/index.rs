@@ -142,6 +142,15 @@ impl Index {
         transaction.commit().map_err(fault)
     }
 
+    /// Drops what was not committed, and leaves the file as the first released version reads it.
+    pub(crate) fn close(mut self) -> Result<(), IndexError> {
+        self.open = None;
+        let transaction = self.transaction()?;
+        ChunkTable::load(transaction).and_then(|mut chunks| chunks.move_new(transaction)).map_err(fault)?;
+        self.chunks = ChunkTable::default();
+        self.commit()
+    }
+
     pub(crate) fn meta(&mut self, name: &str) -> Result<Option<Vec<u8>>, IndexError> {
         let table = self.transaction()?.open_table(META).map_err(fault)?;
         Ok(table.get(name).map_err(fault)?.map(|value| value.value().to_vec()))

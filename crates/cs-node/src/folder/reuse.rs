@@ -19,9 +19,9 @@ impl<F: Vfs> Folder<F> {
         let size: u64 = list.iter().map(|chunk| u64::from(chunk.len)).sum();
         let mut length = self.vfs.stat(tmp).map_or(0, |stat| stat.size);
         let mut begun = (length > 0).then_some(tmp);
-        if begun.is_none() && size >= CLONE_FROM && self.vfs.share_blocks(path, tmp).is_ok() {
-            // Hashes the original instead of the clone, since the original may be in the page
-            // cache. If a user edits the original meanwhile, the new file does not replace it.
+        let original = (begun.is_none() && size >= CLONE_FROM).then(|| self.vfs.stat(path));
+        if original.is_some() && self.vfs.share_blocks(path, tmp).is_ok() {
+            // The original is checked in place of the clone, since the system may have it in memory.
             (begun, length) = (Some(path), u64::MAX);
         }
         if length > size && self.vfs.open_or_create(tmp).and_then(|file| file.set_len(size)).is_err() {
@@ -36,6 +36,10 @@ impl<F: Vfs> Folder<F> {
                 lacking.entry(chunk.id).or_insert_with(|| (chunk.len, Vec::new())).1.push(at);
             }
             at += u64::from(chunk.len);
+        }
+        if begun == Some(path) && original != Some(self.vfs.stat(path)) {
+            // A user has edited the original meanwhile. The second pass checks the clone.
+            return self.lacking(path, tmp, list);
         }
         lacking
     }

@@ -459,6 +459,11 @@ impl<F: Vfs> Agent<F> {
         self.is_released = true;
     }
 
+    /// Closes the folder. Dropping it loses nothing either.
+    pub(crate) fn close(self) {
+        let _ = self.folder.index.close();
+    }
+
     /// Returns when a file that changes all the time may be read again, in Unix milliseconds.
     pub(crate) fn rests_until(&self) -> Option<u64> {
         self.folder.rests_until()
