@@ -126,3 +126,13 @@ fn documents_are_refused_since_their_values_are_in_the_history() {
     assert!(file(&world, 0, "a/first").is_some());
     assert_eq!(world.ask(0, purge("b")).unwrap().unwrap_err().code, ProblemCode::NotFound);
 }
+
+#[test]
+fn a_purge_names_the_former_path_of_a_renamed_file() {
+    let (mut world, _) = world_of(5, &[]);
+    ["before", "after"].into_iter().for_each(|name| put(&mut world, 0, name, b"secret"));
+    world.run_for(5 * SECOND).unwrap();
+    world.ask(0, Request::Delete { space: None, paths: vec!["before".into()] }).unwrap().unwrap();
+    assert_eq!(purges(world.ask(0, purge("after")).unwrap())[0].also_at, ["before"]);
+    assert!(purges(world.ask(0, purge("before")).unwrap())[0].also_at.is_empty());
+}

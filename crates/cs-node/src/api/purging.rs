@@ -12,6 +12,10 @@ pub struct Purge {
     pub unix_ms: u64,
     /// The members of the space, with what is known of each.
     pub members: Vec<PurgeMember>,
+    /// Up to 20 other paths that have or had the same content, such as the name before a rename.
+    /// They are not purged. Only the answer to the order itself lists them.
+    #[serde(default)]
+    pub also_at: Vec<String>,
 }
 
 /// A device or keeper that must remove a path.

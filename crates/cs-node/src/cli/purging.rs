@@ -28,8 +28,14 @@ pub(crate) async fn run(
     }
     let mut reply = client.ask(Request::Purge { space: space.clone(), path: path.clone() }).await?;
     let (begun, mut live) = (Instant::now(), Live::new(client.out));
+    let mut also_at = None;
     while let Reply::Purges { purges } = &mut reply {
+        // The path may have been purged before, so that its order is not the newest.
+        purges.sort_by_key(|purge| purge.path != path);
         purges.truncate(1);
+        for purge in &mut *purges {
+            purge.also_at = also_at.get_or_insert(purge.also_at.clone()).clone();
+        }
         let open = purges.iter().flat_map(|purge| &purge.members);
         let open = open.filter(|member| member.connected && member.state == "waiting").count();
         if open == 0 || begun.elapsed() > WAIT {
@@ -97,6 +103,10 @@ fn purge(purge: &Purge) -> String {
         vec![format!("  {}", called(member.name.as_deref(), &member.node)), kind.to_owned(), what.to_owned()]
     };
     text.push_str(&table(&purge.members.iter().map(row).collect::<Vec<_>>()));
+    if !purge.also_at.is_empty() {
+        text.push_str("The same content is or was also at these paths. It stays until you purge them too:\n");
+        purge.also_at.iter().for_each(|path| text.push_str(&format!("  {}\n", safe(path))));
+    }
     text
 }
 

@@ -24,7 +24,11 @@ impl Node {
             return Err(not_found(what, "`cosync log` lists what was changed."));
         }
         space.order_purge(&mut self.cx, &path)?;
-        self.purges(named)
+        let mut purges = space.list_purges(&self.cx);
+        if let Some(purge) = purges.iter_mut().find(|purge| purge.path == show(&path)) {
+            purge.also_at = space.other_places(&self.cx, &path).iter().take(20).map(show).collect();
+        }
+        Ok(Reply::Purges { purges })
     }
 
     pub(crate) fn purges(&self, named: Option<&str>) -> Answer {

@@ -14,13 +14,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_identity::{BlindPath, NodeId, OpId, Rights, Signed};
+use cs_store::Operation;
 use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
 
 use crate::api;
 use crate::core::context::Context;
 use crate::core::space::report::show;
-use crate::core::space::{Fault, FolderState, Space};
+use crate::core::space::{Body, Fault, FolderState, Space};
 use crate::folder::{Content, FolderCommand, RelPath};
 use crate::wire::{ABILITY_PURGING, MAX_NOTES, Message, PurgeNote, PurgeSays};
 
@@ -99,6 +100,20 @@ impl Space {
         self.clear_keepers(cx, order, chunks);
         self.look_at_orders(cx);
         Ok(())
+    }
+
+    /// Returns the other paths at which a content of this path is or was, and is not purged. Reads
+    /// all operations.
+    pub(crate) fn other_places(&self, cx: &Context, path: &RelPath) -> BTreeSet<RelPath> {
+        let file = |operation: Signed<Operation>| match self.open_body(&operation)? {
+            Body::File(file) if file.content.size() > 0 => Some((file.content.refs().to_vec(), file.path)),
+            _ => None,
+        };
+        let own = cx.store.operations_under(&self.id, &self.prefix_of(path));
+        let purged: BTreeMap<_, _> = own.into_iter().filter_map(file).collect();
+        let all = cx.store.locations(&self.id).into_iter().filter_map(|at| cx.store.operation_at(&at));
+        let others = all.filter(|it| !self.purging.covers(&it.path, it.clock)).filter_map(file);
+        others.filter(|(chunks, _)| purged.contains_key(chunks)).map(|(_, path)| path).collect()
     }
 
     fn sign_note(&mut self, cx: &mut Context, says: PurgeSays) -> OpId {
@@ -282,6 +297,7 @@ impl Space {
                 path: self.path_of(&order.path).map_or_else(String::new, |path| show(&path)),
                 unix_ms: order.until >> 16,
                 members: members.map(member).collect(),
+                also_at: Vec::new(),
             }
         };
         let mut orders: Vec<Order> = self.purging.orders().collect();
