@@ -1,10 +1,10 @@
 //! The store as the core uses it. It repairs a damaged index, and remembers the first read that
 //! failed.
 //!
-//! The core must never take unreadable data for absent: it would write over it, or delete files. So
-//! a read that fails returns `None` and sets [`Archive::broken`], and the node then stops. Writes
-//! are only staged here. [`Archive::commit`] makes them durable, before any output that depends on
-//! them.
+//! The core must never treat unreadable data as absent: it would overwrite the data, or delete
+//! files. So a read that fails returns `None` and sets [`Archive::broken`], and the node then
+//! stops. Writes are only staged here. [`Archive::commit`] makes them durable, before any output
+//! that depends on them.
 //!
 //! [`AnyStore`] hides the type of the disk, so that nothing else in the core depends on it.
 
@@ -155,13 +155,13 @@ impl Archive {
         self.broken.get()
     }
 
-    /// Returns whether the index was made again since the last call.
+    /// Returns whether the index was rebuilt since the last call.
     pub(crate) fn take_repaired(&mut self) -> bool {
         std::mem::replace(&mut self.reported, self.repairs.get()) < self.repairs.get()
     }
 
-    /// Reads from the store. If the index is damaged, it is made again from the log, and the read
-    /// is repeated.
+    /// Reads from the store. If the index is damaged, it is rebuilt from the log, and the read is
+    /// repeated.
     fn read<T>(&self, read: impl Fn(&dyn AnyStore) -> Result<T, StoreError>) -> Option<T> {
         let first = read(&**self.store.borrow());
         let result = match first {
@@ -171,7 +171,7 @@ impl Archive {
         result.inspect_err(|error| self.broken.set(self.broken.get().or(Some(*error)))).ok()
     }
 
-    /// Makes the index again from the log, which holds everything that the index held.
+    /// Rebuilds the index from the log, which holds everything that the index held.
     fn repair(&self) -> Result<(), StoreError> {
         if self.broken.get().is_some() || self.repairs.get() >= MAX_REPAIRS {
             return Err(StoreError::IndexDamaged);
@@ -205,7 +205,8 @@ impl Archive {
         self.store.borrow().pending_bytes()
     }
 
-    /// Returns the length that a compaction would leave. `None` if the log cannot be read.
+    /// Returns the length that the log would have after a compaction. `None` if the log cannot be
+    /// read.
     pub(crate) fn live_bytes(&mut self) -> Option<u64> {
         self.store.get_mut().live_bytes().ok()
     }
@@ -228,7 +229,7 @@ impl Archive {
         self.read(|store| store.contains(id)).unwrap_or(false)
     }
 
-    /// Decodes an operation. That is fastest if the one before had the same author.
+    /// Decodes an operation. This is fastest if the previous operation had the same author.
     pub(crate) fn unverified(&self, bytes: &[u8]) -> Option<Unverified<Operation>> {
         let decoded =
             Unverified::decoded_by(bytes, |input| Operation::decode_expecting(input, self.author.get()));
@@ -313,8 +314,8 @@ impl Archive {
         self.read(|store| store.local_prefix(prefix)).unwrap_or_default()
     }
 
-    /// Stores a local fact. If it is longer than the store allows, that is a fault of this program,
-    /// and nothing is stored.
+    /// Stores a local fact. If it is longer than the store allows, nothing is stored. That would be
+    /// a bug in this program.
     pub(crate) fn put_local(&mut self, key: &[u8], value: &[u8]) {
         let kept = self.stage(|store| store.put_local(key, value));
         debug_assert!(kept.is_ok(), "a local fact was refused");

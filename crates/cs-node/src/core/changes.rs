@@ -1,10 +1,9 @@
-//! Notes the changes that this device takes, in the order in which it takes them, for
-//! [events](crate::events).
+//! Records the changes that this device applies, in that order, for [events](crate::events).
 //!
 //! `log` sorts by the time of the edits. So it does not show what is new here: a device that was
 //! away brings edits of last week.
 //!
-//! Changes are noted only while somebody asks for them.
+//! Changes are recorded only while a client asks for them.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -79,7 +78,7 @@ impl Context {
         entry: impl FnOnce() -> Option<(LogEntry, Option<Span>)>,
     ) {
         if self.changes.until.is_none_or(|until| until < self.now) {
-            // The next request learns from the number that it missed something.
+            // The gap in the numbers shows the next request that it missed changes.
             self.changes.noted.clear();
             self.changes.last += 1;
             return;
@@ -94,8 +93,8 @@ impl Context {
 }
 
 impl Node {
-    /// Returns the changes after a number, for `Request::Changes`. Without a number, only returns
-    /// that of the last change.
+    /// Returns the changes after a number, for `Request::Changes`. If `after` is `None`, only
+    /// returns the number of the last change.
     pub(crate) fn changes(&mut self, after: Option<u64>) -> Reply {
         let (unix_ms, until) = (self.cx.unix_ms(), self.cx.now + NOTED_AFTER);
         let changes = &mut self.cx.changes;

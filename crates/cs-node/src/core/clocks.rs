@@ -21,8 +21,8 @@ use crate::core::space::Space;
 /// others accept, so nothing is signed that they would not show.
 const AHEAD_MS: i64 = 12 * 60 * 60 * 1000;
 
-/// The smallest difference that `doctor` reports. A larger one makes file times and the order of
-/// concurrent edits wrong enough to be noticed.
+/// The smallest difference that `doctor` reports. From here on, people notice wrong file times, and
+/// a wrong order of concurrent edits.
 const TOLD_MS: i64 = 2 * 60 * 1000;
 
 /// Why a device with [`Context::is_ahead`] shares nothing. Either clock may be the wrong one.
@@ -58,7 +58,7 @@ fn millis(span: Duration) -> i64 {
 }
 
 impl Node {
-    /// Takes the time of the system's wall clock.
+    /// Sets the wall clock to the system's time, and checks everything that depends on it.
     pub(crate) fn set_wall_clock(&mut self, unix_ms: u64) {
         let jumped = self.cx.unix_ms().abs_diff(unix_ms) > JUMP_MS;
         self.cx.set_wall_clock(unix_ms);
@@ -74,8 +74,8 @@ impl Node {
         }
     }
 
-    /// Finds out whether this device's clock is ahead. Once it is not any more, the drafts that
-    /// waited are signed.
+    /// Checks whether this device's clock is ahead. When it is right again, waiting drafts are
+    /// signed.
     pub(crate) fn compare_clocks(&mut self) {
         let clocks = || self.peers.values().filter_map(|peer| peer.clock);
         if clocks().any(|clock| clock.difference_ms(&self.cx).abs() <= AHEAD_MS) {
@@ -130,8 +130,8 @@ impl Node {
         findings
     }
 
-    /// Returns what `status` reports in a space about clocks that differ by so much that changes
-    /// may not count.
+    /// Returns a problem for `status` for each connected member whose clock differs by more than 12
+    /// hours.
     pub(crate) fn clock_problems(&self, space: &Space) -> Vec<PathProblem> {
         let differences = space.links.keys().filter_map(|peer| self.clock_difference(peer));
         let large = differences.filter(|(_, difference)| difference.abs() > AHEAD_MS);
@@ -153,8 +153,8 @@ impl Node {
     }
 }
 
-/// Writes a difference in minutes, hours or days, whichever fits its size. It is rounded, so both
-/// devices name the same one.
+/// Formats a difference in minutes, hours or days. It is rounded, so both devices show the same
+/// value.
 pub(crate) fn span(difference_ms: i64) -> String {
     let minutes = (difference_ms.unsigned_abs() + 30_000) / 60_000;
     match minutes {

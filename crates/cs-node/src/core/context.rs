@@ -1,4 +1,4 @@
-//! The things that all modules of the core use: identity, time, store and outbox.
+//! The state that all modules of the core use: identity, time, store and outbox.
 //!
 //! It also has the hybrid clock that dates operations. That clock shows Unix time, and moves past
 //! every time that it has seen in an operation. So an operation is always dated after those that it
@@ -30,7 +30,7 @@ const MAX_AHEAD_MS: u64 = 24 * 60 * 60 * 1000;
 /// The key under which the store has [`Context::agreed_ms`].
 const AGREED: &[u8] = b"clock/agreed";
 
-/// The time between two records of [`Context::agreed_ms`], so that it costs few writes.
+/// The time between two updates of [`Context::agreed_ms`]. Each update is a write to the store.
 const AGREED_INTERVAL_MS: u64 = 60 * 60 * 1000;
 
 const NS_PER_MS: i128 = 1_000_000;
@@ -46,9 +46,9 @@ pub(crate) struct Context {
     pub(crate) names_heard: u64,
     /// The limits that hold now for content that this device sends.
     pub(crate) sending: Rates,
-    /// The same for content that it receives.
+    /// The limits that hold now for content that this device receives.
     pub(crate) receiving: Rates,
-    /// `None` until the driver has set it.
+    /// Opens a keeper's vault. `None` until the driver has set it.
     pub(crate) open_vault: Option<OpenVault>,
     entropy: Entropy,
     /// Unix time in nanoseconds when `now` was zero. In milliseconds, rounding would make the wall

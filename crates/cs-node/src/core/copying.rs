@@ -24,8 +24,8 @@ const DOUBTS_MAX: u64 = 1 << 20;
 /// Files that were deleted within this time may still be among the old versions of their folder.
 const DELETED_SINCE_MS: u64 = 60 * 60 * 1000;
 
-/// The list of sources is used for a second per this many files. So making it again takes only a
-/// small share of the time.
+/// The list of sources stays valid for one second per this many files. So rebuilding it takes only
+/// a small share of the time.
 const FILES_A_SECOND: u64 = 10_000;
 
 /// The files in the folders of this device, and until when this list is used.
@@ -55,7 +55,7 @@ struct Copy {
     found: BTreeSet<ChunkId>,
     from: SpaceId,
     reader: Reader,
-    /// Bytes that were read and are not cut yet.
+    /// Bytes that were read and are not split into chunks yet.
     rest: Vec<u8>,
     /// How many more bytes outside of wanted chunks may be read. This includes the bytes that the
     /// new folder already has.
@@ -95,7 +95,7 @@ impl Copy {
 
 impl Node {
     /// Plans a copy if another folder seems to have the chunks that a folder needs. Returns whether
-    /// there is one.
+    /// a copy was planned.
     pub(crate) fn copy_instead(&mut self, into: SpaceId, event: &FolderEvent) -> bool {
         let FolderEvent::Needs { path, chunks } = event else { return false };
         let copy = self.find_copy(into, path, chunks);

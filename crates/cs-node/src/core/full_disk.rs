@@ -46,7 +46,7 @@ pub(crate) fn is_question(request: &Request) -> bool {
     }
 }
 
-/// The most outputs that wait for the disk. Beyond them, each peer that sends something is
+/// The most outputs that wait for the disk. Above this number, each peer that sends something is
 /// disconnected. It sends everything again when it reconnects.
 const WAITING_MAX: usize = 10_000;
 

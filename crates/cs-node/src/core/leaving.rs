@@ -1,5 +1,5 @@
-//! Stops the node. Before that, the node hands on the DHT records that it holds for others, and
-//! then leaves the gossip of its spaces.
+//! Stops the node. Before that, the node transfers the DHT records that it holds to other nodes,
+//! and then leaves the gossip of its spaces.
 
 use std::time::Duration;
 
@@ -7,12 +7,12 @@ use crate::api::Reply;
 use crate::core::node::Node;
 use crate::core::ports::Output;
 
-/// The time for handing on the records. A few round trips are enough on a good network. A user who
-/// pressed Ctrl-C does not wait longer than this.
+/// The time for transferring the records. A few round trips are enough on a good network. A user
+/// who pressed Ctrl-C does not wait longer than this.
 const LEAVE_LIMIT: Duration = Duration::from_secs(1);
 
 impl Node {
-    /// Begins to stop the node. It stops when the DHT has handed on its records, or after
+    /// Begins to stop the node. It stops when the DHT has transferred its records, or after
     /// [`LEAVE_LIMIT`]. Until then everything works as before.
     pub(crate) fn leave(&mut self) -> Reply {
         if self.leave_until.is_none() && !self.stopped {

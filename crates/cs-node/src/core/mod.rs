@@ -1,5 +1,5 @@
-//! The node as a machine: it makes every decision of `cosync`, and has no socket, file, clock or
-//! thread.
+//! The node as a state machine: it makes every decision of `cosync`, and has no socket, file, clock
+//! or thread.
 //!
 //! [`NodeCore`] takes an [`Input`] for each thing that happened outside: a message, a file that
 //! changed, a command. It returns an [`Output`] for each thing that is to be done outside. The
@@ -21,7 +21,7 @@
 //! | `people` | which devices belong to which person, and who trusts whom |
 //! | `network` | finds the addresses of peers, and decides when to dial them |
 //! | `space` | one space: members, edits, files and documents |
-//! | `merging` | makes one version of a file that several devices edited apart |
+//! | `merging` | merges concurrent versions of a file |
 //! | `rendering` | shows each document as a file in the folder, and reads edits of that file |
 //! | `guests` | shares a part of a space as a space of its own |
 //! | `parts` | which part of a space this device keeps, and what it removes to free room |
@@ -32,7 +32,7 @@
 //! | `logs` | notes events, and shows them to other devices that may read them |
 //! | `limits` | how fast content may be sent and received, and when |
 //! | `pausing` | pauses of spaces |
-//! | `changes` | notes the changes that this device takes, for events |
+//! | `changes` | records the changes that this device applies, for events |
 //! | `clocks` | finds wall clocks that are wrong |
 //! | `full_disk` | what still works while the disk of the state directory is full |
 //! | `leaving` | stops the node |
@@ -115,7 +115,7 @@ pub struct Config {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{what}")]
 pub struct PeerFault {
-    /// The peer that did it.
+    /// The peer that sent the message.
     pub peer: NodeId,
     /// The mistake in its message.
     pub what: &'static str,
@@ -134,7 +134,7 @@ impl<D: Disk> std::fmt::Debug for NodeCore<D> {
 }
 
 impl<D: Disk> NodeCore<D> {
-    /// Starts a node with what its store holds. All keys and nonces are made from `entropy`.
+    /// Starts a node from the state in its store. All keys and nonces are made from `entropy`.
     pub fn new(config: Config, secret: SecretKey, store: Store<D>, now: Duration, entropy: Entropy) -> Self {
         let node = Node::new(config, secret, Archive::new(store), now, entropy);
         Self { node, disk: PhantomData }
@@ -167,9 +167,9 @@ impl<D: Disk> NodeCore<D> {
     /// Returns the next thing to do outside, oldest first. All changes that it depends on are
     /// durable.
     ///
-    /// While the disk takes no writes, most outputs wait, and a crash loses them. Only these are
-    /// returned: events, answers to questions, refusals of commands, and the end of a session or of
-    /// the node.
+    /// While the disk refuses writes, most outputs wait, and a crash loses them. Only these are
+    /// returned: events, answers to read-only requests, refusals of commands, and the end of a
+    /// session or of the node.
     #[must_use]
     pub fn poll_output(&mut self) -> Option<Output> {
         self.node.poll_output()
@@ -193,15 +193,16 @@ impl<D: Disk> NodeCore<D> {
         self.node.close();
     }
 
-    /// Sets a notice about a space's folder, for trouble that does not stop it, such as changes
-    /// that are seen late. It should also say what to do. `status` and `doctor` show it until it is
-    /// set to `None`. `is_watched` is false while the system does not report changes there.
+    /// Sets a notice about a space's folder, for a problem that does not stop the sync, such as
+    /// late detection of changes. The notice should include advice. `status` and `doctor` show it
+    /// until it is set to `None`. `is_watched` is false while the system does not report changes
+    /// there.
     pub fn set_folder_notice(&mut self, space: &SpaceId, notice: Option<String>, is_watched: bool) {
         self.node.set_folder_notice(space, notice, is_watched);
     }
 
     /// Notes who may read these paths of a folder, as the user of this device decided. Call it
-    /// before the edits of these paths are handed in. See
+    /// before you pass in the edits of these paths. See
     /// [`Agent::chosen_access`](crate::Agent::chosen_access).
     pub fn note_access(&mut self, space: &SpaceId, chosen: Vec<(RelPath, Access)>) {
         self.node.note_access(space, chosen);
@@ -221,14 +222,14 @@ impl<D: Disk> NodeCore<D> {
     }
 
     /// Returns the paths that a command removes from this device alone, and until when the folder
-    /// may remove them. For [`Agent::expect_freed`](crate::Agent::expect_freed): without it, the
-    /// folder moves the content to its old versions, which frees no room.
+    /// may remove them. Pass them to [`Agent::expect_freed`](crate::Agent::expect_freed). Otherwise
+    /// the folder moves the content to its old versions, which frees no room.
     pub fn freed_by(&self, space: &SpaceId, command: &FolderCommand) -> Vec<(RelPath, u64)> {
         self.node.freed_by(space, command)
     }
 
-    /// Returns the paths whose old versions the folder must remove with a command. For
-    /// [`Agent::purge`](crate::Agent::purge): without it, this device never confirms a purge.
+    /// Returns the paths whose old versions the folder must remove with a command. Pass them to
+    /// [`Agent::purge`](crate::Agent::purge). Otherwise this device never confirms a purge.
     pub fn purged_by(&self, space: &SpaceId, command: &FolderCommand) -> Vec<RelPath> {
         self.node.spaces.get(space).map(|space| space.purged_by(command)).unwrap_or_default()
     }
@@ -297,7 +298,7 @@ impl<D: Disk> NodeCore<D> {
         self.node.find_ready(named).ok()
     }
 
-    /// Sets how many sessions the transport has parked, for `doctor`.
+    /// Sets how many idle sessions the transport has parked to save memory, for `doctor`.
     pub(crate) fn set_parked(&mut self, sessions: usize) {
         self.node.parked = sessions;
     }

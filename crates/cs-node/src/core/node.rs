@@ -46,7 +46,7 @@ use crate::wire::MAX_NAME;
 /// The wait before a commit that failed is tried again.
 pub(crate) const COMMIT_RETRY: Duration = Duration::from_secs(1);
 
-/// The most rounds of discovery in one call. Each does what the round before made due.
+/// The most rounds of discovery in one call. A round can create work for the next one.
 const MAX_ROUNDS: usize = 4;
 
 /// The state of a node.
@@ -232,9 +232,9 @@ impl Node {
                 let input = cs_dht::Input::Response { rpc: cs_dht::RpcId(rpc), from, bytes };
                 return self.tell_dht(input).map_err(|fault| {
                     let blame = dht_fault(from, fault);
-                    // Strangers may send wrong requests as often as they like, so only answers are
-                    // reported. Records with wrong times are not: this device's own clock may be
-                    // the wrong one.
+                    // Strangers could fill the log with invalid requests, so only invalid answers
+                    // are logged. Records with wrong times are not logged: this device's own clock
+                    // may be wrong.
                     if !matches!(fault, cs_dht::PeerFault::Expired | cs_dht::PeerFault::FromTheFuture) {
                         self.cx.event(Event::Fault { peer: blame.peer, what: blame.what });
                     }
@@ -399,8 +399,7 @@ impl Node {
         }
     }
 
-    /// Does what any change may have made due: updates the wanted peers, and takes the results of
-    /// the DHT.
+    /// Runs after every change: updates the wanted peers, and takes the results of the DHT.
     fn after(&mut self) {
         if self.cx.store.take_repaired() {
             self.cx.event(Event::StoreRepaired);
@@ -425,8 +424,8 @@ impl Node {
             let circles: Vec<_> = self.spaces.values().filter(|s| !s.paused).map(circle).collect();
             let mut wanted: BTreeSet<NodeId> = circles.iter().flatten().copied().collect();
             if self.lost_statements || self.spaces.values().any(|s| s.keys.is_empty() && s.keeps.is_none()) {
-                // The damaged part of the log may have named members. Any of them can send it
-                // again, so all peers whose addresses are stored are wanted.
+                // The damaged part of the log may have named members. Any of them can send the lost
+                // statements again, so all peers whose addresses are stored are wanted.
                 wanted.extend(self.discovery.remembered(&self.cx));
             }
             self.discovery.want(&mut self.cx, wanted, circles);

@@ -121,7 +121,8 @@ impl Node {
         }
     }
 
-    /// Sends a peer our addresses and the tags of our spaces. Members of a common space get more.
+    /// Sends a peer our addresses and the tags of our spaces. Members of a common space also get
+    /// claims, the time and this device's name.
     pub(crate) fn say_hello(&mut self, peer: NodeId) {
         let Some(Peer { session, exporter, need, .. }) = self.peers.get(&peer) else { return };
         let tags = self.spaces.values().filter(|s| !s.paused).flat_map(|s| s.tag(exporter)).collect();
@@ -156,8 +157,8 @@ impl Node {
         self.cx.send(*session, Lane::Control, &hello);
     }
 
-    /// Sends a new hello to all peers after our list of spaces changed, and opens what both sides
-    /// have.
+    /// Sends a new hello to all peers after our list of spaces changed, and opens the common
+    /// spaces.
     pub(crate) fn spaces_changed(&mut self) {
         let peers: Vec<NodeId> = self.peers.keys().copied().collect();
         for peer in peers {
@@ -363,7 +364,8 @@ impl Node {
         self.announce_codes();
     }
 
-    /// Reports a device that joined by an invitation made here. It gives its name only after that.
+    /// Reports a device that joined by an invitation made here. The report waits for the device's
+    /// name, which arrives after the join.
     fn report_newcomer(&mut self, member: NodeId) {
         let joined = self.newcomers.iter().filter(|(newcomer, _)| *newcomer == member);
         for (_, space) in joined.copied().collect::<Vec<_>>() {
@@ -547,7 +549,7 @@ fn space_of(key: Key32) -> SpaceId {
 }
 
 /// Describes what a peer did wrong. `None` if the cause is on this node, such as its disk: the peer
-/// sends again what was not kept.
+/// later repeats the data that was not stored.
 fn mistake_of_peer(fault: Fault) -> Option<&'static str> {
     Some(match fault {
         Fault::Malformed => "a statement, operation or claim that does not decode or verify",

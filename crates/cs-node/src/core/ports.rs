@@ -34,8 +34,8 @@ pub enum Input<'a> {
         peer: NodeId,
         /// The address from which the peer's packets come.
         addr: SocketAddr,
-        /// A secret that only the two ends know. What a peer proves in the session is bound to it,
-        /// so that the proof is worth nothing elsewhere.
+        /// A secret that only the two ends know. Proofs are bound to it, so they cannot be replayed
+        /// in another session.
         exporter: [u8; 32],
     },
     /// A session has ended.
@@ -59,7 +59,7 @@ pub enum Input<'a> {
         /// The message as it was received.
         bytes: &'a [u8],
     },
-    /// A sealed request datagram. [`Output::RpcReply`] answers it, or nothing does.
+    /// A sealed request datagram. The core may answer it with [`Output::RpcReply`].
     RpcRequest {
         /// The sender, whose ID the transport has verified.
         from: NodeId,
@@ -86,7 +86,7 @@ pub enum Input<'a> {
     },
     /// A node seen on the local network.
     LanPeer {
-        /// Its ID, as it claims. Only a session proves it.
+        /// The ID that the node claims. Only a session proves it.
         peer: NodeId,
         /// The addresses on which it listens.
         addrs: Vec<SocketAddr>,
@@ -98,7 +98,7 @@ pub enum Input<'a> {
         /// This node's address as the peer sees it.
         addr: SocketAddr,
     },
-    /// The transport's knowledge of the network and of the ways to peers.
+    /// The transport's knowledge of the network and of the paths to peers.
     Network(Box<Network>),
     /// The machine is on another network, or was asleep.
     NetworkChanged {
@@ -289,7 +289,7 @@ pub enum Event {
     },
     /// The store cannot be read any more, and the node stops.
     StoreBroken(cs_store::StoreError),
-    /// The index of the store was damaged, and was made again from the log. Nothing is lost.
+    /// The index of the store was damaged, and was rebuilt from the log. Nothing is lost.
     StoreRepaired,
     /// A space was not loaded at the start, because a later version wrote its settings.
     SpaceUnreadable {

@@ -26,7 +26,7 @@ pub enum Freeing {
     /// Proves that the sender has the content.
     #[n(2)]
     Proof {
-        /// The version of the question.
+        /// The version that the question named.
         #[n(0)]
         version: Key32,
         /// Number of the question.
@@ -50,13 +50,13 @@ pub enum Freeing {
     /// Answers [`Freeing::Keep`].
     #[n(4)]
     Kept {
-        /// The version of the question.
+        /// The version that the question named.
         #[n(0)]
         version: Key32,
         /// Number of the question.
         #[n(1)]
         number: u32,
-        /// The promise, or the reason against it.
+        /// The promise, or the reason for refusing it.
         #[n(2)]
         promise: Promise,
     },

@@ -34,8 +34,8 @@ pub enum Keeping {
         /// Identifies the place of the keeper. Keepers of one place may be lost together.
         #[n(2)]
         place: u64,
-        /// How often it has lost content of the space that no keeper can rebuild. When this grows,
-        /// members check whether it still has what they sent.
+        /// How often the keeper has lost shards, or found a segment that no keeper can rebuild.
+        /// When this grows, members check whether the keepers still have their content.
         #[n(3)]
         losses: u64,
         /// How many offers it has made to this member. A keeper that was restored from a backup
@@ -118,8 +118,8 @@ pub enum Keeping {
         #[n(1)]
         is_last: bool,
     },
-    /// Removes segments at once (NODE-34). The sender manages the space, and has stored everything
-    /// in them again that is in use. Only for nodes with
+    /// Removes segments at once (NODE-34). The sender manages the space, and has already stored
+    /// their used chunks in new segments. Only for nodes with
     /// [`ABILITY_PURGING`](super::ABILITY_PURGING).
     #[n(8)]
     Purge {

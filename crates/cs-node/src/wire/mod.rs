@@ -37,7 +37,7 @@ pub const MAX_NAME: usize = 64;
 /// Most space tags in a `Hello`.
 pub const MAX_SPACES: usize = 1024;
 
-/// Most bytes of the interest in an `Open`: about 250 paths of two names.
+/// Most bytes of the interest in an `Open`: about 250 paths of two components.
 pub const MAX_INTEREST: usize = 8 << 10;
 
 /// Ability of the sender of a `Hello`: it understands [`Message::Keeping`].
@@ -55,7 +55,7 @@ pub const ABILITY_LOGS: u64 = 8;
 /// Ability of the sender of a `Hello`: it understands [`Message::Health`].
 pub const ABILITY_HEALTH: u64 = 64;
 
-/// Ability of the sender of a `Hello`: it heeds the interest in [`Message::Open`].
+/// Ability of the sender of a `Hello`: it understands the interest in [`Message::Open`].
 pub const ABILITY_INTEREST: u64 = 128;
 
 /// Ability of the sender of a `Hello`: it understands [`Message::Purging`] and [`Keeping::Purge`].
@@ -122,21 +122,21 @@ pub enum Message {
         /// Only for members of a common space: the claim of the sender's last start (NODE-14).
         #[n(3)]
         claim: Option<ByteVec>,
-        /// Only for these members: the last claim of the receiver that the sender has.
+        /// Only for members: the last claim of the receiver that the sender has.
         #[n(4)]
         heard: Option<ByteVec>,
-        /// Only for these members: the sender's wall clock, in Unix milliseconds (NODE-18).
+        /// Only for members: the sender's wall clock, in Unix milliseconds (NODE-18).
         #[n(5)]
         unix_ms: Option<u64>,
         /// The abilities of the sender beyond the first version, one bit for each `ABILITY_`
         /// constant. Messages that need an ability go only to nodes that have it.
         #[n(6)]
         abilities: Option<u64>,
-        /// Only for these members: the sender's name, such as its host name. It has at most
-        /// [`MAX_NAME`] bytes.
+        /// Only for members: the sender's name, such as its host name. It has at most [`MAX_NAME`]
+        /// bytes.
         #[n(7)]
         name: Option<String>,
-        /// Only for these members: whether the sender is a hub for them, at its global addresses
+        /// Only for members: whether the sender is a hub for them, at its global addresses
         /// (NODE-23).
         #[n(8)]
         serves: Option<bool>,
@@ -258,7 +258,8 @@ pub enum Message {
         /// The ID of the space.
         #[n(0)]
         space: Key32,
-        /// Pairs of 32 bytes each: the operation that has the chunk in its content, and the chunk.
+        /// Pairs of IDs, 64 bytes a pair: the operation that has the chunk in its content, and the
+        /// chunk.
         #[n(1)]
         #[cbor(with = "minicbor::bytes")]
         pairs: Vec<u8>,
@@ -400,7 +401,7 @@ pub enum Message {
         #[n(2)]
         severity: u8,
     },
-    /// Answers `AskLogs` with the newest of these lines, at most [`MAX_LINES`]. The oldest is
+    /// Answers `AskLogs` with the newest matching lines, at most [`MAX_LINES`]. The oldest is
     /// first.
     #[n(21)]
     Logs {
@@ -466,7 +467,8 @@ pub struct Holding {
     #[n(1)]
     pub known: u64,
     /// Why it does not have the rest. 0 means no trouble, 1 a full disk, 2 a folder that cannot be
-    /// used, and 3 no folder. Later versions may use other values.
+    /// used, 3 no folder, and 4 an interest in only some paths (NODE-40). Later versions may use
+    /// other values.
     #[n(2)]
     pub trouble: u8,
 }

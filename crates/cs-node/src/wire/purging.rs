@@ -31,7 +31,7 @@ pub enum PurgeSays {
         /// Only versions up to this hybrid time.
         until: u64,
     },
-    /// The signer has followed an order.
+    /// The signer has carried out an order.
     Done {
         /// The ID of the order.
         order: OpId,

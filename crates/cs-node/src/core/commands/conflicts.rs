@@ -1,5 +1,4 @@
-//! Requests about versions of files: what they hold, how they differ, which one stays, and how they
-//! merge.
+//! Requests that show, compare, choose and merge versions of files.
 
 use cs_identity::{OpId, SpaceId};
 use data_encoding::BASE64;

@@ -94,7 +94,7 @@ impl Node {
         }
     }
 
-    /// Answers requests about spaces, files and documents, and hands on the others.
+    /// Answers requests about spaces, files and documents, and forwards the others.
     fn answer(&mut self, request: Request) -> Answer {
         match request {
             Request::Status => Ok(Reply::Status(self.status())),
@@ -230,8 +230,8 @@ impl Node {
         &self.spaces[&id]
     }
 
-    /// Returns the space with this name, or whose ID begins with it. Without a name, returns the
-    /// only space.
+    /// Returns the space with this name, or with this ID prefix. Without a name, returns the only
+    /// space.
     pub(crate) fn find(&self, named: Option<&str>) -> Result<SpaceId, Problem> {
         let fits =
             |space: &&Space| named.is_none_or(|n| space.name == n || space.id.to_string().starts_with(n));

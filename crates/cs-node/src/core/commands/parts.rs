@@ -1,5 +1,5 @@
-//! Requests about what is on this device: `want`, `skip`, `free`, and `leave --delete-files`. Also
-//! `rm`, which deletes on all devices.
+//! Requests that choose which content this device keeps: `want`, `skip`, `free`, and
+//! `leave --delete-files`. Also `rm`, which deletes on all devices.
 
 use cs_identity::SpaceId;
 

@@ -1,7 +1,7 @@
 //! Requests about a space on this device: its name, its folder, its invitations, and leaving it.
 //!
-//! A device that leaves first states that. A connected manager then revokes its rights, so that no
-//! new keys are made for it.
+//! A device that leaves first announces this in a control statement. A connected manager then
+//! revokes its rights, so that no new keys are made for it.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -22,8 +22,8 @@ use crate::core::space::{Space, access_name};
 /// The kind of extension by which a member states that it has left the space.
 const LEFT: u8 = 131;
 
-/// The time from the command to the end of the space here. The other devices learn of it in that
-/// time.
+/// The delay between `leave` and the removal of the space here. It lets the announcement reach the
+/// other devices.
 const FAREWELL: Duration = Duration::from_secs(1);
 
 impl Node {
@@ -97,7 +97,7 @@ impl Node {
     }
 
     /// Leaves a space, for `leave`. The files stay where they are. `None` means that the answer
-    /// follows at the end of the space.
+    /// follows when the space is removed.
     pub(crate) fn leave_space(&mut self, command: CommandId, named: Option<&str>) -> Option<Answer> {
         let begun = self.find(named).and_then(|id| {
             self.may_leave(id)?;
@@ -167,8 +167,7 @@ impl Space {
     pub(crate) fn departed(&self) -> Vec<NodeId> {
         let said =
             self.graph.statements().filter(|one| matches!(one.action, Action::Extension { kind: LEFT, .. }));
-        // The clocks of two devices may differ, so dates only count for statements that do not know
-        // of each other.
+        // The clocks of two devices may differ, so dates only order concurrent statements.
         let knows = |one: &OpId, other: &OpId| self.graph.since(&[*one]).all(|new| new.id() != *other);
         let is_newer = |grant: &OpId, farewell: &Signed<Statement>| {
             let dated_later = || self.graph.get(grant).is_some_and(|grant| grant.unix_ms > farewell.unix_ms);

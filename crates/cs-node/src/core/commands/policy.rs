@@ -75,8 +75,8 @@ impl Node {
 }
 
 impl Space {
-    /// Returns the policy that was set for each path itself. Where it leaves a value open, that of
-    /// the path above counts.
+    /// Returns the policies by the path for which they were set. An unset value is inherited from
+    /// the parent path.
     fn stated_policies(&self) -> BTreeMap<BlindPath, Policy> {
         let stated = self.graph.policies().filter_map(|(_, statement)| match &statement.action {
             Action::Policy { prefix, body } => Some((prefix.clone(), whole(body, Policy::decode).ok()?)),

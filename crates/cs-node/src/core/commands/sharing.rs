@@ -25,7 +25,7 @@ pub(crate) struct Creating {
     terms: Terms,
 }
 
-/// What an invitation gives, and for how long.
+/// The rights that an invitation grants, and their time limits.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Terms {
     /// The rights of the invited device. `None` for a keeper.
@@ -45,7 +45,8 @@ impl Terms {
         cx.unix_ms() + self.expires_s.saturating_mul(1000).min(1 << 40)
     }
 
-    /// Returns a problem if the end of the access makes no sense.
+    /// Returns a problem if the end of the access is in the past, too far away, or set for a
+    /// manager.
     pub(crate) fn check(&self, cx: &Context) -> Result<(), Problem> {
         let wrong = |what| Err(Problem::new(ProblemCode::Usage, what, "For example: `--until 30d`."));
         match self.until {

@@ -22,7 +22,7 @@ pub(crate) struct Deferred {
     pub(crate) until: Duration,
 }
 
-/// Returns the space of a request, and the paths that it needs. No paths stand for all.
+/// Returns the space of a request, and the paths that it needs. An empty list means all paths.
 fn needs(request: &Request) -> Option<(Option<&str>, &[String])> {
     let (space, paths) = match request {
         Request::Want { space, paths } | Request::Delete { space, paths } => (space, paths.as_slice()),
@@ -44,7 +44,7 @@ fn needs(request: &Request) -> Option<(Option<&str>, &[String])> {
 }
 
 impl Node {
-    /// Takes a request of a client.
+    /// Runs a client's request, or defers it until the operations that it needs are here.
     pub(crate) fn take_request(&mut self, id: CommandId, request: Request) {
         self.run_or_defer(Deferred { id, request, until: self.cx.now + PATIENCE });
     }

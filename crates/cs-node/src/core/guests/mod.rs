@@ -9,7 +9,7 @@
 //! as a new one. So only the device that creates a space may put it inside or around another one. A
 //! device that joins a space must choose another place.
 //!
-//! The two folders must not take missing content for deletions. So this device keeps everything
+//! Content that one space frees would look deleted to the other. So this device keeps the content
 //! that both have: [`Node::may_remove`] refuses to free it.
 
 use std::ffi::OsStr;
@@ -143,7 +143,7 @@ impl Node {
     }
 
     /// Returns a problem if these paths must stay in the folder, since another space has the same
-    /// files. That space would take their absence for a deletion.
+    /// files. That space would treat their absence as a deletion.
     pub(crate) fn may_remove(&self, id: SpaceId, paths: &[RelPath]) -> Result<(), Problem> {
         let Some(dir) = self.folder_of(&id) else { return Ok(()) };
         let place = |path: &RelPath| dir.join(OsStr::from_bytes(path.as_bytes()));

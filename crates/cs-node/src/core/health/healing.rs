@@ -1,8 +1,9 @@
-//! The list of troubles that this device heals by itself, and when each last occurred.
+//! The failures (*troubles*) that this device repairs (*heals*) by itself, and when each last
+//! occurred.
 //!
 //! [`LIST`] describes how each trouble is found, what is done about it, how the result is checked,
-//! and how often that happens. The code that finds one calls [`Context::trouble`]. The code that
-//! checks the remedy calls [`Context::healed`]. Both may report the same state again. `doctor`
+//! and how often that happens. The code that finds a trouble calls [`Context::trouble`]. The code
+//! that checks the remedy calls [`Context::healed`]. Both may report the same state again. `doctor`
 //! shows what was healed in the last day, and `doctor healing` the whole list.
 
 #[cfg(test)]
@@ -40,7 +41,7 @@ pub(crate) enum Trouble {
 /// How a trouble is healed.
 struct Healing {
     trouble: Trouble,
-    /// A sentence without its full stop.
+    /// Describes the trouble to the user, in a sentence without a full stop.
     found: &'static str,
     detector: &'static str,
     remedy: &'static str,

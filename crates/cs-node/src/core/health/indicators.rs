@@ -5,7 +5,7 @@ use crate::core::node::Node;
 use crate::core::space::Space;
 use crate::core::space::report::{FOLDER_FAILED, FULL_DISK};
 
-/// A device that was not connected for this time needs a person.
+/// A device that was not connected for this time is reported as away.
 const AWAY_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
 /// An indicator without its value.
@@ -18,13 +18,13 @@ pub(crate) struct Definition {
     pub(crate) measure: fn(&Node, &[&Space]) -> Option<u64>,
 }
 
-/// The value of several devices together.
+/// How the values of several devices are combined.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Total {
     Sum,
     /// Rounded up. For values that all devices have in common.
     Mean,
-    /// A report has room for [`cs_shard::MAX_SKETCHES`] of these.
+    /// The maximum. A report has room for [`cs_shard::MAX_SKETCHES`] such indicators.
     Worst,
 }
 

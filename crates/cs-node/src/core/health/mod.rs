@@ -93,7 +93,7 @@ struct Received {
 }
 
 impl Received {
-    /// With fewer bytes than this, their path does not matter.
+    /// Below this number of bytes, the relayed share is not reported.
     const LEAST: u64 = 1 << 20;
 
     fn relayed_percent(&self) -> Option<u64> {
@@ -172,7 +172,7 @@ impl From<Hour> for HealthHour {
 }
 
 impl Space {
-    /// Ends the delay of the last edits if all connected devices have everything.
+    /// Records the delay of the last edits if all connected devices have everything.
     pub(crate) fn note_delay(&mut self, cx: &Context) {
         match self.all_have_everything() {
             Some(true) => self.delays.end(cx.now),

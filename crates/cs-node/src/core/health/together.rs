@@ -5,7 +5,7 @@
 //! the totals back. So a device sends one small message a minute, however many devices there are.
 //! The devices of one person form another tree, with the numbers of all their spaces.
 //!
-//! [`Place`] decides who reports to whom. Hubs come first, since the others reach them.
+//! [`Place`] decides the parent of each device. Hubs come first, since the others reach them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -29,7 +29,7 @@ const LIFETIME: Duration = Duration::from_secs(150);
 /// Several changes of the connected devices within this time change the tree once.
 const SETTLE: Duration = Duration::from_secs(1);
 
-/// The metric of the first indicator.
+/// The metric number of the first indicator. The others follow in order.
 const FIRST: Metric = 4;
 
 /// The most that one device adds to a sum.
@@ -46,7 +46,7 @@ pub(crate) struct Together {
 
     /// The devices of that person.
     pub(crate) own_devices: BTreeSet<NodeId>,
-    /// When the trees next follow the changes of connected devices.
+    /// When the trees are next adapted to the connected devices.
     place_at: Option<Duration>,
 }
 
@@ -55,7 +55,7 @@ impl Together {
         self.trees.values().filter_map(Tree::poll_timeout).chain(self.place_at).min()
     }
 
-    /// Notes that a device came, went, or became a hub.
+    /// Notes that a device connected, disconnected, or became a hub.
     pub(crate) fn place_soon(&mut self, now: Duration) {
         self.place_at.get_or_insert(now + SETTLE);
     }
@@ -139,7 +139,8 @@ impl Node {
         peers.retain(|_, peers| !peers.is_empty());
         self.together.trees.retain(|id, _| peers.contains_key(id));
         for (id, peers) in peers {
-            // In a large space, only the anchor is connected to all devices.
+            // In a large space, only the anchor (see `space::neighbours`) is connected to all
+            // devices.
             let anchor = self
                 .spaces
                 .get(&id)
@@ -211,7 +212,8 @@ fn new_tree(epoch: u64, me: NodeId, now: Duration, seed: [u8; 32]) -> Tree {
     tree_of(limits, epoch, me, now, seed)
 }
 
-/// Returns a tree whose nodes report once a minute. `limits` say what a node may add.
+/// Returns a tree whose nodes report once a minute. `limits` bound the values that one node may
+/// add.
 pub(crate) fn tree_of(limits: Limits, epoch: u64, me: NodeId, now: Duration, seed: [u8; 32]) -> Tree {
     let config = TreeConfig {
         epoch,
@@ -233,7 +235,7 @@ fn totals(digest: &Digest) -> Vec<Indicator> {
 }
 
 impl Space {
-    /// Returns the connected devices that take part.
+    /// Returns the connected devices that send health reports.
     fn reporting_devices(&self) -> BTreeSet<NodeId> {
         let devices: BTreeSet<NodeId> = self.other_devices().collect();
         let links = self.links.iter().filter(|(_, link)| link.can(ABILITY_HEALTH));

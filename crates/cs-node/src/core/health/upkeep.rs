@@ -46,7 +46,7 @@ impl Context {
 
 impl Node {
     /// Compacts the store if most of it is unused, and no folder is busy. The log is read only when
-    /// it has doubled since the last look, so the cost follows what is written.
+    /// it has doubled since the last check, so the cost is proportional to the bytes written.
     pub(crate) fn keep_store_small(&mut self) {
         let cx = &mut self.cx;
         let (before, examined) = (cx.store.log_bytes(), cx.store.count(EXAMINED));

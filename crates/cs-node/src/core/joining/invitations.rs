@@ -17,10 +17,10 @@ use crate::ticket;
 use crate::wire::Refusal;
 
 const PREFIX: &[u8] = b"invitation/";
-/// Invitations of keepers have their own prefix. Older versions would take them for ordinary ones.
+/// Invitations of keepers have their own prefix. Older versions would treat them as ordinary ones.
 const KEEPERS: &[u8] = b"keeper-invitation/";
-/// Invitations to access that ends have their own prefix. Older versions would give access without
-/// an end.
+/// Invitations with time-limited access have their own prefix. Older versions would give access
+/// without an end.
 const LIMITED: &[u8] = b"limited-invitation/";
 
 /// The value of `Invitation::access` for a keeper.

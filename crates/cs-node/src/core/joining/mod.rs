@@ -1,12 +1,12 @@
-//! Joins a space: finds the inviter, redeems an invitation or a code, and takes what the inviter
-//! sends (NODE-6, NODE-7).
+//! Joins a space: finds the inviter, redeems an invitation or a code, and receives the control
+//! statements (NODE-6, NODE-7).
 //!
 //! A [`Joining`] asks one peer at a time. An invitation names the inviter. A code only leads to a
 //! rendezvous key, under which the inviter publishes its addresses. Anybody could publish there. So
 //! the code is the password of a key exchange. Each exchange lets the other side test only one
 //! guess of the code.
 //!
-//! `invitations` is the other side, and `recovery` joins with a recovery key.
+//! `invitations` is the inviter's side, and `recovery` joins with a recovery key.
 
 pub(crate) mod invitations;
 pub(crate) mod recovery;
@@ -78,7 +78,7 @@ pub(crate) struct Joining {
     pub(crate) keeps: Option<Keeps>,
     /// The parts of the space that this device keeps.
     pub(crate) parts: Parts,
-    /// The only paths that it lists. Empty if it lists all.
+    /// The only paths whose operations this device wants (NODE-40). Empty for all paths.
     pub(crate) only: Vec<RelPath>,
     pub(crate) deadline: Duration,
     stage: Stage,

@@ -31,7 +31,7 @@ const RECOVERY_KEY: u8 = 130;
 /// device get this key too.
 const KEPT: &[u8] = b"recovery-key";
 
-/// A recovery key, and the space that it brings back.
+/// A recovery key, and the space that it recovers.
 pub(crate) struct Recovering {
     key: RecoveryKey,
     pub(crate) space: SpaceId,
@@ -93,7 +93,7 @@ impl Node {
     pub(crate) fn entrust_to_recovery_key(&mut self, id: SpaceId) {
         let key = self.cx.store.local(KEPT).and_then(|id| NodeId::from_bytes(&id.try_into().ok()?).ok());
         if let (Some(key), Some(space)) = (key, self.spaces.get_mut(&id)) {
-            // If this fails, the next recovery key will open the space.
+            // If this fails, the next recovery key is admitted to the space.
             let _ = space.add_recovery_key(&mut self.cx, key);
         }
     }

@@ -1,9 +1,9 @@
 //! Removes the chunks of a purged path from keepers (NODE-34).
 //!
 //! Keepers cannot know which chunks belong to a path. So the device that gave the order asks them
-//! which segments have these chunks. It repacks these segments: it stores everything again that
-//! other files use. Then it asks the keepers to remove the old segments at once, and repeats the
-//! first question. A keeper is cleared when it answers that it has none of the chunks.
+//! which segments have these chunks. It repacks these segments: it stores the chunks that other
+//! files use in new segments. Then it asks the keepers to remove the old segments at once, and
+//! repeats the first question. A keeper is cleared when it answers that it has none of the chunks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -35,7 +35,7 @@ const ASK_EVERY: Duration = Duration::from_secs(5);
 /// How long the folder may take to read a list of chunks.
 const FOLDER_LIMIT: Duration = Duration::from_secs(60);
 
-/// The clearing of keepers.
+/// The state of the removal of purged chunks from keepers.
 #[derive(Debug, Default)]
 pub(crate) struct Clearing {
     /// Lists of the chunks of large files, which the folder is reading.
@@ -58,7 +58,7 @@ struct List {
     chunks: Vec<ChunkId>,
     size: u64,
     read: BTreeMap<ChunkId, Option<Vec<u8>>>,
-    /// A folder that has not answered by then was opened again, and has lost the question.
+    /// The deadline for the folder's answer. A folder that was reopened has lost the request.
     until: Duration,
 }
 
@@ -164,7 +164,7 @@ impl Space {
         let Some((order, keepers)) = next else { return };
         self.keepers.clearing.at = Some(cx.now + ASK_EVERY);
         self.keepers.clearing.lists.retain(|list| list.until > cx.now);
-        // Without all content, this device could not store again what other files use.
+        // Without all content, this device could not repack the chunks that other files use.
         let is_busy = self.keepers.clearing.asked.is_some() || !self.has_everything();
         if is_busy || self.keepers.storing.sweep.is_some() || !self.keepers.clearing.lists.is_empty() {
             return;
@@ -215,7 +215,7 @@ impl Space {
         }
     }
 
-    /// Lets the keepers remove segments after everything in use was stored again.
+    /// Asks the keepers to remove segments after everything in use was stored again.
     pub(crate) fn remove_emptied(&mut self, cx: &mut Context, order: &OpId, sweep: &Sweep) {
         // Chunks that other files use too stay at the keepers, so this device does not ask for them
         // any more.

@@ -1,4 +1,4 @@
-//! The versions that keepers have confirmed to have, as far as that still holds (NODE-38).
+//! Records which versions the keepers have confirmed to store (NODE-38).
 //!
 //! `cosync safe` and `leave --delete-files` rely on these records. So a record comes only from the
 //! keepers' answers about every chunk of a version, and never from what this device has sent.
@@ -7,6 +7,9 @@
 //!   restored from a backup, was revoked, or stays away.
 //! - Records are **doubted** when keepers may have more shards than before, and for a renewal. They
 //!   count until the keepers have answered again.
+//!
+//! A keeper *stays away* if it is absent for twice its usual absence, while this device reaches
+//! other keepers. That time is at least an hour, and at most a week.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,10 +29,10 @@ const RECORD: &[u8] = b"kept/";
 /// follow. The row has the keeper's number of losses, and the number of its last offer.
 const RELIED_ON: &[u8] = b"kept-losses/";
 
-/// The time that keepers have to spread their shards, after a keeper came or was lost.
+/// The time that keepers have to spread their shards, after a keeper connected or was lost.
 const DOUBT_AFTER: Duration = Duration::from_secs(10 * 60);
 
-/// The wait doubles this often, to about two days. After that, only the weekly renewal asks.
+/// The wait doubles this many times, to about two days. After that, only the weekly renewal asks.
 const DOUBTS: u32 = 8;
 
 const MINUTE_MS: u64 = 60_000;
@@ -42,7 +45,7 @@ pub(crate) struct Confirmed {
     pub(crate) changes: u64,
     /// When records with little redundancy are doubted.
     pub(crate) doubt_at: Option<Duration>,
-    /// How often that was done since keepers last changed. Each time doubles the wait.
+    /// How often records were doubted since keepers last changed. Each time doubles the wait.
     doubts: u32,
 }
 
@@ -123,8 +126,9 @@ impl Space {
         [RECORD, self.id.as_bytes(), &version.to_le_bytes()].concat()
     }
 
-    /// Takes the counts in an offer. A keeper numbers its offers to each member, and makes one
-    /// after it has stored something. So a keeper that was restored from a backup repeats a number.
+    /// Forgets all records if an offer shows a loss or a restored backup. A keeper numbers its
+    /// offers to each member, and makes one after it has stored something. So a keeper that was
+    /// restored from a backup repeats a number.
     pub(crate) fn heed_offer(&mut self, cx: &mut Context, keeper: &NodeId, losses: u64, number: Option<u64>) {
         let key = [RELIED_ON, self.id.as_bytes(), keeper.as_bytes()].concat();
         let row = cx.store.local(&key).unwrap_or_default();

@@ -1,11 +1,11 @@
 //! Finds and rebuilds lost shards. Keepers do this among themselves, and need no key for it
 //! (NODE-21).
 //!
-//! 1. **Compare**: every hour, and 30 s after a keeper came or went, each keeper asks the others
-//!    which shards of its segments they have.
+//! 1. **Compare**: every hour, and 30 s after a keeper connected or disconnected, each keeper asks
+//!    the others which shards of its segments they have.
 //! 2. **Audit**: it reads a few of its own segments, and all of them if something is damaged
-//!    (`scrubbing`). It asks others for a random block of theirs. The signed info of the segment
-//!    proves whether the block is right.
+//!    (`scrubbing`). It asks others for a random block of their shards. The signed info of the
+//!    segment proves whether the block is right.
 //! 3. **Judge**: a keeper that is away for up to twice its usual absence is expected back. Its
 //!    shards count as present.
 //! 4. **Rebuild**: if a shard is still missing, one keeper fetches enough others and computes it. A
@@ -96,7 +96,7 @@ impl Mending {
 }
 
 impl Space {
-    /// Plans a comparison after a keeper came or went.
+    /// Plans a comparison after a keeper connected or disconnected.
     pub(crate) fn compare_soon(&mut self, now: Duration) {
         if self.shelf.is_some() {
             let at = now + SETTLING;
@@ -244,8 +244,9 @@ impl Space {
             if is_readable {
                 hopeless.remove(&segment);
             } else if expected == 0 && hopeless.insert(segment) {
-                // Nobody can rebuild it. Devices that have the files send them again. What is left
-                // stays, since a keeper that seems to have lost a shard may still have it.
+                // Nobody can rebuild the segment. Devices that have the files send them again. The
+                // remaining shards stay, since a keeper that seems to have lost a shard may still
+                // have it.
                 self.report_loss(cx);
             }
             if all + expected >= possible || !is_readable {
@@ -262,8 +263,8 @@ impl Space {
         }
     }
 
-    /// Whether a segment can be computed from these shards. A local code often needs fewer than the
-    /// number that is always enough.
+    /// Whether a segment can be computed from these shards. A code with local parities often needs
+    /// fewer shards than in its worst case.
     fn can_rebuild(&self, segment: &Segment, shards: u64) -> bool {
         let Some(code) = self.info_here(segment).and_then(|info| code_of(info.coding)) else { return false };
         let (have, lack): (Vec<usize>, Vec<usize>) =

@@ -12,19 +12,19 @@
 //!
 //! | Module | Runs on | What it does |
 //! |---|---|---|
-//! | `shelf` | the keeper | checks and stores what members send, and answers their questions |
-//! | `mending` | the keeper | compares with other keepers, checks their shards, and rebuilds lost ones |
-//! | `scrubbing` | the keeper | reads all that it has, after something was damaged |
+//! | `shelf` | the keeper | checks and stores objects, and answers the questions of members |
+//! | `mending` | the keeper | audits the shards of other keepers, and rebuilds lost shards |
+//! | `scrubbing` | the keeper | reads all its objects, after one was damaged |
 //! | `renewal` | a device | reports weekly what is in use, so that keepers can remove the rest |
 //! | `packing` | a device | finds what is in use, and packs half-empty segments again |
 //! | `clearing` | a device | removes the chunks of a purged path from keepers |
 //! | `storing` | a device | finds the contents that keepers lack |
 //! | `answers` | a device | chooses the segment that it relies on for a chunk |
-//! | `sending` | a device | packs them into segments, and sends their shards |
+//! | `sending` | a device | packs chunks into segments, and sends their shards |
 //! | `confirmed` | a device | knows which versions the keepers have confirmed |
 //! | `reading` | a device | fetches chunks from keepers, and computes missing shards from others |
 //! | `report` | a device | finds what would be lost with this device |
-//! | `questions` | both | matches answers with questions, and gives up silent keepers |
+//! | `questions` | both | matches answers with questions, and disconnects silent keepers |
 
 mod answers;
 mod clearing;
@@ -195,7 +195,7 @@ impl Keepers {
 }
 
 impl Space {
-    /// Runs what is due for the work with keepers, or as one.
+    /// Runs the due timers of both roles: a device that uses keepers, and a keeper.
     pub(crate) fn on_keepers_timeout(&mut self, cx: &mut Context) {
         self.on_questions_timeout(cx);
         self.on_confirmed_timeout(cx);

@@ -1,9 +1,10 @@
-//! Goes through all files, to find the segments in use and to repack some of them.
+//! Goes through all files, to find the segments in use and to repack some of them. This is called a
+//! *sweep*.
 //!
 //! A renewal repacks segments of which less than half is in use, and those with less redundancy
 //! than a policy asks for. A purge repacks all segments that have chunks of the purged path. To
-//! repack a segment, this module marks its chunks as missing. So `storing` sends those in use in
-//! new segments, and the old segment is not renewed.
+//! repack a segment, this module marks its chunks as missing. So `storing` sends the chunks in use
+//! in new segments, and the old segment is not renewed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,23 +28,23 @@ pub(crate) struct Sweep {
     pub(crate) emptied: BTreeSet<Segment>,
     /// Segments in use whose code survives fewer losses than the policy of a file asks for.
     pub(crate) weak: BTreeSet<Segment>,
-    /// Segments whose size was asked for.
+    /// The number of unanswered questions about the sizes of segments.
     unweighed: usize,
-    /// The bytes of each half-empty segment, and those in use.
+    /// The total and the used bytes of each half-empty segment.
     weights: BTreeMap<Segment, (u64, u64)>,
     step: Step,
-    /// The order that a purge follows, and the chunks of the purged path. Those that other files
-    /// have too are noted in `shared`.
+    /// The order that a purge follows, and the chunks of the purged path. Chunks that other files
+    /// also use are noted in `shared`.
     purge: Option<(OpId, BTreeSet<ChunkId>)>,
     pub(crate) shared: BTreeSet<ChunkId>,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
 enum Step {
-    /// Finds what is in use.
+    /// Finds the segments in use, and their used bytes.
     #[default]
     Finding,
-    /// Compares that with the sizes of the segments.
+    /// Compares the used bytes with the sizes of the segments.
     Weighing,
     /// Goes through all files again, and packs segments.
     Packing,
@@ -79,7 +80,7 @@ impl Sweep {
 }
 
 impl Space {
-    /// Goes on with a sweep after the search has gone through all files. Returns the result at its
+    /// Continues a sweep after the search has gone through all files. Returns the result at its
     /// end.
     pub(crate) fn sweep_on(&mut self, cx: &mut Context) -> Option<Swept> {
         let storing = &mut self.keepers.storing;

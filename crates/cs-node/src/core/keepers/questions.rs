@@ -1,8 +1,7 @@
 //! Questions to keepers that have no answer yet.
 //!
 //! Most steps wait for the answers of all connected keepers. So the session with a keeper ends if
-//! it does not report in time which chunks it has. Its questions then count as answered with
-//! nothing.
+//! it does not report in time which chunks it has. Its questions then get empty answers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,19 +22,19 @@ const FIND_LIMIT: Duration = Duration::from_secs(30);
 
 /// A question to a keeper.
 pub(crate) enum Question {
-    /// Which chunks of a file it has. The others are sent to it.
+    /// Which chunks of a file the keeper has. This device then sends the missing chunks.
     ToStore,
-    /// Which of these chunks it has. They are fetched from it.
+    /// Which of these chunks the keeper has. This device then fetches them.
     ToRead(Vec<ChunkId>),
     /// The info of a segment from which a chunk is fetched.
     Info(Segment),
     /// A source of one piece of a chunk.
     Source { chunk: ChunkId, piece: usize, source: usize },
-    /// Which chunks of a purged path it has.
+    /// Which chunks of a purged path the keeper has.
     ToPurge,
     /// The info of a segment, to compare its size with what is in use.
     Weigh(Segment),
-    /// Which shards of some segments it has.
+    /// Which shards of some segments the keeper has.
     Compare,
     /// A block of a shard, as a proof that the keeper still has it.
     Audit { segment: Segment, piece: Piece },

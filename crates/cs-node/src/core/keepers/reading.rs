@@ -8,7 +8,7 @@
 //! other.
 //!
 //! If a chunk does not decrypt, it is read again in whole blocks. Their signed hashes show which
-//! keeper sent wrong bytes, and the others are read instead.
+//! keeper sent wrong bytes, and the other keepers are read instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -85,7 +85,7 @@ struct Part {
 
 /// The same bytes in one shard, or in several copies.
 struct Source {
-    /// Where the keepers have them: the first one is asked first.
+    /// The keepers that have these bytes, each with the range in its shard.
     places: Vec<(NodeId, Piece)>,
     bytes: Option<Vec<u8>>,
 }
@@ -329,7 +329,7 @@ impl Space {
         }
     }
 
-    /// Takes the info of a segment, and goes on with the chunks that waited for it.
+    /// Takes the info of a segment, and continues with the chunks that waited for it.
     pub(crate) fn take_info(
         &mut self,
         cx: &mut Context,
@@ -365,7 +365,8 @@ impl Space {
         waiting.into_iter().for_each(|chunk| self.begin_chunk(cx, chunk));
     }
 
-    /// Decrypts a chunk whose pieces are all here, and hands it on like a chunk of another device.
+    /// Decrypts a chunk whose pieces are all here, and delivers it like a chunk from another
+    /// device.
     fn open_chunk(&mut self, cx: &mut Context, chunk: ChunkId) {
         let Some(sought) = self.keepers.reading.chunks.get_mut(&chunk) else { return };
         let open = || {
@@ -375,7 +376,7 @@ impl Space {
         if let Some(data) = open() {
             self.end_chunk(cx, chunk, Some(data));
         } else if std::mem::replace(&mut sought.is_suspect, true) {
-            // The keepers sent what the maker of the segment has signed, and that is wrong.
+            // The bytes match the signed hashes, so the maker of the segment stored wrong bytes.
             self.try_other_segment(cx, chunk);
         } else {
             self.begin_again(cx, chunk);
@@ -391,7 +392,7 @@ impl Space {
         self.begin_again(cx, chunk);
     }
 
-    /// Drops what was read of a chunk and what was asked for, and chooses its sources again.
+    /// Drops the received pieces and open requests of a chunk, and chooses its sources again.
     fn begin_again(&mut self, cx: &mut Context, chunk: ChunkId) {
         self.keepers.reading.chunks.entry(chunk).and_modify(|sought| sought.pieces.clear());
         self.keepers
@@ -401,7 +402,7 @@ impl Space {
         self.begin_chunk(cx, chunk);
     }
 
-    /// Hands a chunk on. `None` means that the connected keepers do not have it.
+    /// Delivers a chunk. `None` means that the connected keepers do not have it.
     fn end_chunk(&mut self, cx: &mut Context, chunk: ChunkId, data: Option<Vec<u8>>) {
         if data.is_none() {
             self.files.fetch.holders.drop_sources(&chunk);

@@ -68,8 +68,8 @@ impl Space {
             && self.tree.conflicts().is_empty()
     }
 
-    /// Goes on with a sweep after the search has gone through all files. At its end, the keepers
-    /// get the result.
+    /// Continues a sweep after the search has gone through all files. At its end, the keepers get
+    /// the result.
     pub(crate) fn end_sweep(&mut self, cx: &mut Context) {
         match self.sweep_on(cx) {
             Some(Swept::InUse(segments)) => self.renew_segments(cx, &segments),
@@ -79,7 +79,7 @@ impl Space {
     }
 
     fn renew_segments(&mut self, cx: &mut Context, in_use: &[Segment]) {
-        // These are the records of versions that were replaced.
+        // Records that are still doubted belong to versions that were replaced.
         self.forget_doubted(cx);
         self.retain_sound(cx, in_use);
         cx.store.put_local(&[RENEWED, self.id.as_bytes()].concat(), &cx.unix_ms().to_le_bytes());

@@ -61,7 +61,7 @@ impl Space {
                 None => {}
             }
         }
-        // If another device has a part of the files, nobody here knows which ones.
+        // If another device has a part of the files, this device does not know which ones.
         safety.only_here = alone.len() as u64 + lacking.unwrap_or(0).min(unkept.len() as u64);
         safety.unchecked =
             self.folder_is_ready().err().filter(|_| self.files.dir.is_some()).map(|problem| problem.message);
@@ -115,9 +115,9 @@ impl Space {
         old.map(|head| head.content.size()).sum()
     }
 
-    /// Returns the paths with content that other members may lack although they have all operations:
+    /// Returns the paths whose content other members may lack although they have all operations:
     ///
-    /// - Edits that wait for a signature, that this device may not share, or that it could not read.
+    /// - Edits that are not signed yet, and edits that this device may not share or could not read.
     /// - Files that others deleted, and whose deletion is held back here.
     /// - Sides that lost a conflict, if their author is this device or away. Others fetch only the
     ///   winner.

@@ -1,7 +1,8 @@
 //! Reads everything that a keeper has, after one object was damaged or missing (NODE-21).
 //!
-//! Damage seldom comes alone: a disk decays, or somebody removed files. The checks in `mending`
-//! would find all of it only after days, and other keepers may fail in the meantime.
+//! If one object is damaged, others probably are too: a disk is failing, or somebody removed files.
+//! The checks in `mending` would need days to find them all, and other keepers may fail in the
+//! meantime.
 
 use std::collections::VecDeque;
 use std::time::Duration;

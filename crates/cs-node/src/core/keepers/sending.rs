@@ -1,8 +1,8 @@
 //! Packs sealed chunks into segments, and sends their shards to keepers.
 //!
 //! One segment is sent while the next is filled. Each keeper gets the info of the segment first,
-//! and its shard after it has stored that. Nothing counts as kept because it was sent: `storing`
-//! asks the keepers afterwards.
+//! and its shard after it has stored the info. Nothing counts as kept because it was sent:
+//! `storing` asks the keepers afterwards.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -45,7 +45,7 @@ pub(crate) struct Sending {
 #[derive(Default)]
 struct Load {
     bytes: u64,
-    /// The files that are complete with it.
+    /// The files whose last missing chunk is in this segment.
     files: Vec<(RelPath, OpId)>,
 }
 
@@ -76,7 +76,7 @@ impl Sending {
         self.filling.entry(wanted).or_default().1.files.push((path, version));
     }
 
-    /// Lets the segments that are being filled go out, even if they are small.
+    /// Queues the segments that are being filled for sending, even if they are small.
     pub(crate) fn flush(&mut self) {
         let filling = std::mem::take(&mut self.filling).into_iter();
         self.full.extend(filling.map(|(wanted, (mut packer, load))| (wanted, packer.finish(), load)));
@@ -152,7 +152,7 @@ impl Space {
     }
 
     /// Returns the code that a policy asks for, or the default one. If too few connected keepers
-    /// have room for its shards, returns the default code for those that have.
+    /// have room for its shards, returns the default code for the keepers with room.
     fn code_for(&self, wanted: Wanted, bytes: u64) -> AnyCode {
         let wanted = wanted.and_then(|(data, parity)| AnyCode::new(data.into(), 0, parity.into()).ok());
         let code = wanted.unwrap_or_else(|| AnyCode::for_nodes(self.all_keepers().len()));
@@ -164,7 +164,8 @@ impl Space {
         }
     }
 
-    /// Returns how many losses a policy asks for. 0 if too few connected keepers have room for that.
+    /// Returns how many losses a segment must survive under a policy. 0 if too few connected
+    /// keepers have room for that.
     pub(crate) fn survival_by_policy(&self, wanted: Wanted) -> u8 {
         let able = self.keepers_with_room(MAX_SEGMENT as u64);
         let possible = wanted.filter(|(data, parity)| usize::from(*data) + usize::from(*parity) <= able);
@@ -180,7 +181,7 @@ impl Space {
             // The answer is about a segment that was given up.
             return;
         }
-        // The time that a limit takes does not count.
+        // The deadline is extended by the delay that rate limits cause.
         let bytes = flight.coded.shard(shard).len() * flight.coded.info.coding.total();
         flight.until = cx.now + PATIENCE + cx.time_to_send(bytes);
         match outcome {

@@ -241,13 +241,13 @@ impl Space {
                     self.say_keeping(cx, peer, Lane::Normal, Keeping::Stored { object, outcome });
                 }
             }
-            // A member with the right to write could delete the files too.
+            // The right to write is enough, since such a member could also delete the files.
             Keeping::Renew { segments, is_last }
                 if self.links.get(&peer).is_some_and(|link| link.rights.contains(Rights::WRITE)) =>
             {
                 self.renew(cx, &segments, is_last);
             }
-            // The sender has stored everything again that is in use.
+            // The sender has already stored the chunks in use in new segments.
             Keeping::Purge { segments }
                 if self.links.get(&peer).is_some_and(|link| link.rights.contains(Rights::MANAGE)) =>
             {
@@ -444,7 +444,7 @@ impl Space {
     pub(crate) fn lose_shards(&mut self, cx: &mut Context, segment: &Segment, damaged: u64) {
         let (Some(row), Some(shelf)) = (self.shards_here(cx, segment), &mut self.shelf) else { return };
         for shard in shards_in(damaged) {
-            // If it cannot be removed, it is overwritten later.
+            // If the shard cannot be removed, it is overwritten later.
             let _ = shelf.vault.remove(&shard_name(segment, shard));
         }
         self.note_shards(cx, segment, Row { shards: row.shards & !damaged, ..row });

@@ -1,7 +1,7 @@
 //! Finds the file contents that keepers lack, and reads them for `sending`.
 //!
-//! 1. A *search* goes through the files that keepers have not confirmed. Files of this device come
-//!    at once, files of others after a minute, since their author usually brings them.
+//! 1. A *search* goes through the files that keepers have not confirmed. It includes this device's
+//!    files at once. Other files wait a minute, since their author usually sends them.
 //! 2. It asks all connected keepers which chunks they have. Every member computes the same names
 //!    for the same chunks, so nothing is stored twice.
 //! 3. If they have all chunks of a file, it is confirmed (NODE-38). Otherwise the missing chunks
@@ -29,7 +29,7 @@ use crate::wire::{FoundChunk, MAX_NAMES};
 const PAGE: usize = 512;
 const PAGE_BYTES: u64 = 8 << 20;
 
-/// The time that the author of a version has to bring its content.
+/// The time that the author of a version has to send its content to keepers.
 const OTHERS_AFTER: Duration = Duration::from_secs(60);
 
 /// The time from a change to the search for contents that no keeper has.
@@ -57,9 +57,9 @@ pub(crate) struct Storing {
 enum Search {
     #[default]
     Over,
-    /// It goes on after this path, or with the first one.
+    /// The search continues after this path. `None` means that it begins with the first path.
     After(Option<RelPath>),
-    /// It has reached the last path, and waits until everything is sent and confirmed.
+    /// The search has reached the last path, and waits until everything is sent and confirmed.
     Ending,
 }
 
@@ -138,7 +138,8 @@ impl Space {
         self.store_soon(now);
     }
 
-    /// The same at once. A version counts as confirmed again only if connected keepers have it now.
+    /// Asks the keepers about all files again, without a delay. A version counts as confirmed again
+    /// only if connected keepers have it now.
     pub(crate) fn confirm_again(&mut self, cx: &mut Context) {
         self.look_for_all(cx.now);
         self.keepers.storing.sweep = None;
@@ -157,7 +158,8 @@ impl Space {
         }
     }
 
-    /// Goes on with the next files. A sweep would miss the segments of these, so it ends.
+    /// Skips the present batch. A sweep would miss the segments of its files, so the sweep ends
+    /// too.
     fn skip_batch(&mut self, now: Duration) {
         self.drop_batch();
         self.keepers.storing.sweep = None;
@@ -169,7 +171,7 @@ impl Space {
         self.send_segments(cx);
         let may_store = self.files.state == FolderState::Ready && !self.paused && cx.sending.all != Some(0);
         if !may_store || self.offers().next().is_none() || self.keys.storage().is_none() {
-            // The search begins again when a keeper connects, or content no longer waits.
+            // The search begins again when a keeper connects, or when sending is allowed again.
             (self.keepers.storing.search_at, self.keepers.storing.sweep) = (None, None);
             return self.end_search();
         }
@@ -273,7 +275,7 @@ impl Space {
             return false;
         }
         batch.rest.extend(chunks.refs().iter().map(|chunk| (batch.files.len(), *chunk)));
-        // Only a revocation makes the epoch matter, and reading it costs a look into the store.
+        // The epoch matters only after a revocation, and finding it costs a read of the store.
         let operation = self.keys.has_former_storage().then(|| self.stored_operation(cx, &head.id));
         let epoch = operation.flatten().map_or(u64::MAX, |operation| operation.epoch);
         let is_sent = !batch.is_check;
@@ -295,7 +297,7 @@ impl Space {
         self.read_for(cx, batch);
     }
 
-    /// Lets the folder read the chunks that a batch waits for.
+    /// Asks the folder to read the chunks that a batch waits for.
     fn read_for(&mut self, cx: &mut Context, batch: Batch) {
         self.read_own_chunks(cx, batch.reading.iter().copied().collect());
         self.keepers.storing.batch = Some(Batch { until: cx.now + PATIENCE, ..batch });

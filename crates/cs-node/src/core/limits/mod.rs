@@ -27,7 +27,7 @@ const LEAST: u64 = 32_000;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 
-/// The limits that the user set, and what follows from them now.
+/// The limits that the user set, and the state that decides which of them apply.
 #[derive(Debug, Default)]
 pub(crate) struct Limits {
     rules: Rules,
@@ -47,7 +47,7 @@ impl Limits {
         Self { rules, ..Self::default() }
     }
 
-    /// Whether content waits for another network.
+    /// Whether content transfers are stopped because the network is metered.
     fn waits(&self) -> bool {
         self.is_metered && self.rules.uses_metered != Some(true)
     }
@@ -75,7 +75,7 @@ impl Context {
     /// Returns how long these bytes may take because of limits.
     pub(crate) fn time_to_send(&self, bytes: usize) -> Duration {
         let rates = self.sending.all.iter().chain(self.sending.peers.values());
-        // A rate of 0 means that content waits. No time would be long enough for that.
+        // A rate of 0 stops transfers, and gives no finite time. So it is ignored.
         let slowest = rates.copied().filter(|rate| *rate > 0).min().unwrap_or(u64::MAX);
         Duration::from_secs(bytes as u64 / slowest)
     }

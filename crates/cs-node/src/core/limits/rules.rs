@@ -18,10 +18,10 @@ pub(crate) struct Rule {
     /// Bytes per second. `None` means that there is no limit at these times.
     #[n(1)]
     pub(crate) rate: Option<u64>,
-    /// The minutes of the day between which it holds. `None` for always.
+    /// The minutes of the day between which the limit holds. `None` for always.
     #[n(2)]
     times: Option<[u16; 2]>,
-    /// The device that it is for. `None` for all together.
+    /// The device to which the limit applies. `None` for the total of all devices.
     #[n(3)]
     #[cbor(with = "minicbor::bytes")]
     device: Option<[u8; 32]>,
@@ -123,8 +123,8 @@ impl Rules {
         rates
     }
 
-    /// Returns how many milliseconds after a time of the day another limit may hold. `None` if that
-    /// never happens.
+    /// Returns the milliseconds from `ms_of_day` until a limit next begins or ends. `None` if no
+    /// limit has times.
     pub(crate) fn changes_in(&self, ms_of_day: u64) -> Option<u64> {
         const DAY_MS: u64 = DAY as u64 * 60_000;
         let ends = self.rules.iter().filter_map(|rule| rule.times).flatten();

@@ -205,7 +205,7 @@ impl Node {
     }
 
     /// Returns the names of all members, by the beginning of their IDs that log lines have. The
-    /// lines themselves have no names: other devices may not learn how the user calls a device.
+    /// lines themselves have no names: other devices must not learn the user's name for a device.
     fn names_by_id(&self) -> BTreeMap<String, String> {
         let members = self.spaces.values().flat_map(|space| space.graph.members());
         let named = |(who, _): (NodeId, Rights)| Some((who.short().to_string(), self.cx.name_of(&who)?));

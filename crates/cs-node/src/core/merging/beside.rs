@@ -54,7 +54,8 @@ impl Space {
     }
 }
 
-/// Returns the path of that file: `notes/plan.md` gives `notes/plan (version 1a2b3c4d5e).md`.
+/// Returns the path of the file for one side: `notes/plan.md` gives
+/// `notes/plan (version 1a2b3c4d5e).md`.
 pub(crate) fn beside(path: &RelPath, version: &OpId) -> Result<RelPath, Fault> {
     let name = path.name();
     let dot = name.iter().rposition(|byte| *byte == b'.').filter(|at| *at > 0).unwrap_or(name.len());

@@ -1,4 +1,4 @@
-//! Merges versions of a file that several devices edited apart (NODE-25).
+//! Merges versions of a file that several devices edited concurrently (NODE-25).
 //!
 //! Versions of a file that nothing supersedes are a conflict (see `space::files::tree`). Two of
 //! them merge if they have a last common version and changed different places of it. The steps are:
@@ -59,7 +59,7 @@ use crate::folder::{ChunkId, ChunkKey, Content, FileVersion, RelPath};
 const QUIET: Duration = Duration::from_millis(50);
 
 /// The time after which other devices merge, if no merge came. Up to 5 s are added at random, so
-/// that not all of them do.
+/// that they do not all merge at once.
 const OTHERS_AFTER: Duration = Duration::from_secs(10);
 
 /// The longest time for which the folder keeps its version of a conflict that may still merge.
@@ -163,7 +163,7 @@ impl Merging {
         }
     }
 
-    /// Plans another look at the conflicts, after a change that a merge may have waited for.
+    /// Plans another check of the conflicts, after a change that a merge may have waited for.
     pub(crate) fn look_soon(&mut self, now: Duration) {
         self.look_at = Some(now + QUEUE);
     }
@@ -184,7 +184,7 @@ impl Space {
             return;
         }
         if self.paused || self.files.state != FolderState::Ready || !self.may_sign(cx) {
-            // They are examined again once merging is possible.
+            // The conflicts are examined again once merging is possible.
             let paths = std::mem::take(&mut self.merging.cases).into_keys();
             paths.for_each(|path| self.tree.dispute(path));
             return;
@@ -409,7 +409,7 @@ impl Space {
     fn write_merge(&mut self, cx: &mut Context, path: &RelPath, content: Content, deps: Vec<OpId>) {
         let merge = FileVersion::new(path.clone(), content).as_merge();
         let Ok(id) = self.write(cx, merge, deps.clone()) else {
-            // Another device may write it.
+            // Another device may write the merge.
             return self.leave_conflict(cx.now, path);
         };
         self.merging.made.insert(path.clone(), (deps, id));
@@ -418,8 +418,8 @@ impl Space {
         self.merging.look_soon(cx.now);
     }
 
-    /// Gives up a merge that the folder could not place, because the path was edited or is in
-    /// trouble.
+    /// Gives up a merge that the folder could not place, because the path was edited or cannot be
+    /// written.
     pub(crate) fn take_merge_back(&mut self, cx: &Context, path: &RelPath) {
         if self.merging.placing(path).is_some() {
             self.merging.cases.remove(path);

@@ -118,7 +118,7 @@ impl Space {
         pairs.filter_map(plan).collect()
     }
 
-    /// Returns what the versions of a file had seen.
+    /// Returns the version graph of a file.
     fn past_of_file(&self, cx: &Context, path: &RelPath) -> Option<Past> {
         let blind = self.keys.blind(path)?.ok()?;
         let versions = cx.store.document(&self.id, &document_id(KIND_FILE, &blind));

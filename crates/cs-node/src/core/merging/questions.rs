@@ -1,5 +1,5 @@
-//! Answers people's questions about versions of a file: what one holds, and how two differ. The
-//! contents are read as for a merge.
+//! Answers people's questions about versions of a file: the content of a version, and the
+//! difference of two versions. The contents are read as for a merge.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ const MAX_BYTES: u64 = three_way::MAX_SIZE as u64;
 /// How long a question waits for devices that are receiving content themselves.
 const NEWS: Duration = Duration::from_secs(5);
 
-/// How long it waits in a large space, in which all devices must be dialled first.
+/// How long a question waits in a large space, in which all devices must be dialled first.
 const DIAL_ALL: Duration = Duration::from_secs(15);
 
 /// A question that waits for contents.

@@ -1,7 +1,7 @@
 //! The merge rules: how the versions of a file are merged, by its path.
 //!
 //! People set rules for patterns of paths. They are in a document of the space, so all devices have
-//! the same ones. A path without a rule is merged by its name.
+//! the same ones. If no pattern fits, the file's name decides.
 
 use cs_crdt::three_way;
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,7 @@
 //! Ends conflicts that do not merge, where no person has to choose.
 //!
 //! People can set a rule for that: `newest` or `keep-both`. A directory and a file of one name need
-//! no rule. The directory keeps the name, and the file gets another.
+//! no rule. The directory keeps the name, and the file is renamed.
 
 use crate::core::context::Context;
 use crate::core::merging::rules::Rule;

@@ -35,7 +35,7 @@ impl Discovery {
     }
 
     /// Returns when a record that is signed now expires. In networks that change quickly, this is
-    /// soon, so that no record outlives its content.
+    /// soon, so that outdated addresses disappear quickly.
     fn expiry(&self, cx: &Context) -> u64 {
         cx.unix_ms() + self.dht.record_lifetime().as_millis() as u64
     }
@@ -61,7 +61,8 @@ impl Discovery {
         extensions
     }
 
-    /// Publishes the rendezvous keys of offered codes, and searches for those of sought ones.
+    /// Publishes the rendezvous keys of offered codes, and searches for the keys of codes that
+    /// joins use.
     pub(crate) fn meet(&mut self, cx: &mut Context, offered: &[[u8; 32]], sought: &[[u8; 32]]) {
         for rendezvous in offered {
             self.provide(cx, *rendezvous, &self.addrs.clone());

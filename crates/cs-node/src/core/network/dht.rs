@@ -1,4 +1,4 @@
-//! Answers people's questions to the DHT, and reports its state for `net` and `doctor`.
+//! Runs the lookups of `cosync dht`, and reports the state of the DHT for `net` and `doctor`.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -234,7 +234,7 @@ fn found(event: &Event) -> Option<(LookupId, DhtFound)> {
 }
 
 /// Returns the content of a provider record. Nodes put their addresses there. Anything else is
-/// shown as it is.
+/// shown in hexadecimal.
 fn provider(record: &ProviderRecord) -> DhtRecord {
     let addresses = minicbor::decode::<Vec<SocketAddr>>(&record.payload);
     DhtRecord {

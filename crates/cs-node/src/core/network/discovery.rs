@@ -64,8 +64,8 @@ struct Known {
     wait: Duration,
     next_at: Duration,
     lookup: bool,
-    /// When the DHT is searched again while the peer is dialled. The last answer may be from before
-    /// the peer moved.
+    /// When the DHT is searched again while the peer is being dialled. The last answer may be from
+    /// before the peer moved.
     look_at: Duration,
     look_wait: Duration,
     /// The time since which the peer has not answered, and the addresses at which it was dialled.
@@ -282,7 +282,7 @@ impl Discovery {
         self.circles = circles;
         for peer in wanted.difference(&self.wanted) {
             // The addresses may be from before the peer was wanted, as with a device that has just
-            // joined. Stored, they survive a restart.
+            // joined. They are stored now, to survive a restart.
             if let Some(known) = self.known.get(peer).filter(|known| !known.addrs.is_empty()) {
                 contacts::keep_addrs(cx, peer, &known.addrs);
             }
@@ -489,7 +489,7 @@ impl Discovery {
         }
     }
 
-    /// Hands on what the DHT wants to send, and returns what it found.
+    /// Forwards the DHT's messages to the outbox, and returns the results of its lookups.
     pub(crate) fn drain(&mut self, cx: &mut Context) -> Vec<Found> {
         let mut found = Vec::new();
         while let Some(output) = self.dht.poll_output() {

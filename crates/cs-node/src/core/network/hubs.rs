@@ -8,9 +8,9 @@
 //! invitations, or by the network's configuration.
 //!
 //! A global IPv6 address alone does not make a node reachable, since a firewall may be in front of
-//! it. At most two of the three hubs are members. So one hub is left even if a member and the
-//! public hub fail together. If a hub, bootstrap node or relay was given by host name, the node
-//! follows its address (cs-transport, TP-48).
+//! it. At most two of the three hubs are members. The third is a public hub, so a hub is left if
+//! any two of them fail. If a hub, bootstrap node or relay was given by host name, the node follows
+//! its address (cs-transport, TP-48).
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -32,8 +32,8 @@ const ADDRS_MAX: usize = 2;
 /// The most members among these hubs. The third one is then a public hub.
 const MEMBERS_MAX: usize = 2;
 
-/// The most hubs among these that were found by measurement and not named. So strangers who claim
-/// to be near cannot take all places.
+/// The most hubs among these that were found by measurement and not named. So strangers that claim
+/// to be near cannot replace all other hubs.
 const FOUND_MAX: usize = 2;
 
 /// The most relays that the transport gets: three hubs, by IPv4 and IPv6, over UDP and TCP.
@@ -161,7 +161,8 @@ impl Hubs {
         &self.known
     }
 
-    /// Returns the hubs to keep a session with. None while strangers can reach this node.
+    /// Returns the hubs with which this node keeps sessions: its *homes*. There are none while
+    /// strangers can reach this node.
     pub(crate) fn homes(&self) -> impl Iterator<Item = &Contact> {
         self.best().take(if self.hidden { HOMES_MAX } else { 0 })
     }

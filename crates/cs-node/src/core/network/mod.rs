@@ -1,16 +1,17 @@
-//! Reports what the transport knows about the network and the ways to peers, for `net` and
+//! Reports what the transport knows about the network and the paths to peers, for `net` and
 //! `doctor`.
 //!
 //! The modules below find peers and stay reachable:
 //!
 //! - `discovery` finds the addresses of peers, and decides when to dial them.
 //! - `announcing` publishes where this node is.
-//! - `dht` answers people's questions to the DHT.
+//! - `dht` runs the lookups of `cosync dht`.
 //! - `hubs` chooses the hubs of this node. They pass on signals and relay for it.
 //! - `public_hubs` finds hubs that serve strangers, and measures which are near.
 //! - `serving` decides whether this node is a hub for the members of its spaces.
 //! - `contacts` stores addresses for the next start.
 //! - `relays` finds relays that do not work.
+//! - `sparing` ends the sessions of a large space that neither side needs.
 
 mod announcing;
 mod contacts;
@@ -65,12 +66,12 @@ impl Network {
     /// Whether strangers can reach this node. `None` while that is not known.
     pub(crate) fn is_reached(&self) -> Option<bool> {
         let is_reached = self.nat.mapping == NatMapping::Public || self.mapped().is_some();
-        // An open NAT is not enough: it lets strangers in only while a session with a hub keeps its
-        // mapping.
+        // An open NAT is not enough: it admits strangers only while a session with a hub keeps the
+        // NAT's mapping alive.
         (is_reached || self.nat.mapping != NatMapping::Unknown).then_some(is_reached)
     }
 
-    /// Whether a NAT lets everybody in while this node keeps its mapping.
+    /// Whether the NAT admits packets from any sender, while this node keeps the mapping alive.
     pub(crate) fn is_open(&self) -> bool {
         let NatReport { mapping, filtering, .. } = self.nat;
         mapping == NatMapping::EndpointIndependent && filtering == NatFiltering::EndpointIndependent

@@ -3,13 +3,13 @@
 //! The hubs that the user or the network's configuration named may be far away, full or gone. So a
 //! node that strangers cannot reach asks hubs for others, probes them, and attaches itself to the
 //! nearest ones in different networks. [`Roles`] decides that. No node becomes a public hub by
-//! itself: to serve strangers is a choice of its user.
+//! itself: its user must choose that.
 //!
 //! Hubs and the nodes that use them form a tree ([`Tree`]), which counts them for `cosync net`.
 //!
 //! The messages are sealed datagrams like those of the DHT, and their first byte distinguishes
-//! them. Hubs of the first version do not answer them. They are used if they were named (see
-//! `hubs`).
+//! them. Hubs of the first version do not answer them. Such hubs are used only if they were named
+//! (see `hubs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -42,14 +42,14 @@ const OURS: u64 = 1 << 63;
 /// as the last.
 const RESTS: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(10 * 60)];
 
-/// How often a hub that knows no hub above it searches the DHT for others. So trees that were split
-/// find each other.
+/// How often a hub without a parent searches the DHT for others. So trees that were split find each
+/// other.
 const ROOT_SEARCH: Duration = Duration::from_secs(120);
 
 /// The most hubs whose addresses are searched for at a time.
 const NAMED_MAX: usize = 16;
 
-/// Nodes that are hubs.
+/// The metric that counts hubs.
 const HUBS: Metric = 1;
 /// The round trip from each node to its nearest hub in milliseconds, as a distribution.
 const ROUND_TRIP: Metric = 1;
@@ -118,8 +118,8 @@ impl PublicHubs {
             .or_else(|| self.roles.poll_timeout().into_iter().chain(self.tree.poll_timeout()).min())
     }
 
-    /// Returns the totals of the public network, as far as this node knows them. `None` without a
-    /// hub that counts.
+    /// Returns the totals of the public network, as far as this node knows them. `None` if no hub
+    /// was counted.
     pub(crate) fn count(&self, now: Duration) -> Option<NetCount> {
         let digest = self.tree.view(now);
         let hubs = digest.sums.get(&HUBS).copied().filter(|hubs| *hubs > 0)?;
@@ -185,7 +185,7 @@ impl Discovery {
         self.pump_hubs(cx, None);
     }
 
-    /// Hands a message to its machine. A wrong one changes nothing there, and is ignored.
+    /// Passes a message to [`Roles`] or [`Tree`]. Both ignore invalid messages.
     fn take_from_hub(&mut self, cx: &Context, from: NodeId, subnet: Subnet, bytes: &[u8]) {
         let public = &mut self.public;
         match bytes.split_first() {
@@ -260,7 +260,7 @@ impl Discovery {
         }
     }
 
-    /// Carries out what both machines want. The first message to `asker` is the answer.
+    /// Handles the outputs of [`Roles`] and [`Tree`]. The first message to `asker` is the answer.
     fn pump_hubs(&mut self, cx: &mut Context, asker: Option<Asker>) {
         let mut answer = None;
         let mut send = |discovery: &mut Self, cx: &mut Context, to: NodeId, kind: u8, bytes: &[u8]| {

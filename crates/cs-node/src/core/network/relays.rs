@@ -15,7 +15,7 @@ pub(crate) fn note_silent(cx: &mut Context, relays: &[RelayReport]) {
     }
 }
 
-/// Returns these relays, each with the problem and advice.
+/// Returns a finding for each relay that refuses the credentials or has no valid certificate.
 pub(crate) fn findings(relays: &[RelayReport]) -> Vec<Finding> {
     let finding = |relay: &RelayReport| {
         let (what, advice) = match relay.state {

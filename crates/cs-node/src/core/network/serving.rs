@@ -12,10 +12,10 @@ use cs_transport::mapping::is_global;
 
 use crate::core::node::Node;
 
-/// The role that this node takes by itself.
+/// The state of this node as a hub for members.
 #[derive(Debug, Default)]
 pub(crate) struct Serving {
-    /// Whether the user allows it to serve members.
+    /// Whether the user allows this node to serve members.
     is_willing: bool,
     /// The members that it serves.
     members: BTreeSet<NodeId>,

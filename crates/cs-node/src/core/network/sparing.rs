@@ -1,7 +1,8 @@
 //! Ends sessions between devices of a large space that neither of them needs (NODE-39).
 //!
-//! Only a device itself knows whom it needs. So each side states in its hello that the session is
-//! *spare*, and it ends when both have done so. Older nodes never do, and keep their sessions.
+//! Only a device itself knows which sessions it needs. So each side states in its hello that the
+//! session is *spare*, which means not needed. The session ends when both have stated that. Older
+//! nodes never state it, and keep their sessions.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -58,7 +59,8 @@ impl Node {
         self.spaces.values().any(|space| space.neighbours.is_large())
     }
 
-    /// Finds the members that are distant in every common space, and are not this person's devices.
+    /// Finds the members that are not neighbours in any common space, and are not this person's
+    /// devices.
     fn find_distant(&mut self) {
         let running = || self.spaces.values().filter(|space| !space.paused);
         let mut distant: BTreeSet<NodeId> =

@@ -7,11 +7,11 @@
 //! 2. **Promise**: they promise to keep the file for 60 s.
 //! 3. **Removal**: this device removes the file within 30 s after it asked for the promise.
 //!
-//! From the question for a promise until the removal, this device itself gives no promise for the
+//! From the request for a promise until the removal, this device itself gives no promise for the
 //! file. Otherwise two devices with the last copies could rely on each other, and both remove them.
 //!
 //! Keepers cannot read the content, so they give no proofs and no promises. They count only for a
-//! device that leaves the space, which asks them about all files first.
+//! device that leaves the space, which asks the keepers about all files first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -80,12 +80,12 @@ enum Stage {
     Proving,
     Promising(Asked),
     Removing(Asked),
-    /// Another device is freeing it too. This one tries again at this time.
+    /// Another device is freeing the file too. This device tries again at this time.
     Resting(Duration),
 }
 
-/// When promises were asked for, by both clocks. One of them may stand still while the machine
-/// sleeps.
+/// When promises were asked for, by the monotonic clock and the wall clock. The monotonic clock may
+/// stand still while the machine sleeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Asked {
     at: Duration,
@@ -96,7 +96,7 @@ struct Asked {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Holder {
     Asked(Duration),
-    /// It has sent this proof, which is not checked yet.
+    /// The device has sent this proof, which is not checked yet.
     Said([u8; 32]),
     Proved,
     Promised,
@@ -107,7 +107,7 @@ pub(crate) enum Holder {
 }
 
 impl Holder {
-    /// Whether it may still count in the end.
+    /// Whether this copy counts, or may still count later.
     fn is_hopeful(self) -> bool {
         !matches!(self, Self::Absent | Self::Silent)
     }
@@ -236,8 +236,8 @@ impl Space {
         lacking > 0
     }
 
-    /// Asks as many further devices as are lacking. If there are fewer, it asks none, so that no
-    /// device reads a file in vain.
+    /// Asks `lacking` more devices for proofs. If fewer are available, asks none, since their
+    /// proofs would not be enough.
     fn ask_proofs(&mut self, cx: &mut Context, version: OpId, lacking: usize) {
         let (provers, is_leaving) = (self.provers(), self.freeing.jobs.is_leaving());
         let number = self.freeing.next_number();
@@ -310,7 +310,7 @@ impl Space {
         true
     }
 
-    /// Releases other devices from their promises for a file, and from reading it.
+    /// Releases other devices from their promises for a file, and cancels their unfinished proofs.
     fn release_holders(&mut self, cx: &mut Context, version: OpId) {
         let Some(file) = self.freeing.files.get_mut(&version) else { return };
         let mut released = Vec::new();
@@ -380,7 +380,7 @@ impl Space {
         true
     }
 
-    /// Keeps a file. Without a `why`, the reason is found in what the other devices answered.
+    /// Gives up freeing a file. Without a `why`, the answers of the other devices give the reason.
     fn stays(&mut self, cx: &mut Context, version: OpId, why: Option<String>) {
         self.release_holders(cx, version);
         let Some(file) = self.freeing.files.remove(&version) else { return };
@@ -483,7 +483,7 @@ impl Space {
         }
     }
 
-    /// Stops freeing after the folder was closed or opened again. It has forgotten its commands.
+    /// Stops freeing after the folder was closed or opened again. The folder has lost its commands.
     fn stop_freeing(&mut self, cx: &mut Context) {
         let versions: Vec<OpId> = self.freeing.files.keys().copied().collect();
         for version in versions {
@@ -510,8 +510,7 @@ impl Space {
         self.free_on(cx);
     }
 
-    /// Handles the end of a wait: devices that have not answered are silent, and the file goes on
-    /// without them.
+    /// Handles the end of a wait. Devices that have not answered no longer count for this file.
     fn on_due(&mut self, cx: &mut Context, version: OpId) {
         let late: BTreeSet<NodeId> = match self.freeing.files.get(&version) {
             Some(file) => {

@@ -60,7 +60,7 @@ impl Interest {
         self.holds(path) || self.is_below(path) && *document == document_id(KIND_FILE, path)
     }
 
-    /// Returns what both cover. The result is the same on both devices.
+    /// Returns the intersection of two interests. The result is the same on both devices.
     pub(crate) fn and(&self, other: &Self) -> Self {
         let mine = self.prefixes().filter(|prefix| other.holds(prefix));
         Self::outermost(mine.chain(other.prefixes().filter(|prefix| self.holds(prefix))).cloned())

@@ -22,8 +22,8 @@ use crate::core::space::report::show;
 use crate::folder::{Content, RelPath};
 use crate::wire::ABILITY_FREEING;
 
-/// The most files that are freed at once, and their bytes. Other devices read as much at once for
-/// this device.
+/// The most files that are freed at once, and their bytes. This also bounds what other devices are
+/// asked to read.
 const AT_ONCE: usize = 32;
 const BYTES_AT_ONCE: u64 = 64 << 20;
 
@@ -40,7 +40,7 @@ pub(crate) enum Goal {
 struct Job {
     command: CommandId,
     goal: Goal,
-    /// Which parts were kept before the job began, and since then. `None` until it begins.
+    /// The kept parts before and after the job changed them. `None` until the job begins.
     parts: Option<(Parts, Parts)>,
     left: VecDeque<RelPath>,
     freed: Freed,
@@ -96,7 +96,7 @@ impl Space {
         self.free_on(cx);
     }
 
-    /// Begins the first job. From now on, what it frees is not fetched again.
+    /// Begins the first job. From now on, the content that it frees is not fetched again.
     pub(crate) fn begin_job(&mut self, cx: &mut Context) -> bool {
         let Some(Job { goal, .. }) = self.freeing.jobs.0.front().filter(|job| job.parts.is_none()) else {
             return false;
@@ -150,7 +150,7 @@ impl Space {
                 return goes_on;
             };
             goes_on = true;
-            // The ignore file goes only when it is certain that this device leaves.
+            // The ignore file is removed only when it is certain that this device leaves.
             if is_ignore_file(&path) && !(matches!(job.goal, Goal::Leave) && job.freed.is_safe()) {
                 self.freeing.jobs.note_stays(
                     &path,

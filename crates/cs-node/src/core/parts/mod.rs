@@ -13,8 +13,8 @@
 //! - `doubts` explains why a file cannot be freed.
 //! - `moved` keeps a renamed file from being fetched.
 //!
-//! A file that a user writes where content is absent conflicts with the existing version. What the
-//! folder has at paths that are not kept stays in sync.
+//! A file that a user writes where content is absent conflicts with the existing version. Files
+//! that are already in the folder stay in sync, even at paths that are not kept.
 
 mod doubts;
 pub(crate) mod freeing;
@@ -49,12 +49,12 @@ const MAX_BYTES: usize = 512 << 10;
 pub(crate) struct Parts(#[n(0)] BTreeMap<ByteVec, bool>);
 
 impl Parts {
-    /// Keeps no path.
+    /// Keeps no path except the ignore file.
     pub(crate) fn nothing() -> Self {
         Self(BTreeMap::from([(ByteVec::from(Vec::new()), false)]))
     }
 
-    /// Keeps not even the ignore file.
+    /// Keeps no path, not even the ignore file.
     pub(crate) fn leaving() -> Self {
         Self(["", IGNORE_FILE].map(|part| (part.as_bytes().to_vec().into(), false)).into())
     }
@@ -75,7 +75,7 @@ impl Parts {
     }
 
     /// Whether this device keeps a path. It also keeps the directories above a kept path, and the
-    /// ignore file: without that, it would share the files that the space ignores.
+    /// ignore file. Without the ignore file, it would share the files that the space ignores.
     pub(crate) fn keeps(&self, path: &RelPath) -> bool {
         if is_ignore_file(path) {
             return *self != Self::leaving();
@@ -138,7 +138,7 @@ impl Parts {
 }
 
 impl Space {
-    /// Sets which parts this device keeps. Missing content of them is fetched, and the fetching of
+    /// Sets which parts this device keeps. Their missing content is fetched, and the fetching of
     /// other content stops.
     pub(crate) fn keep_parts(&mut self, cx: &mut Context, parts: Parts) {
         self.tree.keep_parts(parts);

@@ -2,9 +2,9 @@
 //! fetched under the new name.
 //!
 //! A renamed file arrives as two changes: first a new file, then a deletion. So a new file waits if
-//! its content exists under another name that is not kept here. If the old name goes, the file was
-//! renamed, and the new name is not kept either. If it still exists after a while, the new file is
-//! a copy, and is fetched.
+//! its content exists under another name that is not kept here. If the old name is deleted, the
+//! file was renamed, and the new name is not kept either. If the old name still exists after a
+//! while, the new file is a copy, and is fetched.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

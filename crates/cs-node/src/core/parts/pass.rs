@@ -45,7 +45,7 @@ mod tests {
     use crate::core::space::files::reader::AHEAD;
     use crate::folder::ChunkKey;
 
-    /// Reads a file of so many bytes, and gives each chunk twice, as when two passes read the same.
+    /// Reads a file of this size. Delivers each chunk twice, as when two passes read the same file.
     fn pass(size: usize) -> (Pass, Vec<u8>) {
         let bytes: Vec<u8> = (0..size).map(|at| (at / 100_000) as u8).collect();
         let key = ChunkKey::new([1; 32]);

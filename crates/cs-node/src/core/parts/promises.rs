@@ -23,7 +23,8 @@ const PROMISED: &[u8] = b"promised/";
 /// How long a promise lasts, unless the other device ends it.
 const LASTS: Duration = Duration::from_secs(60);
 
-/// The most versions that one device may ask about at once. It frees fewer at once.
+/// The most versions that one device may ask about at once. An honest device stays below this
+/// limit.
 const MAX_ASKED: usize = 256;
 
 /// How often this device reports that it is still reading to a device that waits for a proof.

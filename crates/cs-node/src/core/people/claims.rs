@@ -22,7 +22,7 @@ const MINE: &[u8] = b"claim";
 const HEARD: &[u8] = b"claim/";
 /// The key prefix of proofs that two machines use a key, followed by the device's ID.
 const PROOF: &[u8] = b"clone/";
-/// The most devices that are watched: more than a space has members.
+/// The most devices whose claims are checked. No space is expected to have more members.
 const MAX_WATCHED: usize = 10_000;
 
 const SET_BACK: &str = "It showed an older state than before: two machines may use its key.";
@@ -32,7 +32,7 @@ const CLONED: &str = "Two machines use its key.";
 #[derive(Debug)]
 pub(crate) struct Claims {
     me: NodeId,
-    /// The last claim of this device that it knows.
+    /// The newest known claim of this device.
     last: Option<Signed<StateClaim>>,
     /// Whether that claim is for this start.
     is_claimed: bool,
@@ -60,8 +60,8 @@ impl Claims {
         Self { me, last, is_claimed: false, watch, cloned, set_back: BTreeSet::new() }
     }
 
-    /// Returns the claims for the hello to a member: that of this start, and the last one of the
-    /// member.
+    /// Returns the claims for the hello to a member: this device's claim for this start, and the
+    /// member's last known claim.
     pub(crate) fn for_member(&self, member: &NodeId) -> (Option<ByteVec>, Option<ByteVec>) {
         let heard = self.watch.last(member).map(|claim| claim.bytes().to_vec().into());
         let mine = self.last.as_ref().filter(|_| self.is_claimed).map(|claim| claim.bytes().to_vec().into());

@@ -67,8 +67,8 @@ impl Node {
         Ok(Reply::Consent { consent: HEXLOWER.encode(consent.signature().as_bytes()) })
     }
 
-    /// Certifies a device that has consented, for `device add`. The first call founds the person,
-    /// and also returns a recovery key.
+    /// Certifies a device that has consented, for `device add`. The first call creates the person's
+    /// log, and also returns a recovery key.
     pub(crate) fn add_device(&mut self, node: &str, label: String, consent: &str) -> Answer {
         let device: NodeId = parse(node)?;
         let bytes = HEXLOWER.decode(consent.trim().as_bytes()).ok();
@@ -170,7 +170,7 @@ impl Node {
         statements
     }
 
-    /// Stores the log, and publishes in each space what the space does not have yet.
+    /// Stores the log, and publishes in each space the statements that the space lacks.
     fn keep_and_tell(&mut self, log: &PersonLog) -> Result<(), Problem> {
         let mut bytes = Vec::new();
         log.statements().for_each(|statement| put_bytes(&mut bytes, statement.bytes()));
@@ -179,7 +179,7 @@ impl Node {
             for statement in log.statements() {
                 let action = statement.carried();
                 let is_there = space.graph.statements().any(|known| known.value().action == action);
-                // In a space without any right, this device cannot publish anything.
+                // This device can publish only in spaces of which it is a member.
                 if !is_there && space.graph.members().iter().any(|(member, _)| *member == self.cx.me) {
                     space.state(&mut self.cx, action)?;
                 }

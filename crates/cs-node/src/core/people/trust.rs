@@ -25,7 +25,7 @@ use crate::wire::{DeviceName, MAX_IDS, MAX_NAME};
 const NAME: &[u8] = b"device-name/";
 /// The key in the store for all petnames.
 const PETNAMES: &[u8] = b"petnames";
-/// The most people and attestations that are considered at once: more than a few spaces hold.
+/// The most people and attestations that are considered at once. This is enough for several spaces.
 const MAX_PEOPLE: usize = 10_000;
 const MAX_ATTESTATIONS: usize = 100_000;
 
@@ -36,12 +36,14 @@ impl Context {
         kept.and_then(|bytes| whole(&bytes, Petnames::decode).ok()).unwrap_or_default()
     }
 
-    /// Returns the name of a device: the user's, or otherwise its own.
+    /// Returns the name that the user gave to a device, or else the name that the device gave
+    /// itself.
     pub(crate) fn name_of(&self, node: &NodeId) -> Option<String> {
         self.names_of(node).next()
     }
 
-    /// Returns the names of a device: the user's, then its own.
+    /// Returns the name that the user gave to a device, and then the name that the device gave
+    /// itself.
     pub(crate) fn names_of(&self, node: &NodeId) -> impl Iterator<Item = String> {
         let given = self.petnames().name(node).map(str::to_owned);
         let own = || if *node == self.me { self.name.clone() } else { self.own_name_of(node) };

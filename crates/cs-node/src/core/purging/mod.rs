@@ -6,9 +6,9 @@
 //!    versions of the path, and the device signs a confirmation, which is passed on too.
 //! 3. The manager's device clears the keepers ([`clearing`](crate::core::keepers)).
 //!
-//! The operations stay, since nothing can leave a signed log. They have sealed names, sizes and
-//! hashes, and no content of files. The content of JSON documents is in operations, so a document
-//! cannot be purged.
+//! The operations stay, since nothing can be removed from a signed log. They have sealed names,
+//! sizes and hashes, and no content of files. The content of JSON documents is in operations, so a
+//! document cannot be purged.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,10 +24,11 @@ use crate::core::space::{Fault, FolderState, Space};
 use crate::folder::{Content, FolderCommand, RelPath};
 use crate::wire::{ABILITY_PURGING, MAX_NOTES, Message, PurgeNote, PurgeSays};
 
-/// The key prefix of notes in the store. The IDs of the space and the note follow.
+/// The key prefix of notes (orders and confirmations) in the store. The IDs of the space and the
+/// note follow.
 const NOTE: &[u8] = b"purge/note/";
 
-/// How often a device looks whether it can follow an order.
+/// How often a device checks whether it can carry out an order.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
 /// The orders and confirmations of a space.
@@ -79,7 +80,7 @@ impl Space {
         self.purging.look_at = Some(cx.now);
     }
 
-    /// Deletes a path, and orders all devices to remove what they keep of it. An order that already
+    /// Deletes a path, and orders all devices to remove its old versions. An order that already
     /// covers everything there is not repeated.
     pub(crate) fn order_purge(&mut self, cx: &mut Context, path: &RelPath) -> Result<(), Fault> {
         let blind = self.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
@@ -170,8 +171,8 @@ impl Space {
         }
     }
 
-    /// Follows the orders that this device has not confirmed, as far as possible now. A keeper has
-    /// no folder, and is cleared by the manager's device.
+    /// Carries out the orders that this device has not confirmed, as far as possible now. A keeper
+    /// has no folder, and is cleared by the manager's device.
     fn look_at_orders(&mut self, cx: &mut Context) {
         self.purging.look_at = None;
         let is_open = |order: &Order| !self.purging.is_done(&cx.me, &order.id);
@@ -217,7 +218,7 @@ impl Space {
         self.settle(cx);
     }
 
-    /// Returns the path behind a blinded one, if this device knows any file there.
+    /// Returns the plain form of a blinded path, if this device knows any file there.
     fn path_of(&self, blind: &BlindPath) -> Option<RelPath> {
         let (path, _) = self.tree.iter().find(|(path, _)| {
             self.keys.blind(path).and_then(Result::ok).is_some_and(|below| blind.is_prefix_of(&below))

@@ -23,7 +23,7 @@ use crate::folder::{Content, FolderCommand, LocalChange, RelPath};
 const READ_AGAIN: Duration = Duration::from_secs(1);
 
 /// A rename appears as a deleted file and a new one, and a scan may find only one of them. This is
-/// how long this device waits for the other after the scan.
+/// how long this device waits for the second half after the scan.
 const MOVE_AFTER: Duration = Duration::from_secs(1);
 
 /// The longest wait for the other half of a rename.
@@ -50,10 +50,12 @@ impl Space {
         for change in changes {
             let path = &change.path;
             if change.base.is_empty() {
-                // The folder is an old copy, so this is not an edit of the text that it had last.
+                // The folder is an old copy. So this edit is not based on the last text that was
+                // written there.
                 self.forget_shown(cx, path);
             } else if !self.rendering.is_shown(path) {
-                // An index from a backup may know the file only by this edit.
+                // If the folder's index is from a backup, this edit may be its first report of the
+                // file.
                 self.find_shown(cx, path, &change.base);
             }
             if !self.is_of_document(&change) {
@@ -137,7 +139,7 @@ impl Space {
         if copies.is_empty() { Ok(()) } else { self.take_local_changes(cx, copies) }
     }
 
-    /// Lets the folder read the text of a file, for an edit or before the file is written again.
+    /// Asks the folder to read the text of a file, for an edit or before the file is written again.
     pub(crate) fn read_text(
         &mut self,
         cx: &mut Context,

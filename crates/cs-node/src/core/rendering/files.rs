@@ -116,7 +116,7 @@ impl Space {
         Ok(None)
     }
 
-    /// Lets the folder place a text. It becomes a version once the folder holds it.
+    /// Asks the folder to place a text. The text becomes a version once the folder holds it.
     pub(crate) fn write_text(
         &mut self,
         cx: &mut Context,

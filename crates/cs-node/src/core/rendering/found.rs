@@ -1,8 +1,8 @@
-//! Takes the text of a document's file when nobody knows what it was made from.
+//! Imports the text of a document's file when the version that it is based on is unknown.
 //!
 //! The folder or this device may have been restored from a backup, or the file was there before the
-//! folder joined the space. So a member that the text lacks was not removed, and an old value is
-//! not an edit. Only what the document has never had is new ([`Space::with_news`]).
+//! folder joined the space. So a missing JSON key does not count as removed, and an old value is
+//! not an edit. Only values that the document never had are new ([`Space::with_news`]).
 
 use std::collections::BTreeSet;
 
@@ -18,8 +18,8 @@ use crate::folder::{LocalChange, RelPath};
 const MAX_PAST: usize = 1_000;
 
 impl Space {
-    /// Takes a file at the path of a document that is not known to be its file. It may be from
-    /// before the folder joined the space.
+    /// Imports an unknown file at the path of a document. The file may be from before the folder
+    /// joined the space.
     pub(crate) fn take_found_text(&mut self, cx: &mut Context, change: LocalChange, value: Option<Value>) {
         let now = self.document(cx, &change.path).ok().and_then(|document| document.value(Path::root()));
         let is_old = || value.as_ref().is_some_and(|value| self.has_had(cx, &change.path, &[], value));
@@ -72,9 +72,8 @@ impl Space {
         })
     }
 
-    /// Adds to the present value of a document what a text has and the document never had. Returns
-    /// `None` if the text has another value for something that the document has, and it is not an
-    /// old one.
+    /// Returns the present value of a document, plus the values in `text` that the document never
+    /// had. Returns `None` if such a new value would replace an existing one.
     fn with_news(&self, cx: &Context, path: &RelPath, now: &Value, text: &Value) -> Option<Value> {
         let mut new = Vec::new();
         parts(text, &mut Vec::new(), &mut new);

@@ -5,16 +5,16 @@
 //!
 //! - **The document changed**: the old file is read. Only what differs is written again, so the
 //!   user's layout stays. The folder then places the new file.
-//! - **The user changed the file**: it is read. What the user changed since the file was written is
-//!   changed in the document.
+//! - **The user changed the file**: it is read. The user's changes since the file was written are
+//!   applied to the document.
 //!
 //! | Module | What it does |
 //! |---|---|
 //! | `shown` | knows which value of a document the folder holds, also after a crash |
 //! | `news` | takes the events of the folder that are about such files |
 //! | `edits` | turns an edit of such a file into a change of the document |
-//! | `found` | takes a text when nobody knows what it was made from |
-//! | `places` | finds documents that can have no file, because something else is in its place |
+//! | `found` | imports a text whose base version is unknown |
+//! | `places` | finds documents that can have no file, because something else is at their path |
 //! | `readers` | keeps private files private on all devices |
 //! | `text` | writes and reads JSON values |
 //! | `sides` | shows documents as versions, and decides conflicts in them |
@@ -80,8 +80,8 @@ pub(crate) struct Rendering {
     /// The earliest time of the next round, and whether documents wait for it.
     round_at: Duration,
     is_round_due: bool,
-    /// New files with the same content as a document's file. If that file goes, the document was
-    /// renamed.
+    /// New files with the same content as a document's file. If that file is deleted, the document
+    /// was renamed.
     moved: Vec<LocalChange>,
     /// Until when to wait for the deletion of the old file.
     moved_until: Option<Duration>,
@@ -158,7 +158,7 @@ impl Rendering {
             .filter(|_| matches!(self.jobs.get(path), Some(Job::Placing { .. })))
     }
 
-    /// Forgets what the folder holds. It reports that again when it is opened.
+    /// Forgets what the folder holds. The folder reports that again when it is opened.
     fn forget_folder(&mut self) {
         self.shown.clear();
         self.moved.clear();
@@ -202,7 +202,7 @@ impl Space {
             && let Some(path) = self.rendering.due.pop_first()
         {
             if self.documents.unfinished.contains_key(&path) {
-                // Its next change makes it due again.
+                // The rest of the edit makes the document due again.
                 continue;
             }
             if self.rendering.jobs.contains_key(&path) || self.files.is_stuck(&path) {
@@ -341,7 +341,7 @@ impl Space {
         }
     }
 
-    /// Ends the work on a file that did not succeed. It begins again if it is still needed.
+    /// Ends the failed work on a file. The work begins again if it is still needed.
     fn end_rendering(&mut self, cx: &mut Context, path: &RelPath, why: &str) {
         match self.rendering.jobs.remove(path) {
             None => return,

@@ -77,7 +77,7 @@ impl Space {
             _ => {
                 self.forget_shown(cx, path);
                 self.make_room_for_file(path);
-                // Paths below it had no room until now.
+                // The removed file blocked the paths below it.
                 self.files.stuck.retain(|below| !path.holds(below));
                 self.settle(cx);
             }

@@ -1,7 +1,7 @@
-//! Finds documents that can have no file in the folder, because something else is in its place.
+//! Finds documents that can have no file in the folder, because something else is at their path.
 //!
-//! That is a file, link or directory at the same path, anything below that path, or a file above
-//! it. Documents below `.cosync` never have a file.
+//! The obstacle is a file, link or directory at the same path, anything below that path, or a file
+//! above it. Documents below `.cosync` never have a file.
 
 use std::collections::BTreeSet;
 

@@ -19,7 +19,7 @@ const WORDS: [(&str, Access); 3] =
 #[derive(Debug, Default)]
 pub(crate) struct Readers {
     pub(crate) of: BTreeMap<RelPath, Access>,
-    /// Files that must be placed again for their readers, even if the text is the same.
+    /// Files that must be placed again to change their permissions, even if the text is the same.
     pub(crate) changed: BTreeSet<RelPath>,
 }
 
@@ -35,7 +35,7 @@ impl Space {
         }
     }
 
-    /// Reads the document after it has changed.
+    /// Reads `.cosync/readers` after it has changed.
     pub(crate) fn heed_readers(&mut self, cx: &Context) {
         for (path, word) in self.stated_readers(cx) {
             let known = WORDS.iter().find(|(known, _)| word == Value::from(*known));
@@ -47,7 +47,7 @@ impl Space {
         }
     }
 
-    /// Shares the readers of a file, if the user of this device has just chosen others.
+    /// Shares who may read a file, if the user of this device has just changed that.
     pub(crate) fn share_readers(&mut self, cx: &mut Context, path: &RelPath) {
         let Some((word, access)) = WORDS.iter().find(|(_, it)| self.files.chosen.get(path) == Some(it))
         else {

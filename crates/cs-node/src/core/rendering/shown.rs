@@ -119,7 +119,7 @@ impl Space {
             before: self.rendering.shown.get(path).map(|shown| shown.id),
         };
         if shown.to_row().len() > cs_store::MAX_LOCAL_VALUE {
-            // Without it, the next edit is compared with the value at this version.
+            // Without the value, the next edit is compared with the value at this version.
             shown.value = None;
         }
         let (key, row) = (key(&self.id, path), shown.to_row());

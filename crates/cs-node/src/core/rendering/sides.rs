@@ -1,8 +1,8 @@
 //! Shows documents as versions, for `conflicts`, `cat` and `diff`, and decides conflicts in them.
 //!
-//! Concurrent edits of a document merge. Only if two devices changed the same place, the document
-//! keeps both values and shows the later one. A [`Side`] is the document as one of these devices
-//! would have it: with its own value in each such place.
+//! Concurrent edits of a document merge. If two devices changed the same place, the document keeps
+//! both values and shows the later one. A [`Side`] is the document as one of these devices would
+//! have it: with its own value in each such place.
 
 use cs_crdt::{Actor, Candidate, Conflict, Document, Explanation, Path};
 use cs_identity::{NodeId, OpId, Rights, Signed};
@@ -260,7 +260,8 @@ impl Space {
         let before = json::from_document(&self.value_at(cx, path, &common).ok()?);
         let mut value = sides.first()?.value.clone();
         for place in sides.first()?.chosen.iter().map(|(place, _)| place.to_string()) {
-            // With the value of a side, a merge would take the other side without a question.
+            // If the base had the value of one side, a three-way merge would silently choose the
+            // other side.
             let old = before
                 .pointer(&place)
                 .filter(|old| sides.iter().all(|side| side.value.pointer(&place) != Some(old)));

@@ -1,4 +1,4 @@
-//! Lists and renames what is only on other devices.
+//! Lists and renames files that are only on other devices.
 
 use crate::api::AbsentEntry;
 use crate::core::context::Context;
@@ -31,8 +31,8 @@ impl Space {
         entries
     }
 
-    /// Moves what the folder lacks of a file or directory to another path, on all devices. Returns
-    /// the number of renamed files and directories. No content moves.
+    /// Renames the entries at and below `from` that this folder lacks, on all devices. Returns the
+    /// number of renamed files and directories. No content moves.
     pub(crate) fn relocate(
         &mut self,
         cx: &mut Context,

@@ -1,7 +1,7 @@
 //! JSON documents. Each is a CRDT (cs-crdt), and each change of it is an operation.
 //!
 //! [`Documents`] lists all documents of a space, and keeps the last 64 open in memory. Any other
-//! one is put together from its changes when it is needed. The cost then grows with the number of
+//! document is rebuilt from its changes when it is needed. The cost then grows with the number of
 //! its changes. The node does not call [`Document::compact`]: a compacted document refuses the
 //! edits of a device that was away, and those must never be lost.
 //!
@@ -28,15 +28,16 @@ use crate::folder::RelPath;
 /// edit becomes several changes.
 const MAX_CHANGE: usize = MAX_SEALED - (8 << 10);
 
-/// The counter in the hybrid clock of a change whose edit goes on in another change (NODE-27).
-/// Older nodes refuse any new field in an operation, but take this as a time.
+/// The counter in the hybrid clock of a change whose edit continues in another change (NODE-27).
+/// Older nodes refuse any new field in an operation, but accept this value as an ordinary time.
 const GOES_ON: u64 = 0xffff;
 
-/// An older node can reach that counter by chance. So it counts only for changes of this many
-/// bytes.
+/// An older node can reach that counter by chance. So it counts only for changes of at least this
+/// many bytes.
 const LEAST_PART: usize = 1 << 10;
 
-/// The most documents that are kept open. One more closes the one that was opened first.
+/// The most documents that are kept open. At this limit, the document that was opened first is
+/// closed.
 const MAX_OPEN: usize = 64;
 
 /// The facts about a document that are known without opening it.
@@ -142,7 +143,7 @@ impl Documents {
         self.changed.insert(path.clone());
     }
 
-    /// Takes the draft of a document away, before it is signed or dropped.
+    /// Hides the draft of a document, before the draft is signed or dropped.
     pub(crate) fn hide_draft(&mut self, path: &RelPath) {
         match self.entries.get_mut(path) {
             Some(entry) if entry.heads.is_empty() => drop(self.entries.remove(path)),
@@ -205,7 +206,7 @@ impl Space {
         Ok(&mut self.documents.open[at].1)
     }
 
-    /// Puts a document together from its changes: all of them, or those up to `last`.
+    /// Rebuilds a document from its changes: all of them, or those up to `last`.
     pub(crate) fn read_document(
         &self,
         cx: &Context,
@@ -221,7 +222,8 @@ impl Space {
             }
         }
         for (_, draft) in self.drafts.of(path) {
-            // The draft only shows here. The change for others is made when it is signed.
+            // The draft is visible only on this device. The change for others is made when it is
+            // signed.
             let shown = match &draft.edit {
                 Edit::Document { base, value: Some(value), .. } => {
                     let merged = merged(base, &document.to_json(), value);
@@ -284,7 +286,7 @@ impl Space {
     pub(crate) fn value_at(&self, cx: &Context, path: &RelPath, version: &Version) -> Result<Value, Fault> {
         let changes = self.document_changes(cx, path)?;
         let mut hidden = &version.hidden | &self.hidden_changes(path)?;
-        // A change may rest on one that was hidden from its author, so all of them are applied.
+        // A change may depend on one that was hidden from its author, so all of them are applied.
         let past = past(&changes, version.heads.clone());
         hidden.extend(changes.iter().map(|change| change.id()).filter(|id| !past.contains(id)));
         let mut document = Document::new([0; 32]);
@@ -332,7 +334,7 @@ impl Space {
         // A change that does not apply is a mistake of its author, and changes nothing else.
         let _ = match hidden.contains(&operation.id()) {
             false => document.apply(&change),
-            // Later changes may rest on this one.
+            // Later changes may depend on this one.
             true => document.apply_hidden(&change),
         };
     }
@@ -378,7 +380,7 @@ impl Space {
         let (mut document, deps) = self.document_since(cx, path, since)?;
         let merged = merged(base, &document.to_json(), value).map_err(|_| Fault::TooLarge)?;
         let changes = write(&mut document, cx.edit_ms(), |tx| tx.merge(Path::root(), &merged))?;
-        // The open document gets these changes as those of another device.
+        // The open document lacks these changes, so it is read again from the store.
         self.documents.close(path);
         let has_changed = !changes.is_empty();
         self.sign_changes(cx, path, changes, deps).map(|()| has_changed)
@@ -396,8 +398,8 @@ impl Space {
         self.edit(cx, path, pointer, |tx, place| tx.merge(place, value))
     }
 
-    /// Deletes a document. An edit that is not known here yet keeps it. Returns `false` if there is
-    /// no document.
+    /// Deletes a document. A concurrent edit on another device keeps the document. Returns `false`
+    /// if there is no document.
     pub(crate) fn delete_document(&mut self, cx: &mut Context, path: &RelPath) -> Result<bool, Fault> {
         if self.documents.entry(path).is_none() {
             return Ok(false);
@@ -461,8 +463,8 @@ impl Space {
 /// Returns an empty document for edits of this device.
 ///
 /// The device may have edited the document before and have forgotten that, or another machine may
-/// use the same key. The edits of a copy get an actor of their own (CRDT-16), so they never have
-/// the names of earlier edits.
+/// use the same key. A cloned document gets a new actor (CRDT-16), so its edits never reuse the IDs
+/// of earlier edits.
 fn blank(cx: &Context) -> Document {
     Document::new(*cx.me.as_bytes()).clone()
 }

@@ -1,6 +1,6 @@
 //! Keeps edits that this device may not sign yet (NODE-16).
 //!
-//! **Why.** The state of a device may have been put back from a backup. It then does not know which
+//! **Why.** The state of a device may have been restored from a backup. It then does not know which
 //! operations it signed after the backup. If it signed new ones under the same numbers, its log
 //! would fork, and every node would freeze it. So after a start, a device signs nothing until it
 //! has reconciled with another member. That member returns the operations that the device has
@@ -51,8 +51,8 @@ pub(crate) enum Edit {
     /// A version of a file, directory or link.
     File(FileVersion),
     /// A document's value, and the value before the edit. The change is computed when the draft is
-    /// signed. Computed earlier, it would erase edits that the device has forgotten. `None` deletes
-    /// the document.
+    /// signed. If it were computed earlier, it would erase edits that the device has forgotten.
+    /// `None` deletes the document.
     Document { path: RelPath, base: Value, value: Option<Value> },
 }
 
@@ -327,8 +327,8 @@ impl Space {
     ///
     /// Some drafts need no new operation. Their content is that of an existing version, and its
     /// author had seen everything that the draft had seen. Such a draft becomes that version. All
-    /// others name only what they had seen. If somebody else changed the same file, both versions
-    /// then stand.
+    /// others name only what they had seen. If somebody else changed the same file, the two
+    /// versions are then in conflict.
     pub(crate) fn sign_drafts(&mut self, cx: &mut Context) {
         if self.sign_at.is_none_or(|at| at > cx.now) {
             return;
@@ -366,7 +366,7 @@ impl Space {
                 cx.store.remove_local(&row);
             }
         }
-        // Each draft was noted when it was made.
+        // Each draft already caused an event when it was made.
         cx.changes.forget_after(last_change);
         self.confirm_signed(cx, paths);
         self.settle(cx);

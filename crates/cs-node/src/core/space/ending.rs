@@ -1,8 +1,8 @@
-//! Access with an end, such as that of a guest (NODE-37).
+//! Time-limited access, such as that of a guest (NODE-37).
 //!
-//! The grant itself has the end, so each member applies it by its own clock, and no manager must be
-//! connected. When a manager connects, it also revokes the member, whose keys then open nothing
-//! new.
+//! The grant itself contains the end time, so each member applies it by its own clock, and no
+//! manager needs to be connected. When a manager connects, it also revokes the member, whose keys
+//! then decrypt nothing new.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,7 +19,7 @@ const LOOK_AFTER: Duration = Duration::from_secs(60 * 60);
 /// For this long, `who` lists a member whose access has ended.
 const LISTED_MS: u64 = 30 * 24 * 60 * 60 * 1000;
 
-/// The members whose access has ended, and when the next one ends.
+/// The members whose access has ended, and when the next access ends.
 #[derive(Debug, Default)]
 pub(crate) struct Ending {
     /// Members whose access has ended, and that nobody has revoked yet.
@@ -92,13 +92,14 @@ impl Space {
         self.ends().remove(who).filter(|end| *end <= cx.unix_ms())
     }
 
-    /// Returns the devices whose access ended in the last days, for `who`.
+    /// Returns the devices whose access ended in the last 30 days, for `who`.
     pub(crate) fn ended_lately(&self, cx: &Context) -> Vec<NodeId> {
         let lately = |end: u64| end <= cx.unix_ms() && cx.unix_ms() - end < LISTED_MS;
         self.ends().into_iter().filter(|(_, end)| lately(*end)).map(|(who, _)| who).collect()
     }
 
-    /// Returns for each device the last end of all grants that nobody revoked before their end.
+    /// Returns the latest end time among the grants of each device. Grants that were revoked before
+    /// their end are ignored.
     fn ends(&self) -> BTreeMap<NodeId, u64> {
         let mut grants: BTreeMap<OpId, (NodeId, u64)> = BTreeMap::new();
         for statement in self.graph.statements() {

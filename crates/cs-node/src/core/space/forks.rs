@@ -1,8 +1,8 @@
 //! Endorses the content of forked logs, so that it is not lost (NODE-19).
 //!
-//! A log forks when two machines use one key, or when a machine was put back to an older state.
-//! Every node then freezes the log where the two histories part (NODE-13), and nothing after that
-//! point counts by itself. Another writer can make an operation count again by endorsing it.
+//! A log forks when two machines use one key, or when a machine was restored to an older state.
+//! Every node then freezes the log where the two histories diverge (NODE-13), and nothing after
+//! that point counts by itself. Another writer can make an operation count again by endorsing it.
 //!
 //! - **Files**: the last version of each branch is endorsed. Both then count, as a conflict.
 //! - **Deletions** are not endorsed. Nobody can know which of the two machines meant them.
@@ -25,7 +25,7 @@ use crate::folder::Content;
 /// The time between the turns of two writers.
 const TURN: Duration = Duration::from_secs(2);
 
-/// The wait before this node looks again if it may not sign yet.
+/// The wait before this node checks again, if it may not sign yet.
 const LOOK_AGAIN_AFTER: Duration = Duration::from_secs(20);
 
 /// The most endorsements by this node in one run. Statements stay for ever, so this bounds how far
@@ -89,8 +89,8 @@ impl Space {
             // Without a spare key, this is tried again once a manager has admitted one.
             let Some(key) = keys.iter().find(may_endorse).cloned() else { continue };
             self.vouching.count += 1;
-            // If the disk refuses it, another writer endorses it, or this one when the next
-            // operation arrives.
+            // If the disk refuses the statement, another writer endorses the operation. This node
+            // also tries again when the next operation arrives.
             let _ = self.state_by(cx, &key, Action::Endorse { operation });
         }
     }

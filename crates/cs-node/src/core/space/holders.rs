@@ -1,8 +1,8 @@
 //! Chooses the device or keeper from which content is fetched (NODE-35).
 //!
 //! Of two random holders, the one with the lower expected time is asked. If its answer is unusually
-//! late, a second holder is asked too. [`cs_shard::Router`] decides both. This module connects its
-//! requests with what they are for.
+//! late, a second holder is asked too. [`cs_shard::Router`] decides both. This module maps the
+//! router's requests to chunks and shards.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -77,9 +77,9 @@ impl Holders {
         self.drop(need);
     }
 
-    /// Notes that a holder did not send what it was asked for: it does not have it, or has too much
-    /// to do. Returns another holder that was asked already, if there is one. Otherwise the request
-    /// has ended.
+    /// Notes that a holder did not send the requested data, because it lacks the data or is busy.
+    /// Returns another holder that was asked already, if there is one. Otherwise the request has
+    /// ended.
     pub(crate) fn refused(&mut self, now: Duration, need: &Need, by: &NodeId) -> Option<NodeId> {
         let open = self.open.get_mut(need)?;
         if let Some(at) = open.asked.iter().position(|(holder, _)| holder == by) {
@@ -100,7 +100,7 @@ impl Holders {
         if let Some(open) = self.open.remove(need) {
             self.needs.remove(&open.request);
             if let Some(router) = &mut self.router {
-                // The router goes on with the latest time that it knows.
+                // The router ignores an earlier time, and keeps the latest one that it knows.
                 router.withdraw(Duration::ZERO, open.request);
             }
             self.take_outputs();

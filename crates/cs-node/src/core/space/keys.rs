@@ -1,9 +1,9 @@
 //! The keys of a space, as far as this device has them.
 //!
 //! An *epoch* is a time in which everybody writes with the same key, which is derived from the
-//! epoch's root. A statement begins it. For each reader, the statement holds the root in a *box*
-//! that only this reader opens. A new epoch begins after a revocation, and after 30 days
-//! (cs-crypto, CRYPTO-20 and CRYPTO-21).
+//! epoch's root. A control statement begins an epoch. For each reader, the statement holds the root
+//! in a *box* that only this reader can open. A new epoch begins after a revocation, and after 30
+//! days (cs-crypto, CRYPTO-20 and CRYPTO-21).
 //!
 //! Two keys never change: one blinds paths, the other names chunks. So paths and chunks keep their
 //! names in all epochs.
@@ -19,14 +19,14 @@ use cs_identity::{BlindPath, NodeId, PathError, SecretKey, SpaceId, Tag};
 use crate::core::context::Context;
 use crate::folder::RelPath;
 
-/// The age at which an epoch is replaced: 30 days. A root that leaked unnoticed opens only what was
-/// written in that time.
+/// The age at which an epoch is replaced: 30 days. A root that leaked unnoticed decrypts only what
+/// was written in that time.
 const EPOCH_PERIOD_MS: u64 = 30 * 24 * 60 * 60 * 1000;
 /// The time between the turns of two managers: an hour, which is longer than a device in use
 /// usually sleeps.
 const EPOCH_STAGGER_MS: u64 = 60 * 60 * 1000;
 /// The least time between two epochs that are replaced for their age. If the clocks of two managers
-/// are years apart, each finds the other's epoch old at once.
+/// are years apart, they could otherwise keep replacing each other's epochs.
 const EPOCH_REST: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The keys that this device has, and what it knows of all epochs.
@@ -114,8 +114,8 @@ impl Keyring {
         let opened = EpochSecrets::open(&secret, space.as_bytes(), *number, root_commitment, sealed);
         let Ok(secrets) = opened else { return false };
         self.roots.insert(id, secrets.root);
-        // The first box decides these two keys. Otherwise a later epoch could make known paths and
-        // chunks unknown.
+        // The first box decides these two keys. Otherwise a later epoch could change the names of
+        // existing paths and chunks.
         self.blind.get_or_insert(secrets.blind);
         self.chunk.get_or_insert(secrets.chunk);
         true
@@ -233,7 +233,7 @@ impl Keyring {
         let secrets = EpochSecrets { root, blind, chunk };
         let sealed = readers.iter().filter_map(|reader| {
             let entropy = cx.random();
-            // Sealing fails only for a key of low order, and a `NodeId` is never one.
+            // Sealing fails only for a key of low order, and a `NodeId` is never such a key.
             let sealed = secrets.seal_to(&reader.to_x25519(), space.as_bytes(), number, entropy).ok()?;
             Some((*reader, sealed))
         });

@@ -1,4 +1,4 @@
-//! The state of a space towards one connected peer.
+//! The state of a space for one connected peer.
 //!
 //! A link begins when both sides have opened the space. It ends with the session, or when one side
 //! closes the space. It holds the peer's rights, its last summary, and the state of the sync with
@@ -15,7 +15,7 @@ use crate::core::ports::SessionId;
 use crate::core::space::scope::Common;
 use crate::wire::{Holding, Set};
 
-/// The summary of what a device has. Two fingerprints are equal if the sets behind them are.
+/// The summary of what a device has. Two fingerprints are equal if their sets are equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Summary {
     pub(crate) control: [u8; 16],
@@ -69,14 +69,14 @@ pub(crate) struct Link {
     pub(crate) told: Option<(Summary, Duration)>,
     /// The value of `names_heard` when this node last sent the names of other members to the peer.
     pub(crate) told_names: Option<u64>,
-    /// The members whose names it has sent.
+    /// The members whose names this node has sent to the peer.
     pub(crate) named: BTreeSet<NodeId>,
     /// Since when the summaries of both sides differ.
     pub(crate) differs_since: Option<Duration>,
     /// Whether gossip will not end the difference, so that this node reconciles without a wait.
     pub(crate) is_urgent: bool,
-    /// The peer's fingerprint when this node last began to reconcile. While it stays, the peer's
-    /// summary may only be out of date.
+    /// The peer's fingerprint when this node last began to reconcile. While it is unchanged, a
+    /// difference may just mean that the peer's summary is out of date.
     pub(crate) compared_with: Option<[u8; 16]>,
     /// Whether this node has the lower ID, and so begins reconciliations before the peer does.
     pub(crate) begins: bool,

@@ -66,7 +66,7 @@ impl Space {
         self.gossiped += 1;
         let is_bulk = bytes.len() > MAX_LIVE || lane == GossipLane::Normal && self.gossiped > MAX_BURST;
         if is_bulk || self.gossip.publish(cx.now, lane, payload()).is_err() {
-            // A reconciliation brings it after the next summary.
+            // A reconciliation transfers the change after the next summary.
             self.links.values_mut().for_each(Link::hurry);
         }
         self.pump_gossip(cx);

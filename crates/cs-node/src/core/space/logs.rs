@@ -1,7 +1,7 @@
 //! The logs of authors, and which of them forked (NODE-13).
 //!
 //! A log is all operations of one key in one document. Each operation names the one before it, so a
-//! log should grow in one line. If it does not, two machines use the key, or one was put back to an
+//! log should grow in one line. If it does not, two machines use the key, or one was restored to an
 //! older state. Such a log is *odd*. A verdict on one of its operations needs the whole log, since
 //! only the part before the fork counts by itself. For all other logs, each operation is judged
 //! alone, which is much cheaper.
@@ -24,7 +24,8 @@ type Key = (NodeId, DocumentId);
 #[derive(Debug, Default)]
 pub(crate) struct Logs {
     ends: BTreeMap<Key, Mark>,
-    /// Logs that must be judged as a whole: forked, put back, or with a gap that disk damage left.
+    /// Logs that must be judged as a whole: forked, restored from a backup, or with a gap that disk
+    /// damage left.
     odd: BTreeSet<Key>,
 }
 
@@ -78,7 +79,7 @@ impl Logs {
 }
 
 impl Space {
-    /// Judges an operation. `odd` must have the verdicts on its log if that is odd.
+    /// Judges an operation. If its log is odd, `odd` must have the verdicts on that log.
     pub(crate) fn judge(&self, odd: &BTreeMap<OpId, Verdict>, operation: &Signed<Operation>) -> Verdict {
         let id = operation.id();
         odd.get(&id).copied().unwrap_or_else(|| self.graph.verdict(&operation.facts(id)))
@@ -107,7 +108,7 @@ impl Space {
     }
 
     /// Returns the devices whose operations or statements forked. The reason is a stolen key, a
-    /// copied disk, or a backup that was put back.
+    /// copied disk, or a restored backup.
     pub(crate) fn forked(&self, cx: &Context) -> BTreeSet<NodeId> {
         let is_forked = |key: &&Key| AuthorLog::new(&self.log(cx, **key)).fault(&self.graph).is_some();
         let writers = self.logs.odd.iter().filter(is_forked).map(|(author, _)| self.device_of(author));

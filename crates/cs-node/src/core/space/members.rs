@@ -1,4 +1,4 @@
-//! Members: gives and takes rights, and makes sure that each reader has the keys.
+//! Members: grants and revokes rights, and makes sure that each reader has the keys.
 //!
 //! Rights are given by control statements. A grant names the grant by which its author may give it.
 //! The device that created the space needs none. A revocation cuts a device's grants, and states
@@ -23,10 +23,10 @@ use crate::core::context::Context;
 use crate::core::space::{Fault, Space};
 use crate::wire::Message;
 
-/// How many further grants may stand below a manager's own, one below the other.
+/// The longest chain of delegated grants below a manager's own grant.
 const MANAGER_DEPTH: u8 = 8;
 
-/// How long other managers wait for the one whose statement made a new epoch necessary.
+/// How long other managers wait for the manager whose statement made a new epoch necessary.
 const MEND_KEYS_AFTER: Duration = Duration::from_secs(2);
 
 /// The longest wait before the age of an epoch is checked again. The wall clock may jump, and `now`
@@ -102,7 +102,7 @@ impl Space {
         let mut readers = self.readers();
         if !history.unwrap_or_else(|| self.gives_history()) && !readers.contains(&who) {
             // The epoch comes before the grant. So every device that knows the newcomer also knows
-            // the epoch, and gives it no older one.
+            // the epoch, and gives the newcomer no older key.
             readers.push(who);
             let epoch = self.keys.next_epoch(cx, self.id, &readers);
             self.state(cx, epoch)?;
@@ -130,8 +130,8 @@ impl Space {
         self.state(cx, Action::Grant { parent, holder: who, area, rights, depth: 0 })
     }
 
-    /// Revokes the old rights of a device that has left, or whose access has ended, and comes back.
-    /// Otherwise they would be revoked after it joined again.
+    /// Revokes the old rights of a returning device that had left, or whose access had ended.
+    /// Otherwise a manager would revoke it after it joined again.
     fn see_off(&mut self, cx: &mut Context, who: NodeId) -> Result<(), Fault> {
         let is_over = self.is_departing(&who) || self.ending.has_ended(&who);
         if is_over { self.revoke(cx, who) } else { Ok(()) }
@@ -202,8 +202,8 @@ impl Space {
         (0..parts.len()).rev().zip(parts).map(message).collect()
     }
 
-    /// Sends a revoked device the statements that revoked it. It gets nothing else, and would not
-    /// know why.
+    /// Sends a revoked device the statements that revoked it. The device gets nothing else, so only
+    /// these statements can explain that to its user.
     pub(crate) fn tell_revoked(&self, cx: &mut Context, who: NodeId) {
         let is_theirs = |grant: &OpId| {
             let grant = self.graph.get(grant).and_then(|s| s.action.as_grant());
@@ -293,8 +293,8 @@ impl Space {
         self.managing_grant_of(&cx.me).map(|(grant, _)| grant)
     }
 
-    /// Returns the grant by which a member may grant and revoke, and how many further grants may
-    /// stand below it. `None` for the creator of the space.
+    /// Returns the grant by which a member may grant and revoke, and how long a chain of delegated
+    /// grants below it may be. `None` for the creator of the space.
     pub(crate) fn managing_grant_of(&self, who: &NodeId) -> Result<(Option<OpId>, u8), Fault> {
         if self.graph.root() == Some(*who) {
             return Ok((None, MANAGER_DEPTH + 1));
@@ -305,7 +305,7 @@ impl Space {
         Ok((Some(best.0), best.1.depth))
     }
 
-    /// Returns the grant by which one manager makes another.
+    /// Returns the grant by which one manager appoints another manager.
     pub(crate) fn grant_of_manager(&self, by: &NodeId, holder: NodeId) -> Result<Action, Fault> {
         let (parent, depth) = self.managing_grant_of(by)?;
         let (area, rights) = (Area::everything(), Access::Manage.rights());
@@ -317,8 +317,8 @@ impl Space {
         self.managing_grant(cx).map(drop)
     }
 
-    /// Returns how much of a device's work still counts after its grants are cut: everything that
-    /// this node has now. If a list of that is too long or incomplete, the time decides (NODE-41).
+    /// Returns which operations of a device still count after its revocation: all that this node
+    /// has now. If their list is too long or incomplete, a time replaces it (NODE-41).
     fn frontier_of(&self, cx: &Context, who: &NodeId) -> Vec<(NodeId, Frontier)> {
         let ends: Vec<(DocumentId, Mark)> = self.logs.ends_of(who).collect();
         let data = if ends.len() <= MAX_FRONTIER_DOCUMENTS && self.scope.known.is_whole() {

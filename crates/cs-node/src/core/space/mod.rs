@@ -10,15 +10,19 @@
 //!   last state of each member. `neighbours` chooses the peers in a large space, and `scope` the
 //!   operations for each peer.
 //! - **Own edits**: `writing` signs them. `drafts` keeps them while this device may not sign.
-//! - **Rights and keys**: `members`, `keys`. `ending` has the access that ends by itself.
+//! - **Rights and keys**: `members`, `keys`. `ending` handles time-limited access.
 //! - **Keys that are used on two machines**: `logs` finds forked logs, `forks` rescues their
 //!   content, and `spare_keys` gives the device another key to write with.
 //! - **Content**: `files` is the folder, `documents` the JSON documents, `deletions` the protection
-//!   against mass deletion, and `past` the old versions. `orphans` are those whose operations are
-//!   lost.
-//! - **What is only on other devices**: `absent` lists and renames it.
+//!   against mass deletion, and `past` the old versions. `orphans` has the old versions whose
+//!   operations are lost.
+//! - **Files that are only on other devices**: `absent` lists and renames them.
 //! - **Local choices**: `settings` has the name, the folder and the parts that this device keeps.
-//! - **Answers to the user**: `report` for `status` and `doctor`, `history` for `log`.
+//! - **Answers to the user**: `report` for `status`, `findings` for `doctor`, `history` for `log`.
+//!
+//! Terms: an operation *counts* if the control graph calls it valid, so that it takes effect. It
+//! *names* the operations and statements whose IDs it contains. Two devices are *level* if they
+//! have the same statements and operations. `PROTOCOL.md` defines the other terms.
 
 mod absent;
 pub(crate) mod body;
@@ -91,7 +95,7 @@ use crate::core::space::spare_keys::SpareKeys;
 use crate::core::space::waiting::Waiting;
 use crate::wire::Message;
 
-/// Why a space refused something, such as an operation. What was refused is not kept, but other
+/// Why a space refused something, such as an operation. The refused item is not kept, but other
 /// items of the same message are. If a peer sent it, `peers` decides whether the peer is to blame.
 /// If this device made it, the user reads this text as the reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -198,7 +202,7 @@ impl Space {
     ) -> Self {
         let seed = cx.random();
         // Each item is checked before it is passed on. Otherwise honest peers would be blamed for
-        // what others made.
+        // forwarding the invalid items of others.
         let config = cs_gossip::Config { validate: true, ..cs_gossip::Config::default() };
         let gossip = Gossip::new(config, cx.me, cx.now, seed).expect("the default configuration is valid");
         Self {

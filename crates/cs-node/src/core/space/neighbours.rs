@@ -1,16 +1,16 @@
 //! Chooses the devices of a large space with which this device keeps a session (NODE-39).
 //!
 //! In a small space, every device is connected to every other. In a large one, that would cost
-//! traffic that grows with the square of the devices. There a device has *neighbours*:
+//! traffic that grows with the square of the number of devices. There a device has *neighbours*:
 //!
 //! - The next device that answers, on each of three rings. A ring orders all devices by a hash. One
-//!   ring connects all devices that run. Three make the ways short.
+//!   ring is enough to connect all running devices. Three rings keep the number of hops low.
 //! - The *anchor*: the first device that answers, with managers first. All devices choose the same
 //!   one. So one manager sees every member, and adds up their health.
 //!
-//! Devices that were passed over are still dialled, so parts of the space that were cut off join
-//! again. All other devices are *distant*. None is distant while content is missing that no
-//! neighbour has.
+//! Devices that were skipped because they did not answer are still dialled, so parts of the space
+//! that were cut off join again. All other devices are *distant*. No device is distant while
+//! content is missing that no neighbour has.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -99,7 +99,7 @@ impl Space {
         self.find_distant(cx.now);
     }
 
-    /// Goes on with the searches. Devices had a few seconds to answer since the last call.
+    /// Continues the searches. Devices had a few seconds to answer since the last call.
     pub(crate) fn choose_neighbours(&mut self, cx: &Context) {
         let is_connected = |id: &NodeId| {
             self.links.get(id).is_some_and(|link| link.theirs.is_some() && self.scope.is_within(link))
@@ -108,7 +108,7 @@ impl Space {
             self.neighbours.searches.iter_mut().map(|search| search.step(is_connected)).collect();
         self.neighbours.anchor = found.first().map(|anchor| anchor.unwrap_or(cx.me));
         if std::mem::take(&mut self.neighbours.needs_all) || self.merging.has_lost_question() {
-            // A person waits, so there is no time to be patient.
+            // A user is waiting, so all devices are dialled at once.
             self.neighbours.lacks_since = Some(Duration::ZERO);
         } else if self.files.stranded.is_empty() {
             self.neighbours.lacks_since = None;

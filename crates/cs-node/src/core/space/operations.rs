@@ -1,8 +1,8 @@
 //! Checks, judges, stores and applies operations that arrive (NODE-10).
 //!
 //! An operation takes effect if its signature is right, and everything that it names is here. Its
-//! clock must be above the clocks of those things, and the control graph must call it valid. There
-//! are three other outcomes:
+//! clock must be above the clocks of the operations that it names, and the control graph must call
+//! it valid. There are three other outcomes:
 //!
 //! - It names something that is not here: it waits in memory (`waiting`).
 //! - Nothing can ever make it valid: it is refused and not stored.
@@ -44,7 +44,7 @@ impl Space {
         self.take_operations(cx, [bytes]).pop().unwrap_or(Ok(Taken::Known))
     }
 
-    /// Does the same for many operations, whose signatures are checked together. Returns a result
+    /// Checks and takes many operations. Their signatures are verified as a batch. Returns a result
     /// for each that was not known.
     pub(crate) fn take_operations<'a>(
         &mut self,
@@ -326,9 +326,9 @@ impl Space {
             last = Some(facts);
         }
         if !self.logs.odd_documents().is_empty() {
-            // Their verdicts need the whole log.
+            // Verdicts on the operations of an odd log need the whole log.
             self.rebuild(cx);
-            // The last run may have ended before its turn.
+            // The last run may have ended before this device's turn to endorse.
             self.vouch_soon(cx);
         }
         self.load_drafts(cx);

@@ -18,13 +18,14 @@ use crate::core::space::operations::Taken;
 use crate::core::space::{Fault, Space};
 use crate::wire::{MAX_IDS, Message, Set, split_ids};
 
-/// If a peer has sent nothing for this time, any peer is asked again for what it owes.
+/// If a peer has sent nothing for this time, its open requests are dropped. Any peer may then be
+/// asked for those items.
 pub(crate) const ANSWER_LIMIT: Duration = Duration::from_secs(15);
 
-/// The most bytes of operations in one message. The last one may exceed it.
+/// The most bytes of operations in one message. The last operation may exceed this limit.
 const MAX_BATCH: usize = 256 << 10;
 
-/// A source that takes longer for its next message no longer keeps others from being asked.
+/// If the source sends no message for this time, other peers may be asked too.
 const SOURCE_FOR: Duration = Duration::from_secs(2);
 
 impl Space {
@@ -37,7 +38,7 @@ impl Space {
         };
         match set {
             Set::Control => ids = among(self.graph.statements().map(|statement| statement.id()).collect()),
-            // Reading an operation costs as much as listing some twenty IDs.
+            // Reading an operation costs as much as listing about twenty IDs.
             Set::Operations if ids.len() * 20 > self.operations.len() => {
                 ids = among(cx.store.ids_under(&self.id, &BlindPath::root()))
             }
@@ -55,9 +56,9 @@ impl Space {
         source.and_then(|(source, _)| self.links.get(&source)).is_some_and(|link| link.is_owed())
     }
 
-    /// Asks a peer for what it found missing here, by a request without IDs. The request uses the
-    /// lane of the reconciliation. So it arrives after the last step, and the peer knows what to
-    /// send.
+    /// Asks a peer for the items that this node lacks, by a request without IDs. The request uses
+    /// the lane of the reconciliation. So it arrives after the last step, and the peer knows what
+    /// to send.
     pub(crate) fn pull(&mut self, cx: &mut Context, peer: NodeId, set: Set) {
         if set == Set::Operations && self.has_other_source(cx, &peer) {
             return;
@@ -68,8 +69,9 @@ impl Space {
         self.send(cx, peer, Lane::Control, &Message::Want { space: self.id.into(), set, ids: Vec::new() });
     }
 
-    /// Asks a peer for statements that others name and that are not here. Its rights do not matter:
-    /// these statements may be what gives it rights. Only a damaged log lacks statements for long.
+    /// Asks a peer for statements that others name and that are not here. The peer needs no rights
+    /// for this, since the missing statements may grant them. Only a damaged log lacks statements
+    /// for long.
     pub(crate) fn seek_statements(&mut self, cx: &mut Context, peer: NodeId) {
         let wanted: Vec<OpId> = self.graph.wanted().collect();
         let Some(link) = self.links.get_mut(&peer).filter(|_| !wanted.is_empty()) else {

@@ -1,7 +1,7 @@
 //! Answers the local API about a space: `status`, `ls`, `conflicts` and `who`.
 //!
-//! Everything here only reads. What other devices have comes from their last summaries
-//! ([`Seen`](super::seen::Seen)), so it is known of devices that are away too.
+//! Everything here only reads. The state of other devices comes from their last summaries
+//! ([`Seen`](super::seen::Seen)), so it is also known for devices that are away.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +48,7 @@ const FORGOTTEN: [&str; 2] = [
 pub(crate) const REPLACED: &str = "another device changed it, so your change, which this device had no right to share, was moved \
                         to the old versions: `.cosync/kept/list` of the folder names it; `cosync revert` ends this notice";
 
-/// Codes for what keeps a device from having all content. Other devices get them in summaries.
+/// Codes for the reason why a device lacks content. Other devices get them in summaries.
 pub(crate) const FULL_DISK: u8 = 1;
 pub(crate) const FOLDER_FAILED: u8 = 2;
 const NO_FOLDER: u8 = 3;
@@ -186,7 +186,8 @@ impl Space {
         self.links.values().filter(|link| link.rights.contains(Rights::READ)).count()
     }
 
-    /// Whether every connected device has everything, if it wants that. `None` if none is connected.
+    /// Whether every connected device has everything that this one has. Devices with a smaller
+    /// interest are ignored. `None` if no device is connected.
     pub(crate) fn all_have_everything(&self) -> Option<bool> {
         let mine = self.summary();
         let mut devices = self.links.values().filter(|link| link.rights.contains(Rights::READ)).peekable();

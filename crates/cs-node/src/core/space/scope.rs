@@ -5,7 +5,7 @@
 //!
 //! An interest only grows, and always covers all stored operations. So "the peer has everything
 //! that this device has" means the same as on any other device. It grows when the user names or
-//! edits another path, and when a member connects that knows no interests.
+//! edits another path, and when a member connects whose version does not support interests.
 
 use cs_gossip::reconcile;
 use cs_identity::{BlindPath, NodeId, Rights, Signed};
@@ -25,7 +25,7 @@ const KNOWN: &[u8] = b"interest/known/";
 #[derive(Default)]
 pub(crate) struct Scope {
     pub(crate) wanted: Interest,
-    /// The same, without the paths whose operations are still arriving after it has grown.
+    /// `wanted` without the new paths whose operations are still arriving.
     pub(crate) known: Interest,
 }
 
@@ -60,8 +60,8 @@ impl Space {
         }
     }
 
-    /// Sets the interest of a device that joins. Without paths, it is the whole space. So it is for
-    /// a manager, whose revocations list the operations that stay valid.
+    /// Sets the interest of a device that joins. Without paths, it is the whole space. A manager
+    /// always gets the whole space, since its revocations list the operations that stay valid.
     pub(crate) fn begin_scope(&mut self, cx: &mut Context, only: &[RelPath]) {
         if !only.is_empty() && self.may_invite(cx).is_err() {
             let rules = [IGNORE_FILE, RESERVED].into_iter().filter_map(|name| RelPath::new(name).ok());
@@ -117,7 +117,7 @@ impl Space {
             return;
         };
         if !link.can(ABILITY_INTEREST) {
-            // It compares whole sets, and would never stop.
+            // This older peer compares whole sets, so it would reconcile without end.
             return self.widen(cx, [BlindPath::root()]);
         }
         let interest = Some(self.scope.wanted.and(&link.interest)).filter(|both| !both.is_whole());
@@ -151,7 +151,8 @@ impl Space {
         } else if self.files.joining.ours.is_some()
             || self.linked_members().any(|it| self.scope.is_within(it))
         {
-            // A joining folder needs all versions, and another member knows more.
+            // This peer has too little: a joining folder needs all versions, or another connected
+            // member has more.
             return;
         }
         self.learnt_past(cx);

@@ -77,7 +77,8 @@ impl Seen {
         let before = self.members.get(&member);
         let away = before.map_or(0, |before| unix_ms.saturating_sub(before.unix_ms));
         let usual = before.and_then(|before| before.usual_absence_ms);
-        // The longest absence counts. Each shorter one lowers it by a quarter at most.
+        // The estimate follows the longest absence. Each shorter absence lowers it by a quarter at
+        // most.
         let usual_absence_ms = if away < ABSENCE_MS {
             usual
         } else {

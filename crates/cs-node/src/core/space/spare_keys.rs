@@ -23,11 +23,11 @@ const SPARE_KEY: u8 = 132;
 /// The key prefix in the store, followed by the IDs of the space and of the spare key.
 const KEPT: &[u8] = b"spare-key/";
 
-/// The most spare keys of one device. A device needs a new one only when its state is put back
-/// again. The limit keeps a hostile device from filling the space.
+/// The most spare keys of one device. A device needs a new one only when its state is restored from
+/// a backup again. The limit keeps a hostile device from filling the space.
 const MOST: usize = 64;
 
-/// If no manager has admitted the key after this time, one is asked again.
+/// If no manager has admitted the key after this time, this device asks again.
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(20);
 
 /// The spare keys of a space.
@@ -45,7 +45,7 @@ fn kept(space: &SpaceId) -> Vec<u8> {
 }
 
 impl Space {
-    /// Returns the device behind a signature, which may be from a spare key.
+    /// Returns the device that owns a signing key, which may be a spare key.
     pub(crate) fn device_of(&self, author: &NodeId) -> NodeId {
         self.spare_keys.devices.get(author).copied().unwrap_or(*author)
     }
@@ -72,12 +72,13 @@ impl Space {
     }
 
     /// Returns the key with which this device signs in a document. That is its own key, or a spare
-    /// key where the own one does not count.
+    /// key if the log of its own key forked there.
     pub(crate) fn signing_key(&self, cx: &Context, document: DocumentId) -> SecretKey {
         self.spare_key(cx, document).unwrap_or_else(|| cx.secret.clone())
     }
 
-    /// Returns the last operation that this device signed in a document with that key.
+    /// Returns the last operation that this device signed in a document with its present signing
+    /// key.
     pub(crate) fn own_end(&self, cx: &Context, document: DocumentId) -> Option<Mark> {
         self.logs.end(self.signing_key(cx, document).node_id(), document)
     }
@@ -189,7 +190,7 @@ impl Space {
         Ok(())
     }
 
-    /// Lets a key write where its device may.
+    /// Grants a spare key the right to write wherever its device may write.
     fn admit_spare_key(&mut self, cx: &mut Context, device: NodeId, key: NodeId) -> Result<(), Fault> {
         let held =
             self.graph.grants_of(&device).into_iter().find(|(_, held)| held.rights.contains(Rights::WRITE));

@@ -28,13 +28,13 @@ const SUMMARY_AFTER: Duration = Duration::from_millis(50);
 /// The time between summaries while content arrives.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The longest time between summaries. A peer with outdated information is corrected after it.
+/// The longest time between summaries. It bounds how long a peer can have outdated information.
 const SUMMARY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The side with the lower ID begins when the summaries have differed for this time.
 const BEGIN_AFTER: Duration = Duration::from_secs(1);
 
-/// If it has not done so after this time, the other side does.
+/// If the side with the lower ID has not begun after this time, the other side begins.
 const BEGIN_ANYWAY_AFTER: Duration = Duration::from_secs(3);
 
 /// A reconciliation that has not ended after this time is given up, and begun again.
@@ -88,8 +88,8 @@ impl Space {
         self.store_soon(now);
     }
 
-    /// Plans a new summary while files arrive one after the other, so that others see how far this
-    /// device is.
+    /// Plans a new summary while files arrive one after the other, so that others see the progress
+    /// of this device.
     pub(crate) fn progressed(&mut self, now: Duration) {
         self.summary_at = self.summary_at.min(now + PROGRESS_INTERVAL);
     }
@@ -137,7 +137,7 @@ impl Space {
             Summary { holding: summary.holding, ..told } == summary && cx.now < at + SUMMARY_INTERVAL
         };
         if !self.scope.is_within(link) && link.told.is_some_and(is_known) {
-            // Only paths have changed that the peer does not want.
+            // The peer does not want any of the paths that have changed.
             return;
         }
         link.told = Some((summary, cx.now));
@@ -172,8 +172,8 @@ impl Space {
             }
             let before = link.theirs.replace(summary);
             if before.is_none() {
-                // A summary shows that the peer knows this node's rights, so it takes the offer of
-                // a keeper.
+                // A summary shows that the peer knows this node's rights, so it now accepts this
+                // node's offer as a keeper.
                 self.offer_to(cx, peer);
             }
             if before.is_some_and(|before| summary.has_more_than(&before)) {

@@ -12,8 +12,8 @@ use cs_identity::OpId;
 /// then has more in it. An edit must be compared with what its author saw. Otherwise it would
 /// remove what appeared in between.
 ///
-/// It is written as the IDs of the newest changes, joined by commas. The beginnings of the others
-/// follow, each after a `-`.
+/// A version is written as the IDs of the newest changes, joined by commas. The ID prefixes of the
+/// hidden changes follow, each after a `-`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Version {
     pub(crate) heads: BTreeSet<OpId>,
@@ -21,8 +21,8 @@ pub(crate) struct Version {
 }
 
 impl Version {
-    /// Reads a version, with changes also named by their beginnings. `None` if `changes` lacks one
-    /// of them, or if a beginning is ambiguous.
+    /// Parses a version. Changes may be named by ID prefixes. Returns `None` if a prefix matches
+    /// none or several of `changes`.
     pub(crate) fn read(text: &str, changes: &[OpId]) -> Option<Self> {
         let change = |name: &str| {
             let fits = |id: &&OpId| !name.is_empty() && id.to_string().starts_with(name);

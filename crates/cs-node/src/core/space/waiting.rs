@@ -1,7 +1,7 @@
 //! Holds operations that arrived before something that they name, until it arrives.
 //!
 //! The number and the size of the held operations are bounded. Otherwise a peer could fill the
-//! memory with operations that name nothing real.
+//! memory with operations that name IDs which do not exist.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Makes operations of this device's edits: encrypts, signs, stores and applies them, and sends
+//! Turns this device's edits into operations: encrypts, signs, stores and applies them, and sends
 //! them to others.
 //!
 //! An operation names everything that its author had seen. These are the versions that it replaces,

@@ -2,8 +2,9 @@
 //! would lose.
 //!
 //! There are three groups. Journals and locks of files that stay must be removed. Old files of a
-//! repository may go if its own program removes them, as `git gc` does. Everything else is judged
-//! by author, and counts as lost if its content has no other copy in the space.
+//! repository may be removed if the repository's own program deleted them, as `git gc` does.
+//! Everything else is judged by author, and counts as lost if its content has no other copy in the
+//! space.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -62,7 +63,8 @@ impl<'a> Data<'a> {
 #[derive(Debug)]
 pub(crate) struct Theirs<'a> {
     pub(crate) batch: Batch,
-    /// Files and links whose content has no other copy, and what belongs together with them.
+    /// Files and links whose content has no other copy, and the paths that must stay with them (see
+    /// `together`).
     pub(crate) lost: Vec<&'a RelPath>,
     /// Other directories, and content that has another copy.
     pub(crate) harmless: Vec<&'a RelPath>,

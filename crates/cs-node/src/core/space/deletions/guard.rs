@@ -134,7 +134,7 @@ pub(crate) struct Guard {
 
 impl Guard {
     /// Judges all waiting deletions of an author, including those that are held back. `present` is
-    /// what the space holds without them.
+    /// the size of the space without the deleted files.
     pub(crate) fn judge(&mut self, now: Duration, author: NodeId, batch: &Batch, present: Amount) -> Verdict {
         let account = self.accounts.entry(author).or_default();
         account.passed.retain(|(at, _)| *at + STEP + WINDOW > now);
@@ -221,7 +221,7 @@ mod tests {
         SecretKey::from_bytes([7; 32]).node_id()
     }
 
-    /// Deletes the files of a folder one by one, with these spans before each.
+    /// Deletes the files of a folder one by one, with these pauses before the deletions.
     fn empty(
         guard: &mut Guard,
         files: u64,

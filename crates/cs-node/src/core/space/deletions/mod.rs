@@ -6,8 +6,8 @@
 //! 1. `doomed` lists the paths that others deleted and that are still in this folder. It finds what
 //!    their removal would really lose: content with a copy elsewhere in the space is not lost.
 //! 2. `together` finds paths that must share one decision. The journal of a database that is in use
-//!    must go, and so must objects that a repository removes itself. To keep them would damage the
-//!    data.
+//!    must be deleted, and so must objects that a repository removes itself. Keeping them would
+//!    damage the data.
 //! 3. [`Guard`] judges the deletions of each author.
 //! 4. This module waits for related deletions, and carries out the decisions.
 
@@ -150,7 +150,7 @@ impl Space {
         self.files.deletions.held.iter().filter(|path| self.tree.unsettled().contains(*path))
     }
 
-    /// Returns these paths with the size of what the folder holds there.
+    /// Returns the paths whose deletion is held back, with the size of what the folder holds there.
     pub(crate) fn held_contents(&self) -> impl Iterator<Item = (&RelPath, Totals)> {
         self.held_deletions().filter_map(|path| {
             Some((path, Totals::of(self.files.deletions.doomed.get(path)?.content.as_ref()?)))

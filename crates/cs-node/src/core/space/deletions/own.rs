@@ -11,7 +11,7 @@ impl Space {
     /// documents, and whether other devices hold back so many deletions.
     ///
     /// # Errors
-    /// The fault that stopped it. Everything that was deleted before stays deleted.
+    /// The fault that stopped the deletion. Everything that was deleted before stays deleted.
     pub(crate) fn delete(&mut self, cx: &mut Context, named: &[RelPath]) -> Result<(u64, bool), Fault> {
         let whole = self.present();
         // In reverse, so that a directory is deleted after its content.

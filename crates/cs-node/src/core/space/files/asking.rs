@@ -13,8 +13,8 @@ use crate::folder::FolderCommand;
 use crate::wire::Message;
 
 impl Space {
-    /// Asks again for content that no device had, and tries merges again that lacked some. A device
-    /// may have it now.
+    /// Asks again for content that no device had, and retries the merges that lacked content. A
+    /// device may have it now.
     pub(crate) fn fetch_again(&mut self, cx: &mut Context) {
         self.files.stranded.clear();
         self.files.fetch.retry();
@@ -23,7 +23,7 @@ impl Space {
         self.merge_again(cx.now);
     }
 
-    /// Asks peers for the chunks that are wanted. All connected keepers together count as one.
+    /// Asks peers for the chunks that are wanted. All connected keepers together count as one peer.
     pub(crate) fn ask_for_chunks(&mut self, cx: &mut Context) {
         if cx.receiving.all == Some(0) {
             return;
@@ -56,7 +56,7 @@ impl Space {
         }
     }
 
-    /// Asks a second holder for what is unusually late.
+    /// Asks a second holder for data that is unusually late.
     pub(crate) fn ask_second_holders(&mut self, cx: &mut Context) {
         for (need, holder) in self.files.fetch.holders.late(cx.now) {
             match need {

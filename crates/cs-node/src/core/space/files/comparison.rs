@@ -5,7 +5,7 @@
 //! chooses ([`Ours`]):
 //!
 //! - **Keep both**, the default: the file becomes a version in conflict with the space's own. It is
-//!   dated just before that one, so all folders keep the space's version.
+//!   dated just before the space's version, so all folders keep the space's version.
 //! - **Mine**: the file replaces the space's version on all devices.
 //! - **Theirs**: the space's version replaces the file, which stays among the old versions here.
 //!
@@ -40,17 +40,17 @@ pub(crate) struct Joining {
     /// The changes that the first scan found. Only used while the user is asked.
     found: Vec<LocalChange>,
 
-    /// The same for files that differ from a document, with their values.
+    /// The files that differ from a document, with their values. Only used while the user is asked.
     pub(crate) documents: Vec<(LocalChange, Option<Value>)>,
     /// The user's choice, while files of documents from the first scan are still being read.
     pub(crate) ours_before: Option<Ours>,
-    /// When the user's answer is no longer awaited.
+    /// The deadline for the user's answer.
     pub(crate) decide_at: Option<Duration>,
     pub(crate) ignore_file: IgnoreFile,
 }
 
 impl Joining {
-    /// Whether the user is asked.
+    /// Whether the join waits for the user's choice.
     pub(crate) fn is_asking(&self) -> bool {
         self.ours == Some(Ours::Ask)
     }
@@ -145,7 +145,7 @@ impl Space {
         let (winning, winner) = (node.winning(), node.winner().cloned());
         let file = FileVersion::new(change.path.clone(), change.content.clone());
         match ours {
-            // The folder moves its file to the old versions when the one of the space arrives. A
+            // The folder moves its file to the old versions when the space's file arrives. A
             // directory stays next to that file, since it may have files of its own.
             Ours::Theirs if change.content != Content::Dir => return Ok(Vec::new()),
             Ours::Mine => return self.write(cx, file, winning).map(|id| vec![id]),
@@ -154,8 +154,8 @@ impl Space {
         let Some(winner) = winner.filter(|winner| winner.content != Content::Deleted) else {
             return self.write(cx, file, Vec::new()).map(|id| vec![id]);
         };
-        // The newest of concurrent versions is in the folder. So this one is dated just before the
-        // space's own.
+        // Folders show the newest of concurrent versions. So the local file is dated just before
+        // the space's version.
         let blind = self.keys.blind(&change.path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
         let last = self.own_end(cx, document_id(KIND_FILE, &blind));
         let last = last.and_then(|last| self.stored_operation(cx, &last.id));
@@ -165,7 +165,7 @@ impl Space {
         let id = self.sign_at(cx, Body::File(file), Vec::new(), clock)?;
         if is_newest {
             // This device wrote the space's version, and its next operation must be dated later. So
-            // it writes that version again after the other one.
+            // it writes the space's version again, after the local file.
             let again = FileVersion::new(change.path.clone(), winner.content);
             self.write(cx, again, winning)?;
         }

@@ -1,14 +1,17 @@
 //! Decides which chunk to ask of which peer (NODE-5).
 //!
-//! Wanted chunks wait in a queue, and those of small edits are asked for first. Each peer has a
-//! window: the bytes that it may owe at once. [`Fetch::assign_within`] fills the windows. Among the
-//! peers with room, [`Holders`] chooses the one that answers best. If a chunk is unusually late, a
-//! second peer is asked for it too. A chunk returns to the queue if the peer refuses it, or has
-//! sent no chunk for 10 s. A chunk that all peers refused three times is *parked*. It returns to
-//! the queue when a peer may have it now. For example, a summary shows that a member waits for
-//! fewer files, or has scanned its folder.
+//! Wanted chunks wait in a queue, and those of small edits are asked for first. A peer *owes* the
+//! chunks that it was asked for and has not sent. Its window limits these bytes.
+//! [`Fetch::assign_within`] fills the windows. Among the peers with room, [`Holders`] chooses the
+//! one that answers best. If a chunk is unusually late, a second peer is asked for it too. A chunk
+//! returns to the queue if the peer refuses it, or has sent no chunk for 10 s. A chunk that all
+//! peers refused three times is *parked*. It returns to the queue when a peer may have it now. For
+//! example, a summary shows that a member waits for fewer files, or has scanned its folder.
 //!
 //! [`Fetch`] is plain data and sends nothing. Each step costs O(log n) for n wanted chunks.
+//!
+//! When the queue is empty, each idle peer is asked for up to 1 MiB of the chunks that others have
+//! owed for 1 s (NODE-35).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -27,7 +30,7 @@ pub(crate) const WINDOW: u64 = 4 << 20;
 /// what it owes.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
 
-/// When nothing else is left to ask for, idle peers are asked for chunks that another one has owed
+/// When nothing else is left to ask for, idle peers are asked for chunks that another peer has owed
 /// for this time.
 const LATE: Duration = Duration::from_secs(1);
 
@@ -51,7 +54,8 @@ struct Wanted {
     second: Option<NodeId>,
     /// Peers that answered that they do not have it.
     refused: BTreeSet<NodeId>,
-    /// Whether a peer was too busy to send it. The next one may not refuse it for that reason.
+    /// Whether a peer was too busy to send the chunk. The next peer must not refuse it for that
+    /// reason.
     is_urgent: bool,
     rounds: u32,
 }
@@ -71,7 +75,7 @@ enum State {
 /// may have them too. One request has at most [`MAX_IDS`].
 pub(crate) type Asks = Vec<(NodeId, Vec<(OpId, [u8; 32])>, bool)>;
 
-/// The same by peer, and by whether other peers may have them too.
+/// Requested chunks, grouped by peer, and by whether other peers may have them too.
 type Grouped = BTreeMap<(NodeId, bool), Vec<(OpId, [u8; 32])>>;
 
 /// The chunks that a space still needs.
@@ -108,7 +112,8 @@ struct Owing {
     bytes: u64,
     /// When the last chunk came from it.
     heard_at: Duration,
-    /// It was silent for too long. Other peers are asked first until it sends something.
+    /// Whether the peer was silent for too long. Other peers are asked first until it sends a
+    /// chunk.
     is_silent: bool,
 }
 
@@ -124,8 +129,8 @@ impl Fetch {
                 }
                 let was_parked = wanted.unpark();
                 if bytes <= SMALL && wanted.state == State::Queued {
-                    // It may be in both queues now. Its second turn is skipped, since it was asked
-                    // for by then.
+                    // The chunk may be in both queues now. The second entry is skipped, since the
+                    // chunk is requested by then.
                     self.small.push_back(chunk.id);
                 } else if was_parked {
                     self.queue.push_back(chunk.id);
@@ -178,7 +183,7 @@ impl Fetch {
         self.unwritten = self.unwritten.saturating_sub(bytes);
     }
 
-    /// Notes that the folder has started again. It has written what it got before, or lost it.
+    /// Notes that the folder was reopened. The bytes that it got before are either written or lost.
     pub(crate) fn nothing_unwritten(&mut self) {
         self.unwritten = 0;
     }
@@ -239,9 +244,9 @@ impl Fetch {
         vec![(peer, vec![(wanted.version, id)], true)]
     }
 
-    /// Puts back into the queue what silent peers owe. Returns when to call this again.
+    /// Requeues the chunks that silent peers owe. Returns when to call this again.
     ///
-    /// A slow peer is not silent: each chunk that it sends gives it the full time again.
+    /// A slow peer is not silent: each chunk that it sends restarts its timeout.
     pub(crate) fn expire(&mut self, now: Duration) -> Option<Duration> {
         let silent = self.requeue_silent(now);
         for peer in silent {
@@ -254,7 +259,7 @@ impl Fetch {
         asked.min()
     }
 
-    /// Puts back into the queue what silent peers owe, and returns these peers.
+    /// Requeues the chunks that silent peers owe, and returns these peers.
     fn requeue_silent(&mut self, now: Duration) -> BTreeSet<NodeId> {
         let mut silent = BTreeSet::new();
         let mut released = Vec::new();
@@ -411,8 +416,8 @@ impl Fetch {
         requests.collect()
     }
 
-    /// Asks idle peers for a part of what slower ones owe. Otherwise the last chunks of a transfer
-    /// would come from the slowest peer.
+    /// Asks idle peers for some chunks that slower peers owe. Otherwise the last chunks of a
+    /// transfer would come from the slowest peer.
     fn take_over(
         &mut self,
         now: Duration,

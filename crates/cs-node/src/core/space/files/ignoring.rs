@@ -23,7 +23,7 @@ const TRIES: u8 = 3;
 pub(crate) struct IgnoreFile {
     /// Whether the files of the folder can be compared now.
     is_settled: bool,
-    /// When the folder's answer is no longer awaited. `None` if no attempt is under way.
+    /// The deadline for the folder's answer. `None` if no attempt is under way.
     pub(crate) until: Option<Duration>,
     tries: u8,
     /// Whether the folder has paths whose versions this device does not get (NODE-40).
@@ -36,7 +36,7 @@ pub(crate) fn is_ignore_file(path: &RelPath) -> bool {
 
 impl Space {
     /// Begins the first scan of a folder. If the folder joins and lacks the space's ignore file, it
-    /// gets that first.
+    /// gets that file first.
     pub(crate) fn begin_first_scan(&mut self, cx: &mut Context) {
         if !self.files.is_open() {
             return;
@@ -84,8 +84,8 @@ impl Space {
         }
     }
 
-    /// If the folder got another ignore file, tries the paths again that it refused. It may have
-    /// ignored them.
+    /// Retries the paths that the folder refused, if it got a new ignore file. The old rules may
+    /// have ignored them.
     pub(crate) fn heed_ignore_file(&mut self, cx: &Context, placed: &RelPath) {
         if is_ignore_file(placed) {
             self.files.retry_at = self.files.retry_at.map(|_| cx.now);
@@ -96,7 +96,8 @@ impl Space {
     /// space's ignore file. Begins that scan.
     pub(crate) fn scans_again(&mut self, cx: &mut Context) -> bool {
         if self.files.joining.ignore_file.has_strays {
-            // It may be an old copy of the whole space. The scan is repeated with all versions.
+            // The folder may be an old copy of the whole space. The scan is repeated with all
+            // versions.
             self.files.joining.ignore_file = IgnoreFile::default();
             self.widen(cx, [BlindPath::root()]);
             self.forgot_past();
@@ -136,7 +137,7 @@ impl Space {
         now
     }
 
-    /// Begins the first scan without the ignore file if that does not come.
+    /// Begins the first scan without the ignore file if the file does not arrive in time.
     pub(crate) fn on_ignore_file_timeout(&mut self, cx: &mut Context) {
         if self.files.joining.ignore_file.until.is_some_and(|at| at <= cx.now) {
             self.scan_by_rules(cx);

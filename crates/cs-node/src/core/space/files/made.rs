@@ -27,7 +27,7 @@ impl Made {
 }
 
 impl Space {
-    /// Lets the folder place a file. From then on, the folder holds `versions` at this path.
+    /// Asks the folder to place a file. From then on, the folder holds `versions` at this path.
     pub(crate) fn place(&mut self, cx: &mut Context, path: &RelPath, made: Made, versions: Vec<OpId>) {
         // The folder drops what it was fetching for this path.
         self.files.take_back(path);

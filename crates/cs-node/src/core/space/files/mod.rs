@@ -6,8 +6,9 @@
 //!   gets them by [`FolderCommand::Apply`], and names the chunks that it lacks. `fetch` asks peers
 //!   for these.
 //! - **A folder that joins** may have files already. `comparison` and `ignoring` handle them.
-//! - **Parts**: `serving` sends chunks to peers, `reader` reads files, `made` places files that the
-//!   core makes. `access` notes who may read a file, and `troubles` handles paths that fail.
+//! - **Other modules**: `serving` sends chunks to peers, `reader` reads files, `made` places files
+//!   that the core makes. `access` notes who may read a file, and `troubles` handles paths that
+//!   fail.
 
 mod access;
 mod asking;
@@ -53,7 +54,7 @@ const APPLY_BATCH: usize = 256;
 /// all paths that are being applied, so it is too slow to repeat for each of them.
 const LOOK_EVERY: usize = 128;
 
-/// A path in trouble is tried again after this long.
+/// A path that the folder could not read or update is tried again after this long.
 pub(crate) const TROUBLE_RETRY: Duration = Duration::from_secs(30);
 
 /// A folder that failed is opened again after this long.
@@ -168,7 +169,8 @@ impl Files {
         matches!(self.state, FolderState::Opening | FolderState::Scanning)
     }
 
-    /// Returns how many paths are being applied, without the stranded ones.
+    /// Returns how many paths are being applied, except those whose content no connected device
+    /// has.
     pub(crate) fn under_way(&self) -> usize {
         self.applying.len() - self.stranded.len()
     }
@@ -236,7 +238,7 @@ impl Space {
             FolderEvent::Kept { versions } => self.take_kept(cx, versions),
             FolderEvent::WrongChunk { from, .. } => self.distrust(cx, from),
             FolderEvent::Opened => {
-                // What the folder was asked to read before is lost.
+                // The folder has lost earlier requests to read chunks.
                 self.links.values_mut().for_each(|link| link.serving.clear());
                 self.files.desk = Desk::default();
                 self.scan_first(cx);
@@ -361,7 +363,7 @@ impl Space {
         self.note_freed(cx, path);
     }
 
-    /// Lets the driver open the folder, if the space has one and its keys are known.
+    /// Asks the driver to open the folder, if the space has one and its keys are known.
     pub(crate) fn open_folder(&self, cx: &mut Context, create: bool) {
         if let (Some(dir), Some(chunk_key)) = (self.files.dir.clone(), self.keys.chunk_key()) {
             cx.push(Output::OpenFolder { space: self.id, dir, chunk_key, create });
@@ -392,7 +394,7 @@ impl Space {
         }
         let mut confirmed = Vec::with_capacity(changes.len());
         for change in changes {
-            // What belongs at this path is determined again after the edit.
+            // The version for this path is determined again after the edit.
             self.files.take_back(&change.path);
             self.files.refused.remove(&change.path);
             self.files.unwritten.remove(&change.path);
@@ -419,8 +421,8 @@ impl Space {
         Ok(())
     }
 
-    /// Opens a folder that failed, as it is. The user has confirmed that the directory belongs to
-    /// this space.
+    /// Reopens a failed folder, even without the marker of the space. The user has confirmed that
+    /// the directory belongs to this space.
     pub(crate) fn take_up_folder(&mut self, cx: &mut Context) {
         if matches!(self.files.state, FolderState::Failed(_)) {
             self.files.reopen_at = None;
@@ -457,7 +459,7 @@ impl Space {
         // An edit of the losing side decides the conflict, even if it now equals the other side.
         let decides = node.losers().any(|loser| change.base.contains(&loser.id));
         if node.shows(&change.content) && !decides {
-            // A device that may only read keeps its own time of the file.
+            // A device that may only read keeps its own modification time.
             let is_edit = self.is_new_meta(change) && self.rights_of(cx, &cx.me).contains(Rights::WRITE);
             return (!is_edit).then(|| node.winning());
         }
@@ -482,7 +484,7 @@ impl Space {
         later.filter(says_the_same).max_by_key(|operation| operation.clock).map(|operation| operation.id())
     }
 
-    /// Lets the folder apply the versions that it lacks, and asks peers for missing chunks.
+    /// Asks the folder to apply the versions that it lacks, and asks peers for missing chunks.
     pub(crate) fn settle(&mut self, cx: &mut Context) {
         self.merge_conflicts(cx);
         self.render_documents(cx);

@@ -13,7 +13,7 @@ use crate::folder::FolderCommand;
 use crate::wire::{MAX_IDS, Message, split_pairs};
 
 /// A chunk that would wait longer than this is refused, if the asker has others to ask. That is
-/// half of the time after which the asker takes this device for silent.
+/// half of the time after which the asker treats this device as silent.
 const WAIT_LIMIT: Duration = Duration::from_secs(5);
 
 /// The chunks that the folder is reading for peers, one after the other (NODE-35).
@@ -26,7 +26,8 @@ pub(crate) struct Desk {
 
 impl Default for Desk {
     fn default() -> Self {
-        // This module decides what is refused, since a chunk that nobody else has is always read.
+        // `Admission` has no limits here, since a chunk that no other device has must always be
+        // read.
         let config = AdmissionConfig { concurrency: 1, wait_limit: Duration::MAX, queue_max: u32::MAX };
         Self { admission: Admission::new(config), since: Duration::ZERO }
     }
@@ -85,7 +86,7 @@ impl Space {
             if link.serving.len() >= 4 * MAX_IDS {
                 return Err(Fault::Flood);
             }
-            // A peer that has waited for long asks again. It gets one answer.
+            // A peer repeats a request after a long wait. It gets only one answer.
             if link.serving.contains_key(&id) {
                 continue;
             }

@@ -285,7 +285,7 @@ impl Tree {
         self.nodes.get(path)
     }
 
-    /// Returns all paths in byte order, also deleted ones.
+    /// Returns all paths in path order, also deleted ones.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&RelPath, &Node)> {
         self.nodes.iter()
     }
@@ -300,7 +300,7 @@ impl Tree {
         self.nodes.range(path..).take_while(|(below, _)| path.holds(below))
     }
 
-    /// Returns the paths after this one in byte order, or all paths.
+    /// Returns the paths after this one in path order, or all paths.
     pub(crate) fn after(&self, path: Option<&RelPath>) -> impl Iterator<Item = (&RelPath, &Node)> {
         let from = path.map_or(Bound::Unbounded, Bound::Excluded);
         self.nodes.range::<RelPath, _>((from, Bound::Unbounded))
@@ -311,7 +311,7 @@ impl Tree {
         // Paths are ordered as if the separator were the byte 0, and no name has that byte.
         match RelPath::new([dir.as_bytes(), b"\x01"].concat()) {
             Ok(next) => self.nodes.range(next..).next(),
-            // The name has the greatest length already.
+            // The name already has the maximum length.
             Err(_) => self.nodes.range(dir..).find(|(path, _)| !dir.holds(path)),
         }
     }
@@ -332,7 +332,7 @@ impl Tree {
         self.elsewhere.contains(path)
     }
 
-    /// Returns the paths at which the folder must still change, in byte order.
+    /// Returns the paths at which the folder must still change, in path order.
     pub(crate) fn unsettled(&self) -> &BTreeSet<RelPath> {
         &self.unsettled
     }
@@ -351,8 +351,8 @@ impl Tree {
         node.heads.is_empty() && !node.on_disk.is_empty() && node.on_disk.iter().all(is_passed_over)
     }
 
-    /// Whether the folder holds a version that does not count since a log forked, and nothing newer
-    /// counts. Another writer will endorse it, so the folder does not go back to the version
+    /// Whether the folder holds a version that does not count because a log forked, and nothing
+    /// newer counts. Another writer will endorse it, so the folder does not go back to the version
     /// before.
     pub(crate) fn awaits_endorsement(&self, node: &Node) -> bool {
         let is_forked = |version: &OpId| self.forked.contains(version);
@@ -362,7 +362,7 @@ impl Tree {
             && node.heads.iter().all(|head| before.contains(&head.id))
     }
 
-    /// Returns the paths in conflict, in byte order.
+    /// Returns the paths in conflict, in path order.
     pub(crate) fn conflicts(&self) -> &BTreeSet<RelPath> {
         &self.conflicts
     }

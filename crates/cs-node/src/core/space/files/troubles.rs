@@ -53,7 +53,7 @@ impl Space {
         }
     }
 
-    /// Returns the paths that may hold content which no operation describes. They cannot be read, or
+    /// Returns the paths that may hold content without an operation. They cannot be read, or
     /// their edit is not accepted yet.
     pub(crate) fn unread_paths(&self) -> impl Iterator<Item = &RelPath> {
         let is_unread = |(path, why): &(&RelPath, &String)| {
@@ -101,7 +101,7 @@ impl Space {
         self.files.retry_at = Some(cx.now + TROUBLE_RETRY);
     }
 
-    /// Lets the folder report again the edits that could not become operations.
+    /// Asks the folder to report again the edits that could not become operations.
     pub(crate) fn write_again(&mut self, cx: &mut Context) {
         for path in std::mem::take(&mut self.files.unwritten) {
             self.files.edited.insert(path.clone());

@@ -215,7 +215,7 @@ impl Line {
         }
     }
 
-    /// Goes on until this time, or until everything is there.
+    /// Runs until this time, or until all chunks have arrived.
     fn run_until(&mut self, end: Duration) {
         while self.fetch.bytes() > 0 {
             let asks = self.fetch.assign(self.now, &[peer(1), peer(2)]);
