@@ -339,3 +339,21 @@ pub(crate) fn warned(world: &mut World, node: usize, of: usize) -> bool {
     assert_eq!(in_who, findings.iter().any(|finding| finding.finding.contains("signed two histories")));
     in_who
 }
+
+/// NODE-28.
+#[test]
+fn a_reader_cannot_hide_a_device_by_calling_it_its_spare_key() {
+    let (mut world, space) = world_of(29, &[Access::Read, Access::Write]);
+    let space: SpaceId = space.parse().unwrap();
+    let (graph, ..) = secrets_of(&mut world, 1, space);
+    let body = [*world.id(2).as_bytes(), *world.id(1).as_bytes()].concat();
+    let draft = graph.next_draft(world.id(1), Action::Extension { kind: 132, body }, 1_900_000_100_000);
+    let items = vec![Statement::sign(world.secret(1), draft).unwrap().bytes().to_vec().into()];
+    let answer = Message::Answer { space: space.into(), set: Set::Control, items, done: true };
+    assert!(world.inject(1, 0, answer.to_bytes()));
+    world.run_for(Duration::from_secs(5)).unwrap();
+    world.ask(0, Request::Revoke { space: None, node: world.id(1).to_string() }).unwrap().unwrap();
+    put(&mut world, 2, "later", b"still a member");
+    world.run_for(Duration::from_secs(20)).unwrap();
+    assert!(file(&world, 0, "later").is_some());
+}

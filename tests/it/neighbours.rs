@@ -109,3 +109,21 @@ fn content_that_no_neighbour_keeps_is_fetched_from_a_distant_device() {
     }
     assert_eq!(file(&world, 1, "films/new"), None);
 }
+
+#[test]
+fn idle_devices_and_a_newcomer_cause_little_traffic() {
+    let mut world = large(4);
+    world.run_for(5 * MINUTE).unwrap();
+    let received = |world: &World| (1..world.len()).map(|node| world.received(node)).collect::<Vec<_>>();
+    let before = received(&world);
+    world.run_for(5 * MINUTE).unwrap();
+    let idle = received(&world).iter().zip(before).map(|(now, before)| (now - before) / 5).max().unwrap();
+    let newcomer = world.add_machine();
+    world.run_for(3 * SECOND).unwrap();
+    let ticket = invite(&mut world, 0, Access::Write).invitation;
+    world.ask(newcomer, join(ticket)).unwrap().unwrap();
+    world.run_for(MINUTE).unwrap();
+    let joining = world.received(newcomer);
+    println!("at most {idle} bytes a minute for an idle device; {joining} for the newcomer");
+    assert!(idle < 10_000 && joining < 100_000);
+}

@@ -31,6 +31,9 @@ pub(crate) fn is_question(request: &Request) -> bool {
         | Request::ThisDevice
         | Request::Scan { .. }
         | Request::Health
+        | Request::HealthOfAll
+        | Request::Invitations { .. }
+        | Request::Comparison { .. }
         | Request::Logs { .. }
         | Request::Safe { .. }
         | Request::Policies { .. }

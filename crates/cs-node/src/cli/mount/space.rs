@@ -140,12 +140,12 @@ impl Space {
             }
             let Reply::Status(status) = self.ask(Request::Status).await? else { return Err(Errno::EIO) };
             let now: u64 = status.spaces.iter().map(|space| space.bytes_received).sum();
-            if now > received {
+            if now > received && arrival.files_unavailable == 0 {
                 (received, progress_at) = (now, Instant::now());
             }
             let limit = if arrival.files_unavailable > 0 { REACH_LIMIT } else { ANSWER_LIMIT };
-            if arrival.problem.is_some() {
-                return Err(Errno::ENOSPC);
+            if let Some(problem) = arrival.problem {
+                return Err(if problem.contains("disk is full") { Errno::ENOSPC } else { Errno::EIO });
             } else if progress_at.elapsed() > limit {
                 return Err(Errno::EIO);
             }

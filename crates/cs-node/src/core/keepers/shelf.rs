@@ -368,9 +368,10 @@ impl Space {
         let info = Signed::<SegmentInfo>::from_bytes(bytes).map_err(|_| Outcome::Refused)?;
 
         let is_purged = cx.store.local(&[PURGED, self.id.as_bytes(), &object[..31]].concat()).is_some();
+        // The segments of a revoked member stay in use, and must be repaired like all others.
         if object_name(&info.id(), None) != object
             || info.space != self.id
-            || !self.was_writer(&info.maker)
+            || !self.ever_had(&info.maker, Rights::WRITE)
             || is_purged
         {
             return Err(Outcome::Refused);
@@ -390,14 +391,6 @@ impl Space {
             cx.store.put_local(&[CHUNK, self.id.as_bytes(), &chunk.name].concat(), &segments.concat());
         }
         Ok(())
-    }
-
-    /// Whether a member ever had the right to write. The segments of a revoked member stay in use,
-    /// and must be repaired like all others.
-    fn was_writer(&self, member: &NodeId) -> bool {
-        let mut grants = self.graph.statements().filter_map(|statement| statement.action.as_grant());
-        self.graph.root() == Some(*member)
-            || grants.any(|grant| grant.holder == *member && grant.rights.contains(Rights::WRITE))
     }
 
     fn keep_shard(

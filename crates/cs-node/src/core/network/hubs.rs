@@ -134,7 +134,12 @@ impl Hubs {
         let is_known = |hub: &&Contact| self.known.iter().any(|known| known.id == hub.id);
         let (known, found): (Vec<&Contact>, Vec<&Contact>) = self.answering.iter().partition(is_known);
         let members = self.members.iter().take(MEMBERS_MAX);
-        let all = members.chain(known).chain(found.into_iter().take(FOUND_MAX)).chain(&self.known);
+        // Strangers must not take the last place from a hub that was named.
+        let taken = if known.is_empty() && !self.known.is_empty() { members.len() } else { 0 };
+        let all = members
+            .chain(known)
+            .chain(found.into_iter().take(FOUND_MAX.saturating_sub(taken)))
+            .chain(&self.known);
         let mut seen = BTreeSet::new();
         all.filter(move |hub| seen.insert(hub.id))
     }

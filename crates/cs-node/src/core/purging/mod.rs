@@ -169,7 +169,9 @@ impl Space {
                     self.graph.rights(&note.signer, path, cx.unix_ms()).contains(Rights::MANAGE)
                 }
                 PurgeSays::Done { order } => {
-                    self.purging.notes.contains_key(order) && !self.rights_of(cx, &note.signer).is_empty()
+                    self.purging.orders().any(|known| known.id == *order)
+                        && !self.purging.is_done(&note.signer, order)
+                        && !self.rights_of(cx, &note.signer).is_empty()
                 }
             };
             if counts && !self.purging.notes.contains_key(&note.id()) {

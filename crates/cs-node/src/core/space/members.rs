@@ -71,6 +71,13 @@ impl Space {
         self.graph.root() == Some(*who) || !self.graph.grants_of(who).is_empty()
     }
 
+    /// Whether a member has these rights, or had them before a revocation.
+    pub(crate) fn ever_had(&self, member: &NodeId, rights: Rights) -> bool {
+        let mut grants = self.graph.statements().filter_map(|statement| statement.action.as_grant());
+        self.graph.root() == Some(*member)
+            || grants.any(|grant| grant.holder == *member && grant.rights.contains(rights))
+    }
+
     /// Gives a device access and keys. With `history` it gets the keys of all epochs, otherwise
     /// those of an epoch that begins now. `None` means that the policy of the space decides
     /// (NODE-15). The access ends at `until`, in Unix milliseconds, if that is given.

@@ -114,14 +114,15 @@ impl Space {
         self.spare_keys.look_at = Some(cx.now);
     }
 
-    /// Reads from the control graph which device each spare key belongs to. A device may state this
-    /// for its own keys, and a manager for all keys.
+    /// Reads from the control graph which device each spare key belongs to. Only managers can state
+    /// this, and not for the key of a device: that would hide the device from all others.
     pub(crate) fn review_spare_keys(&mut self) {
         let named = self.graph.statements().filter_map(|statement| {
             let Action::Extension { kind: SPARE_KEY, body } = &statement.action else { return None };
             let [key, device] = body.as_chunks::<32>().0 else { return None };
             let (key, device) = (NodeId::from_bytes(key).ok()?, NodeId::from_bytes(device).ok()?);
-            let may_say = statement.author == device || self.managing_grant_of(&statement.author).is_ok();
+            let may_say =
+                self.ever_had(&statement.author, Rights::MANAGE) && !self.ever_had(&key, Rights::RELAY);
             may_say.then_some((key, device))
         });
         self.spare_keys.devices = named.collect();
