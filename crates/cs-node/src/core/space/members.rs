@@ -186,9 +186,7 @@ impl Space {
 
     /// Sends a peer the statements that prove this device's rights (NODE-3).
     pub(crate) fn show_credentials(&self, cx: &mut Context, peer: NodeId) {
-        let mut parts = in_parts(&self.graph.credentials(&cx.me)).into_iter();
-        self.send_open(cx, peer, parts.next().unwrap_or_default());
-        parts.for_each(|credentials| self.send_open(cx, peer, credentials));
+        self.send_open(cx, peer, in_parts(&self.graph.credentials(&cx.me)).concat());
     }
 
     pub(crate) fn send_open(&self, cx: &mut Context, peer: NodeId, credentials: Vec<ByteVec>) {
