@@ -77,14 +77,18 @@ const FIRST: usize = 4;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Actors {
     ids: Vec<Actor>,
+    /// The authors after the first few.
     index: BTreeMap<Actor, u32>,
 }
 
 impl Actors {
     pub(crate) fn intern(&mut self, actor: Actor) -> u32 {
-        let next = self.ids.len() as u32;
-        *self.index.entry(actor).or_insert_with(|| {
+        self.find(&actor).unwrap_or_else(|| {
+            let next = self.ids.len() as u32;
             self.ids.push(actor);
+            if self.ids.len() > FIRST {
+                self.index.insert(actor, next);
+            }
             next
         })
     }
@@ -94,7 +98,9 @@ impl Actors {
         if let Some(id) = self.ids.get_mut(index as usize) {
             self.index.remove(id);
             *id = actor;
-            self.index.insert(actor, index);
+            if index as usize >= FIRST {
+                self.index.insert(actor, index);
+            }
         }
     }
 

@@ -1,9 +1,9 @@
 //! Paths: where something is in a document.
 
-use alloc::{boxed::Box, string::String, vec::Vec};
+use alloc::{string::String, vec::Vec};
 use core::fmt;
 
-use crate::{actor::Dot, id::Id};
+use crate::{actor::Dot, id::Id, state::map::Key};
 
 /// One step down: into an object's member, or a list's element.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -84,6 +84,6 @@ impl fmt::Display for Path {
 /// A step as replicas name it: elements by the dot that inserted them, since indexes shift.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Hop {
-    Key(Box<str>),
+    Key(Key),
     Element(Dot),
 }

@@ -98,7 +98,7 @@ impl Document {
             return Err(EditError::OutOfRange);
         }
         let steps = hops.into_iter().map(|hop| match hop {
-            Hop::Key(key) => Step::Key(key.into()),
+            Hop::Key(key) => Step::Key(key.as_str().into()),
             Hop::Element(dot) => Step::Node(Id::new(dot, &self.state.actors)),
         });
         let at = dot.filter(|_| index < length).map(|dot| Id::new(dot, &self.state.actors));

@@ -184,7 +184,7 @@ impl Source<'_> {
         let known = self.known;
         if tag & part::RETURNED > 0 {
             let parts = [self.read_stretches()?, self.read_stretches()?];
-            let text = slot.parts_mut().and_then(|parts| parts.text.as_mut());
+            let text = slot.parts_mut().and_then(|parts| parts.text.as_deref_mut());
             rare.returned = match self.is_update {
                 true => Returned::unsettled(parts),
                 false => {

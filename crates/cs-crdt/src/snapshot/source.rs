@@ -162,8 +162,8 @@ impl<'a> Source<'a> {
             return if part::of(&slot) == tag { Ok(slot) } else { Err(DecodeError::NotCanonical.into()) };
         }
         let map = if tag & part::MAP > 0 { Some(self.map(depth)?) } else { None };
-        let list = if tag & part::LIST > 0 { Some(self.list(depth)?) } else { None };
-        let text = if tag & part::TEXT > 0 { Some(self.body()?) } else { None };
+        let list = if tag & part::LIST > 0 { Some(self.list(depth)?.into()) } else { None };
+        let text = if tag & part::TEXT > 0 { Some(self.body()?.into()) } else { None };
         let set = if tag & part::SET > 0 { self.set()? } else { Set::default() };
         let counter = if tag & part::COUNTER > 0 { self.counter()? } else { Counter::default() };
         let flag = if tag & part::FLAG > 0 { self.marks()? } else { Entries::Empty };

@@ -77,11 +77,10 @@ impl Parts {
     fn since(&self, base: &Context) -> Self {
         Self {
             map: self.map.as_ref().map(|map| map.since(base)),
-            list: self.list.as_ref().map(|list| list.since(base)),
-            text: self
-                .text
-                .as_ref()
-                .map(|text| Text { presence: text.presence.since(base), runs: new_items(&text.runs, base) }),
+            list: self.list.as_ref().map(|list| list.since(base).into()),
+            text: self.text.as_ref().map(|text| {
+                Text { presence: text.presence.since(base), runs: new_items(&text.runs, base) }.into()
+            }),
             set: self.set.since(base),
             counter: self.counter.since(base),
             flag: self.flag.since(base),

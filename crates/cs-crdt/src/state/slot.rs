@@ -13,7 +13,7 @@ use crate::{
     state::fold::Folds,
     state::join::Join,
     state::list::List,
-    state::map::Map,
+    state::map::{Key, Map},
     state::marks::Marks,
     state::moves::{Moves, Position},
     state::returned::Returned,
@@ -50,8 +50,8 @@ impl Default for Slot {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Parts {
     pub(crate) map: Option<Map>,
-    pub(crate) list: Option<List>,
-    pub(crate) text: Option<Text>,
+    pub(crate) list: Option<Box<List>>,
+    pub(crate) text: Option<Box<Text>>,
     pub(crate) set: Set,
     pub(crate) counter: Counter,
     /// Enabled while any dot is alive.
@@ -62,8 +62,8 @@ pub(crate) struct Parts {
 impl Parts {
     fn is_live(&self) -> bool {
         self.map.as_ref().is_some_and(Map::is_live)
-            || self.list.as_ref().is_some_and(List::is_live)
-            || self.text.as_ref().is_some_and(Text::is_live)
+            || self.list.as_deref().is_some_and(List::is_live)
+            || self.text.as_deref().is_some_and(Text::is_live)
             || !self.set.is_empty()
             || !self.counter.is_empty()
             || !self.flag.is_empty()
@@ -72,8 +72,8 @@ impl Parts {
 
     fn holds_any(&self) -> bool {
         self.map.as_ref().is_some_and(Map::holds_any)
-            || self.list.as_ref().is_some_and(List::holds_any)
-            || self.text.as_ref().is_some_and(Text::is_live)
+            || self.list.as_deref().is_some_and(List::holds_any)
+            || self.text.as_deref().is_some_and(Text::is_live)
             || !self.set.is_empty()
             || !self.counter.is_empty()
             || !self.flag.is_empty()
@@ -85,8 +85,8 @@ impl Parts {
     fn is_made(&self) -> bool {
         let marks = [
             self.map.as_ref().map(|map| &map.presence),
-            self.list.as_ref().map(|list| &list.presence),
-            self.text.as_ref().map(|text| &text.presence),
+            self.list.as_deref().map(|list| &list.presence),
+            self.text.as_deref().map(|text| &text.presence),
             self.rare.as_ref().map(|rare| &rare.tree.presence),
             Some(&self.flag),
         ];
@@ -193,11 +193,11 @@ impl Slot {
     }
 
     pub(crate) fn list(&self) -> Option<&List> {
-        self.parts()?.list.as_ref()
+        self.parts()?.list.as_deref()
     }
 
     pub(crate) fn text(&self) -> Option<&Text> {
-        self.parts()?.text.as_ref()
+        self.parts()?.text.as_deref()
     }
 
     /// Whether the text here is formatted.
@@ -256,7 +256,7 @@ impl Slot {
         let mut slot = self;
         for hop in hops {
             slot = match hop {
-                Hop::Key(key) => slot.map()?.child(key)?,
+                Hop::Key(key) => slot.map()?.child_at(key)?,
                 Hop::Element(dot) => {
                     let element = slot.list().and_then(|list| list.element(*dot));
                     element.or_else(|| slot.tree()?.content(*dot))?
@@ -326,7 +326,7 @@ impl Slot {
     pub(crate) fn lasting_text(&mut self) -> Option<&mut Text> {
         let parts = self.parts_mut()?;
         let is_shown = parts.list.is_none() && !parts.map.as_ref().is_some_and(Map::is_live);
-        parts.text.as_mut().filter(|text| is_shown && !text.presence.is_empty())
+        parts.text.as_deref_mut().filter(|text| is_shown && !text.presence.is_empty())
     }
 
     /// As [`edit_at`](Self::edit_at), by keys alone.
@@ -335,7 +335,7 @@ impl Slot {
             None => edit(self),
             Some((key, rest)) => self.edit_parts(|parts| {
                 let map = parts.map.get_or_insert_default();
-                map.edit_child(key, |child| child.edit_keys(rest, edit))
+                map.edit_child(&Key::from(*key), |child| child.edit_keys(rest, edit))
             }),
         }
     }
@@ -431,8 +431,12 @@ impl Slot {
         }
         self.edit_parts(|parts| {
             parts.map.get_or_insert_default().join(others.map.unwrap_or_default(), join);
-            parts.list.get_or_insert_default().join(others.list.unwrap_or_default(), join);
-            parts.text.get_or_insert_default().join(others.text.unwrap_or_default(), join);
+            if parts.list.is_some() || others.list.is_some() {
+                parts.list.get_or_insert_default().join(*others.list.unwrap_or_default(), join);
+            }
+            if parts.text.is_some() || others.text.is_some() {
+                parts.text.get_or_insert_default().join(*others.text.unwrap_or_default(), join);
+            }
             parts.set.join(others.set, join);
             parts.counter.join(&others.counter, join);
             parts.flag.join(others.flag, join);

@@ -1,7 +1,7 @@
 //! Keys of maps, in memory.
 
 use alloc::boxed::Box;
-use core::{borrow::Borrow, cmp::Ordering};
+use core::{borrow::Borrow, cmp::Ordering, ops::Deref};
 
 /// Maximum bytes of a key that needs no allocation.
 const SHORT_MAX: usize = 22;
@@ -45,6 +45,14 @@ impl From<&str> for Key {
             }
             None => Self::Long(key.into()),
         }
+    }
+}
+
+impl Deref for Key {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        self.as_str()
     }
 }
 

@@ -1,11 +1,9 @@
 //! Maps whose values are whole documents.
 
+mod children;
 mod key;
 
-use alloc::{
-    collections::{BTreeMap, btree_map::Entry},
-    vec::Vec,
-};
+use alloc::vec::Vec;
 
 use crate::{
     actor::Actors,
@@ -14,6 +12,7 @@ use crate::{
     state::join::Join,
     state::slot::{Slot, Written},
 };
+use children::Children;
 pub(crate) use key::Key;
 
 /// An observed-remove map. Its place identifies it. It exists while its own mark or any value in it
@@ -22,7 +21,7 @@ pub(crate) use key::Key;
 pub(crate) struct Map {
     /// Marks that a map is here, so that an empty one can exist.
     pub(crate) presence: Entries<()>,
-    children: BTreeMap<Key, Slot>,
+    children: Children,
     /// How many children are live, and how many hold something.
     tally: Tally,
 }
@@ -62,11 +61,16 @@ impl Map {
     }
 
     pub(crate) fn is_blank(&self) -> bool {
-        self.children.is_empty() && self.presence.is_empty()
+        self.children.len() == 0 && self.presence.is_empty()
     }
 
     pub(crate) fn child(&self, key: &str) -> Option<&Slot> {
         self.children.get(key.as_bytes())
+    }
+
+    /// Does the same as [`child`](Self::child), and compares short keys faster.
+    pub(crate) fn child_at(&self, key: &Key) -> Option<&Slot> {
+        self.children.get(key)
     }
 
     /// For edits after which a child is live if and only if it was before.
@@ -91,7 +95,7 @@ impl Map {
     pub(crate) fn of(presence: Entries<()>, children: Vec<(Key, Slot)>) -> Self {
         let mut tally = Tally::default();
         children.iter().for_each(|(_, child)| tally.add(Tally::of(child)));
-        Self { presence, children: children.into_iter().collect(), tally }
+        Self { presence, children: Children::of(children), tally }
     }
 
     /// Lets `write` change the register at `key`, if nothing else is there. If `write` returns
@@ -101,38 +105,29 @@ impl Map {
         key: &str,
         write: impl FnOnce(&mut Entries<Written>) -> Option<R>,
     ) -> Option<R> {
-        match self.children.entry(key.into()) {
-            Entry::Occupied(child) => Some(child.into_mut())
-                .filter(|child| !child.is_wide())
-                .and_then(|child| write(child.register_mut())),
-            Entry::Vacant(place) => {
-                let mut child = Slot::default();
-                let result = write(child.register_mut())?;
-                place.insert(child);
-                self.tally.add(Tally { live: 1, holding: 1 });
-                Some(result)
-            }
+        let child = self.children.entry(key.into());
+        if child.is_wide() {
+            return None;
         }
+        let is_new = child.is_blank();
+        let result = write(child.register_mut());
+        if is_new && result.is_some() {
+            self.tally.add(Tally { live: 1, holding: 1 });
+        } else if is_new {
+            self.children.remove(&key.into());
+        }
+        result
     }
 
     /// Lets `edit` change the child at `key`. Creates the child if it is missing, and drops it if
     /// it is blank afterwards.
-    pub(crate) fn edit_child<R>(&mut self, key: &str, edit: impl FnOnce(&mut Slot) -> R) -> R {
-        let key = Key::from(key);
-        let Some(child) = self.children.get_mut(&key) else {
-            let mut child = Slot::default();
-            let result = edit(&mut child);
-            if !child.is_blank() {
-                self.tally.add(Tally::of(&child));
-                self.children.insert(key, child);
-            }
-            return result;
-        };
+    pub(crate) fn edit_child<R>(&mut self, key: &Key, edit: impl FnOnce(&mut Slot) -> R) -> R {
+        let child = self.children.entry(key.clone());
         self.tally.subtract(Tally::of(child));
         let result = edit(child);
         self.tally.add(Tally::of(child));
         if child.is_blank() {
-            self.children.remove(&key);
+            self.children.remove(key);
         }
         result
     }
@@ -159,7 +154,7 @@ impl Map {
 
     pub(crate) fn note(&self, seen: &mut Seen) {
         self.presence.note(seen);
-        for child in self.children.values() {
+        for (_, child) in self.children.iter() {
             child.note(seen);
         }
     }
@@ -168,12 +163,12 @@ impl Map {
         self.presence.join(other.presence, join);
         let mut others = other.children;
         self.retain(|key, child| child.join(others.remove(key).unwrap_or_default(), join));
-        for (key, theirs_only) in others {
+        for (key, theirs_only) in others.into_vec() {
             let mut child = Slot::default();
             child.join(theirs_only, join);
             if !child.is_blank() {
                 self.tally.add(Tally::of(&child));
-                self.children.insert(key, child);
+                *self.children.entry(key) = child;
             }
         }
     }

@@ -8,7 +8,7 @@ use crate::{
     state::counter::Counter,
     state::entries::Entries,
     state::list::List,
-    state::map::Map,
+    state::map::{Key, Map},
     state::sequence::Items as _,
     state::set::Set,
     state::slot::RareParts,
@@ -27,7 +27,7 @@ type Filled<K, V> = Option<(Entries<()>, Vec<(K, V)>)>;
 
 #[derive(Debug, Default)]
 struct AliveParts {
-    map: Filled<String, Alive>,
+    map: Filled<Key, Alive>,
     list: Filled<Dot, Alive>,
     text: Filled<Dot, String>,
     set: Set,
@@ -75,8 +75,8 @@ fn parts_of(parts: &Parts) -> AliveParts {
     };
     AliveParts {
         map: parts.map.as_ref().map(of_map),
-        list: parts.list.as_ref().map(of_list),
-        text: parts.text.as_ref().map(of_text),
+        list: parts.list.as_deref().map(of_list),
+        text: parts.text.as_deref().map(of_text),
         set: parts.set.clone(),
         counter: parts.counter.clone(),
         flag: parts.flag.clone(),
@@ -84,7 +84,7 @@ fn parts_of(parts: &Parts) -> AliveParts {
     }
 }
 
-fn put_back_map(map: &mut Option<Map>, old: Filled<String, Alive>) {
+fn put_back_map(map: &mut Option<Map>, old: Filled<Key, Alive>) {
     if map.is_none() && old.is_none() {
         return;
     }
@@ -93,7 +93,7 @@ fn put_back_map(map: &mut Option<Map>, old: Filled<String, Alive>) {
     children.into_iter().for_each(|(key, old)| map.edit_child(&key, |child| old.put_back(child)));
 }
 
-fn put_back_list(list: &mut Option<List>, old: Filled<Dot, Alive>) {
+fn put_back_list(list: &mut Option<Box<List>>, old: Filled<Dot, Alive>) {
     if list.is_none() && old.is_none() {
         return;
     }
@@ -105,7 +105,7 @@ fn put_back_list(list: &mut Option<List>, old: Filled<Dot, Alive>) {
     }
 }
 
-fn put_back_text(text: &mut Option<Text>, old: Filled<Dot, String>) {
+fn put_back_text(text: &mut Option<Box<Text>>, old: Filled<Dot, String>) {
     if text.is_none() && old.is_none() {
         return;
     }

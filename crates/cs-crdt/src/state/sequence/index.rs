@@ -73,7 +73,9 @@ impl Index {
             last = Some(entry);
             match blocks.last_mut() {
                 Some(block) if block.len() < BLOCK_FILL => block.push(entry),
-                _ => {
+                // Most sequences need only one entry.
+                None => blocks = Vec::from([Vec::from([entry])]),
+                Some(_) => {
                     let mut block = Vec::with_capacity(BLOCK_FILL);
                     block.push(entry);
                     blocks.push(block);
@@ -186,7 +188,7 @@ impl Index {
             spot = Spot { block, at: self.blocks.get(block).map_or(0, Vec::len) };
         }
         let Some(own) = self.blocks.get_mut(spot.block) else {
-            self.blocks.push(Vec::from([entry]));
+            self.blocks = Vec::from([Vec::from([entry])]);
             return Spot { block: 0, at: 1 };
         };
         own.insert(spot.at, entry);

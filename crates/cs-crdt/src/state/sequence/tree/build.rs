@@ -14,10 +14,11 @@ impl<C: Items> Tree<C> {
     /// [`SPANS_FILL`].
     pub(crate) fn of(count: usize, mut spans: impl Iterator<Item = Span<C>>) -> Self {
         let mut tree = Self::default();
-        let count = count.div_ceil(SPANS_FILL);
+        let (room, count) = (count.min(SPANS_FILL), count.div_ceil(SPANS_FILL));
+        tree.leaves.reserve_exact(count);
         let mut kids: Vec<Kid> = Vec::with_capacity(count);
         for id in 0..count as u32 {
-            let mut own = Vec::with_capacity(SPANS_FILL);
+            let mut own = Vec::with_capacity(room);
             own.extend(spans.by_ref().take(SPANS_FILL));
             let next = if id as usize + 1 < count { id + 1 } else { NOBODY };
             kids.push(Kid {

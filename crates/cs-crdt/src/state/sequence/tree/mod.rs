@@ -423,7 +423,7 @@ impl<C: Items> Tree<C> {
 
     fn end(&mut self) -> Place {
         if self.leaves.is_empty() {
-            self.leaves.push(Leaf::new(NOBODY, Vec::new()));
+            self.leaves = Vec::from([Leaf::new(NOBODY, Vec::with_capacity(1))]);
             return Place { leaf: 0, span: 0, offset: 0 };
         }
         let leaf = self.last_leaf();
