@@ -45,6 +45,19 @@ fn pushed(item: Item) -> Document {
     document
 }
 
+/// Inserts each item at the index that `place` picks, given the length. No two items share a run.
+fn inserted(item: Item, place: fn(usize) -> usize) -> Document {
+    let mut document = Document::new([1; 32]);
+    for n in 0..COUNT {
+        document.edit(n as u64, |tx| tx.insert("l", place(n), item(n))).unwrap();
+    }
+    document
+}
+
+fn anywhere(length: usize) -> usize {
+    ((length as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 33) as usize % (length + 1)
+}
+
 /// Two authors, who take turns. Of six edits, four append an item, one inserts an item at any place
 /// and one removes an item at any place.
 fn edited(item: Item) -> Document {
@@ -75,12 +88,14 @@ fn edited(item: Item) -> Document {
 }
 
 #[test]
-fn a_list_takes_at_most_100_bytes_an_item_however_it_came_to_be() {
+fn a_list_of_scalars_takes_at_most_100_bytes_an_item() {
     for (what, item) in [("numbers", number as Item), ("strings", string)] {
         check(&format!("{what}, merged"), || merged(item));
         check(&format!("{what}, pushed"), || pushed(item));
         check(&format!("{what}, edited"), || edited(item));
     }
+    check("numbers, at the front", || inserted(number, |_| 0));
+    check("numbers, anywhere", || inserted(number, anywhere));
 }
 
 fn check(what: &str, make: impl FnOnce() -> Document) {

@@ -8,6 +8,9 @@ use crate::actor::Dot;
 /// entries.
 const BLOCK_MAX: usize = if cfg!(test) { 4 } else { 64 };
 
+/// For how many more entries a block allocates at once.
+const BLOCK_ROOM: usize = 8;
+
 /// Entries of a new block.
 const BLOCK_FILL: usize = BLOCK_MAX * 3 / 4;
 
@@ -191,13 +194,16 @@ impl Index {
             self.blocks = Vec::from([Vec::from([entry])]);
             return Spot { block: 0, at: 1 };
         };
+        if own.len() == own.capacity() {
+            own.reserve_exact(BLOCK_ROOM);
+        }
         own.insert(spot.at, entry);
         spot.at += 1;
         if own.len() > BLOCK_MAX {
             // If entries are appended at the end, blocks stay full.
             let half = if spot.at == own.len() { BLOCK_MAX } else { BLOCK_MAX / 2 };
             let rest = own.split_off(half);
-            own.shrink_to(BLOCK_MAX);
+            own.shrink_to_fit();
             self.blocks.insert(spot.block + 1, rest);
             if spot.at > half {
                 spot = Spot { block: spot.block + 1, at: spot.at - half };

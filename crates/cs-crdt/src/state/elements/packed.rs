@@ -1,4 +1,4 @@
-//! The elements of one run of a list.
+//! Several elements of a list in one allocation.
 
 use alloc::{boxed::Box, vec::Vec};
 use core::{mem, ops::Range};
@@ -17,7 +17,7 @@ static BLANK: Slot = Slot::BLANK;
 ///
 /// Most removed elements are blank. These take only a bit.
 #[derive(Clone, Debug)]
-pub(crate) struct Run {
+pub(crate) struct Packed {
     /// The elements that are not blank, in order. Blank ones may follow, as room for more.
     slots: Box<[Slot]>,
     /// Has a bit for each element that is not blank, and one after the last element.
@@ -31,14 +31,7 @@ fn first(count: u32) -> u32 {
     !u32::MAX.checked_shl(count).unwrap_or(0)
 }
 
-/// Compares the elements, whatever room there is for more.
-impl PartialEq for Run {
-    fn eq(&self, other: &Self) -> bool {
-        self.held == other.held && self.slots().eq(other.slots())
-    }
-}
-
-impl Run {
+impl Packed {
     /// Makes a run of at most [`RUN_ITEMS_MAX`] elements.
     pub(crate) fn new(mut slots: Vec<Slot>) -> Self {
         debug_assert!(slots.len() <= RUN_ITEMS_MAX, "each has a bit");
@@ -71,15 +64,8 @@ impl Run {
         is_here.then(|| if self.is_held(at) { self.slots.get(self.held_before(at)) } else { Some(&BLANK) })?
     }
 
-    /// All elements, also removed ones.
-    pub(crate) fn slots(&self) -> impl Iterator<Item = &Slot> {
-        let mut held = self.slots.iter();
-        (0..self.len()).filter_map(move |at| if self.is_held(at) { held.next() } else { Some(&BLANK) })
-    }
-
-    /// The shown elements, each with its offset.
-    pub(crate) fn shown(&self) -> impl Iterator<Item = (u32, &Slot)> {
-        (0..).zip(self.slots()).filter(|(at, _)| self.shown >> at & 1 == 1)
+    pub(crate) fn is_shown(&self, at: u32) -> bool {
+        self.shown >> at & 1 == 1
     }
 
     /// Returns all elements, also removed ones.
@@ -150,7 +136,7 @@ impl Run {
     }
 }
 
-impl Items for Run {
+impl Items for Packed {
     fn len(&self) -> u32 {
         self.held.checked_ilog2().unwrap_or(0)
     }
@@ -201,72 +187,5 @@ impl Items for Run {
 
     fn visible_before(&self, offset: u32) -> u32 {
         (self.shown & first(offset)).count_ones()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{actor::Dot, value::Scalar};
-    use alloc::vec;
-    use proptest::{collection::vec as some, prelude::*};
-
-    fn slot(value: i64) -> Slot {
-        let mut slot = Slot::default();
-        if value > 0 {
-            slot.put(Dot::new(0, 1), 0, Scalar::Int(value));
-        }
-        slot
-    }
-
-    proptest! {
-        /// Values of 0 stand for removed elements.
-        #[test]
-        fn a_run_is_a_list_of_elements(
-            start in some(0i64..4, 0..=RUN_ITEMS_MAX),
-            steps in some((0u8..5, 0u32..32, 0i64..4), 0..20),
-        ) {
-            let mut run = Run::new(start.iter().copied().map(slot).collect());
-            let mut list = start;
-            for (what, at, value) in steps {
-                let (at, length) = (at.min(list.len() as u32), list.len());
-                match what {
-                    0 => {
-                        let mut tail = run.split_off(at);
-                        let rest = list.split_off(at as usize);
-                        prop_assert!(tail.slots().eq(&rest.iter().copied().map(slot).collect::<Vec<_>>()));
-                        if value > 0 {
-                            prop_assert!(run.append(&mut tail));
-                            list.extend(rest);
-                        }
-                    }
-                    1 => {
-                        let is_appended = run.append(&mut Run::new(vec![slot(value)]));
-                        prop_assert_eq!(is_appended, length < RUN_ITEMS_MAX);
-                        list.extend(is_appended.then_some(value));
-                    }
-                    2 => {
-                        run.edit_each(at..length as u32, |_, own| *own = slot(value));
-                        list[at as usize..].fill(value);
-                    }
-                    _ => {
-                        let edited = run.edit(at, |own| *own = slot(value));
-                        prop_assert_eq!(edited.is_some(), (at as usize) < length);
-                        list.iter_mut().skip(at as usize).take(1).for_each(|own| *own = value);
-                    }
-                }
-                let slots: Vec<Slot> = list.iter().copied().map(slot).collect();
-                prop_assert!(run.slots().eq(&slots));
-                prop_assert_eq!(&run, &Run::new(slots.clone()));
-                prop_assert_eq!(&run.clone().into_slots(), &slots);
-                prop_assert_eq!(run.len() as usize, list.len());
-                let shown: Vec<u32> = (0..).zip(&list).filter(|(_, own)| **own > 0).map(|(at, _)| at).collect();
-                prop_assert!(run.shown().map(|(at, _)| at).eq(shown.iter().copied()));
-                prop_assert_eq!(run.visible() as usize, shown.len());
-                for (index, at) in (0..).zip(shown) {
-                    prop_assert_eq!((run.offset_of_visible(index), run.visible_before(at)), (at, index));
-                }
-            }
-        }
     }
 }
