@@ -5,6 +5,7 @@ use alloc::{boxed::Box, string::String, vec::Vec};
 use crate::{
     actor::{Actor, Dot},
     path::Hop,
+    places::Places,
     state::context::Seen,
     state::fold::Fold,
     state::marks::Mark,
@@ -305,44 +306,23 @@ impl Edit {
 /// A transaction's edits with the places they are for, in the document's numbering of authors.
 #[derive(Debug, Default)]
 pub(crate) struct Draft {
-    pub(crate) trail: Trail,
-    /// The number of each edit's place in the trail, what it had seen, and what it does.
-    pub(crate) edits: Vec<(usize, Seen, Action)>,
-}
-
-/// Places in the order in which they were edited. Edits of one place in a row share an entry.
-#[derive(Debug, Default)]
-pub(crate) struct Trail(pub(crate) Vec<Vec<Hop>>);
-
-impl Trail {
-    /// Returns the number of this place, which is added unless it is the last one.
-    pub(crate) fn visit(&mut self, hops: &[Hop]) -> usize {
-        if self.0.last().is_none_or(|last| last != hops) {
-            self.0.push(hops.to_vec());
-        }
-        self.0.len() - 1
-    }
-
-    pub(crate) fn place(&self, number: usize) -> &[Hop] {
-        self.0.get(number).map_or(&[], Vec::as_slice)
-    }
+    pub(crate) places: Places,
+    pub(crate) edits: Vec<Edit>,
 }
 
 impl Draft {
     /// Adds an edit. If it inserts right after the text or items of the edit before, it becomes
     /// part of that one. `dot` is the first dot of the new edit.
-    pub(crate) fn push(&mut self, hops: &[Hop], seen: Seen, action: Action, dot: Dot) {
-        let place = self.trail.visit(hops);
-        if let Some((last_place, last_seen, last)) = self.edits.last_mut()
-            && *last_place == place
-            && seen.is_empty()
-            && last_seen.is_empty()
-            && continues(last, &action, dot)
+    pub(crate) fn push(&mut self, edit: Edit, dot: Dot) {
+        if let Some(last) = self.edits.last_mut()
+            && last.place == edit.place
+            && edit.seen.is_empty()
+            && last.seen.is_empty()
+            && continues(&last.action, &edit.action, dot)
         {
-            extend(last, action);
-            return;
+            return extend(&mut last.action, edit.action);
         }
-        self.edits.push((place, seen, action));
+        self.edits.push(edit);
     }
 }
 

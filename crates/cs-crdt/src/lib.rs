@@ -14,6 +14,7 @@ mod id;
 mod json;
 mod patch;
 mod path;
+mod places;
 mod presence;
 mod schema;
 #[cfg(feature = "serde")]

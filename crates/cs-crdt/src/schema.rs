@@ -142,7 +142,7 @@ impl Schema {
     /// rules.
     pub(crate) fn count_mismatches(&self, root: &Slot, change: &Change, actors: &Actors) -> usize {
         let breaks = |edit: &&crate::change::Edit| {
-            self.breaks(root, &hops_of(change, edit.place), &edit.action, actors)
+            self.breaks(root, &hops_of(&change.places, edit.place), &edit.action, actors)
         };
         change.edits.iter().filter(breaks).count()
     }

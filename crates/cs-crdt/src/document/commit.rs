@@ -1,73 +1,101 @@
 //! The end of a transaction: its edits become changes for other replicas, or leave no trace.
 
 use alloc::vec::Vec;
+use core::{mem, slice};
 
 use crate::{
     actor::{Actor, Dot},
-    change::{Action, Change, Draft, Edit},
-    document::places::Places,
+    change::{Action, Change, Draft},
     document::transaction::Transaction,
     fault::EditError,
-    path::Hop,
+    state::apply::hops_of,
     state::context::Seen,
     wire::MAX_CHANGE_BYTES,
 };
 
 impl Transaction<'_> {
-    pub(crate) fn commit(self) -> Result<Option<Vec<u8>>, EditError> {
-        Ok(self.commit_as(|change| Vec::from([change]), MAX_CHANGE_BYTES)?.pop())
+    pub(crate) fn commit(&mut self) -> Result<Option<Vec<u8>>, EditError> {
+        let Some(mut change) = self.take_change()? else { return Ok(None) };
+        let mut bytes = change.to_bytes();
+        if bytes.len() > MAX_CHANGE_BYTES {
+            self.take_places_back(change);
+            return Err(EditError::TooLarge);
+        }
+        self.record(slice::from_mut(&mut change), slice::from_mut(&mut bytes));
+        Ok(Some(bytes))
     }
 
     /// Commits the edits as changes of at most `bytes_max` bytes, to be applied in order.
-    pub(crate) fn commit_in_parts(self, bytes_max: usize) -> Result<Vec<Vec<u8>>, EditError> {
-        self.commit_as(|change| change.split(bytes_max), bytes_max.min(MAX_CHANGE_BYTES))
-    }
-
-    fn commit_as(
-        mut self,
-        cut: impl FnOnce(Change) -> Vec<Change>,
-        bytes_max: usize,
-    ) -> Result<Vec<Vec<u8>>, EditError> {
-        let draft = core::mem::take(&mut self.draft);
-        if draft.edits.is_empty() {
-            return Ok(Vec::new());
+    pub(crate) fn commit_in_parts(&mut self, bytes_max: usize) -> Result<Vec<Vec<u8>>, EditError> {
+        let Some(mut change) = self.take_change()? else { return Ok(Vec::new()) };
+        let bytes_max = bytes_max.min(MAX_CHANGE_BYTES);
+        let mut parts = Vec::from([change.to_bytes()]);
+        let fit = |parts: &[Vec<u8>]| parts.iter().all(|part| part.len() <= bytes_max);
+        if fit(&parts) {
+            self.record(slice::from_mut(&mut change), &mut parts);
+            return Ok(parts);
         }
-        let first = self.journal.first(self.next);
-        if self.breaks_the_schema(&draft) {
-            self.roll_back();
-            return Err(EditError::Schema);
-        }
-        let is_named = draft.edits.iter().any(|(_, _, action)| matches!(action, Action::Plant(_)));
-        let mut changes = cut(self.bundle(draft, first));
-        let mut parts: Vec<Vec<u8>> = changes.iter().map(Change::to_bytes).collect();
-        if parts.iter().any(|part| part.len() > bytes_max) {
-            self.roll_back();
+        let edits = mem::take(&mut change.edits);
+        let mut changes = Change { edits, ..change.clone() }.split(bytes_max);
+        parts = changes.iter().map(Change::to_bytes).collect();
+        if !fit(&parts) {
+            self.take_places_back(change);
             return Err(EditError::TooLarge);
         }
-        if self.document.writer.is_shared() {
-            self.document.settle_author(self.me, &parts.concat(), is_named);
-            changes.iter_mut().for_each(|change| change.set_author(self.document.writer.current));
-            parts = changes.iter().map(Change::to_bytes).collect();
+        self.record(&mut changes, &mut parts);
+        Ok(parts)
+    }
+
+    /// Turns the draft into a change. `None` if it has no edits.
+    fn take_change(&mut self) -> Result<Option<Change>, EditError> {
+        if self.breaks_the_schema() {
+            return Err(EditError::Schema);
         }
-        self.document.note_latest(self.me, first, self.unix_ms);
+        let draft = mem::take(&mut self.draft);
+        Ok((!draft.edits.is_empty()).then(|| self.bundle(draft, self.first())))
+    }
+
+    /// Returns the places of a refused change to the draft, since the rollback needs them.
+    fn take_places_back(&mut self, mut change: Change) {
+        self.document.adopt(&mut change);
+        self.draft.places.list = change.places;
+    }
+
+    /// Records committed changes, whose bytes are `parts`. A new actor gets its final name in both.
+    fn record(&mut self, changes: &mut [Change], parts: &mut [Vec<u8>]) {
+        if self.document.writer.is_shared() {
+            let mut edits = changes.iter().flat_map(|change| &change.edits);
+            let is_named = edits.any(|edit| matches!(edit.action, Action::Plant(_)));
+            self.document.settle_author(self.me, parts, is_named);
+            for (change, part) in changes.iter_mut().zip(parts) {
+                change.set_author(self.document.writer.current);
+                part.clear();
+                change.encode(part);
+            }
+        }
+        self.document.note_latest(self.me, self.first(), self.unix_ms);
         self.document.told.clone_from(&self.document.state.context);
         if let Some(history) = &mut self.document.history {
             changes.iter().for_each(|change| history.note(change, false));
         }
-        Ok(parts)
     }
 
-    fn breaks_the_schema(&self, draft: &Draft) -> bool {
+    fn breaks_the_schema(&self) -> bool {
         let Some(schema) = &self.document.schema else { return false };
-        draft.edits.iter().any(|(place, _, action)| {
-            let hops: Vec<&Hop> = draft.trail.place(*place).iter().collect();
-            schema.breaks(&self.document.state.root, &hops, action, &self.document.state.actors)
+        self.draft.edits.iter().any(|edit| {
+            let hops = hops_of(&self.draft.places.list, edit.place);
+            schema.breaks(&self.document.state.root, &hops, &edit.action, &self.document.state.actors)
         })
     }
 
+    /// Reverses all edits. It must be called if an edit or the commit fails.
     pub(crate) fn roll_back(self) {
         let first = self.journal.first(self.next);
-        self.journal.undo(&mut self.document.state.root, &self.document.state.actors);
+        self.journal.undo(
+            &self.draft.places.list,
+            &mut self.document.state.root,
+            &self.document.state.actors,
+        );
         if let Some(watch) = &mut self.document.watch {
             watch.cut(self.watched);
         }
@@ -82,17 +110,14 @@ impl Transaction<'_> {
         let news =
             document.state.context.iter().filter(|(actor, c)| *actor != self.me && *c > told.last(*actor));
         let deps: Seen = news.map(|(actor, counter)| Dot::new(actor, counter)).collect();
-        let mut places = Places::default();
-        let numbers: Vec<u32> = draft.trail.0.into_iter().map(|hops| places.number(hops)).collect();
-        let edit = |(place, seen, action): (usize, Seen, Action)| Edit {
-            place: numbers.get(place).copied().unwrap_or_default(),
-            seen,
-            action,
-        };
-        let edits = draft.edits.into_iter().map(edit).collect();
+        let Draft { places, edits } = draft;
         let mut change =
             Change { actors: Vec::new(), first, unix_ms: self.unix_ms, deps, places: places.list, edits };
         let me = document.state.actors.id(self.me);
+        if document.state.actors.len() == 1 {
+            change.actors = Vec::from([me]);
+            return change;
+        }
         let mut others: Vec<Actor> = change
             .references()
             .map(|dot| document.state.actors.id(dot.actor))

@@ -147,7 +147,7 @@ impl Document {
 
     /// The content of a place, given by its number in the change.
     fn slot_of(&self, change: &Change, place: u32) -> Option<&Slot> {
-        let hops = crate::state::apply::hops_of(change, place);
+        let hops = crate::state::apply::hops_of(&change.places, place);
         hops.into_iter().try_fold(&self.state.root, |slot, hop| slot.at(core::slice::from_ref(hop)))
     }
 }

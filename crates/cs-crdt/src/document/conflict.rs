@@ -155,7 +155,10 @@ impl Slot {
     /// The kind that is shown. Of several, containers come before scalars, so that nothing large
     /// disappears behind something small.
     pub(crate) fn kind(&self) -> Option<Kind> {
-        self.kinds().into_iter().flatten().next()
+        match self {
+            Self::Plain(register) => (!register.is_empty()).then_some(Kind::Register),
+            Self::Wide(_) => self.kinds().into_iter().flatten().next(),
+        }
     }
 
     pub(crate) fn kinds(&self) -> [Option<Kind>; 12] {

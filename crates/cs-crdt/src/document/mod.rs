@@ -12,7 +12,6 @@ pub(crate) mod merge_list;
 pub(crate) mod observe;
 pub(crate) mod obstacle;
 pub(crate) mod pending;
-mod places;
 pub(crate) mod plain;
 pub(crate) mod plain_edit;
 pub(crate) mod recall;
@@ -149,8 +148,7 @@ impl Document {
     where
         F: FnOnce(&mut Transaction<'_>) -> Result<(), EditError>,
     {
-        self.transact(unix_ms, edits, |transaction| Ok(Vec::from_iter(transaction.commit()?)))
-            .map(|mut change| change.pop())
+        self.transact(unix_ms, edits, |transaction| transaction.commit())
     }
 
     /// As [`edit`](Self::edit), but returns changes of at most `bytes_max` bytes, for programs that
@@ -172,20 +170,17 @@ impl Document {
         self.transact(unix_ms, edits, |transaction| transaction.commit_in_parts(bytes_max))
     }
 
-    fn transact(
+    fn transact<T>(
         &mut self,
         unix_ms: u64,
         edits: impl FnOnce(&mut Transaction<'_>) -> Result<(), EditError>,
-        commit: impl FnOnce(Transaction<'_>) -> Result<Vec<Vec<u8>>, EditError>,
-    ) -> Result<Vec<Vec<u8>>, EditError> {
+        commit: impl FnOnce(&mut Transaction<'_>) -> Result<T, EditError>,
+    ) -> Result<T, EditError> {
         let mut transaction = Transaction::new(self, unix_ms);
-        match edits(&mut transaction) {
-            Ok(()) => {
-                let (first, reverse) = (transaction.first(), core::mem::take(&mut transaction.reverse));
-                let changes = commit(transaction)?;
-                if !changes.is_empty() {
-                    self.note_undo(first, reverse);
-                }
+        match edits(&mut transaction).and_then(|()| commit(&mut transaction)) {
+            Ok(changes) => {
+                let (first, reverse) = (transaction.first(), transaction.reverse);
+                self.note_undo(first, reverse);
                 Ok(changes)
             }
             Err(error) => {

@@ -102,7 +102,7 @@ pub(crate) fn apply_observed(
     let mut ineffective = 0;
     let mut dot = Dot::new(author, change.first);
     for edit in &change.edits {
-        let hops = hops_of(change, edit.place);
+        let hops = hops_of(&change.places, edit.place);
         let before = before(root, &hops, edit, actors);
         let effect =
             root.edit_at(&hops, &mut |slot| apply_edit(slot, edit, dot, change.unix_ms, actors, None));

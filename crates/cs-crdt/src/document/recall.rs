@@ -24,7 +24,7 @@ impl UndoStack {
         if let Some(at) = from.iter().rposition(|done| done.first == of) {
             from.truncate(at);
         }
-        to.push(done);
+        to.push_back(done);
     }
 }
 
@@ -61,7 +61,7 @@ impl Document {
         let mut dot = Dot::new(author, change.first);
         let mut steps = Vec::with_capacity(change.edits.len());
         for edit in &change.edits {
-            let hops = hops_of(&change, edit.place);
+            let hops = hops_of(&change.places, edit.place);
             let place: Vec<Hop> = hops.iter().map(|hop| (*hop).clone()).collect();
             steps.push(Step::of(&self.state.root, &place, edit, dot, self));
             let width = edit.action.width();

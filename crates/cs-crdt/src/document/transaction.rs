@@ -403,9 +403,9 @@ impl<'a> Transaction<'a> {
         let items = values.iter().map(item_of).collect();
         self.emit(hops, Seen::default(), Action::Insert { left, right, items })?;
         for (at, value) in values.iter().enumerate() {
-            let mut child = hops.to_vec();
-            child.push(Hop::Element(first.plus(at as u64)));
-            self.fill(&child, value)?;
+            if !matches!(value, Value::Scalar(_)) {
+                self.fill(&[hops, &[Hop::Element(first.plus(at as u64))]].concat(), value)?;
+            }
         }
         Ok(())
     }
@@ -481,31 +481,32 @@ impl<'a> Transaction<'a> {
         {
             self.removed.insert(first, count, first);
         }
-        let edit = Edit { place: 0, seen, action };
-        self.journal.note(&self.document.state.root, hops, &edit, dot);
+        let edit = Edit { place: self.draft.places.number(hops), seen, action };
+        self.journal.note(self.document.state.root.at(hops), &edit, dot);
         let (actors, unix_ms) = (&self.document.state.actors, self.unix_ms);
-        let hops_by_ref: Vec<&Hop> = hops.iter().collect();
         if self.document.undo.is_some() {
             let step =
                 crate::document::undo::Step::of(&self.document.state.root, hops, &edit, dot, self.document);
+            // The steps are kept for long, and most transactions have one.
+            self.reverse.reserve_exact(usize::from(self.reverse.is_empty()));
             self.reverse.push(step);
         }
-        let before = self.document.watch.is_some();
-        let before = before.then(|| observe::before(&self.document.state.root, &hops_by_ref, &edit, actors));
-        let effect = self
+        let root = &mut self.document.state.root;
+        let before = self
             .document
-            .state
-            .root
-            .edit_at(&hops_by_ref, &mut |slot| apply_edit(slot, &edit, dot, unix_ms, actors, None));
+            .watch
+            .is_some()
+            .then(|| observe::before(root, &Vec::from_iter(hops), &edit, actors));
+        let effect = root.edit_at(hops, &mut |slot| apply_edit(slot, &edit, dot, unix_ms, actors, None));
         debug_assert_eq!(effect, Some(true), "a local edit names only what is there");
         if let Some(before) = before {
             let (root, actors) = (&self.document.state.root, &self.document.state.actors);
-            let patches = before.patches(root, &hops_by_ref, &edit.action, dot, actors);
+            let patches = before.patches(root, &Vec::from_iter(hops), &edit.action, dot, actors);
             self.document.note_patches(patches);
         }
         self.next += width;
         self.document.state.context.advance(self.me, self.next - 1);
-        self.draft.push(hops, edit.seen, edit.action, dot);
+        self.draft.push(edit, dot);
         Ok(())
     }
 
@@ -522,9 +523,7 @@ pub(crate) fn below(hops: &[Hop], key: &str) -> Result<Vec<Hop>, EditError> {
     if hops.len() >= MAX_DEPTH {
         return Err(EditError::TooDeep);
     }
-    let mut child = hops.to_vec();
-    child.push(Hop::Key(key.into()));
-    Ok(child)
+    Ok([hops, &[Hop::Key(key.into())]].concat())
 }
 
 fn write_of(value: &Value) -> Action {

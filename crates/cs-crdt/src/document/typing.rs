@@ -13,7 +13,7 @@ use core::{
 
 use crate::{
     actor::Dot,
-    change::{Action, Draft},
+    change::{Action, Draft, Edit},
     document::Document,
     document::plain_edit::{Heading, key_of},
     document::transaction::Transaction,
@@ -268,7 +268,10 @@ impl Document {
         // It names too many authors for the fast path.
         let hops: Vec<Hop> = path.0.iter().filter_map(key_of).map(|key| Hop::Key(key.into())).collect();
         let mut draft = Draft::default();
-        edits.for_each(|(dot, edit)| draft.push(&hops, Seen::default(), edit.into(), dot));
+        let place = draft.places.number(&hops);
+        for (dot, edit) in edits {
+            draft.push(Edit { place, seen: Seen::default(), action: edit.into() }, dot);
+        }
         let mut change = Vec::new();
         Transaction::new(self, unix_ms).bundle(draft, first.counter).encode(&mut change);
         change

@@ -4,6 +4,7 @@
 //! depends on the content of the document's next own edit. So two copies that continue apart get
 //! different actors.
 
+use alloc::vec::Vec;
 use core::sync::atomic::{AtomicU32, Ordering};
 
 use crate::{actor::Actor, change::Change, document::Document, state::context::Context};
@@ -75,13 +76,14 @@ impl Document {
 
     /// Gives a new actor its final name, which depends on its first change. If the program already
     /// has names of dots in that change (`is_named`), the actor keeps its name.
-    pub(crate) fn settle_author(&mut self, author: u32, change: &[u8], is_named: bool) {
+    pub(crate) fn settle_author(&mut self, author: u32, parts: &[Vec<u8>], is_named: bool) {
         if !self.writer.is_shared {
             return;
         }
         let mut actor = self.state.actors.id(author);
         if !is_named {
-            actor = self.writer.name.derive(actor.life(), Digest::default().bytes(change).0);
+            let digest = parts.iter().fold(Digest::default(), |digest, part| digest.bytes(part));
+            actor = self.writer.name.derive(actor.life(), digest.0);
             self.state.actors.rename(author, actor);
         }
         (self.writer.current, self.writer.is_shared, self.writer.spare) = (actor, false, None);

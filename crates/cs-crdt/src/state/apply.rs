@@ -7,7 +7,7 @@ use alloc::{
 
 use crate::{
     actor::{Actors, Dot},
-    change::{Action, Change, Edit, Item, Kind, Made},
+    change::{Action, Change, Edit, Item, Kind, Made, PlaceRef},
     path::Hop,
     state::context::Seen,
     state::fold::Fold,
@@ -30,7 +30,7 @@ pub(crate) fn apply_change(root: &mut Slot, change: &Change, author: u32, actors
     let mut ineffective = 0;
     let mut dot = Dot::new(author, change.first);
     for edit in &change.edits {
-        let hops = hops_of(change, edit.place);
+        let hops = hops_of(&change.places, edit.place);
         let effect = root.edit_at(&hops, &mut |slot| {
             let wide = (slot.is_wide() && clears_place(&edit.action)).then_some(&mut wide);
             let effect = apply_edit(slot, edit, dot, change.unix_ms, actors, wide);
@@ -43,10 +43,12 @@ pub(crate) fn apply_change(root: &mut Slot, change: &Change, author: u32, actors
         dot = dot.plus(edit.action.width());
     }
     for (place, seen) in wide {
-        root.edit_at(&hops_of(change, place), &mut |slot| slot.clear(&seen));
+        root.edit_at(&hops_of(&change.places, place), &mut |slot| slot.clear(&seen));
     }
     for place in loose {
-        root.edit_at(&hops_of(change, place), &mut |slot| slot.edit_tree(|tree| tree.rebuild(actors)));
+        root.edit_at(&hops_of(&change.places, place), &mut |slot| {
+            slot.edit_tree(|tree| tree.rebuild(actors))
+        });
     }
     ineffective
 }
@@ -64,7 +66,7 @@ pub(crate) fn apply_hidden(root: &mut Slot, change: &Change, author: u32, actors
     let mut dot = Dot::new(author, change.first);
     for edit in &change.edits {
         let width = edit.action.width();
-        root.edit_at(&hops_of(change, edit.place), &mut |slot| match &edit.action {
+        root.edit_at(&hops_of(&change.places, edit.place), &mut |slot| match &edit.action {
             Action::Insert { left, right, items } => slot.edit_parts(|parts| {
                 let slots = items.iter().map(hidden_slot).collect();
                 parts.list.get_or_insert_default().insert(dot, *left, *right, slots, actors);
@@ -108,11 +110,11 @@ fn hide_later(slot: &mut Slot, action: &Action, dot: Dot, unix_ms: u64, actors: 
     }
 }
 
-/// The steps from the root to a place of the change's table. At most `MAX_DEPTH` of them.
-pub(crate) fn hops_of(change: &Change, place: u32) -> Vec<&Hop> {
+/// The steps from the root to a place of a change's table. At most `MAX_DEPTH` of them.
+pub(crate) fn hops_of(places: &[PlaceRef], place: u32) -> Vec<&Hop> {
     let mut hops = Vec::new();
     let mut at = place;
-    while let Some(entry) = at.checked_sub(1).and_then(|index| change.places.get(index as usize)) {
+    while let Some(entry) = at.checked_sub(1).and_then(|index| places.get(index as usize)) {
         hops.push(&entry.hop);
         at = entry.parent;
     }

@@ -6,11 +6,23 @@ use crate::actor::Dot;
 
 /// The causal context of a document: for each author, how many of its dots were applied. Changes of
 /// one author apply in order, so one number for each author is enough.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Context {
     last: Vec<u64>,
     /// The sum of all authors' counters, modulo 2^64.
     sum: u64,
+}
+
+impl Clone for Context {
+    fn clone(&self) -> Self {
+        Self { last: self.last.clone(), sum: self.sum }
+    }
+
+    /// Reuses the allocation, since each commit copies a context.
+    fn clone_from(&mut self, other: &Self) {
+        self.last.clone_from(&other.last);
+        self.sum = other.sum;
+    }
 }
 
 /// Authors without dots do not count.

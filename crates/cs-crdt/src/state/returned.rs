@@ -13,7 +13,7 @@
 //!
 //! Both sets in this module only grow. So the order of arrival does not matter.
 
-use alloc::vec::Vec;
+use alloc::{boxed::Box, vec::Vec};
 use core::cmp::Ordering;
 
 use crate::{
@@ -37,7 +37,41 @@ pub(crate) struct Returned {
     gone: Stretches,
 }
 
+/// The data that reverses one [`Returned::note`], for a transaction that fails.
+#[derive(Debug)]
+pub(crate) enum Before {
+    /// The usual case: the `count` characters from `first` on had no copies and were not gone. As
+    /// many from `named` on were not copies. The edit then changes only these entries.
+    Unlisted {
+        first: Dot,
+        count: u64,
+        named: Dot,
+    },
+    Whole(Box<Returned>),
+}
+
 impl Returned {
+    /// Records what [`note`](Self::note) will change for this removal.
+    pub(crate) fn before(&self, first: Dot, count: u64, seen: &Seen) -> Before {
+        let named = seen.iter().next().map(|(actor, last)| Dot::new(actor, (last + 1).saturating_sub(count)));
+        let is_listed = self.copies.has_any(first, count) || self.gone.has_any(first, count);
+        match named.filter(|named| !is_listed && !self.origins.has_any(*named, count)) {
+            Some(named) => Before::Unlisted { first, count, named },
+            None => Before::Whole(Box::new(self.clone())),
+        }
+    }
+
+    pub(crate) fn put_back(&mut self, before: Before) {
+        match before {
+            Before::Unlisted { first, count, named } => {
+                self.origins.remove(named, count);
+                self.copies.remove(first, count);
+                self.gone.remove(first, count);
+            }
+            Before::Whole(whole) => *self = *whole,
+        }
+    }
+
     pub(crate) fn is_blank(&self) -> bool {
         self.origins.is_empty() && self.gone.is_empty()
     }
@@ -151,7 +185,11 @@ impl Returned {
         }
         if last == first.plus(count - 1) {
             if text.has_all(first, count) {
-                self.lose(text, first, count);
+                match self.copies.has_any(first, count) {
+                    true => self.lose(text, first, count),
+                    // The edit has removed them from the text already.
+                    false => self.gone.insert(first, count, first),
+                }
             }
             return;
         }
@@ -166,6 +204,9 @@ impl Returned {
 
     /// Records copies of characters. Of two copies of one character, the greater one becomes gone.
     fn follow(&mut self, text: &mut Text, copy: Dot, count: u64, first: Dot, actors: &Actors) {
+        if !self.copies.has_any(first, count) && !self.gone.has_any(first, count) {
+            return self.copies.insert(first, count, copy);
+        }
         for (from, count, other) in self.copies.pieces(first, count) {
             let copy = copy.plus(from.counter - first.counter);
             match other.map(|other| (other, actors.compare(copy, other))) {

@@ -1,7 +1,7 @@
 //! A place in a document, with everything that concurrent edits may have put there.
 
 use alloc::boxed::Box;
-use core::mem;
+use core::{borrow::Borrow, mem};
 
 use crate::{
     actor::{Actors, Dot},
@@ -269,11 +269,15 @@ impl Slot {
     /// Lets `edit` change the place `hops` further down. Creates missing maps on the way. Returns
     /// `None`, without an effect, if an element or node on the way does not exist. Recursion is
     /// bounded by the length of `hops`.
-    pub(crate) fn edit_at<R>(&mut self, hops: &[&Hop], edit: &mut dyn FnMut(&mut Self) -> R) -> Option<R> {
+    pub(crate) fn edit_at<R>(
+        &mut self,
+        hops: &[impl Borrow<Hop>],
+        edit: &mut dyn FnMut(&mut Self) -> R,
+    ) -> Option<R> {
         let Some((hop, rest)) = hops.split_first() else {
             return Some(edit(self));
         };
-        match hop {
+        match hop.borrow() {
             Hop::Key(key) => self.edit_parts(|parts| {
                 parts.map.get_or_insert_default().edit_child(key, |child| child.edit_at(rest, edit))
             }),

@@ -57,26 +57,40 @@ impl Stretches {
     /// Maps `count` dots from `first` on to those from `to` on, and replaces earlier entries.
     pub(crate) fn insert(&mut self, first: Dot, count: u64, to: Dot) {
         let end = first.plus(count);
-        let (mut first, mut count, mut to) = (first, count, to);
+        let mut near = self.0.range(..=end).rev().map(|(from, (count, to))| (*from, *count, *to)).peekable();
+        let next = near.next_if(|(from, ..)| *from == end);
+        let before = near.next();
+        if before.is_some_and(|(from, length, _)| from.plus(length) > first) {
+            self.remove(first, count);
+            return self.insert(first, count, to);
+        }
+        let mut count = count;
+        if let Some((next, more, _)) = next.filter(|(.., target)| *target == to.plus(count)) {
+            self.0.remove(&next);
+            count += more;
+        }
+        match before {
+            Some((from, length, target)) if from.plus(length) == first && target.plus(length) == to => {
+                self.0.insert(from, (length + count, target))
+            }
+            _ => self.0.insert(first, (count, to)),
+        };
+    }
+
+    /// Whether any of `count` dots from `first` on has an entry.
+    pub(crate) fn has_any(&self, first: Dot, count: u64) -> bool {
+        let last = self.0.range(..first.plus(count)).next_back();
+        last.is_some_and(|(from, (length, _))| from.plus(*length) > first)
+    }
+
+    /// Removes the entries of `count` dots from `first` on.
+    pub(crate) fn remove(&mut self, first: Dot, count: u64) {
+        let end = first.plus(count);
         self.cut(first);
         self.cut(end);
         while let Some((&old, _)) = self.0.range(first..end).next() {
             self.0.remove(&old);
         }
-        if let Some((&next, &(more, target))) = self.0.range(end..).next()
-            && next == end
-            && target == to.plus(count)
-        {
-            self.0.remove(&next);
-            count += more;
-        }
-        if let Some((&before, &(length, target))) = self.0.range(..first).next_back()
-            && before.plus(length) == first
-            && target.plus(length) == to
-        {
-            (first, count, to) = (before, length + count, target);
-        }
-        self.0.insert(first, (count, to));
     }
 
     /// Cuts the stretch that crosses `dot`, so that one begins there.
@@ -114,6 +128,8 @@ mod tests {
             prop_assert_eq!(&again, &stretches);
             for first in (0..2).flat_map(|actor| (1..30).map(move |at| Dot::new(actor, at))) {
                 prop_assert_eq!(stretches.get(first), map.get(&first).copied());
+                let has_any = map.range(first..first.plus(3)).next().is_some();
+                prop_assert_eq!(stretches.has_any(first, 3), has_any);
                 let pieces = stretches.pieces(first, 9);
                 let dots = pieces.into_iter().flat_map(|(from, count, to)| {
                     (0..count).map(move |at| (from.plus(at), to.map(|to| to.plus(at))))

@@ -365,6 +365,11 @@ impl Text {
         slices
     }
 
+    /// Whether any of `count` characters from `first` on is shown.
+    pub(crate) fn shows_any(&self, first: Dot, count: u64) -> bool {
+        (0..count).any(|at| self.runs.find(first.plus(at)).is_some_and(|(run, _)| run.visible() > 0))
+    }
+
     /// Whether all of these are characters of this text, removed or not.
     pub(crate) fn has_all(&self, first: Dot, count: u64) -> bool {
         let mut at = 0;

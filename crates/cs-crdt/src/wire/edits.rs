@@ -72,7 +72,8 @@ impl Change {
     /// Returns the bytes that [`from_bytes`](Self::from_bytes) reads.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
-        let mut bytes = Vec::new();
+        // Most changes fit, so that the bytes need one allocation.
+        let mut bytes = Vec::with_capacity(32 * (self.actors.len() + 1) + 12 * self.edits.len());
         self.encode(&mut bytes);
         bytes
     }

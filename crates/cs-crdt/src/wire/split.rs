@@ -27,19 +27,21 @@ impl Change {
         parts
     }
 
-    fn halves_if_longer(self, bytes_max: usize) -> Result<(Self, Self), Self> {
-        if self.to_bytes().len() <= bytes_max {
+    fn halves_if_longer(mut self, bytes_max: usize) -> Result<(Self, Self), Self> {
+        // Each edit has at least three bytes.
+        if 3 * self.edits.len() <= bytes_max && self.to_bytes().len() <= bytes_max {
             return Err(self);
         }
-        let mut edits = self.edits.clone();
+        let mut edits = core::mem::take(&mut self.edits);
         let rest = match edits.as_mut_slice() {
             [edit] => edit.cut(self.first).map(|rest| vec![rest]),
             edits_now => {
                 let middle = edits_now.len() / 2;
-                Some(edits.split_off(middle))
+                (middle > 0).then(|| edits.split_off(middle))
             }
         };
-        let Some(rest) = rest else { return Err(self) };
+        let Some(rest) = rest else { return Err(Self { edits, ..self }) };
+        edits.shrink_to_fit();
         let width: u64 = edits.iter().map(|edit| edit.action.width()).sum();
         let second = self.part(self.first + width, Seen::default(), rest);
         Ok((self.part(self.first, self.deps.clone(), edits), second))
@@ -52,23 +54,23 @@ impl Change {
             first,
             unix_ms: self.unix_ms,
             deps,
-            places: self.places.clone(),
+            places: Vec::new(),
             edits,
         };
-        part.drop_unused_places();
+        part.copy_used_places(&self.places);
         part.drop_unused_actors();
         part
     }
 
-    fn drop_unused_places(&mut self) {
-        let mut is_used = vec![false; self.places.len() + 1];
+    fn copy_used_places(&mut self, places: &[PlaceRef]) {
+        let mut is_used = vec![false; places.len() + 1];
         for edit in &self.edits {
             if let Some(used) = is_used.get_mut(edit.place as usize) {
                 *used = true;
             }
         }
         // A parent is listed before its children.
-        for (at, place) in self.places.iter().enumerate().rev() {
+        for (at, place) in places.iter().enumerate().rev() {
             if is_used.get(at + 1) == Some(&true)
                 && let Some(used) = is_used.get_mut(place.parent as usize)
             {
@@ -77,10 +79,10 @@ impl Change {
         }
         let mut numbers = vec![0; is_used.len()];
         let mut kept: Vec<PlaceRef> = Vec::new();
-        for (at, place) in core::mem::take(&mut self.places).into_iter().enumerate() {
+        for (at, place) in places.iter().enumerate() {
             if is_used.get(at + 1) == Some(&true) {
                 let parent = numbers.get(place.parent as usize).copied().unwrap_or_default();
-                kept.push(PlaceRef { parent, ..place });
+                kept.push(PlaceRef { parent, hop: place.hop.clone() });
                 if let Some(number) = numbers.get_mut(at + 1) {
                     *number = kept.len() as u32;
                 }

@@ -51,3 +51,15 @@ fn a_value_beyond_the_limit_of_a_change_is_written_in_parts() {
     assert_eq!(notes.edit_in_parts(0, 900, |tx| tx.set("note", &*long)), Err(EditError::TooLarge));
     assert_eq!(notes.to_json(), Value::NULL);
 }
+
+/// The refused change numbers the two authors in another order than the document does.
+#[test]
+fn a_value_that_is_too_long_leaves_no_trace_in_a_record_of_another_author() {
+    let mut first = Document::new([1; 32]);
+    first.merge_json(0, &json(r#"[{"note": "short", "id": 1}]"#)).unwrap();
+    let mut second = first.fork([2; 32]);
+    let (note, long) = (Path::root().index(0).key("note"), "x".repeat(5 << 20));
+    assert_eq!(second.edit(1, |tx| tx.set(&note, &*long)), Err(EditError::TooLarge));
+    assert_eq!(second.edit_in_parts(1, 900, |tx| tx.set(&note, &*long)), Err(EditError::TooLarge));
+    assert!(second == first);
+}

@@ -8,7 +8,11 @@ mod revive;
 mod step;
 mod turn;
 
-use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
+use alloc::{
+    boxed::Box,
+    collections::{BTreeMap, VecDeque},
+    vec::Vec,
+};
 
 use crate::{
     actor::Dot, document::Document, document::history::Purpose, document::transaction::Transaction,
@@ -22,8 +26,8 @@ pub const MAX_UNDO: usize = 1000;
 /// The effects of this replica's transactions.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct UndoStack {
-    pub(crate) undo: Vec<Done>,
-    pub(crate) redo: Vec<Done>,
+    pub(crate) undo: VecDeque<Done>,
+    pub(crate) redo: VecDeque<Done>,
     /// Removed characters -> the copies that an undo inserted for them.
     pub(crate) renamed: BTreeMap<Dot, Dot>,
 }
@@ -39,9 +43,9 @@ impl UndoStack {
     pub(crate) fn note(&mut self, done: Done) {
         if !done.steps.is_empty() {
             self.redo.clear();
-            self.undo.push(done);
+            self.undo.push_back(done);
             if self.undo.len() > MAX_UNDO {
-                self.undo.remove(0);
+                self.undo.pop_front();
             }
         }
     }
@@ -69,7 +73,7 @@ impl Document {
     /// `false` if there are fewer than two. After a restart they are separate again.
     pub fn join_undo(&mut self) -> bool {
         let Some(stack) = &mut self.undo else { return false };
-        match (stack.undo.pop(), stack.undo.last_mut()) {
+        match (stack.undo.pop_back(), stack.undo.back_mut()) {
             (Some(last), Some(before)) => {
                 before.steps.extend(last.steps);
                 true
@@ -102,7 +106,7 @@ impl Document {
     fn turn_back(&mut self, unix_ms: u64, is_undo: bool) -> Result<Option<Vec<u8>>, EditError> {
         let Some(stack) = &mut self.undo else { return Ok(None) };
         let from = if is_undo { &mut stack.undo } else { &mut stack.redo };
-        let Some(done) = from.pop() else { return Ok(None) };
+        let Some(done) = from.pop_back() else { return Ok(None) };
         let renamed = core::mem::take(&mut stack.renamed);
         let mut transaction = Transaction::new(self, unix_ms);
         transaction.renamed = renamed;
@@ -112,14 +116,9 @@ impl Document {
         let mut renamed = core::mem::take(&mut transaction.renamed);
         let old_names = core::mem::take(&mut transaction.old_names);
         let steps = core::mem::take(&mut transaction.reverse);
-        let change = match turned {
-            Ok(()) => transaction.commit(),
-            Err(error) => {
-                transaction.roll_back();
-                Err(error)
-            }
-        };
+        let change = turned.and_then(|()| transaction.commit());
         if change.is_err() {
+            transaction.roll_back();
             // The copies do not exist any more.
             for (dot, old) in old_names.into_iter().rev() {
                 match old {
@@ -136,10 +135,10 @@ impl Document {
             stack.renamed = renamed;
             match (&change, is_undo) {
                 (Ok(None), _) => {}
-                (Ok(Some(_)), true) => stack.redo.push(Done { first, steps }),
-                (Ok(Some(_)), false) => stack.undo.push(Done { first, steps }),
-                (Err(_), true) => stack.undo.push(done),
-                (Err(_), false) => stack.redo.push(done),
+                (Ok(Some(_)), true) => stack.redo.push_back(Done { first, steps }),
+                (Ok(Some(_)), false) => stack.undo.push_back(Done { first, steps }),
+                (Err(_), true) => stack.undo.push_back(done),
+                (Err(_), false) => stack.redo.push_back(done),
             }
         }
         change

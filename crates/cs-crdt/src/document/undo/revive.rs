@@ -250,7 +250,7 @@ impl Transaction<'_> {
     /// removes characters that are removed already, so replicas of commit 400f26a ignore it.
     fn tell_what_returned(&mut self, hops: &[Hop], typist: &mut Typist) -> Result<(), EditError> {
         let Some((first, new, count)) = typist.returned.take() else { return Ok(()) };
-        if self.removed.pieces(first, count).iter().any(|piece| piece.2.is_some()) {
+        if self.removed.has_any(first, count) {
             return Ok(());
         }
         let seen = [new.plus(count - 1)].into_iter().collect();

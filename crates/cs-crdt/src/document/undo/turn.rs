@@ -191,21 +191,17 @@ impl Transaction<'_> {
                 || list.is_some_and(|list| list.runs.contains(*dot))
         };
         let dots = (0..count).map(|at| self.name_now(returned, first.plus(at)));
-        for dot in dots.filter(is_there) {
+        for dot in dots.filter(is_there).filter(|dot| self.removed.get(*dot).is_none()) {
             let is_copy = returned.is_some_and(|returned| returned.is_copy(dot));
             match runs.last_mut() {
                 Some(last) if last.0.plus(last.1) == dot && last.2 == is_copy => last.1 += 1,
                 _ => runs.push((dot, 1, is_copy)),
             }
         }
-        let runs = runs.into_iter().flat_map(|(first, count, is_copy)| {
-            let left = self.removed.pieces(first, count).into_iter().filter(|piece| piece.2.is_none());
-            left.map(move |(first, count, _)| (first, count, is_copy))
-        });
-        for (first, count, is_copy) in runs.collect::<Vec<_>>() {
+        for (first, count, is_copy) in runs {
             let Some(slot) = self.slot(hops) else { return Ok(()) };
             if let Some(text) = slot.text().filter(|text| text.runs.contains(first)) {
-                if text.slices(first, count).is_empty() {
+                if !text.shows_any(first, count) {
                     continue;
                 }
                 let all = [first.plus(count - 1)].into_iter().filter(|_| !is_copy);

@@ -6,13 +6,14 @@ use alloc::{string::String, vec::Vec};
 
 use crate::{
     actor::{Actors, Dot},
-    change::{Action, Edit, Trail},
-    path::Hop,
+    change::{Action, Edit, PlaceRef},
+    state::apply::hops_of,
+    state::context::Seen,
     state::entries::Entries,
     state::fold::{Fold, Writes},
     state::marks::Mark,
     state::moves::Claims,
-    state::returned::Returned,
+    state::returned::{Before, Returned},
     state::slot::Slot,
     state::tree::NodeState,
     value::Scalar,
@@ -24,8 +25,8 @@ use alive::{Alive, type_again};
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
     first: Option<u64>,
-    trail: Trail,
-    inverses: Vec<(usize, Inverse)>,
+    /// Each with the number of its place in the change.
+    inverses: Vec<(u32, Inverse)>,
 }
 
 #[derive(Debug)]
@@ -35,7 +36,7 @@ enum Inverse {
     /// Items to take out again.
     Inserted { first: Dot, count: u64 },
     /// Characters to bring back, and the earlier copies, if the edit may change them.
-    Text(Vec<(Dot, String)>, Option<Returned>),
+    Text(Vec<(Dot, String)>, Option<Before>),
     /// Elements as they were.
     Elements(Vec<(Dot, Slot)>),
     /// A set's member as it was.
@@ -57,15 +58,14 @@ impl Journal {
     }
 
     /// Records what `edit` will change. It must be called before the edit is applied with `dot`.
-    pub(crate) fn note(&mut self, root: &Slot, hops: &[Hop], edit: &Edit, dot: Dot) {
+    pub(crate) fn note(&mut self, slot: Option<&Slot>, edit: &Edit, dot: Dot) {
         let action = &edit.action;
         self.first.get_or_insert(dot.counter);
-        let slot = root.at(hops);
         let inverse = match action {
             Action::Insert { .. } | Action::Splice { .. } => {
                 Inverse::Inserted { first: dot, count: action.width() }
             }
-            Action::Remove { first, count } => removed(slot, *first, *count, !edit.seen.is_empty()),
+            Action::Remove { first, count } => removed(slot, *first, *count, &edit.seen),
             Action::Add(member) | Action::Discard(member) => {
                 let adds = slot.and_then(Slot::parts).and_then(|parts| parts.set.adds(member)).cloned();
                 Inverse::Member(member.clone(), adds)
@@ -75,13 +75,13 @@ impl Journal {
             }
             _ => Inverse::Place(slot.map(Alive::of).unwrap_or_default()),
         };
-        self.inverses.push((self.trail.visit(hops), inverse));
+        self.inverses.push((edit.place, inverse));
     }
 
     /// Puts everything back, newest first.
-    pub(crate) fn undo(self, root: &mut Slot, actors: &Actors) {
+    pub(crate) fn undo(self, places: &[PlaceRef], root: &mut Slot, actors: &Actors) {
         for (place, inverse) in self.inverses.into_iter().rev() {
-            let hops: Vec<&Hop> = self.trail.place(place).iter().collect();
+            let hops = hops_of(places, place);
             let mut inverse = Some(inverse);
             root.edit_at(&hops, &mut |slot| {
                 if let Some(inverse) = inverse.take() {
@@ -92,10 +92,11 @@ impl Journal {
     }
 }
 
-fn removed(slot: Option<&Slot>, first: Dot, count: u64, returns: bool) -> Inverse {
+fn removed(slot: Option<&Slot>, first: Dot, count: u64, seen: &Seen) -> Inverse {
     if let Some(text) = slot.and_then(Slot::text).filter(|text| text.runs.contains(first)) {
-        let returned = slot.and_then(Slot::rare).map(|rare| rare.returned.clone()).unwrap_or_default();
-        return Inverse::Text(text.slices(first, count), returns.then_some(returned));
+        let returned = slot.and_then(Slot::rare).map(|rare| &rare.returned);
+        let before = || returned.unwrap_or(&Returned::default()).before(first, count, seen);
+        return Inverse::Text(text.slices(first, count), (!seen.is_empty()).then(before));
     }
     let list = slot.and_then(Slot::list);
     let elements = (0..count).map(|at| first.plus(at));
@@ -164,7 +165,7 @@ fn put_back(slot: &mut Slot, inverse: Inverse, actors: &Actors) {
         }),
         Inverse::Text(slices, returned) => slot.edit_parts(|parts| {
             if let Some(returned) = returned {
-                parts.rare.get_or_insert_default().returned = returned;
+                parts.rare.get_or_insert_default().returned.put_back(returned);
             }
             if let Some(text) = &mut parts.text {
                 slices.iter().for_each(|(first, slice)| type_again(text, *first, slice));
