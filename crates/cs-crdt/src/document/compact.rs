@@ -34,6 +34,10 @@ impl Document {
     /// This replica must be at exactly that version. All replicas that compact at one version get
     /// the same document. Takes time in proportion to the document.
     ///
+    /// Every replica must compact at that version before it applies later changes. A replica that
+    /// does not may ignore their insertions. To forget on one replica alone, use
+    /// [`trim`](Self::trim).
+    ///
     /// An [undo](Self::undo) cannot bring back what was forgotten, and skips it.
     ///
     /// From then on, a change is refused if its author had not seen all of that version and it
@@ -100,6 +104,7 @@ impl Document {
             Hop::Element(dot) if self.state.floor.contains(*dot) => {
                 let slot = self.slot_of(change, place.parent);
                 slot.is_some_and(|slot| slot.at(core::slice::from_ref(&place.hop)).is_some())
+                    && !self.is_stub(slot, *dot)
             }
             _ => true,
         };
@@ -115,6 +120,12 @@ impl Document {
         let list = slot.and_then(Slot::list).map(|list| &list.runs);
         let text = slot.and_then(Slot::text).map(|text| &text.runs);
         match action {
+            Action::Insert { left: Some(left), .. } | Action::Move { left: Some(left), .. }
+                if self.is_stub(slot, *left) =>
+            {
+                false
+            }
+            Action::Move { element, .. } if self.is_stub(slot, *element) => false,
             Action::Insert { left, right, .. } => admits(list, *left, *right, floor),
             Action::Splice { left, right, .. } => admits(text, *left, *right, floor),
             Action::Move { element, left, right } => {

@@ -19,6 +19,7 @@ pub(crate) mod since;
 pub(crate) mod transaction;
 pub(crate) mod transaction_mark;
 pub(crate) mod transaction_tree;
+mod trim;
 pub(crate) mod typing;
 pub(crate) mod undo;
 pub(crate) mod view;
@@ -102,6 +103,7 @@ pub struct Document {
     pub(crate) lost: BTreeMap<Actor, u64>,
     /// For each author, the latest change: the counter of its first dot, and its clock.
     pub(crate) latest: Vec<(u64, u64)>,
+    pub(crate) is_trimmed: bool,
 }
 
 impl Document {
@@ -125,6 +127,7 @@ impl Document {
             typing: Typing::default(),
             lost: BTreeMap::new(),
             latest: Vec::new(),
+            is_trimmed: false,
         }
     }
 
@@ -485,8 +488,8 @@ impl Document {
                     Hop::Element(list.element_at(*index).ok_or(EditError::OutOfRange)?)
                 }
                 Step::Node(id) => {
-                    let dot = id.dot(&self.state.actors).ok_or(EditError::NotFound)?;
-                    let hop = Hop::Element(dot);
+                    let dot = id.dot(&self.state.actors).filter(|dot| !self.is_stub(slot, *dot));
+                    let hop = Hop::Element(dot.ok_or(EditError::NotFound)?);
                     slot.and_then(|slot| slot.at(core::slice::from_ref(&hop))).ok_or(EditError::NotFound)?;
                     hop
                 }

@@ -201,14 +201,35 @@ impl List {
 
     /// Forgets removed elements, and the former positions of moved ones (CRDT-20).
     pub(crate) fn compact(&mut self, actors: &Actors) {
-        self.runs.compact(|run| {
+        self.retain(|_, slot| {
+            slot.compact(actors);
+            match slot.position() {
+                Position::Carrier { shown, .. } => shown,
+                Position::Home | Position::Away => slot.is_live(),
+            }
+        });
+    }
+
+    /// Forgets items that hold nothing and are not `needed`. The first one of each stretch stays,
+    /// as a blank item (CRDT-26).
+    pub(crate) fn trim(&mut self, needed: &BTreeSet<Dot>) {
+        let mut follows_removed = false;
+        self.retain(|dot, slot| {
+            let is_removed = !slot.holds_any() && !needed.contains(&dot);
+            match is_removed {
+                true => *slot = Slot::BLANK,
+                false => slot.trim(),
+            }
+            !core::mem::replace(&mut follows_removed, is_removed) || !is_removed
+        });
+    }
+
+    /// Calls `keep` with each item in order, and forgets those for which it returns `false`.
+    fn retain(&mut self, mut keep: impl FnMut(Dot, &mut Slot) -> bool) {
+        self.runs.compact(|first, run| {
             let mut parts: Vec<(u32, Option<Vec<Slot>>)> = Vec::new();
-            for mut slot in run.into_slots() {
-                slot.compact(actors);
-                let kept = match slot.position() {
-                    Position::Carrier { shown, .. } => shown,
-                    Position::Home | Position::Away => slot.is_live(),
-                };
+            for (at, mut slot) in (0..).zip(run.into_slots()) {
+                let kept = keep(first.plus(at), &mut slot);
                 match parts.last_mut() {
                     Some((count, Some(slots))) if kept => {
                         *count += 1;

@@ -7,7 +7,10 @@
 //! not in two. The element's own item and all other carriers show nothing. A carrier never shows a
 //! value of its own.
 
-use alloc::{collections::BTreeMap, vec::Vec};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec::Vec,
+};
 
 use crate::{
     actor::{Actors, Dot},
@@ -15,6 +18,7 @@ use crate::{
     state::entries::Entries,
     state::join::Join,
     state::list::List,
+    state::slot::Slot,
 };
 
 /// What an item of a list shows. Usually that is its own element: `Home`.
@@ -155,6 +159,21 @@ impl Moves {
             claims.entries.retain(|carrier| Some(carrier) == claims.winner);
             list.runs.contains(*element)
         });
+    }
+
+    /// Forgets the moves of removed elements (CRDT-26). Returns the items that other moves need.
+    pub(crate) fn trim(&mut self, list: &mut List) -> BTreeSet<Dot> {
+        let is_empty = |item: Dot| !list.element(item).is_some_and(Slot::holds_any);
+        // Only a hostile author writes into a carrier or moves one. Then all moves stay.
+        if self.carriers().all(|carrier| is_empty(carrier) && !self.0.contains_key(&carrier)) {
+            let removed: Vec<Dot> = self.0.keys().copied().filter(|element| is_empty(*element)).collect();
+            removed.into_iter().for_each(|element| self.put(list, element, None));
+        }
+        self.carriers().chain(self.0.keys().copied()).collect()
+    }
+
+    fn carriers(&self) -> impl Iterator<Item = Dot> {
+        self.0.values().flat_map(|claims| claims.entries.dots())
     }
 
     /// Restores a register from a snapshot. The list's items have no positions yet.

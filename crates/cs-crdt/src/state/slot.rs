@@ -398,6 +398,19 @@ impl Slot {
         }
     }
 
+    /// Forgets removed list elements, here and below, except in trees (CRDT-26). Recursion is
+    /// bounded by `MAX_DEPTH`.
+    pub(crate) fn trim(&mut self) {
+        if self.is_wide() {
+            self.edit_parts(|parts| {
+                parts.map.iter_mut().for_each(Map::trim);
+                let Some(list) = &mut parts.list else { return };
+                let needed = parts.rare.as_mut().map(|rare| rare.moves.trim(list));
+                list.trim(&needed.unwrap_or_default());
+            });
+        }
+    }
+
     /// Whether a clear of this place may have to walk through many others.
     pub(crate) fn is_wide(&self) -> bool {
         matches!(self, Self::Wide(_))

@@ -481,7 +481,7 @@ impl Text {
 
     /// Forgets removed characters (CRDT-20).
     pub(crate) fn compact(&mut self) {
-        self.runs.compact(|run| {
+        self.runs.compact(|_, run| {
             let count = run.len();
             Vec::from([(count, (run.visible() > 0).then_some(run))])
         });

@@ -460,7 +460,7 @@ impl Tree {
                 nodes.get(&own.node).is_some_and(|node| node.at == Some(*spot))
             });
             self.rows.retain(|parent, row| {
-                row.compact(|items| {
+                row.compact(|_, items| {
                     items.0.iter().map(|shown| (1, shown.then(|| Row(vec![true])))).collect()
                 });
                 parent.is_none_or(|parent| nodes.contains_key(&parent)) && !row.is_empty()

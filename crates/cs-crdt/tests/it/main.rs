@@ -18,6 +18,7 @@ mod schemas;
 mod splitting;
 mod stories;
 mod three_way;
+mod trimming;
 mod undo;
 mod updates;
 mod versions;

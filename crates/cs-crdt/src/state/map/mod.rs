@@ -142,6 +142,11 @@ impl Map {
         self.retain(|_, child| child.compact(actors));
     }
 
+    /// Forgets the removed list elements in its children (CRDT-26).
+    pub(crate) fn trim(&mut self) {
+        self.retain(|_, child| child.trim());
+    }
+
     fn retain(&mut self, mut change: impl FnMut(&Key, &mut Slot)) {
         let mut tally = Tally::default();
         self.children.retain(|key, child| {

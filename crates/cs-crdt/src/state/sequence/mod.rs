@@ -264,12 +264,12 @@ impl<C: Items> Sequence<C> {
     /// Forgets items. `parts` cuts each run into parts, each with its length and the items to keep,
     /// if any. The neighbours of the kept items are forgotten too: each now follows the one before
     /// it.
-    pub(crate) fn compact(&mut self, mut parts: impl FnMut(C) -> Vec<(u32, Option<C>)>) {
+    pub(crate) fn compact(&mut self, mut parts: impl FnMut(Dot, C) -> Vec<(u32, Option<C>)>) {
         let old = core::mem::take(self);
         let mut left = None;
         for span in old.tree.into_spans() {
             let mut id = span.id();
-            for (count, kept) in parts(span.items) {
+            for (count, kept) in parts(id, span.items) {
                 if let Some(items) = kept {
                     let run = Span::new(id, left, None, items);
                     let end = self.tree.last();

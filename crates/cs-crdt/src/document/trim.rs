@@ -1,0 +1,41 @@
+//! Trimming: one replica forgets removed list elements, and no other replica notices (CRDT-26).
+//!
+//! [`Document::compact`] cannot do that. An insertion names a shown item and the very next item,
+//! which may be a removed one. After compaction it would name a later item. A replica that still has
+//! the items between the two may ignore that insertion (CRDT-4).
+//!
+//! So trimming keeps the first item of each stretch of removed ones: the *stub*. Every other item
+//! that stays has the same successor as before, and own edits have the same bytes. The successor and
+//! the content of a stub are forgotten. So a change is refused if it inserts after a stub, moves one
+//! or edits in one. Stubs have no mark of their own: each old item that is blank counts as one.
+
+use crate::{actor::Dot, document::Document, state::slot::Slot};
+
+impl Document {
+    /// Frees the memory of removed list elements on this replica alone, at any version. It also
+    /// forgets the history and the steps for undo. Takes time in proportion to the document.
+    ///
+    /// This is for programs that store all changes. Own edits stay valid for all replicas. But a
+    /// late change may need what was forgotten. Then [`apply`](Self::apply) returns
+    /// [`Forgotten`](crate::ChangeFault::Forgotten), or counts
+    /// [`ineffective`](crate::Applied::ineffective) edits. In both cases, build a new document from
+    /// the stored changes.
+    ///
+    /// Exchange only changes afterwards: do not load or join a snapshot of a trimmed document.
+    pub fn trim(&mut self) {
+        self.close_typing();
+        self.state.root.trim();
+        self.state.floor.clone_from(&self.state.context);
+        self.is_trimmed = true;
+        self.restart_history();
+        if let Some(undo) = &mut self.undo {
+            **undo = Default::default();
+        }
+    }
+
+    /// Whether an item of the list in `slot` may be a stub.
+    pub(crate) fn is_stub(&self, slot: Option<&Slot>, item: Dot) -> bool {
+        let element = || slot?.list()?.element(item);
+        self.is_trimmed && self.state.floor.contains(item) && element().is_some_and(Slot::is_blank)
+    }
+}
