@@ -269,7 +269,10 @@ fn write_scalar(scalar: &Scalar, f: &mut fmt::Formatter<'_>) -> fmt::Result {
 
 fn write_string(text: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     f.write_char('"')?;
-    for c in text.chars() {
+    let is_escaped = |byte: u8| matches!(byte, b'"' | b'\\' | ..b' ');
+    let (plain, rest) = text.split_at(text.bytes().position(is_escaped).unwrap_or(text.len()));
+    f.write_str(plain)?;
+    for c in rest.chars() {
         match c {
             '"' => f.write_str("\\\"")?,
             '\\' => f.write_str("\\\\")?,
