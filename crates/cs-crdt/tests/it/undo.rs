@@ -72,7 +72,9 @@ fn an_undo_that_the_schema_refused_can_be_repeated() {
     a.edit(2, |tx| tx.splice("t", 0..3, "")).unwrap();
     let short = Schema::from_json(&json(r#"{"rules":[{"path":"/t","max_len":2}]}"#)).unwrap();
     a.set_schema(Some(short));
+    let before = a.save();
     assert_eq!(a.undo(3), Err(EditError::Schema));
+    assert_eq!(a.save(), before, "a refused undo leaves no trace");
     a.set_schema(None);
     a.undo(4).unwrap();
     assert_eq!(a.text("t").unwrap(), "abc");
