@@ -420,8 +420,7 @@ impl<'a> Transaction<'a> {
         if range.start > range.end || range.end > length {
             return Err(EditError::OutOfRange);
         }
-        let keys = hops.iter().map(|hop| if let Hop::Key(key) = hop { Some(&**key) } else { None });
-        if let Some(text) = self.document.state.root.below(keys).and_then(Slot::lasting_text) {
+        if let Some(text) = self.text_mut(hops) {
             text.runs.seek(range.start.saturating_sub(usize::from(range.is_empty())));
         }
         let runs = self.slot(hops).and_then(Slot::text);
@@ -443,6 +442,11 @@ impl<'a> Transaction<'a> {
         };
         let (left, right) = gap.unwrap_or((None, None));
         self.emit(hops, Seen::default(), Action::Splice { left, right, text: text.into() })
+    }
+
+    /// Returns the text at `hops`, to move its cursor. `None` if a step is not a key.
+    pub(crate) fn text_mut(&mut self, hops: &[Hop]) -> Option<&mut crate::state::text::Text> {
+        self.document.state.root.below(hops.iter().map(step_of))?.lasting_text()
     }
 
     /// Removes the visible elements `range` of the list at `hops`.

@@ -175,6 +175,9 @@ impl Transaction<'_> {
     /// cursors keep their place. Skips characters that another replica brought back already, and
     /// those that are gone (CRDT-23).
     pub(crate) fn bring_back(&mut self, hops: &[Hop], first: Dot, text: &str) -> Result<(), EditError> {
+        if let Some(text) = self.text_mut(hops) {
+            text.runs.seek_dot(first);
+        }
         let mut typist = Typist::default();
         let is_long = text.len() > PIECES_MAX;
         let ends = self.mark_ends(hops);

@@ -181,6 +181,9 @@ impl Transaction<'_> {
     /// not copies become gone (CRDT-23). So if others removed them at the same time, their undo
     /// does not bring them back.
     fn take_out(&mut self, hops: &[Hop], first: Dot, count: u64) -> Result<(), EditError> {
+        if let Some(text) = self.text_mut(hops) {
+            text.runs.seek_dot(first);
+        }
         let mut runs: Vec<(Dot, u64, bool)> = Vec::new();
         let returned = self.returned(hops);
         let slot = self.slot(hops);

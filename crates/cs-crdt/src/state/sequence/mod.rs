@@ -455,6 +455,13 @@ impl<C: Items> Sequence<C> {
         self.tree.go_to(index);
     }
 
+    /// Moves the cursor to `dot`, so that finding it again needs no search.
+    pub(crate) fn seek_dot(&mut self, dot: Dot) {
+        if let Some(place) = self.place(dot) {
+            self.tree.stay_near(place);
+        }
+    }
+
     /// The dot of the visible item `index`.
     pub(crate) fn dot_of_visible(&self, index: usize) -> Option<Dot> {
         self.tree.dot(self.tree.place_of_visible(index)?)
