@@ -47,11 +47,12 @@ fn list() -> Trace {
     alone(LIST, edits, End { items, ..End::default() })
 }
 
-/// A list that grows to 40,000 numbers. Most are appended. Of six edits, one inserts a number
-/// elsewhere, and one removes a number.
+/// A list that grows to 10,000 numbers. Of six edits, four append a number, one inserts a number
+/// elsewhere, and one removes a number. With 40,000, yrs takes minutes, since it walks through the
+/// list for each edit.
 fn edited_list() -> Trace {
     let (mut edits, mut items, mut chance) = (Vec::new(), Vec::new(), Chance(1));
-    while items.len() < 40_000 {
+    while items.len() < 10_000 {
         let count = edits.len();
         let at = if count % 6 < 4 { items.len() } else { chance.below(items.len()) };
         if count % 6 == 5 {
@@ -106,9 +107,9 @@ fn above(parents: &[Option<usize>], node: usize) -> impl Iterator<Item = usize> 
     std::iter::successors(Some(node), |node| parents[*node])
 }
 
-/// A page of 2,000 characters on which a word is typed and another one deleted, 20,000 times.
+/// A page of 2,000 characters on which a word is typed and another one deleted, 5,000 times.
 fn rewritten() -> Trace {
-    let (mut edits, text) = page(20_000);
+    let (mut edits, text) = page(5_000);
     let end = End { text, ..End::default() };
     edits.insert(0, paste());
     alone("text, long past", edits.into_iter().map(|patch| Edit::Text(vec![patch])).collect(), end)

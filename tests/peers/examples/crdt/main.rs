@@ -6,14 +6,18 @@
 //! each edit for others. `remote` is a reader that applies each change alone, and `bulk` one that
 //! applies all at once. `saved` is the size of the saved document. `load` ends when the text, the
 //! list, the tree, the counter, and the numbers of keys and members have been read. `heap` is the
-//! memory of the reader. Libraries that would take minutes for `remote` apply all but the last
-//! changes at once, and only the last ones are measured.
+//! memory of the reader.
+//!
+//! Two limits bound the run. `remote` stops after a second, which favours slow libraries, since
+//! early changes are cheaper. A library that needs too long for the edits of a trace is left out
+//! there, and named on standard error.
 
 mod heap;
 mod made;
 mod ours;
 mod peer;
 mod peers;
+mod tiny;
 mod traces;
 mod undo;
 
@@ -25,7 +29,11 @@ use traces::{Trace, news};
 
 /// Number of rounds, whose medians are shown. A slow library gets only one.
 const ROUNDS: usize = 3;
-const SLOW_SECONDS: f64 = 2.0;
+const SLOW_SECONDS: f64 = 1.0;
+/// Maximum processor time for the edits of one trace.
+const EDIT_SECONDS_MAX: f64 = 45.0;
+/// After how many changes the processor time is read.
+const BATCH: usize = 256;
 
 /// Names and units of the measurements, in the order of the columns.
 const METRICS: [(&str, &str); 7] = [
@@ -51,22 +59,21 @@ fn main() {
         if trace.name == made::LIST {
             let each = ours[6] * 1e3 / trace.end.items.len() as f64;
             Row { goal: Some(100.0), ..Row::new(trace.name, "heap", "B/item", Better::Less, each) }.print();
-
-            // yrs runs out of memory with this trace. The other lists are for comparison.
-            continue;
         }
         beside::<Diamond>(&trace, &ours);
         beside::<Yrs>(&trace, &ours);
         beside::<Loro>(&trace, &ours);
         beside::<Automerge>(&trace, &ours);
     }
+    if tiny::ROW.contains(&part) {
+        tiny::compare();
+    }
     if undo::ROW.contains(&part) {
         undo::compare();
     }
 }
 
-/// Measures a library, if it has the types of the trace. Prints its rows at once, since some take
-/// minutes.
+/// Measures a library, if it has the types of the trace. Prints its rows at once.
 fn beside<P: Peer>(trace: &Trace, ours: &Numbers) {
     let Some(numbers) = measure::<P>(trace) else { return };
     for (at, (metric, unit)) in METRICS.into_iter().enumerate() {
@@ -75,13 +82,13 @@ fn beside<P: Peer>(trace: &Trace, ours: &Numbers) {
     }
 }
 
-/// Returns the medians of a library's numbers. `None` if it does not have the types of the trace.
+/// Returns the medians of a library's numbers. `None` if it is left out of this trace.
 fn measure<P: Peer>(trace: &Trace) -> Option<Numbers> {
     if !P::HAS.contains(&trace.steps.first()?.edit.kind()) {
         return None;
     }
     let began = cpu_time();
-    let (changes, heard) = changes::<P>(trace);
+    let (changes, heard) = changes::<P>(trace)?;
     let is_slow = (cpu_time() - began).as_secs_f64() > SLOW_SECONDS;
     let mut rounds = Vec::new();
     let began = cpu_time();
@@ -104,12 +111,7 @@ fn round<P: Peer>(trace: &Trace, changes: &[Vec<u8>], heard: [f64; 2], is_slow: 
         let apart = if is_slow { None } else { apart::<P>(trace, sends) };
         apart.unwrap_or(heard[usize::from(sends)]) * 1e6 / edits
     });
-    let first = changes.len().saturating_sub(P::REMOTE_LAST);
-    let mut reader = P::new(200);
-    reader.apply_all(&changes[..first]);
-    let remote = seconds(|| changes[first..].iter().for_each(|change| reader.apply(change))).1;
-    let remote = remote * 1e6 / (edits * (changes.len() - first) as f64 / changes.len() as f64);
-    drop(reader);
+    let remote = remote::<P>(changes) * 1e6 * changes.len() as f64 / edits;
     let (((mut reader, bulk), heap), wanted) = (
         heap::held(|| {
             let mut reader = P::new(201);
@@ -118,15 +120,28 @@ fn round<P: Peer>(trace: &Trace, changes: &[Vec<u8>], heard: [f64; 2], is_slow: 
         }),
         &trace.end,
     );
-    assert!(reader.shown() == *wanted, "{} of {} ends otherwise than recorded", trace.name, P::NAME);
+    assert!(reader.shown() == *wanted, "{} of {} ends with the wrong content", trace.name, P::NAME);
     let saved = reader.save();
     let (loaded, load) = seconds(|| {
         let loaded = P::load(&saved);
         let shown = (loaded.shown(), loaded.told());
         (loaded, shown)
     });
-    assert!(loaded.1 == (reader.shown(), reader.told()), "{} loads otherwise", P::NAME);
+    assert!(loaded.1 == (reader.shown(), reader.told()), "{} loads the wrong content", P::NAME);
     [local, sent, remote, bulk * 1e3, saved.len() as f64, load * 1e3, heap as f64 / 1e3]
+}
+
+/// Returns the average seconds that a reader takes for one change.
+fn remote<P: Peer>(changes: &[Vec<u8>]) -> f64 {
+    let (mut reader, mut count, mut took) = (P::new(200), 0, 0.0);
+    for batch in changes.chunks(BATCH) {
+        took += seconds(|| batch.iter().for_each(|change| reader.apply(change))).1;
+        count += batch.len();
+        if took > SLOW_SECONDS {
+            break;
+        }
+    }
+    took / count as f64
 }
 
 /// Returns the processor time of all edits. `None` if an author received changes of another one.
@@ -149,13 +164,19 @@ fn apart<P: Peer>(trace: &Trace, sends: bool) -> Option<f64> {
 
 /// Returns the change of each step. Its author has applied exactly the changes that it had when the
 /// trace was recorded. Also returns the seconds that the edits took, without and with encoding.
-/// They are wall time, since that clock is fast enough to be read at every keystroke.
-fn changes<P: Peer>(trace: &Trace) -> (Vec<Vec<u8>>, [f64; 2]) {
+/// Only the wall clock is fast enough to be read at every keystroke. So they are estimates: wall
+/// time, multiplied by the share of the processor that this program had.
+fn changes<P: Peer>(trace: &Trace) -> Option<(Vec<Vec<u8>>, [f64; 2])> {
+    let (started, wall) = (cpu_time(), std::time::Instant::now());
     let mut took = [std::time::Duration::ZERO; 2];
     let mut replicas: Vec<P> = (0..trace.agents).map(P::new).collect();
     let mut heard = vec![vec![false; trace.steps.len()]; trace.agents];
     let mut changes: Vec<Vec<u8>> = Vec::with_capacity(trace.steps.len());
     for (at, step) in trace.steps.iter().enumerate() {
+        if at % BATCH == 0 && (cpu_time() - started).as_secs_f64() > EDIT_SECONDS_MAX {
+            eprintln!("{}: {} is left out, after {EDIT_SECONDS_MAX} s for {at} edits", trace.name, P::NAME);
+            return None;
+        }
         let replica = &mut replicas[step.agent];
         let missing: Vec<Vec<u8>> =
             news(trace, at, &mut heard[step.agent]).into_iter().map(|at| changes[at].clone()).collect();
@@ -170,7 +191,8 @@ fn changes<P: Peer>(trace: &Trace) -> (Vec<Vec<u8>>, [f64; 2]) {
         changes.push(replica.change());
         took[1] += began.elapsed();
     }
-    (changes, took.map(|took| took.as_secs_f64()))
+    let share = (cpu_time() - started).as_secs_f64() / wall.elapsed().as_secs_f64();
+    Some((changes, took.map(|took| took.as_secs_f64() * share)))
 }
 
 /// Runs `work`, and returns its result and the seconds of processor time that it took.

@@ -9,9 +9,6 @@ pub trait Peer: Sized {
     const NAME: &'static str;
     /// The types of data that it has. The keys of a map can serve as a set.
     const HAS: &'static [Kind];
-    /// How many of the last changes are applied one by one. All earlier ones are applied at once.
-    /// This is for libraries that would take minutes.
-    const REMOTE_LAST: usize = usize::MAX;
 
     fn new(agent: usize) -> Self;
 

@@ -82,10 +82,15 @@ impl Peer for Yrs {
         transaction.apply_update(Update::decode_v1(change).expect("an update")).expect("it applies");
     }
 
+    /// Uses a transaction for each 100 changes. At the end of a transaction, yrs joins appended items
+    /// by copying, which takes quadratic memory.
     fn apply_all(&mut self, changes: &[Vec<u8>]) {
-        let updates = changes.iter().map(|change| Update::decode_v1(change).expect("an update"));
-        let merged = Update::merge_updates(updates);
-        self.doc.transact_mut().apply_update(merged).expect("it applies");
+        for batch in changes.chunks(100) {
+            let mut transaction = self.doc.transact_mut();
+            for change in batch {
+                transaction.apply_update(Update::decode_v1(change).expect("an update")).expect("it applies");
+            }
+        }
     }
 
     fn save(&mut self) -> Vec<u8> {
@@ -302,7 +307,6 @@ impl Automerge {
 impl Peer for Automerge {
     const NAME: &'static str = "automerge 0.12";
     const HAS: &'static [Kind] = &[Kind::Text, Kind::Map, Kind::Counter, Kind::Set, Kind::List];
-    const REMOTE_LAST: usize = 300;
 
     fn new(agent: usize) -> Self {
         Self::of(Self::first().with_actor([agent as u8 + 1; 16].as_slice().into()))

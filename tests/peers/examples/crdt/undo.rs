@@ -1,11 +1,13 @@
 //! Undo and redo. The author of a text types 1,000 keystrokes at many places, undoes them one by
 //! one, and redoes them. Automerge and diamond-types have no undo.
+//!
+//! cs-crdt always encodes the change for other replicas. The others do so only in the second row.
 
 use cs_peers::{Better, Row};
 use loro::UndoManager;
 
 use crate::{
-    made,
+    SLOW_SECONDS, made,
     ours::Ours,
     peer::Peer,
     peers::{Loro, Yrs},
@@ -14,9 +16,11 @@ use crate::{
 
 pub const ROW: &str = "undo, 1k keystrokes";
 
+const ROW_SENT: &str = "undo, 1k keystrokes, sent";
+
 /// Names of the measurements, each in microseconds for one keystroke.
 const METRICS: [&str; 3] = ["type", "undo", "redo"];
-const ROUNDS: usize = 5;
+const ROUNDS: usize = 25;
 
 /// A library that undoes the edits of one replica.
 trait Undoes: Peer {
@@ -25,27 +29,33 @@ trait Undoes: Peer {
 
     /// From now on, keeps each transaction as a step of its own.
     fn keep_undo(&mut self) -> Self::Stack;
+    /// From now on, encodes each transaction for other replicas.
+    fn send(&mut self);
     fn undo(&mut self, stack: &mut Self::Stack);
     fn redo(&mut self, stack: &mut Self::Stack);
 }
 
 pub fn compare() {
-    let ours = measure::<Ours>();
-    beside::<Yrs>(ours);
-    beside::<Loro>(ours);
+    let ours = measure::<Ours>(true);
+    for (row, sends) in [(ROW, false), (ROW_SENT, true)] {
+        beside::<Yrs>(row, sends, ours);
+        beside::<Loro>(row, sends, ours);
+    }
 }
 
-fn beside<P: Undoes>(ours: [f64; METRICS.len()]) {
-    let numbers = measure::<P>();
+fn beside<P: Undoes>(row: &str, sends: bool, ours: [f64; METRICS.len()]) {
+    let numbers = measure::<P>(sends);
     for (at, metric) in METRICS.into_iter().enumerate() {
         let peer = Some((P::NAME, numbers[at]));
-        Row { peer, ..Row::new(ROW, metric, "us", Better::Less, ours[at]) }.print();
+        Row { peer, ..Row::new(row, metric, "us", Better::Less, ours[at]) }.print();
     }
 }
 
 /// Returns the medians.
-fn measure<P: Undoes>() -> [f64; METRICS.len()] {
-    let rounds: Vec<[f64; METRICS.len()]> = (0..ROUNDS).map(|_| round::<P>()).collect();
+fn measure<P: Undoes>(sends: bool) -> [f64; METRICS.len()] {
+    let (first, took) = seconds(|| round::<P>(sends));
+    let count = if took > SLOW_SECONDS { 1 } else { ROUNDS };
+    let rounds: Vec<_> = (1..count).map(|_| round::<P>(sends)).chain([first]).collect();
     std::array::from_fn(|at| {
         let mut numbers: Vec<f64> = rounds.iter().map(|round| round[at]).collect();
         numbers.sort_by(f64::total_cmp);
@@ -53,22 +63,27 @@ fn measure<P: Undoes>() -> [f64; METRICS.len()] {
     })
 }
 
-fn round<P: Undoes>() -> [f64; METRICS.len()] {
+fn round<P: Undoes>(sends: bool) -> [f64; METRICS.len()] {
     let (edits, end) = made::page(166);
     let mut author = P::new(1);
     author.splice(&[made::paste()]);
     let mut stack = author.keep_undo();
+    if sends {
+        author.send();
+    }
     let typed = seconds(|| edits.iter().for_each(|edit| author.splice(std::slice::from_ref(edit)))).1;
     assert_eq!(author.shown().text, end, "{}", P::NAME);
     let undone = seconds(|| edits.iter().for_each(|_| author.undo(&mut stack))).1;
-    assert_eq!(author.shown().text, made::paste().text, "{} undoes otherwise", P::NAME);
+    assert_eq!(author.shown().text, made::paste().text, "{}, after undo", P::NAME);
     let redone = seconds(|| edits.iter().for_each(|_| author.redo(&mut stack))).1;
-    assert_eq!(author.shown().text, end, "{} redoes otherwise", P::NAME);
+    assert_eq!(author.shown().text, end, "{}, after redo", P::NAME);
     [typed, undone, redone].map(|seconds| seconds * 1e6 / edits.len() as f64)
 }
 
 impl Undoes for Ours {
     type Stack = ();
+
+    fn send(&mut self) {}
 
     fn keep_undo(&mut self) {
         self.document.keep_undo();
@@ -85,6 +100,10 @@ impl Undoes for Ours {
 
 impl Undoes for Yrs {
     type Stack = yrs::undo::UndoManager<()>;
+
+    fn send(&mut self) {
+        self.doc.observe_update_v1("sent", |_, _| ()).expect("no transaction is open");
+    }
 
     fn keep_undo(&mut self) -> Self::Stack {
         let options = yrs::undo::Options { capture_timeout_millis: 0, ..Default::default() };
@@ -104,6 +123,10 @@ impl Undoes for Yrs {
 
 impl Undoes for Loro {
     type Stack = UndoManager;
+
+    fn send(&mut self) {
+        self.doc.subscribe_local_update(Box::new(|_| true)).detach();
+    }
 
     fn keep_undo(&mut self) -> UndoManager {
         let mut stack = UndoManager::new(&self.doc);
