@@ -14,7 +14,8 @@ impl Value {
     /// use cs_crdt::{Document, Value};
     /// let mut document = Document::new([1; 32]);
     /// document.edit(0, |tx| tx.set("thumbnail", Value::from_bytes(&[0x89, b'P', b'N', b'G'])))?;
-    /// assert_eq!(document.value("thumbnail").and_then(|value| value.to_bytes()), Some(b"\x89PNG".to_vec()));
+    /// let bytes = document.value("thumbnail").and_then(|value| value.to_bytes());
+    /// assert_eq!(bytes, Some(b"\x89PNG".to_vec()));
     /// # Ok::<(), cs_crdt::EditError>(())
     /// ```
     pub fn from_bytes(bytes: &[u8]) -> Self {
@@ -88,7 +89,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn bytes_come_back(bytes in proptest::collection::vec(any::<u8>(), 0..40), text in "[A-Za-z0-9+/=]{0,12}") {
+        fn base64_decodes_to_the_same_bytes(bytes in proptest::collection::vec(any::<u8>(), 0..40), text in "[A-Za-z0-9+/=]{0,12}") {
             prop_assert_eq!(Value::from_bytes(&bytes).to_bytes(), Some(bytes));
             let value = Value::from(&*text);
             prop_assert!(value.to_bytes().is_none_or(|bytes| Value::from_bytes(&bytes) == value));

@@ -52,6 +52,8 @@ pub enum ChangeFault {
     /// had not seen all of the compacted version. Later changes of the same author are refused as
     /// well. The author loads a snapshot of a replica that refused the change, and makes the edits
     /// again there. It no longer uses the old document.
+    ///
+    /// After [`trim`](crate::Document::trim), the receiver builds its document again instead.
     #[error("the change refers to compacted content: its author must load a snapshot and edit again")]
     Forgotten,
     /// It came before changes that it builds on, and the buffer is full. Apply the missing ones,
@@ -70,7 +72,7 @@ pub enum LoadError {
     /// The bytes decode, but to a state that no document can be in.
     #[error("inconsistent snapshot: take one from another replica")]
     Inconsistent,
-    /// It is an [update](crate::Document::save_since) for replicas that have come further than this
+    /// It is an [update](crate::Document::save_since) for replicas that are ahead of this
     /// one. Ask for one since this document's [version](crate::Document::version), or for a
     /// snapshot.
     #[error("the update builds on changes that are missing here: ask for one since this document's version")]
@@ -128,7 +130,7 @@ pub enum EditError {
     Exhausted,
 }
 
-/// Why a document does not show its past. Nothing was changed.
+/// Why the history could not be read. Nothing was changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum HistoryError {

@@ -58,7 +58,7 @@ impl FromStr for Id {
             *byte = u8::from_str_radix(digits, 16).map_err(|_| EditError::NotFound)?;
         }
         let id = Self { actor: Actor(bytes), counter };
-        // One way to write it: no capitals, no plus sign, no leading zeros.
+        // Accepts only one spelling: no capitals, no plus sign, no leading zeros.
         if alloc::format!("{id}") == text { Ok(id) } else { Err(EditError::NotFound) }
     }
 }

@@ -27,7 +27,7 @@ pub enum Patch {
         /// The path of the member, which ends with its key.
         path: Path,
     },
-    /// Elements came into an array.
+    /// Elements were inserted into an array.
     Insert {
         /// The path of the array.
         path: Path,

@@ -17,7 +17,7 @@ use crate::{
     value::Value,
 };
 
-/// How one side of a conflict came to be.
+/// The origin of one side of a conflict.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Explanation {
     /// This side of the conflict.

@@ -59,7 +59,7 @@ pub(crate) struct History {
     base: Vec<u8>,
     base_version: Version,
     changes: Vec<Kept>,
-    /// (author, last counter) -> index.
+    /// The index of each change, by its author and last counter.
     index: BTreeMap<(Actor, u64), usize>,
 }
 

@@ -158,6 +158,10 @@ impl Document {
     /// cannot send or store longer ones. Other replicas apply them in order, and may show the
     /// document with only the first ones applied.
     ///
+    /// A scalar string is never cut, since no edit appends to one. A [text](Transaction::splice) is
+    /// cut, but is no substitute: if two devices replace a text at once, it shows both,
+    /// concatenated.
+    ///
     /// # Errors
     /// Those of [`edit`](Self::edit), but [`EditError::TooLarge`] only if a single value is longer
     /// than `bytes_max`. The document is then as it was.

@@ -257,7 +257,7 @@ impl Before {
             hops.get(..level).unwrap_or_default().iter().map(|hop| (*hop).clone()).collect();
         let (was, is) = (level < self.levels.len(), level < levels.len());
         let path_of = |steps: &Path| {
-            // A node of a tree takes two of JSON's steps.
+            // In the JSON, the path to the content of a tree node has two steps.
             let mut taken = 0;
             for kind in levels.get(..level).unwrap_or_default() {
                 taken += if *kind == Some(Kind::Tree) { 2 } else { 1 };

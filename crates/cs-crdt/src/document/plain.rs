@@ -371,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn keystrokes_are_plain() {
+    fn keystrokes_take_the_fast_path() {
         let mut author = Document::new([5; 32]);
         let mut reader = Document::new([9; 32]);
         let first = author.edit(0, |tx| tx.splice("t", 0..0, "hello")).unwrap().unwrap();

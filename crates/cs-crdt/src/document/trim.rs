@@ -1,13 +1,14 @@
 //! Trimming: one replica forgets removed list elements, and no other replica notices (CRDT-26).
 //!
 //! [`Document::compact`] cannot do that. An insertion names a shown item and the very next item,
-//! which may be a removed one. After compaction it would name a later item. A replica that still has
-//! the items between the two may ignore that insertion (CRDT-4).
+//! which may be a removed one. After compaction it would name a later item. A replica that still
+//! has the items between the two may ignore that insertion (CRDT-4).
 //!
 //! So trimming keeps the first item of each stretch of removed ones: the *stub*. Every other item
-//! that stays has the same successor as before, and own edits have the same bytes. The successor and
-//! the content of a stub are forgotten. So a change is refused if it inserts after a stub, moves one
-//! or edits in one. Stubs have no mark of their own: each old item that is blank counts as one.
+//! that stays has the same successor as before, and own edits have the same bytes. The successor
+//! and the content of a stub are forgotten. So a change is refused if it inserts after a stub,
+//! moves one or edits in one. Stubs have no mark of their own: each old item that is blank counts
+//! as one.
 
 use crate::{actor::Dot, document::Document, state::slot::Slot};
 

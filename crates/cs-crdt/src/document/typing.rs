@@ -405,7 +405,7 @@ mod tests {
     /// CRDT-5: replicas refuse a change that they have in part, so no change repeats what a
     /// snapshot had.
     #[test]
-    fn a_snapshot_taken_while_one_types_joins_with_the_changes() {
+    fn a_snapshot_taken_during_typing_joins_with_the_changes() {
         let path = Path::from("t");
         let mut author = Document::new([1; 32]);
         let mut readers = [[2; 32], [3; 32], [4; 32]].map(Document::new);
@@ -469,7 +469,7 @@ mod tests {
 
     /// With undo or a history, each keystroke is a transaction.
     #[test]
-    fn typing_is_undone_and_remembered() {
+    fn typing_is_recorded_for_undo_and_history() {
         let path = Path::from("t");
         let mut author = Document::new([1; 32]);
         author.splice(0, &path, 0..0, "a").unwrap();

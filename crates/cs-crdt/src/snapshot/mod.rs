@@ -171,7 +171,7 @@ fn write_authors(actors: &Actors, context: &Context, earlier: &[&Context], out: 
 
 /// The authors of a snapshot.
 struct Authors {
-    /// The snapshot's numbers of them -> local ones.
+    /// Maps their numbers in the snapshot to local ones.
     table: Vec<u32>,
     context: Context,
     /// The version of the last compaction, and the one that an update begins at.

@@ -360,13 +360,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_packed_unpacks(bytes in some(any::<u8>(), 0..300), few in some(0u8..5, 0..3000)) {
+        fn packed_bytes_unpack_to_the_same_bytes(bytes in some(any::<u8>(), 0..300), few in some(0u8..5, 0..3000)) {
             there_and_back(&bytes);
             there_and_back(&few);
         }
 
         #[test]
-        fn anything_unpacks_to_little_or_is_refused(
+        fn any_input_unpacks_to_a_bounded_size_or_is_refused(
             bytes in some(any::<u8>(), 0..200),
             few in some(0u8..9, 64..400),
             damage in some((any::<usize>(), any::<u8>()), 20),

@@ -18,7 +18,7 @@ use crate::{
 };
 
 pub(crate) struct Sink {
-    /// Local number of an author -> its number in the snapshot.
+    /// Maps the local number of an author to its number in the snapshot.
     numbers: Vec<u32>,
     /// The lowest format that has all that was written.
     pub(crate) format: Format,

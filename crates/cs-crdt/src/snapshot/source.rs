@@ -62,7 +62,7 @@ pub(crate) struct Source<'a> {
 }
 
 impl<'a> Source<'a> {
-    /// `table`: the snapshot's numbers of authors -> local ones. `None` if columns are missing.
+    /// `table` maps the snapshot's numbers of authors to local ones. `None` if columns are missing.
     pub(crate) fn new(
         columns: &[&'a [u8]],
         table: &'a [u32],

@@ -248,7 +248,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_compare_by_worth_across_types() {
+    fn integers_and_floats_compare_by_value() {
         let float = |value: f64| Scalar::Float(Float::new(value).expect("finite"));
         let ascending = [
             float(-1e300),

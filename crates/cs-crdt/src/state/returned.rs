@@ -103,7 +103,7 @@ impl Returned {
     }
 
     /// The copies that `base` does not cover, and all gone characters, since it is not known when
-    /// they went.
+    /// they were removed.
     pub(crate) fn since(&self, base: &Context) -> Self {
         let mut origins = Stretches::default();
         for (copy, count, first) in self.origins.iter() {

@@ -150,7 +150,7 @@ impl Counter {
 }
 
 impl RareParts {
-    /// Includes all gone characters, since it is not known when they went.
+    /// Includes all gone characters, since it is not known when they were removed.
     fn since(&self, base: &Context) -> Self {
         Self {
             folds: self.folds.since(base),

@@ -4,7 +4,7 @@ use alloc::{borrow::Cow, collections::BTreeMap, string::String, vec::Vec};
 
 use super::MergeError;
 
-/// How the characters of a text are stored. Text without a mark at its start is handled as bytes:
+/// How the characters of a text are stored. Text without a byte order mark is handled as bytes:
 /// UTF-8, Latin-1 and similar ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Encoding {
@@ -203,7 +203,7 @@ impl Encoding {
     }
 }
 
-/// Numbers lines. Equal lines get equal numbers.
+/// Gives each line a number. Equal lines get equal numbers.
 #[derive(Default)]
 pub(crate) struct Numbers<'a>(BTreeMap<&'a [u8], u32>);
 

@@ -49,7 +49,7 @@ pub enum Place {
     Pointer(String),
 }
 
-/// As a person counts: `line 3`, `lines 3 to 5` of the left version, or the pointer.
+/// Counts lines from 1: `line 3`, `lines 3 to 5` of the left version, or the pointer.
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

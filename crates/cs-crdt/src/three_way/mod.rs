@@ -9,7 +9,8 @@
 //! use cs_crdt::three_way::{self, Keep};
 //!
 //! let (base, mine, theirs) = (b"milk\n\nbread\n", b"oat milk\n\nbread\n", b"milk\n\nrye bread\n");
-//! assert_eq!(three_way::text(base, mine, theirs)?.bytes().as_deref(), Some(&b"oat milk\n\nrye bread\n"[..]));
+//! let merged = three_way::text(base, mine, theirs)?;
+//! assert_eq!(merged.bytes().as_deref(), Some(&b"oat milk\n\nrye bread\n"[..]));
 //!
 //! let merged = three_way::json(br#"{"n": 1}"#, br#"{"n": 2, "a": 0}"#, br#"{"n": 3}"#)?;
 //! assert_eq!(merged.bytes(), None, "both changed /n");

@@ -61,7 +61,7 @@ pub(crate) fn by_place(versions: [&Entries<'_>; 3], search: &mut Search) -> Opti
         |entry: &Entry<'_>| entry.value.text.starts_with(|c: char| c == '-' || c.is_ascii_digit());
     let all = || base.iter().chain(left).chain(right);
     if base.len() == left.len() && base.len() == right.len() && all().all(is_number) {
-        // A point, a size or a colour: each number has its own meaning.
+        // This may be a point, a size or a colour, in which each number has its own meaning.
         let places: Vec<u32> = (0..base.len() as u32).collect();
         return Some([places.clone(), places.clone(), places]);
     }

@@ -28,7 +28,7 @@ pub(crate) struct Hunk {
 /// Finds the edits between sequences of items, which are numbers. All searches of a merge share one
 /// `Search`, which bounds their total work.
 pub(crate) struct Search {
-    /// By item; all zero between two calls of `anchors`.
+    /// Indexed by item. All are zero between two calls of `anchors`.
     once: Vec<Occurrence>,
     steps: usize,
 }
@@ -39,7 +39,7 @@ impl Search {
         Self { once: vec![Occurrence::default(); kinds], steps: STEPS_MAX }
     }
 
-    /// Allows for items below `kinds`.
+    /// Makes room for items below `kinds`.
     pub(crate) fn widen(&mut self, kinds: usize) {
         self.once.resize(self.once.len().max(kinds), Occurrence::default());
     }
@@ -187,7 +187,7 @@ fn longest_ascending(pairs: &[(u32, u32)]) -> Vec<(u32, u32)> {
 struct Way {
     /// Index in the old, index in the new, length.
     runs: Vec<(usize, usize, usize)>,
-    /// How far it came.
+    /// The position at which the path ends.
     end: (usize, usize),
     steps: usize,
 }

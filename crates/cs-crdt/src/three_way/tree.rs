@@ -57,7 +57,7 @@ pub(crate) struct Tree<'a> {
     pub(crate) after: &'a str,
 }
 
-/// Numbers values. Equal values get equal numbers.
+/// Gives each value a number. Equal values get equal numbers.
 #[derive(Debug, Default)]
 pub(crate) struct Kinds<'a>(BTreeMap<Worth<'a>, u32>);
 

@@ -28,7 +28,7 @@ fn increment_from(first: u64) -> Vec<u8> {
 }
 
 #[test]
-fn the_handmade_change_is_a_change() {
+fn the_handmade_change_is_valid() {
     let mut document = Document::new([1; 32]);
     assert_eq!(document.apply(&increment_from(1)).unwrap().changes, 1);
     assert_eq!(document.to_json(), 1.into());
@@ -36,7 +36,7 @@ fn the_handmade_change_is_a_change() {
 
 /// CRDT-3
 #[test]
-fn dots_past_the_last_are_refused() {
+fn counters_above_the_limit_are_refused() {
     for first in [0, MAX_COUNTER + 1, u64::MAX] {
         assert_eq!(Change::from_bytes(&increment_from(first)), Err(DecodeError::Invalid), "{first}");
     }
@@ -134,7 +134,7 @@ fn ten_thousand_clears_of_a_large_place_cost_one_walk() {
 
 /// CRDT-3
 #[test]
-fn one_item_is_removed_once_in_a_change() {
+fn a_change_that_removes_an_item_twice_is_refused() {
     let mut bytes = vec![1, 1];
     bytes.extend([7; 32]);
     bytes.extend([1, 0, 0, 0, 3]);
@@ -361,7 +361,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_taken_without_panic(bytes in vec(any::<u8>(), 0..80)) {
+    fn no_input_causes_a_panic(bytes in vec(any::<u8>(), 0..80)) {
         let mut document = Document::new([1; 32]);
         let _ = document.apply(&bytes);
         let _ = document.join(&bytes);

@@ -2,7 +2,7 @@
 
 use cs_crdt::{Document, EditError, Expand, Fold, Id, Kind, Path, Scalar, Value};
 
-use crate::stories::{json, pair, swap};
+use crate::concurrent_edits::{json, pair, swap};
 
 fn shown(document: &Document) -> String {
     document.to_json().to_string()
@@ -167,7 +167,7 @@ fn drawn(document: &Document) -> String {
 
 /// CRDT-14
 #[test]
-fn two_who_move_folders_into_each_other_make_no_cycle_and_lose_nothing() {
+fn folders_moved_into_each_other_form_no_cycle_and_stay() {
     let (mut a, mut b, ids) = forest(&["a", "b", "c"]);
     let x = a.edit(2, |tx| tx.graft("t", ids[0], Some(ids[1]), 0)).unwrap();
     let y = b.edit(3, |tx| tx.graft("t", ids[1], Some(ids[0]), 0)).unwrap();

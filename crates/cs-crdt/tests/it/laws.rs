@@ -4,9 +4,9 @@ use cs_crdt::{Document, EditError, Expand, Fold, Id, Path, Transaction};
 use proptest::prelude::*;
 
 use crate::{
+    concurrent_edits::json,
     histories::{events, play},
     properties::permutations,
-    stories::json,
 };
 
 type Edits = fn(&mut Transaction<'_>) -> Result<(), EditError>;

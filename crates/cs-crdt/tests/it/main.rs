@@ -2,6 +2,7 @@
 
 mod actors;
 mod compaction;
+mod concurrent_edits;
 mod differential;
 mod golden;
 mod histories;
@@ -16,7 +17,6 @@ mod removals;
 mod returning;
 mod schemas;
 mod splitting;
-mod stories;
 mod three_way;
 mod trimming;
 mod undo;

@@ -3,7 +3,7 @@
 use cs_crdt::{Document, Float, Path, Value};
 use proptest::{collection::vec, prelude::*};
 
-use crate::stories::{json, pair, swap};
+use crate::concurrent_edits::{json, pair, swap};
 
 /// Two people change a file and write it back. Returns the merged document.
 fn merged(base: &str, one: &str, other: &str) -> Document {

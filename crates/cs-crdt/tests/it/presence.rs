@@ -3,7 +3,7 @@
 use cs_crdt::{DecodeError, Document, MAX_PRESENCE_BYTES, MAX_PRESENT, PRESENCE_MS, Presence, Value};
 use proptest::{collection::vec, prelude::*};
 
-use crate::{cases, stories::json};
+use crate::{cases, concurrent_edits::json};
 
 fn shown(presence: &Presence, now: u64) -> Vec<Value> {
     presence.others(now).map(|(_, value)| value.clone()).collect()
@@ -53,7 +53,7 @@ fn a_cursor_is_shown_to_others() {
 }
 
 #[test]
-fn too_much_is_refused() {
+fn presence_above_its_limits_is_refused() {
     let (mut a, mut b) = (Presence::new([1; 32]), Presence::new([2; 32]));
     let long = "x".repeat(MAX_PRESENCE_BYTES);
     assert_eq!(a.show(0, long.into()), Err(DecodeError::TooLarge));

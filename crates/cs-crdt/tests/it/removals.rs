@@ -2,7 +2,7 @@
 
 use cs_crdt::{Document, EditError, Expand, Path};
 
-use crate::stories::{json, pair, swap};
+use crate::concurrent_edits::{json, pair, swap};
 
 /// An edit in an element that was removed at the same time is not shown, and a later removal covers
 /// it. If that removal is refused, the edit must still be there.

@@ -5,8 +5,8 @@ use proptest::{collection::vec, prelude::*};
 
 use crate::{
     cases,
+    concurrent_edits::{pair, swap},
     histories::hear_all,
-    stories::{pair, swap},
     versions::follow,
 };
 
@@ -25,7 +25,7 @@ fn authors(document: &Document) -> Vec<Actor> {
 }
 
 #[test]
-fn a_removal_that_two_undo_is_undone_once() {
+fn text_that_two_authors_restore_appears_once() {
     let (mut a, mut b) = two("milk and bread");
     let x = a.edit(2, |tx| tx.splice("t", 4..10, "")).unwrap();
     let y = b.edit(2, |tx| tx.splice("t", 8..14, "")).unwrap();
@@ -245,7 +245,7 @@ proptest! {
     #![proptest_config(cases(192))]
 
     #[test]
-    fn texts_that_many_undo_in_are_equal_and_have_each_letter_once(
+    fn concurrent_undos_converge_and_duplicate_no_letter(
         steps in steps(),
         is_live in any::<bool>(),
         orders in vec(vec(any::<u16>(), 7..8), 4..5),

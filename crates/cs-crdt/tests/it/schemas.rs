@@ -2,7 +2,7 @@
 
 use cs_crdt::{Document, EditError, Kind, Mismatch, Path, Schema, SchemaError};
 
-use crate::stories::{json, pair, swap};
+use crate::concurrent_edits::{json, pair, swap};
 
 fn schema() -> Schema {
     let text = r#"{"rules":[

@@ -4,8 +4,8 @@ use cs_crdt::wire::Change;
 use cs_crdt::{Document, EditError, Path, Value};
 use proptest::prelude::*;
 
+use crate::concurrent_edits::json;
 use crate::histories::{events, play};
-use crate::stories::json;
 
 fn parts(change: &[u8], bytes_max: usize) -> Vec<Vec<u8>> {
     Change::from_bytes(change).unwrap().split(bytes_max).iter().map(Change::to_bytes).collect()
@@ -22,7 +22,7 @@ fn replayed(changes: &[Vec<u8>]) -> Vec<u8> {
 
 proptest! {
     #[test]
-    fn parts_in_order_do_what_the_change_does(events in events(12), bytes_max in 0usize..300) {
+    fn the_parts_of_a_change_have_the_same_effect_as_the_whole(events in events(12), bytes_max in 0usize..300) {
         let changes = play(&events).changes;
         let in_parts: Vec<Vec<u8>> =
             changes.iter().flat_map(|change| parts(change, bytes_max)).collect();

@@ -157,7 +157,7 @@ fn json_merges_key_by_key_and_keeps_how_it_is_written() {
 
 /// Base, left, right and the merged file, all checked by hand.
 #[test]
-fn json_merges_as_a_person_would() {
+fn json_merges_match_the_cases_checked_by_hand() {
     for [base, left, right, both] in [
         // Both add a key: the lower one is first.
         [r#"{"a":1}"#, r#"{"a":1,"c":2}"#, r#"{"a":1,"b":3}"#, r#"{"a":1,"b":3,"c":2}"#],
@@ -256,7 +256,7 @@ fn lines(items: impl IntoIterator<Item = u8>) -> Vec<u8> {
 
 proptest! {
     #[test]
-    fn edits_apart_merge_to_all_of_them((base, edits) in edits()) {
+    fn a_merge_keeps_all_edits_that_do_not_touch((base, edits) in edits()) {
         // Every third line may be edited. Unique lines stand around it, so that it is clear which
         // one it is.
         let apply = |by: &dyn Fn(bool) -> bool| {

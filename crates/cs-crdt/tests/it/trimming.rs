@@ -3,8 +3,8 @@
 use cs_crdt::{ChangeFault, Document, EditError, Path, Transaction};
 use proptest::{collection::vec, prelude::*};
 
+use crate::concurrent_edits::json;
 use crate::histories::{Edit, edit, perform};
-use crate::stories::json;
 
 /// Returns a replica that removed the middle of a list, and a replica that has not received that.
 fn ahead_and_late() -> (Document, Document) {

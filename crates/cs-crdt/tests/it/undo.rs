@@ -4,8 +4,8 @@ use cs_crdt::{Document, EditError, Expand, Fold, Path, Purpose, Schema, Value};
 use proptest::{collection::vec, prelude::*};
 
 use crate::{
+    concurrent_edits::{json, pair, swap},
     histories::{Edit, History, edit, events, hear_all, perform, play},
-    stories::{json, pair, swap},
     versions::follow,
 };
 

@@ -4,8 +4,8 @@ use cs_crdt::{DecodeError, Document, Expand, LoadError, Path, Value};
 use proptest::{collection::vec, prelude::*};
 
 use crate::{
+    concurrent_edits::json,
     histories::{Edit, edit, perform},
-    stories::json,
 };
 
 /// Two replicas, one of which has new edits of every kind.

@@ -4,8 +4,8 @@ use cs_crdt::{Blame, Document, HistoryError, MAX_PATCHES, Patch, Path, Value};
 use proptest::{collection::vec, prelude::*};
 
 use crate::{
+    concurrent_edits::{json, pair, swap},
     histories::{edit, events, hear_all, perform, play},
-    stories::{json, pair, swap},
 };
 
 #[test]

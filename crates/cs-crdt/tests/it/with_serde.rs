@@ -3,7 +3,7 @@
 use cs_crdt::{Document, Float, Scalar, Value, from_value, to_value};
 use serde::{Deserialize, Serialize};
 
-use crate::stories::json;
+use crate::concurrent_edits::json;
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct Item {

@@ -82,8 +82,8 @@ impl Peer for Yrs {
         transaction.apply_update(Update::decode_v1(change).expect("an update")).expect("it applies");
     }
 
-    /// Uses a transaction for each 100 changes. At the end of a transaction, yrs joins appended items
-    /// by copying, which takes quadratic memory.
+    /// Uses a transaction for each 100 changes. At the end of a transaction, yrs joins appended
+    /// items by copying, which takes quadratic memory.
     fn apply_all(&mut self, changes: &[Vec<u8>]) {
         for batch in changes.chunks(100) {
             let mut transaction = self.doc.transact_mut();

@@ -28,7 +28,7 @@ pub const MAX_UNDO: usize = 1000;
 pub(crate) struct UndoStack {
     pub(crate) undo: VecDeque<Done>,
     pub(crate) redo: VecDeque<Done>,
-    /// Removed characters -> the copies that an undo inserted for them.
+    /// Maps removed characters to the copies that an undo inserted for them.
     pub(crate) renamed: BTreeMap<Dot, Dot>,
 }
 

@@ -99,7 +99,7 @@ proptest! {
     /// CRDT-4, CRDT-6, CRDT-9: this is how a snapshot is loaded. One with an item that has no valid
     /// place is refused.
     #[test]
-    fn runs_that_come_at_once_are_ordered_as_one_by_one(
+    fn loaded_runs_have_the_same_order_as_inserted_ones(
         claims in some((0u32..4, any::<u16>(), any::<u16>(), 1u32..4, 0u8..8), 1..100),
     ) {
         let actors = actors();

@@ -122,7 +122,7 @@ fn adding_wins_over_a_concurrent_discard() {
 }
 
 #[test]
-fn increments_add_up_and_a_reset_takes_what_it_saw() {
+fn increments_add_up_and_a_reset_removes_only_those_it_saw() {
     let (mut a, mut b) = pair("{}");
     let x = a.edit(1, |tx| tx.increment("n", 5)).unwrap();
     let y = b.edit(1, |tx| tx.increment("n", -2)).unwrap();
