@@ -40,6 +40,18 @@ fn an_element_that_was_trimmed_cannot_be_written_or_moved() {
     }
 }
 
+/// Both neighbours are still there, but the item between them is forgotten.
+#[test]
+fn a_late_insertion_after_a_trimmed_element_is_refused() {
+    let mut own = Document::new([1; 32]);
+    own.merge_json(0, &json("[1, 3]")).unwrap();
+    let late = own.fork([2; 32]).merge_json(1, &json("[1, 9, 3]")).unwrap().unwrap();
+    own.merge_json(1, &json("[1, 2, 3]")).unwrap();
+    own.merge_json(2, &json("[3]")).unwrap();
+    own.trim();
+    assert_eq!(own.apply(&late), Err(ChangeFault::Forgotten));
+}
+
 #[test]
 fn a_trimmed_list_stays_small_and_accepts_an_author_who_is_up_to_date() {
     let [mut author, mut own] = [1, 2].map(|name| Document::new([name; 32]));
