@@ -27,7 +27,7 @@ pub fn all() -> Vec<Trace> {
 fn apart(name: &'static str, agents: usize, each: usize, edit: impl Fn(usize) -> Edit) -> Trace {
     let step = |n: usize| Step {
         agent: n / each,
-        parents: n.checked_sub(1).filter(|_| n % each > 0).into_iter().collect(),
+        parents: n.checked_sub(1).filter(|_| !n.is_multiple_of(each)).into_iter().collect(),
         edit: edit(n % each + n / each * 1_000),
     };
     Trace { name, agents, steps: (0..agents * each).map(step).collect(), end: End::default() }

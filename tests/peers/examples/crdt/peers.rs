@@ -121,7 +121,7 @@ impl Peer for Yrs {
     }
 
     fn set(&mut self, key: &str, value: i64) {
-        self.transact(|own, transaction| drop(own.map.insert(transaction, key, value)));
+        self.transact(|own, transaction| _ = own.map.insert(transaction, key, value));
     }
 
     fn member(&mut self, member: i64, is_in: bool) {
@@ -140,7 +140,7 @@ impl Peer for Yrs {
 
     fn object(&mut self, id: i64) {
         let fields = [("id", In::from(id)), ("done", false.into()), ("what", format!("item {id}").into())];
-        self.transact(|own, transaction| drop(own.list.push_back(transaction, MapPrelim::from(fields))));
+        self.transact(|own, transaction| _ = own.list.push_back(transaction, MapPrelim::from(fields)));
     }
 
     fn told(&self) -> (usize, i64, usize) {
