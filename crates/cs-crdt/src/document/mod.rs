@@ -12,7 +12,6 @@ pub(crate) mod merge_list;
 pub(crate) mod observe;
 pub(crate) mod obstacle;
 pub(crate) mod pending;
-mod places;
 pub(crate) mod plain;
 pub(crate) mod plain_edit;
 pub(crate) mod recall;
@@ -20,6 +19,7 @@ pub(crate) mod since;
 pub(crate) mod transaction;
 pub(crate) mod transaction_mark;
 pub(crate) mod transaction_tree;
+mod trim;
 pub(crate) mod typing;
 pub(crate) mod undo;
 pub(crate) mod view;
@@ -103,6 +103,7 @@ pub struct Document {
     pub(crate) lost: BTreeMap<Actor, u64>,
     /// For each author, the latest change: the counter of its first dot, and its clock.
     pub(crate) latest: Vec<(u64, u64)>,
+    pub(crate) is_trimmed: bool,
 }
 
 impl Document {
@@ -126,6 +127,7 @@ impl Document {
             typing: Typing::default(),
             lost: BTreeMap::new(),
             latest: Vec::new(),
+            is_trimmed: false,
         }
     }
 
@@ -149,13 +151,16 @@ impl Document {
     where
         F: FnOnce(&mut Transaction<'_>) -> Result<(), EditError>,
     {
-        self.transact(unix_ms, edits, |transaction| Ok(Vec::from_iter(transaction.commit()?)))
-            .map(|mut change| change.pop())
+        self.transact(unix_ms, edits, |transaction| transaction.commit())
     }
 
     /// As [`edit`](Self::edit), but returns changes of at most `bytes_max` bytes, for programs that
     /// cannot send or store longer ones. Other replicas apply them in order, and may show the
     /// document with only the first ones applied.
+    ///
+    /// A scalar string is never cut, since no edit appends to one. A [text](Transaction::splice) is
+    /// cut, but is no substitute: if two devices replace a text at once, it shows both,
+    /// concatenated.
     ///
     /// # Errors
     /// Those of [`edit`](Self::edit), but [`EditError::TooLarge`] only if a single value is longer
@@ -172,20 +177,17 @@ impl Document {
         self.transact(unix_ms, edits, |transaction| transaction.commit_in_parts(bytes_max))
     }
 
-    fn transact(
+    fn transact<T>(
         &mut self,
         unix_ms: u64,
         edits: impl FnOnce(&mut Transaction<'_>) -> Result<(), EditError>,
-        commit: impl FnOnce(Transaction<'_>) -> Result<Vec<Vec<u8>>, EditError>,
-    ) -> Result<Vec<Vec<u8>>, EditError> {
+        commit: impl FnOnce(&mut Transaction<'_>) -> Result<T, EditError>,
+    ) -> Result<T, EditError> {
         let mut transaction = Transaction::new(self, unix_ms);
-        match edits(&mut transaction) {
-            Ok(()) => {
-                let (first, reverse) = (transaction.first(), core::mem::take(&mut transaction.reverse));
-                let changes = commit(transaction)?;
-                if !changes.is_empty() {
-                    self.note_undo(first, reverse);
-                }
+        match edits(&mut transaction).and_then(|()| commit(&mut transaction)) {
+            Ok(changes) => {
+                let (first, reverse) = (transaction.first(), transaction.reverse);
+                self.note_undo(first, reverse);
                 Ok(changes)
             }
             Err(error) => {
@@ -490,8 +492,8 @@ impl Document {
                     Hop::Element(list.element_at(*index).ok_or(EditError::OutOfRange)?)
                 }
                 Step::Node(id) => {
-                    let dot = id.dot(&self.state.actors).ok_or(EditError::NotFound)?;
-                    let hop = Hop::Element(dot);
+                    let dot = id.dot(&self.state.actors).filter(|dot| !self.is_stub(slot, *dot));
+                    let hop = Hop::Element(dot.ok_or(EditError::NotFound)?);
                     slot.and_then(|slot| slot.at(core::slice::from_ref(&hop))).ok_or(EditError::NotFound)?;
                     hop
                 }

@@ -102,7 +102,7 @@ pub(crate) fn apply_observed(
     let mut ineffective = 0;
     let mut dot = Dot::new(author, change.first);
     for edit in &change.edits {
-        let hops = hops_of(change, edit.place);
+        let hops = hops_of(&change.places, edit.place);
         let before = before(root, &hops, edit, actors);
         let effect =
             root.edit_at(&hops, &mut |slot| apply_edit(slot, edit, dot, change.unix_ms, actors, None));
@@ -257,7 +257,7 @@ impl Before {
             hops.get(..level).unwrap_or_default().iter().map(|hop| (*hop).clone()).collect();
         let (was, is) = (level < self.levels.len(), level < levels.len());
         let path_of = |steps: &Path| {
-            // A node of a tree takes two of JSON's steps.
+            // In the JSON, the path to the content of a tree node has two steps.
             let mut taken = 0;
             for kind in levels.get(..level).unwrap_or_default() {
                 taken += if *kind == Some(Kind::Tree) { 2 } else { 1 };

@@ -403,9 +403,9 @@ impl<'a> Transaction<'a> {
         let items = values.iter().map(item_of).collect();
         self.emit(hops, Seen::default(), Action::Insert { left, right, items })?;
         for (at, value) in values.iter().enumerate() {
-            let mut child = hops.to_vec();
-            child.push(Hop::Element(first.plus(at as u64)));
-            self.fill(&child, value)?;
+            if !matches!(value, Value::Scalar(_)) {
+                self.fill(&[hops, &[Hop::Element(first.plus(at as u64))]].concat(), value)?;
+            }
         }
         Ok(())
     }
@@ -420,8 +420,7 @@ impl<'a> Transaction<'a> {
         if range.start > range.end || range.end > length {
             return Err(EditError::OutOfRange);
         }
-        let keys = hops.iter().map(|hop| if let Hop::Key(key) = hop { Some(&**key) } else { None });
-        if let Some(text) = self.document.state.root.below(keys).and_then(Slot::lasting_text) {
+        if let Some(text) = self.text_mut(hops) {
             text.runs.seek(range.start.saturating_sub(usize::from(range.is_empty())));
         }
         let runs = self.slot(hops).and_then(Slot::text);
@@ -443,6 +442,11 @@ impl<'a> Transaction<'a> {
         };
         let (left, right) = gap.unwrap_or((None, None));
         self.emit(hops, Seen::default(), Action::Splice { left, right, text: text.into() })
+    }
+
+    /// Returns the text at `hops`, to move its cursor. `None` if a step is not a key.
+    pub(crate) fn text_mut(&mut self, hops: &[Hop]) -> Option<&mut crate::state::text::Text> {
+        self.document.state.root.below(hops.iter().map(step_of))?.lasting_text()
     }
 
     /// Removes the visible elements `range` of the list at `hops`.
@@ -481,31 +485,32 @@ impl<'a> Transaction<'a> {
         {
             self.removed.insert(first, count, first);
         }
-        let edit = Edit { place: 0, seen, action };
-        self.journal.note(&self.document.state.root, hops, &edit, dot);
+        let edit = Edit { place: self.draft.places.number(hops), seen, action };
+        self.journal.note(self.document.state.root.at(hops), &edit, dot);
         let (actors, unix_ms) = (&self.document.state.actors, self.unix_ms);
-        let hops_by_ref: Vec<&Hop> = hops.iter().collect();
         if self.document.undo.is_some() {
             let step =
                 crate::document::undo::Step::of(&self.document.state.root, hops, &edit, dot, self.document);
+            // The steps are kept for long, and most transactions have one.
+            self.reverse.reserve_exact(usize::from(self.reverse.is_empty()));
             self.reverse.push(step);
         }
-        let before = self.document.watch.is_some();
-        let before = before.then(|| observe::before(&self.document.state.root, &hops_by_ref, &edit, actors));
-        let effect = self
+        let root = &mut self.document.state.root;
+        let before = self
             .document
-            .state
-            .root
-            .edit_at(&hops_by_ref, &mut |slot| apply_edit(slot, &edit, dot, unix_ms, actors, None));
+            .watch
+            .is_some()
+            .then(|| observe::before(root, &Vec::from_iter(hops), &edit, actors));
+        let effect = root.edit_at(hops, &mut |slot| apply_edit(slot, &edit, dot, unix_ms, actors, None));
         debug_assert_eq!(effect, Some(true), "a local edit names only what is there");
         if let Some(before) = before {
             let (root, actors) = (&self.document.state.root, &self.document.state.actors);
-            let patches = before.patches(root, &hops_by_ref, &edit.action, dot, actors);
+            let patches = before.patches(root, &Vec::from_iter(hops), &edit.action, dot, actors);
             self.document.note_patches(patches);
         }
         self.next += width;
         self.document.state.context.advance(self.me, self.next - 1);
-        self.draft.push(hops, edit.seen, edit.action, dot);
+        self.draft.push(edit, dot);
         Ok(())
     }
 
@@ -522,9 +527,7 @@ pub(crate) fn below(hops: &[Hop], key: &str) -> Result<Vec<Hop>, EditError> {
     if hops.len() >= MAX_DEPTH {
         return Err(EditError::TooDeep);
     }
-    let mut child = hops.to_vec();
-    child.push(Hop::Key(key.into()));
-    Ok(child)
+    Ok([hops, &[Hop::Key(key.into())]].concat())
 }
 
 fn write_of(value: &Value) -> Action {

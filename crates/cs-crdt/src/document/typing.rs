@@ -13,7 +13,7 @@ use core::{
 
 use crate::{
     actor::Dot,
-    change::{Action, Draft},
+    change::{Action, Draft, Edit},
     document::Document,
     document::plain_edit::{Heading, key_of},
     document::transaction::Transaction,
@@ -268,7 +268,10 @@ impl Document {
         // It names too many authors for the fast path.
         let hops: Vec<Hop> = path.0.iter().filter_map(key_of).map(|key| Hop::Key(key.into())).collect();
         let mut draft = Draft::default();
-        edits.for_each(|(dot, edit)| draft.push(&hops, Seen::default(), edit.into(), dot));
+        let place = draft.places.number(&hops);
+        for (dot, edit) in edits {
+            draft.push(Edit { place, seen: Seen::default(), action: edit.into() }, dot);
+        }
         let mut change = Vec::new();
         Transaction::new(self, unix_ms).bundle(draft, first.counter).encode(&mut change);
         change
@@ -402,7 +405,7 @@ mod tests {
     /// CRDT-5: replicas refuse a change that they have in part, so no change repeats what a
     /// snapshot had.
     #[test]
-    fn a_snapshot_taken_while_one_types_joins_with_the_changes() {
+    fn a_snapshot_taken_during_typing_joins_with_the_changes() {
         let path = Path::from("t");
         let mut author = Document::new([1; 32]);
         let mut readers = [[2; 32], [3; 32], [4; 32]].map(Document::new);
@@ -466,7 +469,7 @@ mod tests {
 
     /// With undo or a history, each keystroke is a transaction.
     #[test]
-    fn typing_is_undone_and_remembered() {
+    fn typing_is_recorded_for_undo_and_history() {
         let path = Path::from("t");
         let mut author = Document::new([1; 32]);
         author.splice(0, &path, 0..0, "a").unwrap();

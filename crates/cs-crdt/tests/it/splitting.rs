@@ -4,8 +4,8 @@ use cs_crdt::wire::Change;
 use cs_crdt::{Document, EditError, Path, Value};
 use proptest::prelude::*;
 
+use crate::concurrent_edits::json;
 use crate::histories::{events, play};
-use crate::stories::json;
 
 fn parts(change: &[u8], bytes_max: usize) -> Vec<Vec<u8>> {
     Change::from_bytes(change).unwrap().split(bytes_max).iter().map(Change::to_bytes).collect()
@@ -22,7 +22,7 @@ fn replayed(changes: &[Vec<u8>]) -> Vec<u8> {
 
 proptest! {
     #[test]
-    fn parts_in_order_do_what_the_change_does(events in events(12), bytes_max in 0usize..300) {
+    fn the_parts_of_a_change_have_the_same_effect_as_the_whole(events in events(12), bytes_max in 0usize..300) {
         let changes = play(&events).changes;
         let in_parts: Vec<Vec<u8>> =
             changes.iter().flat_map(|change| parts(change, bytes_max)).collect();
@@ -50,4 +50,16 @@ fn a_value_beyond_the_limit_of_a_change_is_written_in_parts() {
     let mut notes = Document::new([3; 32]);
     assert_eq!(notes.edit_in_parts(0, 900, |tx| tx.set("note", &*long)), Err(EditError::TooLarge));
     assert_eq!(notes.to_json(), Value::NULL);
+}
+
+/// The refused change numbers the two authors in another order than the document does.
+#[test]
+fn a_value_that_is_too_long_leaves_no_trace_in_a_record_of_another_author() {
+    let mut first = Document::new([1; 32]);
+    first.merge_json(0, &json(r#"[{"note": "short", "id": 1}]"#)).unwrap();
+    let mut second = first.fork([2; 32]);
+    let (note, long) = (Path::root().index(0).key("note"), "x".repeat(5 << 20));
+    assert_eq!(second.edit(1, |tx| tx.set(&note, &*long)), Err(EditError::TooLarge));
+    assert_eq!(second.edit_in_parts(1, 900, |tx| tx.set(&note, &*long)), Err(EditError::TooLarge));
+    assert!(second == first);
 }

@@ -175,6 +175,9 @@ impl Transaction<'_> {
     /// cursors keep their place. Skips characters that another replica brought back already, and
     /// those that are gone (CRDT-23).
     pub(crate) fn bring_back(&mut self, hops: &[Hop], first: Dot, text: &str) -> Result<(), EditError> {
+        if let Some(text) = self.text_mut(hops) {
+            text.runs.seek_dot(first);
+        }
         let mut typist = Typist::default();
         let is_long = text.len() > PIECES_MAX;
         let ends = self.mark_ends(hops);
@@ -250,7 +253,7 @@ impl Transaction<'_> {
     /// removes characters that are removed already, so replicas of commit 400f26a ignore it.
     fn tell_what_returned(&mut self, hops: &[Hop], typist: &mut Typist) -> Result<(), EditError> {
         let Some((first, new, count)) = typist.returned.take() else { return Ok(()) };
-        if self.removed.pieces(first, count).iter().any(|piece| piece.2.is_some()) {
+        if self.removed.has_any(first, count) {
             return Ok(());
         }
         let seen = [new.plus(count - 1)].into_iter().collect();
