@@ -40,7 +40,7 @@ const BENCHES: &[Bench] = &[
     Bench {
         name: "crdt",
         home: Home::Peers,
-        about: "text, maps, counters and sets, compared with automerge, yrs, loro and diamond-types",
+        about: "text, lists, trees, maps and undo, compared with automerge, yrs, loro and diamond-types",
     },
     Bench {
         name: "identity",

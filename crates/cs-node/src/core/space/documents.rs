@@ -2,8 +2,10 @@
 //!
 //! [`Documents`] lists all documents of a space, and keeps the last 64 open in memory. Any other
 //! document is rebuilt from its changes when it is needed. The cost then grows with the number of
-//! its changes. The node does not call [`Document::compact`]: a compacted document refuses the
-//! edits of a device that was away, and those must never be lost.
+//! its changes.
+//!
+//! A document that stays open forgets its removed list elements ([`Document::trim`]). If a late
+//! change needs them, the document is closed and read again from the store. So no edit is lost.
 //!
 //! An edit is made on the open document, which returns the change to sign. If this device may not
 //! sign yet, the new value and the old one become a draft.
@@ -20,6 +22,7 @@ use crate::core::space::body::{KIND_JSON, deletes};
 use crate::core::space::drafts::Edit;
 use crate::core::space::files::tree::resolve;
 use crate::core::space::keys::document_id;
+use crate::core::space::open_document::Open;
 use crate::core::space::version::Version;
 use crate::core::space::{Body, Fault, Space};
 use crate::folder::RelPath;
@@ -79,7 +82,7 @@ pub(crate) struct Documents {
     transparent: BTreeMap<OpId, Vec<OpId>>,
     /// For each document, all changes that are stored and do not count now.
     hidden: BTreeMap<DocumentId, BTreeSet<OpId>>,
-    open: Vec<(RelPath, Document)>,
+    open: Vec<(RelPath, Open)>,
     /// Documents that may have changed since [`Documents::take_changed`].
     changed: BTreeSet<RelPath>,
     /// Documents with places for which two devices have chosen different values.
@@ -112,7 +115,7 @@ impl Documents {
             (entry.clock, entry.author) = (operation.clock, Some(operation.author));
         }
         if let Some(at) = self.open.iter().position(|(p, _)| p == path)
-            && self.open[at].1.apply(change).is_err()
+            && !self.open[at].1.apply(change)
         {
             // The document is read again from the store, which leaves out changes that do not
             // apply.
@@ -199,11 +202,11 @@ impl Space {
                 if self.documents.open.len() >= MAX_OPEN {
                     self.documents.open.remove(0);
                 }
-                self.documents.open.push((path.clone(), document));
+                self.documents.open.push((path.clone(), Open::new(document)));
                 self.documents.open.len() - 1
             }
         };
-        Ok(&mut self.documents.open[at].1)
+        Ok(&mut self.documents.open[at].1.document)
     }
 
     /// Rebuilds a document from its changes: all of them, or those up to `last`.

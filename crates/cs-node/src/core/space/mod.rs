@@ -42,6 +42,7 @@ mod logs;
 mod members;
 mod messages;
 mod neighbours;
+mod open_document;
 mod operations;
 mod orphans;
 mod past;
