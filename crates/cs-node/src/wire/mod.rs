@@ -534,7 +534,11 @@ impl Message {
     /// Returns the message as one CBOR item (NODE-1).
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
-        minicbor::to_vec(self).expect("writing to a vector cannot fail")
+        // Room for all of a chunk's message, since a vector that grows copies the chunk again.
+        let chunk = if let Self::Chunk { data: Some(data), .. } = self { data.len() } else { 0 };
+        let mut bytes = Vec::with_capacity(chunk + 128);
+        minicbor::encode(self, &mut bytes).expect("writing to a vector cannot fail");
+        bytes
     }
 
     /// Decodes one message.
