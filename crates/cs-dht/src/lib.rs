@@ -14,6 +14,7 @@ mod event;
 mod fault;
 mod key;
 mod limiter;
+mod load;
 mod lookup;
 mod machine;
 mod publish;

@@ -12,6 +12,12 @@
 //! *S/Kademlia*, 2007). A path ends when the K closest peers that it knows have answered, to this
 //! path or another. A get that finds nothing over one path tries again like this.
 //!
+//! # Slow peers
+//!
+//! A get skips peers that were slow before (DHT-25), but at most half of the 14 closest. So it has
+//! two holders to choose from for each answer that it needs. For a signed record, 7 peers always
+//! remain. The lookup of a peer never skips that peer.
+//!
 //! # The last steps
 //!
 //! While answers name K peers that are closer than their sender, the lookup continues towards them.
@@ -38,6 +44,8 @@ use cs_identity::NodeId;
 
 /// A lookup over one path waits for this many of the closest peers until their answers are overdue.
 const PATIENT: usize = 3;
+/// A get chooses among this many of the closest peers. Each of them should hold the record.
+const CHOICE: usize = 14;
 /// Maximum number of IDs that a lookup remembers in addition to its candidates.
 const MET_MAX: usize = 512;
 
@@ -64,6 +72,9 @@ pub(crate) struct Lookup {
     /// The IDs that peers have named, ascending. Most are named repeatedly, and checking one costs
     /// more than finding it here.
     met: Vec<NodeId>,
+    /// Peers to skip, as long as `witnesses` others remain.
+    avoided: Vec<Node>,
+    witnesses: usize,
     asked: u32,
     hops: u8,
 }
@@ -72,10 +83,24 @@ impl Lookup {
     /// Starts a lookup from these peers, which are distributed over the paths in turn.
     pub(crate) fn new(target: Key, shape: Shape, seeds: &[Node]) -> Self {
         let paths = (0..shape.paths).map(|_| Path::default()).collect();
-        let mut lookup =
-            Self { target, shape, paths, claimed: BTreeMap::new(), met: Vec::new(), asked: 0, hops: 0 };
+        let mut lookup = Self {
+            target,
+            shape,
+            paths,
+            claimed: BTreeMap::new(),
+            met: Vec::new(),
+            avoided: Vec::new(),
+            witnesses: 0,
+            asked: 0,
+            hops: 0,
+        };
         lookup.learn(seeds);
         lookup
+    }
+
+    /// Skips these peers, as long as `witnesses` others remain. Only for lookups over one path.
+    pub(crate) fn avoid(&mut self, slow: Vec<Node>, witnesses: usize) {
+        (self.avoided, self.witnesses) = (slow, witnesses);
     }
 
     /// Adds peers to start from.
@@ -174,7 +199,26 @@ impl Lookup {
         }
         survey.sort_unstable_by_key(|(distance, _)| *distance);
         survey.dedup_by_key(|(distance, _)| *distance);
+        for skipped in self.skipped() {
+            survey.retain(|(distance, _)| *distance != skipped.distance);
+        }
         survey
+    }
+
+    /// Returns the slow peers that the lookup does not need, unless others fail.
+    fn skipped(&self) -> Vec<&Candidate> {
+        let Some(path) = self.paths.first().filter(|_| !self.avoided.is_empty()) else { return Vec::new() };
+        let may_answer = |candidate: &&Candidate| !matches!(candidate.state, State::Slow | State::Failed);
+        let closest: Vec<&Candidate> = path.candidates.iter().filter(may_answer).take(CHOICE).collect();
+        let count = (closest.len() / 2).min(closest.len().saturating_sub(self.witnesses));
+        // If a peer has a second address, the slow one may be an attacker's proxy.
+        let is_avoided = |candidate: &&Candidate| {
+            candidate.state == State::New
+                && candidate.spare.is_none()
+                && self.avoided.contains(&candidate.node)
+                && Key::of_peer(&candidate.node.id) != self.target
+        };
+        closest.into_iter().rev().filter(is_avoided).take(count).collect()
     }
 
     /// Handles an answer that came from this address after `took`, and named these peers.

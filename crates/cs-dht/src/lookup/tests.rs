@@ -200,3 +200,20 @@ fn a_lookup_has_limited_memory() {
     lookup.answered(&peer(0), &many, RTT);
     assert_eq!(lookup.paths[0].candidates.len(), CANDIDATES_MAX);
 }
+
+/// DHT-25.
+#[test]
+fn slow_peers_are_skipped_only_while_enough_others_answer() {
+    let target = Key::of_immutable(b"target");
+    let peers = sorted(&target, 0..20);
+    let asked = |known: usize, slow: usize, dead: &[Node]| {
+        let mut lookup = Lookup::new(target, Shape { beta: 7, ..GET }, &peers[..known]);
+        lookup.avoid(peers[..slow].to_vec(), 7);
+        run(&mut lookup, &peers[..known], |peer| dead.contains(peer));
+        lookup.closest(K)
+    };
+    assert_eq!(asked(20, 7, &[]), peers[7..14]);
+    assert_eq!(asked(20, 14, &[]), peers[..7], "no close peer is faster");
+    assert_eq!(asked(7, 3, &[]), peers[..7], "all are needed");
+    assert_eq!(asked(10, 3, &peers[7..]), peers[..7], "the others failed");
+}

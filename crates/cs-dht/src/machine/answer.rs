@@ -57,6 +57,7 @@ impl Dht {
         self.counters.responses += 1;
         let rtt = self.now.saturating_sub(rpc.sent_at);
         self.rtt.sample(rtt);
+        self.slow_peers.answered(self.now, rpc.to, rtt, &self.table);
         if let Some(entry) = self.table.find(&rpc.to.id).filter(|entry| entry.addr() == rpc.to.addr) {
             self.churn.stayed(entry.silent_for(self.now), entry.failures() > 0);
         }

@@ -25,6 +25,7 @@ impl Dht {
     pub(crate) fn maintain(&mut self) {
         self.schedule_maintenance();
         self.probe_stalest();
+        self.slow_peers.expire(self.now);
         self.resettle_if_due();
         if self.now >= self.refresh_at {
             self.refresh_all();

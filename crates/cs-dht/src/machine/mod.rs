@@ -16,6 +16,7 @@ use crate::event::{Contact, Counters, Event, Input, LookupId, Output, RpcId};
 use crate::fault::{ConfigError, PeerFault, Refused};
 use crate::key::Key;
 use crate::limiter::Limiter;
+use crate::load::SlowPeers;
 use crate::publish::Publications;
 use crate::records::{RecordStore, Void, check_expiry, check_time};
 use crate::routing::RoutingTable;
@@ -79,6 +80,7 @@ pub struct Dht {
     rng: ChaCha8Rng,
     table: RoutingTable,
     rtt: Estimator,
+    slow_peers: SlowPeers,
     tokens: Tokens,
     limiter: Limiter,
     records: RecordStore,
@@ -126,6 +128,7 @@ impl Dht {
             rng,
             table: RoutingTable::new(Key::of_peer(&me)),
             rtt: Estimator::new(config.rto_min, config.rto_max),
+            slow_peers: SlowPeers::default(),
             tokens,
             limiter,
             records: RecordStore::default(),

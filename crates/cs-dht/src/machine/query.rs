@@ -239,7 +239,13 @@ impl Dht {
         if matches!(goal, Goal::HandOver) {
             shape = wide(&self.config, 2 * K);
         }
-        let id = self.begin(goal, Lookup::new(target, shape, &seeds));
+        let mut lookup = Lookup::new(target, shape, &seeds);
+        if let Goal::Get(get) = &goal {
+            // The hash proves an immutable value, so one answer is enough.
+            let witnesses = if get.kind == RecordKind::Immutable { 1 } else { shape.beta };
+            lookup.avoid(self.slow_peers.current(self.now), witnesses);
+        }
+        let id = self.begin(goal, lookup);
         self.counters.lookups += 1;
         self.push_on(id);
         Ok(id)

@@ -3,6 +3,7 @@
 mod filled;
 mod hostility;
 mod laws;
+mod load;
 mod net;
 mod publishing;
 mod region;

@@ -34,6 +34,8 @@ pub(crate) struct Peer {
     pub(crate) behaviour: Behaviour,
     /// `None` if it is switched off.
     pub(crate) dht: Option<Dht>,
+    /// The time that it takes to answer a request.
+    pub(crate) delay: Duration,
     place: (u64, u64),
     wake_at: Option<Duration>,
 }
@@ -134,7 +136,17 @@ impl Net {
         let behaviour = Behaviour::Honest;
         let id = secret.node_id();
         let key = Key::of_peer(&id);
-        self.peers.push(Peer { secret, id, key, addr, behaviour, dht: None, place, wake_at: None });
+        self.peers.push(Peer {
+            secret,
+            id,
+            key,
+            addr,
+            behaviour,
+            dht: None,
+            delay: Duration::ZERO,
+            place,
+            wake_at: None,
+        });
         self.start(index, addr, config);
         index
     }
@@ -427,7 +439,7 @@ impl Net {
 
     fn send_response(&mut self, from: usize, to: usize, rpc: RpcId, bytes: Vec<u8>) {
         let delivery = Delivery::Response { to, rpc, from: self.id(from), bytes };
-        self.send(self.latency(from, to), delivery);
+        self.send(self.latency(from, to) + self.peers[from].delay, delivery);
     }
 
     fn send(&mut self, after: Duration, delivery: Delivery) {
