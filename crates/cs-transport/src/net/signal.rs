@@ -202,7 +202,10 @@ fn receive(shared: &Arc<Shared>, link: &Arc<Link>, from: [u8; 32], id: u32, byte
         return shared.tally.garbage.add();
     }
     let served = &shared.signals.served;
-    if !link.admit_signal() || served.fetch_add(1, Ordering::Relaxed) >= SERVED_MAX {
+    if !link.admit_signal() {
+        return shared.tally.rate_limited.add();
+    }
+    if served.fetch_add(1, Ordering::Relaxed) >= SERVED_MAX {
         served.fetch_sub(1, Ordering::Relaxed);
         return shared.tally.rate_limited.add();
     }
