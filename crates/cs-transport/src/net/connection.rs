@@ -5,7 +5,6 @@ use core::time::Duration;
 use std::sync::{Arc, OnceLock};
 
 use futures::StreamExt;
-use futures::future::{join3, join4};
 use noq::{Connection, ConnectionError, RecvStream, SendDatagramError, VarInt};
 use tokio::sync::{Notify, SetOnce};
 use tokio::task::{JoinSet, consume_budget};
@@ -196,12 +195,17 @@ fn open(shared: &Shared, connection: Connection, dialled: bool) -> Option<Arc<Li
 }
 
 async fn serve(shared: Arc<Shared>, link: Arc<Link>, tasks: JoinSet<()>) {
-    // Two tasks do everything that lasts as long as the connection. Each task takes memory, and
+    // One task does everything that lasts as long as the connection. Each task takes memory, and
     // most connections are idle.
-    let paths = tokio::spawn(watch_paths(shared.clone(), link.clone()));
-    let questions = ask::serve(shared.clone(), link.connection.clone(), false);
-    join3(read_streams(&shared, &link, tasks), questions, read_datagrams(&shared, &link)).await;
-    let _ = paths.await;
+    tokio::join!(
+        monitor::run(&shared, &link),
+        read_streams(&shared, &link, tasks),
+        read_datagrams(&shared, &link),
+        ask::serve(shared.clone(), link.connection.clone(), false),
+        parking::when_idle(&shared, &link),
+        meet::renew_on_demand(&shared, &link),
+        report_observed(&shared, &link),
+    );
     let end = link.connection.closed().await;
     shared.peers().closed(&link, may_be_parked(&end));
     shared.sessions_changed();
@@ -226,16 +230,6 @@ async fn read_streams(shared: &Arc<Shared>, link: &Arc<Link>, mut tasks: JoinSet
         }
     }
     while tasks.join_next().await.is_some() {}
-}
-
-async fn watch_paths(shared: Arc<Shared>, link: Arc<Link>) {
-    join4(
-        parking::when_idle(&shared, &link),
-        monitor::run(&shared, &link),
-        meet::renew_on_demand(&shared, &link),
-        report_observed(&shared, &link),
-    )
-    .await;
 }
 
 /// Carries out the arbiter's decision.

@@ -107,15 +107,14 @@ async fn two_nodes_meet_by_id_and_exchange_messages_on_every_lane() {
 }
 
 #[tokio::test]
-async fn an_idle_session_keeps_three_tasks_a_side() {
+async fn an_idle_session_keeps_two_tasks_a_side() {
     let (mut low, mut high) = pair().await;
     let tasks = tokio::runtime::Handle::current().metrics();
     let before = tasks.num_alive_tasks();
     connected(&mut low, &mut high).await;
-    // One task of QUIC, one that reads, and one that watches paths. All others were needed only at
-    // the beginning.
+    // One task of noq, and one of this crate. All others were needed only at the beginning.
     let settled = async {
-        while tasks.num_alive_tasks() != before + 6 {
+        while tasks.num_alive_tasks() != before + 4 {
             tokio::task::yield_now().await;
         }
     };
