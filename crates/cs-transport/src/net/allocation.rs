@@ -13,13 +13,13 @@ use super::addresses::canonical;
 use super::allocations::{Command, End, Given, judge_udp, state};
 use super::carrier::Wire;
 use super::change::addresses;
-use super::choice::Known;
+use super::choice::{Known, key};
 use super::endpoint::{Shared, entropy};
 use super::nat;
 use super::report::{Relay, RelayCredentials, RelayState};
 use super::routes::{Exit, Leaving};
 use crate::mapping::is_global;
-use crate::stun::Credentials;
+use crate::stun::{Credentials, Message, Method, binding_request};
 use crate::turn::{self, Client, ClientConfig, Family, Transport, node_credentials};
 
 /// Datagrams that may wait for a permission.
@@ -97,6 +97,11 @@ impl<'a> Allocation<'a> {
                 Some(command) = commands.recv() => match command {
                     Command::Input(bytes) => self.input(&bytes),
                     Command::Permit(ip, done) => self.permit(ip, done),
+                    Command::Probe(transaction) => {
+                        if !self.wire.send(self.shared, binding_request(transaction)).await {
+                            return End::Gone;
+                        }
+                    }
                     // The relay identifies this node by its address. If the address changed, the
                     // allocation is lost.
                     Command::Restart if addresses() != self.home => return End::Moved,
@@ -129,6 +134,12 @@ impl<'a> Allocation<'a> {
     }
 
     fn input(&mut self, message: &[u8]) {
+        if let Ok(answer) = Message::from_bytes(message)
+            && answer.method() == Method::BINDING
+        {
+            self.shared.allocations.probe_answered(self.shared, key(self.relay), answer.transaction());
+            return;
+        }
         match self.client.handle_input(self.started.elapsed(), message) {
             Ok(Some(data)) => {
                 self.shared.routes.arrived(self.exit, data.peer, Bytes::copy_from_slice(data.bytes));

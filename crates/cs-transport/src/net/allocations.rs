@@ -22,13 +22,15 @@ use super::addresses::canonical;
 use super::allocation::Allocation;
 use super::carrier::Wire;
 use super::choice::{Choice, Key, Known, key};
-use super::endpoint::Shared;
+use super::endpoint::{Shared, entropy};
 use super::event::Event;
+use super::load::Load;
 use super::punching::is_private;
 use super::report::{Relay, RelayState, RelayTransport};
 use super::routes::{Exit, Leaving};
 use super::stun::observe;
 use super::tls;
+use crate::stun::TransactionId;
 use crate::turn::Family;
 
 /// Peers that are asked whether UDP is blocked.
@@ -67,6 +69,7 @@ struct Held {
     inbox: mpsc::Sender<Command>,
     exit: Exit,
     given: Option<Given>,
+    load: Load,
     task: AbortHandle,
 }
 
@@ -95,6 +98,8 @@ pub(crate) enum Command {
     Input(Bytes),
     /// Requests a permission. The answer comes when the relay has granted or refused it.
     Permit(IpAddr, oneshot::Sender<()>),
+    /// Sends a Binding request, to measure the round trip.
+    Probe(TransactionId),
     /// The network changed, so the relay may know an old address.
     Restart,
 }
@@ -105,21 +110,39 @@ impl Allocations {
         self.lock().values().filter_map(|held| held.given).map(|given| given.relayed).collect()
     }
 
-    /// Returns an address that stands for `peer` through this node's relay.
-    pub(crate) fn by_relay(&self, shared: &Shared, peer: SocketAddr) -> Option<SocketAddr> {
-        let (held, peer) = (self.lock(), canonical(peer));
+    /// Returns the addresses that stand for `peer` through this node's relays, best first (TP-60).
+    pub(crate) fn by_relays(&self, shared: &Shared, peer: SocketAddr) -> Vec<SocketAddr> {
+        let (mut held, peer, now) = (self.lock(), canonical(peer), Instant::now());
         let reaches =
-            |held: &&Held| held.given.is_some_and(|given| given.relayed.is_ipv4() == peer.is_ipv4());
-        held.values().find(reaches).map(|held| shared.routes.show(held.exit, peer))
+            |held: &&mut Held| held.given.is_some_and(|given| given.relayed.is_ipv4() == peer.is_ipv4());
+        let mut usable = held.values_mut().filter(reaches).collect::<Vec<_>>();
+        usable.sort_by_key(|held| held.load.cost(now));
+        for (rank, held) in usable.iter_mut().enumerate() {
+            held.load.is_in_use = rank == 0;
+            if held.load.is_probe_due(now)
+                && let Ok(transaction) = entropy()
+            {
+                held.load.probed(now, transaction);
+                let _ = held.inbox.try_send(Command::Probe(transaction));
+            }
+        }
+        usable.iter().map(|held| shared.routes.show(held.exit, peer)).collect()
     }
 
-    /// Returns the same as [`Self::by_relay`], if the relay is the only way to the peer: UDP is
+    /// Handles a relay's answer to a Binding request. Returns `false` if no probe waits for it.
+    pub(crate) fn probe_answered(&self, shared: &Shared, relay: Key, transaction: TransactionId) -> bool {
+        let rtt =
+            self.lock().get_mut(&relay).and_then(|held| held.load.answered(Instant::now(), transaction));
+        rtt.inspect(|rtt| shared.reach.relay_rtt(relay.0, *rtt)).is_some()
+    }
+
+    /// Returns the best of [`Self::by_relays`], if a relay is the only way to the peer: UDP is
     /// blocked, or the node has no address in the peer's family.
     pub(crate) fn detour(&self, shared: &Shared, peer: SocketAddr) -> Option<SocketAddr> {
         let peer = canonical(peer);
         // No relay sends into this node's own network, and UDP is not blocked there.
         let is_only_way = !is_private(peer) && (self.is_tcp_only() || !shared.speaks(peer));
-        is_only_way.then(|| self.by_relay(shared, peer)).flatten()
+        is_only_way.then(|| self.by_relays(shared, peer).first().copied()).flatten()
     }
 
     /// Returns the relayed addresses over UDP that return datagrams to this node.
@@ -243,7 +266,7 @@ fn choose(shared: &Arc<Shared>) {
         let (exit, leaving) = shared.routes.open_exit(Some(key.0));
         let run = hold(shared.clone(), known, exit, commands, leaving);
         let task = tokio::spawn(run).abort_handle();
-        held.insert(key, Held { inbox, exit, given: None, task });
+        held.insert(key, Held { inbox, exit, given: None, load: Load::default(), task });
     }
 }
 

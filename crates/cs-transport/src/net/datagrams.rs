@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use super::endpoint::{Shared, entropy};
 use super::event::{Event, RpcToken, Slot};
 use super::relay::ASKING;
+use super::report::RelayTransport;
 use super::rpc::unix_ms;
 use super::socket::Side;
 use super::stun::observe;
@@ -107,7 +108,10 @@ impl Service {
         if message.class() == Class::Indication {
             self.relay(side);
         } else if message.class() != Class::Request {
-            if !self.shared.bindings.answer(side.from, &message) {
+            let relay = (side.from, RelayTransport::Udp);
+            if !self.shared.bindings.answer(side.from, &message)
+                && !self.shared.allocations.probe_answered(&self.shared, relay, message.transaction())
+            {
                 tally.stray_answers.add();
             }
         } else if !self.limiter.admit(self.started.elapsed(), side.from) {

@@ -193,10 +193,14 @@ fn by_own_relay(shared: &Arc<Shared>, peer: NodeId, candidates: &[Candidate]) {
     if is_relay && !is_tcp_only {
         return;
     }
-    for candidate in outside.take(BY_RELAY_MAX) {
-        if let Some(addr) = shared.allocations.by_relay(shared, candidate.addr) {
-            offer(shared, peer, addr, How::Relayed);
-        }
+    let routes = |candidate: &Candidate| shared.allocations.by_relays(shared, candidate.addr);
+    let routes = outside.take(BY_RELAY_MAX).map(routes).collect::<Vec<_>>();
+    // A path through the second relay takes over if the first becomes slow (TP-60). One place stays
+    // free for a direct path, unless UDP is blocked.
+    let second = routes.iter().find_map(|routes| routes.get(1));
+    let all = routes.iter().filter_map(|routes| routes.first()).chain(second);
+    for addr in all.take(BY_RELAY_MAX + usize::from(is_tcp_only)) {
+        offer(shared, peer, *addr, How::Relayed);
     }
 }
 

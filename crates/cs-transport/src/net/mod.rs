@@ -24,6 +24,7 @@ mod event;
 mod handshakes;
 mod lan;
 mod lanes;
+mod load;
 mod mapping;
 mod meet;
 mod monitor;
