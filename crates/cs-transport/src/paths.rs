@@ -12,11 +12,6 @@
 //!
 //! The peer acknowledges packets on the path that it uses. So a standby path counts as dead
 //! only if something was heard on the path in use since the probe.
-//!
-//! Data in flight on a dead path is sent again after both sides have closed it, and three probe
-//! time-outs have passed. QUIC requires this wait only before the state of a path is deleted
-//! (draft-ietf-quic-multipath section 3.4). Only noq could send the data earlier, as
-//! n0-computer/noq#770 proposes, because it owns the bytes until they are acknowledged.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -128,6 +123,11 @@ impl Paths {
         };
         if is_better {
             self.switch(path);
+        }
+        // A silent path can be closed now. Until then, its data is not sent again.
+        for (number, old) in self.paths.iter_mut().filter(|(_, old)| old.watch == Watch::Stranded) {
+            old.watch = Watch::Probed(now + old.patience());
+            self.outbox.push_back(Output::Probe(number));
         }
         self.rank(now);
     }
@@ -418,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn tp_38_the_only_path_is_kept_and_another_one_requested_once() {
+    fn tp_38_the_only_path_is_kept_until_another_one_opens() {
         let mut paths = Paths::new();
         paths.opened(ms(0), DIRECT, false, sample(20, 0, 0));
         paths.sampled(ms(100), DIRECT, sample(20, 1, 0));
@@ -429,7 +429,9 @@ mod tests {
         assert_eq!(outputs(&mut paths), expected);
         // A new path takes over at once, relayed or not.
         paths.opened(ms(500), RELAY, true, sample(90, 0, 0));
-        assert_eq!(outputs(&mut paths), [Output::Use(RELAY)]);
+        assert_eq!(outputs(&mut paths), [Output::Use(RELAY), Output::Probe(DIRECT)]);
+        paths.handle_timeout(ms(560));
+        assert_eq!(outputs(&mut paths), [Output::Dead(DIRECT)]);
     }
 
     #[test]

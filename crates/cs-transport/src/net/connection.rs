@@ -15,13 +15,14 @@ use super::ask;
 use super::counters::Count;
 use super::endpoint::Shared;
 use super::event::{Event, SendRefused, SessionEnd, SessionId};
-use super::lanes::{Lanes, Reader, send_link};
+use super::lanes::{Lanes, Reader, send_alone};
 use super::meet;
 use super::monitor::{self, Ways};
 use super::parking;
 use super::peers::{Item, Outcome};
 use super::settings::WINDOW;
 use super::signal::{self, SignalLane};
+use super::tail::{self, TAIL_STREAM};
 use crate::arbiter::Verdict;
 use crate::quic::Peer;
 use crate::wire::{Lane, LinkMessage, MAX_LINK_MESSAGE, MAX_MESSAGE, PARK_STREAM, StreamKind};
@@ -249,7 +250,7 @@ async fn act(shared: Arc<Shared>, link: Arc<Link>, outcome: Outcome) {
         let mut bytes = Vec::new();
         message.encode(&mut bytes);
         // An error means that the connection has ended, which is noticed elsewhere.
-        let _ = send_link(&link.connection, &bytes).await;
+        let _ = send_alone(&link.connection, StreamKind::Link.to_byte(), &[bytes]).await;
     }
     if matches!(outcome.verdict, Verdict::Offer { .. }) {
         return;
@@ -278,6 +279,7 @@ async fn read(shared: Arc<Shared>, link: Arc<Link>, stream: RecvStream) {
         Some(StreamKind::Signal) => signal::read(&shared, &link, stream).await,
         Some(StreamKind::Lane(lane)) => read_lane(&shared, &link, lane, stream).await,
         None if kind == PARK_STREAM => parking::read(&shared, &link, stream).await,
+        None if kind == TAIL_STREAM => tail::read(&shared, &link.connection, stream).await,
         // Dropping the stream stops it (TP-6).
         None => true,
     };

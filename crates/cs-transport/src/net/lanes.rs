@@ -223,11 +223,17 @@ pub(crate) async fn open_signals(connection: &Connection) -> Result<SendStream, 
     open(connection, StreamKind::Signal.to_byte(), LINK_PRIORITY - 1).await
 }
 
-/// Sends one link message on a stream of its own.
-pub(crate) async fn send_link(connection: &Connection, message: &[u8]) -> Result<(), SendRefused> {
-    let mut stream = open(connection, StreamKind::Link.to_byte(), LINK_PRIORITY).await?;
-    let framed = [&encode_length(message.len()), message].concat();
-    stream.write_all(&framed).await.map_err(|_| SendRefused::Gone)?;
+/// Sends messages on a stream of their own, before those of all lanes.
+pub(crate) async fn send_alone(
+    connection: &Connection,
+    kind: u8,
+    messages: &[Vec<u8>],
+) -> Result<(), SendRefused> {
+    let mut stream = open(connection, kind, LINK_PRIORITY).await?;
+    for message in messages {
+        let framed = [&encode_length(message.len())[..], message].concat();
+        stream.write_all(&framed).await.map_err(|_| SendRefused::Gone)?;
+    }
     stream.finish().map_err(|_| SendRefused::Gone)
 }
 

@@ -46,6 +46,7 @@ mod sightings;
 mod signal;
 mod socket;
 mod stun;
+mod tail;
 mod tls;
 
 pub use ask::AskError;

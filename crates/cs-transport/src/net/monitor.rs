@@ -17,6 +17,7 @@ use super::endpoint::Shared;
 use super::event::Event;
 use super::report::{How, PathKind, PathReport};
 use super::routes::{SendAlert, is_route};
+use super::tail;
 use crate::few::Few;
 use crate::paths::{Output, Paths, Sample};
 use crate::quic::{Answers, path_number};
@@ -204,8 +205,12 @@ impl Monitor<'_> {
     async fn step(&mut self) {
         let now = self.now();
         self.follow();
+        let has_choice = self.open.iter().nth(1).is_some();
         for (number, watched) in self.open.iter() {
             self.paths.sampled(now, number, watched.sample());
+            if has_choice {
+                self.alert.tails.keep(watched.remote);
+            }
         }
         self.paths.handle_timeout(now);
         while let Some(output) = self.paths.poll_output() {
@@ -256,6 +261,7 @@ impl Monitor<'_> {
             }
             self.shared.routes.unwatch(watched.remote, &self.alert);
             self.shared.routes.watch(remote, &self.alert);
+            self.alert.tails.take(watched.remote);
             watched.remote = remote;
             // Congestion control starts again at the new address.
             watched.answers = answers(&self.link.connection, &watched.path);
@@ -323,6 +329,10 @@ impl Monitor<'_> {
         drop(known);
         // This fails for the last path, which stays, and for one that is already closed.
         let _ = watched.path.close();
+        let packets = self.alert.tails.take(watched.remote);
+        if !packets.is_empty() {
+            tokio::spawn(tail::send(self.link.connection.clone(), number, packets));
+        }
     }
 
     fn sweep(&mut self) {

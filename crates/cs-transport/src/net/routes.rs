@@ -12,6 +12,7 @@ use bytes::Bytes;
 use tokio::sync::{Notify, mpsc};
 
 use super::addresses::canonical;
+use super::tail::Tails;
 
 /// The upper half of all addresses that stand for a route. It is unique local (RFC 4193), and the
 /// bytes after the first one spell "cosync".
@@ -69,6 +70,7 @@ struct Way {
 pub(crate) struct SendAlert {
     is_armed: AtomicBool,
     notify: Notify,
+    pub(crate) tails: Tails,
 }
 
 impl SendAlert {
@@ -162,7 +164,11 @@ impl Routes {
 
     /// Delivers a datagram that arrived through `exit`.
     pub(crate) fn arrived(&self, exit: Exit, peer: SocketAddr, datagram: Bytes) {
-        let from = self.show(exit, peer);
+        self.deliver(self.show(exit, peer), datagram);
+    }
+
+    /// Delivers a datagram as if the socket had received it from this address.
+    pub(crate) fn deliver(&self, from: SocketAddr, datagram: Bytes) {
         let _ = self.arrivals.try_send((from, datagram));
     }
 
@@ -190,13 +196,18 @@ impl Routes {
         self.alerts_len.store(alerts.len(), Ordering::Release);
     }
 
-    /// Notifies all that watch this address.
-    pub(crate) fn note_sent(&self, to: SocketAddr) {
+    /// Notifies all that watch this address. `last`: the last datagram of the batch.
+    pub(crate) fn note_sent(&self, to: SocketAddr, last: &[u8]) {
         if self.alerts_len.load(Ordering::Acquire) == 0 {
             return;
         }
         let alerts = self.alerts.read().unwrap_or_else(PoisonError::into_inner);
-        alerts.get(&canonical(to)).into_iter().flatten().for_each(|alert| alert.trigger());
+        let Some(watchers) = alerts.get(&canonical(to)) else { return };
+        watchers.iter().for_each(|alert| alert.trigger());
+        // A peer that claims the address of another session must not get its packets (TP-59).
+        if let [only] = &watchers[..] {
+            only.tails.sent(canonical(to), last);
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Table> {
@@ -277,12 +288,12 @@ mod tests {
         let (routes, _arrivals) = Routes::new();
         let alert = Arc::new(SendAlert::default());
         routes.watch(peer(1), &alert);
-        routes.note_sent(peer(1));
+        routes.note_sent(peer(1), &[]);
         assert!(futures::FutureExt::now_or_never(alert.sent()).is_none(), "not armed");
         alert.arm();
-        routes.note_sent(peer(2));
-        routes.note_sent(peer(1));
-        routes.note_sent(peer(1));
+        routes.note_sent(peer(2), &[]);
+        routes.note_sent(peer(1), &[]);
+        routes.note_sent(peer(1), &[]);
         alert.sent().await;
         assert!(futures::FutureExt::now_or_never(alert.sent()).is_none(), "once");
         routes.unwatch(peer(1), &alert);
@@ -297,10 +308,24 @@ mod tests {
             alert.arm();
             routes.watch(peer(1), alert);
         }
-        routes.note_sent(peer(1));
+        routes.note_sent(peer(1), &[]);
         let woken = alerts.iter().filter(|alert| !alert.is_armed.load(Ordering::Acquire)).count();
         assert_eq!(woken, WATCHERS_MAX);
         alerts.iter().for_each(|alert| routes.unwatch(peer(1), alert));
         assert_eq!(routes.alerts_len.load(Ordering::Acquire), 0);
+    }
+
+    #[test]
+    fn tp_59_the_last_packets_are_kept_unless_two_sessions_share_the_address() {
+        let (routes, _arrivals) = Routes::new();
+        let alert = Arc::new(SendAlert::default());
+        routes.watch(peer(1), &alert);
+        alert.tails.keep(peer(1));
+        for first in [0x41, 0x42, 0x43, 0x44, 0x80, 0xc0] {
+            routes.note_sent(peer(1), &[first; 9]);
+        }
+        routes.watch(peer(1), &Arc::default());
+        routes.note_sent(peer(1), &[0x45; 9]);
+        assert_eq!(alert.tails.take(peer(1)), [[0x42; 9], [0x43; 9], [0x44; 9]]);
     }
 }

@@ -324,7 +324,8 @@ impl UdpSender for SharedSender {
         transmit: &Transmit<'_>,
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<()>> {
-        self.routes.note_sent(transmit.destination);
+        let last = transmit.contents.chunks(transmit.segment_size.unwrap_or(usize::MAX).max(1)).next_back();
+        self.routes.note_sent(transmit.destination, last.unwrap_or_default());
         if is_route(transmit.destination) {
             self.routes.send(transmit.destination, transmit.contents, transmit.segment_size);
             return Poll::Ready(Ok(()));
