@@ -26,8 +26,8 @@ use crate::quic::{Answers, path_number};
 /// shorter interval gains nothing.
 const LOOK: Duration = Duration::from_millis(10);
 
-/// If the peer dialled the session, this node dials after a silence of this length. Shorter
-/// silences are common in wireless networks, and a new session loses the queue of the old one.
+/// After this silence on the only path, a node looks for others. Shorter silences are common in
+/// wireless networks and with overloaded peers. Hole punching would add to their load.
 const SILENCE: Duration = Duration::from_secs(3);
 
 /// The paths of a session as they are reported.
@@ -141,7 +141,7 @@ struct Silent {
     path: u32,
     /// The count of received packets at the beginning.
     heard: u64,
-    /// When this side dials.
+    /// When this side acts.
     until: Instant,
 }
 
@@ -227,20 +227,22 @@ impl Monitor<'_> {
                 }
                 Output::Stranded(path) => {
                     self.shared.tally.paths_died.add();
-                    self.link.renew.notify_one();
+                    // Without another node, candidates could only take the silent path.
+                    if !self.shared.reach.vias(&self.link.peer.node).is_empty() {
+                        self.link.renew.notify_one();
+                    }
                     let heard = self.open.get(path).map_or(0, |watched| watched.sample().heard);
                     let silent = Silent { path, heard, until: Instant::now() + SILENCE };
-                    self.silent = Some(silent).filter(|_| !self.link.dialled && self.link.is_up());
+                    self.silent = Some(silent);
                 }
             }
         }
-        self.dial_again();
+        self.end_silence();
     }
 
-    /// Dials the peer, because this node's outside address may have changed without a change on
-    /// this machine. For example, a router can get a new address from its provider. QUIC lets only
-    /// the dialler move, so this side must dial (TP-50).
-    fn dial_again(&mut self) {
+    /// Looks for other paths after a long silence. An acceptor also dials the peer, because its
+    /// router may have a new address, and QUIC lets only the dialler move (TP-50).
+    fn end_silence(&mut self) {
         let Some(Silent { path, heard, until }) = self.silent else { return };
         let is_silent = self.open.get(path).is_some_and(|watched| watched.sample().heard == heard);
         if is_silent && until > Instant::now() {
@@ -248,7 +250,10 @@ impl Monitor<'_> {
         }
         self.silent = None;
         if is_silent {
-            dial::after_silence(self.shared, self.link);
+            self.link.renew.notify_one();
+            if !self.link.dialled && self.link.is_up() {
+                dial::after_silence(self.shared, self.link);
+            }
         }
     }
 
