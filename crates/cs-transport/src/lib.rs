@@ -4,6 +4,8 @@
 
 mod arbiter;
 mod few;
+#[cfg(test)]
+mod laws;
 mod local;
 pub mod mapping;
 pub mod net;
