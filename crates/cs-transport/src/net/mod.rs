@@ -47,6 +47,8 @@ mod signal;
 mod socket;
 mod stun;
 mod tail;
+#[cfg(test)]
+mod tests;
 mod tls;
 
 pub use ask::AskError;

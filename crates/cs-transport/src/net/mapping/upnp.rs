@@ -122,10 +122,14 @@ async fn add(control: &Control, client: SocketAddrV4, port: u16, lifetime_s: u32
 
 /// Returns where the gateway maps ports, best first. The list is empty if it has no UPnP.
 async fn find(gateway: Ipv4Addr, client: Ipv4Addr) -> Vec<Control> {
+    // Some routers receive only one of the two.
+    search_at(&[EVERYBODY, SocketAddrV4::new(gateway, EVERYBODY.port())], gateway, client).await
+}
+
+async fn search_at(targets: &[SocketAddrV4], gateway: Ipv4Addr, client: Ipv4Addr) -> Vec<Control> {
     let Ok(socket) = UdpSocket::bind((client, 0)).await else { return Vec::new() };
     for wanted in [search(1), search(2), search_roots()] {
-        // Some routers receive only one of the two.
-        for to in [EVERYBODY, SocketAddrV4::new(gateway, EVERYBODY.port())] {
+        for to in targets {
             let _ = socket.send_to(&wanted, to).await;
         }
     }
@@ -180,5 +184,36 @@ mod tests {
             );
         }
         assert_eq!(after(727, (9, 3600)), Err(UpnpFault::Refused(727)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn tp_44_a_router_that_announces_only_its_root_is_found() {
+        const PAGE: &str = "<root><service>\
+            <serviceType>urn:schemas-upnp-org:service:WANIPConnection:1</serviceType>\
+            <controlURL>/map</controlURL></service></root>";
+        crate::net::tests::advance_in_steps();
+        let here = Ipv4Addr::LOCALHOST;
+        let ssdp = UdpSocket::bind((here, 0)).await.unwrap();
+        let web = tokio::net::TcpListener::bind((here, 0)).await.unwrap();
+        let target = SocketAddrV4::new(here, ssdp.local_addr().unwrap().port());
+        let _router = tokio::spawn(async move {
+            let mut buffer = [0; 1500];
+            let from = loop {
+                let (length, from) = ssdp.recv_from(&mut buffer).await.unwrap();
+                if buffer[..length].ends_with(b"ST: upnp:rootdevice\r\n\r\n") {
+                    break from;
+                }
+            };
+            let at = web.local_addr().unwrap();
+            let answer = format!("HTTP/1.1 200 OK\r\nST: upnp:rootdevice\r\nLOCATION: http://{at}/\r\n");
+            ssdp.send_to(answer.as_bytes(), from).await.unwrap();
+            let (mut stream, _) = web.accept().await.unwrap();
+            let page = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{PAGE}", PAGE.len());
+            stream.write_all(page.as_bytes()).await.unwrap();
+            // The connection stays open, as with keep-alive.
+            stream
+        });
+        let found = search_at(&[target], here, here).await;
+        assert_eq!(found.first().map(|control| &*control.path), Some("/map"));
     }
 }

@@ -1,0 +1,264 @@
+//! Endpoints on the loopback in virtual time, with paths and relays that become slow or fail.
+
+use core::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+
+use cs_identity::SecretKey;
+use tokio::net::UdpSocket;
+use tokio::sync::mpsc;
+use tokio::time::{Duration, Instant, sleep, sleep_until, timeout};
+
+use super::*;
+use crate::turn::ServerConfig;
+use crate::wire::SignalMessage;
+
+const MS: Duration = Duration::from_millis(1);
+const SECOND: Duration = Duration::from_secs(1);
+/// Nodes with different address families have only the paths that a test gives them.
+const V4: &str = "127.0.0.1:0";
+const V6: &str = "[::1]:0";
+
+/// Makes the paused clock advance by milliseconds. Otherwise it would jump to the next time-out
+/// while a datagram waits in a socket.
+pub(crate) fn advance_in_steps() {
+    tokio::spawn(async {
+        loop {
+            sleep(MS).await;
+        }
+    });
+}
+
+async fn until(mut is_done: impl FnMut() -> bool) {
+    let wait = async {
+        while !is_done() {
+            sleep(10 * MS).await;
+        }
+    };
+    timeout(10 * SECOND, wait).await.expect("within 10 s of virtual time");
+}
+
+struct Node {
+    endpoint: Endpoint,
+    events: Events,
+    addr: SocketAddr,
+}
+
+impl Node {
+    /// Starts a node that is also a relay.
+    async fn new(seed: u8, listen: &str) -> Self {
+        let mut config = EndpointConfig::new(SecretKey::from_bytes([seed; 32]));
+        config.listen = vec![listen.parse().unwrap()];
+        let limits = ServerConfig { allow_private: true, ..ServerConfig::default() };
+        config.relay = Some(RelayConfig { tcp: config.listen.clone(), limits, ..RelayConfig::default() });
+        let (endpoint, events) = Endpoint::bind(config).await.unwrap();
+        Self { addr: endpoint.local_addrs()[0], endpoint, events }
+    }
+
+    fn as_relay(&self, addr: SocketAddr, transport: RelayTransport) -> Relay {
+        Relay { addr, transport, credentials: RelayCredentials::Node(self.endpoint.node_id()) }
+    }
+
+    /// Dials `to`, and returns the session here.
+    async fn connect(&self, to: &Self, addrs: Vec<SocketAddr>, via: Vec<Via>) -> SessionId {
+        self.endpoint.dial(to.endpoint.node_id(), addrs, via);
+        until(|| self.link(to).is_some() && to.link(self).is_some()).await;
+        self.link(to).unwrap().session()
+    }
+
+    fn link(&self, to: &Self) -> Option<Arc<connection::Link>> {
+        self.endpoint.shared().peers().link_with(&to.endpoint.node_id()).cloned()
+    }
+
+    /// Sends a message, and returns the virtual time until `to` receives its next one.
+    async fn send(&self, to: &mut Self, length: usize) -> Duration {
+        let (began, session) = (Instant::now(), self.link(to).unwrap().session());
+        self.endpoint.send(session, Lane::Normal, vec![7; length].into()).unwrap();
+        let wait = async { while !matches!(to.events.recv().await.unwrap(), Event::Message { .. }) {} };
+        timeout(10 * SECOND, wait).await.expect("the message arrives");
+        began.elapsed()
+    }
+}
+
+/// Forwards datagrams between one node with IPv6 and one with IPv4.
+struct Line {
+    addr: SocketAddr,
+    /// The delay in each direction. With `None`, all datagrams are lost.
+    delay: Arc<Mutex<Option<Duration>>>,
+}
+
+impl Line {
+    async fn to(node: &Node, delay: Duration) -> Self {
+        let (front, back) = (UdpSocket::bind(V6).await.unwrap(), UdpSocket::bind(V4).await.unwrap());
+        back.connect(node.addr).await.unwrap();
+        let delay = Arc::new(Mutex::new(Some(delay)));
+        let line = Self { addr: front.local_addr().unwrap(), delay: delay.clone() };
+        tokio::spawn(async move {
+            front.connect(front.peek_sender().await.unwrap()).await.unwrap();
+            tokio::join!(forward(&front, &back, &delay), forward(&back, &front, &delay));
+        });
+        line
+    }
+
+    fn set(&self, delay: Option<Duration>) {
+        *self.delay.lock().unwrap() = delay;
+    }
+}
+
+async fn forward(from: &UdpSocket, to: &UdpSocket, delay: &Mutex<Option<Duration>>) {
+    let (queue, mut queued) = mpsc::unbounded_channel();
+    let receive = async {
+        let mut buffer = [0; 2048];
+        while let Ok(length) = from.recv(&mut buffer).await {
+            if let Some(delay) = *delay.lock().unwrap() {
+                queue.send((Instant::now() + delay, buffer[..length].to_vec())).unwrap();
+            }
+        }
+    };
+    let send = async {
+        while let Some((at, datagram)) = queued.recv().await {
+            sleep_until(at).await;
+            let _ = to.send(&datagram).await;
+        }
+    };
+    tokio::join!(receive, send);
+}
+
+#[tokio::test(start_paused = true)]
+async fn tp_59_data_of_a_dead_path_is_sent_again_one_round_trip_after_it_is_closed() {
+    advance_in_steps();
+    // The longer message fills the congestion window.
+    for (is_from_dialler, length) in [(true, 8000), (false, 8000), (true, 1 << 20)] {
+        let (one, two) = (Node::new(1, V6).await, Node::new(2, V4).await);
+        let lines = [Line::to(&two, 50 * MS).await, Line::to(&two, 50 * MS).await];
+        let session = one.connect(&two, vec![lines[0].addr], vec![]).await;
+        meet::offer(one.endpoint.shared(), two.endpoint.node_id(), lines[1].addr, How::Mapped);
+        until(|| one.endpoint.paths(session).len() == 2).await;
+        let (from, mut to) = if is_from_dialler { (one, two) } else { (two, one) };
+        for _ in 0..40 {
+            from.send(&mut to, 8000).await;
+        }
+        lines[0].set(None);
+        // Up to 380 ms to find the path dead, 100 for the acknowledgement, and 50 for the data.
+        // Three probe time-outs would add 375 ms.
+        let session = from.link(&to).unwrap().session();
+        from.endpoint.send(session, Lane::Normal, "first".into()).unwrap();
+        let took = from.send(&mut to, length).await;
+        assert!(took > 280 * MS && took < 650 * MS, "{took:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn tp_59_anything_but_a_packet_with_a_short_header_ends_the_session() {
+    advance_in_steps();
+    for packet in [vec![], vec![0xc0; 1200], vec![0x80; 64], vec![0x41; 1501]] {
+        let (one, two) = (Node::new(1, V4).await, Node::new(2, V4).await);
+        one.connect(&two, vec![two.addr], vec![]).await;
+        tail::send(one.link(&two).unwrap().connection.clone(), 0, [packet].into()).await;
+        until(|| two.endpoint.counters().peer_faults == 1 && two.link(&one).is_none()).await;
+    }
+}
+
+/// Returns a node with IPv6 that has addresses on two relays, and the relays with their lines.
+async fn with_two_relays() -> (Node, Vec<(Node, Line)>) {
+    advance_in_steps();
+    let (node, mut relays) = (Node::new(1, V6).await, Vec::new());
+    for seed in [3, 4] {
+        let relay = Node::new(seed, V4).await;
+        let line = Line::to(&relay, 5 * MS).await;
+        relays.push((relay, line));
+    }
+    let known = relays.iter().map(|(relay, line)| relay.as_relay(line.addr, RelayTransport::Udp));
+    node.endpoint.set_relays(known.collect());
+    until(|| node.endpoint.shared().allocations.relayed().len() == 2).await;
+    (node, relays)
+}
+
+#[tokio::test(start_paused = true)]
+async fn tp_60_requests_leave_a_slow_or_silent_relay_within_10_s() {
+    let ((node, relays), peer) = (with_two_relays().await, Node::new(2, V4).await);
+    let shared = node.endpoint.shared();
+    let in_use = || shared.routes.behind(shared.allocations.by_relays(shared, peer.addr)[0]).unwrap().0;
+    for delay in [Some(50 * MS), Some(50 * MS), None] {
+        let (_, slow) = relays.iter().find(|(_, line)| Some(line.addr) == in_use()).unwrap();
+        slow.set(delay);
+        until(|| in_use() != Some(slow.addr)).await;
+        slow.set(Some(4 * MS));
+        for _ in 0..50 {
+            sleep(100 * MS).await;
+            assert_ne!(in_use(), Some(slow.addr), "a small gain changes nothing");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn tp_60_a_session_leaves_a_slow_relay_within_10_s() {
+    let ((node, relays), mut peer) = (with_two_relays().await, Node::new(2, V4).await);
+    let (hub, line) = &relays[0];
+    peer.connect(hub, vec![hub.addr], vec![]).await;
+    let via = Via { node: hub.endpoint.node_id(), addrs: vec![line.addr] };
+    let session = node.connect(&peer, vec![], vec![via]).await;
+    let is_in_use =
+        |line: &Line| node.endpoint.paths(session)[0].kind == PathKind::Relayed { relay: line.addr };
+    let (_, slow) = relays.iter().find(|(_, line)| is_in_use(line)).unwrap();
+    slow.set(Some(30 * MS));
+    let mut passed = Duration::ZERO;
+    while is_in_use(slow) {
+        passed += node.send(&mut peer, 100).await;
+        assert!(passed < 4 * SECOND, "the second path is open already");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn tp_39_udp_counts_as_blocked_only_if_nobody_answers_stun() {
+    advance_in_steps();
+    let (node, peer, relay) = (Node::new(1, V6).await, Node::new(2, V4).await, Node::new(3, V4).await);
+    let (line, shared) = (Line::to(&peer, MS).await, node.endpoint.shared());
+    node.connect(&peer, vec![line.addr], vec![]).await;
+    node.endpoint.set_relays(vec![relay.as_relay(relay.endpoint.relay_tcp_addrs()[0], RelayTransport::Tcp)]);
+    until(|| !shared.allocations.relayed().is_empty()).await;
+    allocations::judge_udp(shared.clone()).await;
+    assert!(!shared.allocations.is_tcp_only(), "an allocation over TCP proves nothing");
+    for delay in [None, Some(MS)] {
+        line.set(delay);
+        node.endpoint.network_changed();
+        sleep(2 * SECOND).await;
+        assert_eq!(shared.allocations.is_tcp_only(), delay.is_none());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn tp_31_signals_above_the_rate_do_not_block_later_ones() {
+    advance_in_steps();
+    let (one, two) = (Node::new(1, V4).await, Node::new(2, V4).await);
+    one.connect(&two, vec![two.addr], vec![]).await;
+    let (link, to) = (one.link(&two).unwrap(), *two.endpoint.node_id().as_bytes());
+    let send = || link.signals.send(SignalMessage::Pass { to, id: 0, bytes: vec![0x80; 64] }).unwrap();
+    until(|| {
+        send();
+        two.endpoint.counters().rate_limited > 1
+    })
+    .await;
+    let opened = two.endpoint.counters().forged;
+    until(|| {
+        send();
+        two.endpoint.counters().forged > opened + 1
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn tp_38_only_a_long_silence_starts_hole_punching() {
+    advance_in_steps();
+    let (one, mut two) = (Node::new(1, V6).await, Node::new(2, V4).await);
+    let line = Line::to(&two, MS).await;
+    one.connect(&two, vec![line.addr], vec![]).await;
+    for (silence, punches) in [(SECOND, false), (4 * SECOND, true)] {
+        line.set(None);
+        tokio::join!(one.send(&mut two, 100), async {
+            sleep(silence).await;
+            line.set(Some(MS));
+        });
+        sleep(5 * SECOND).await;
+        assert_eq!(two.endpoint.counters().punches > 0, punches);
+    }
+}
