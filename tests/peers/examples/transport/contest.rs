@@ -55,7 +55,8 @@ async fn quinn_connection(cipher: Cipher, address: SocketAddr) -> (quinn::Endpoi
 
 /// Measures the throughput of one stream, and of a hundred.
 pub(crate) fn streams() {
-    let total = 192 * MIB;
+    // Many short turns, so that other load on the machine affects all contestants equally.
+    let total = 64 * MIB;
     for streams in [1, 100] {
         let (chacha, at_chacha) = quinn_server(Cipher::ChaCha20);
         let (aes, at_aes) = quinn_server(Cipher::Aes128);
@@ -71,7 +72,7 @@ pub(crate) fn streams() {
             let (endpoint, mut events) = ours::node(|_| {}).await;
             let session = ours::session(&endpoint, &mut events, node_id, at_node).await;
             let lane = if streams == 1 { Lane::Normal } else { Lane::Bulk };
-            for _ in 0..=ROUNDS {
+            for _ in 0..=3 * ROUNDS {
                 costs[0].push(cost(&chacha, on_quinn::send(&to_chacha, streams, total)).await);
                 costs[1].push(cost(&aes, on_quinn::send(&to_aes, streams, total)).await);
                 costs[2].push(cost(&bare, on_noq::send(&to_bare, streams, total)).await);
@@ -97,6 +98,9 @@ fn throughput(row: &str, ours: Cost, theirs: Cost, peer: &str, total: usize) {
     let (mib, gib) = ((total / MIB) as f64, total as f64 / (1 << 30) as f64);
     let rate = Row::new(row, "throughput", "MiB/s", Better::More, mib / ours.wall);
     Row { peer: Some((peer, mib / theirs.wall)), ..rate }.print();
+    let both = |cost: Cost| (cost.client + cost.server) / gib;
+    let cpu = Row::new(row, "CPU of both", "s/GiB", Better::Less, both(ours));
+    Row { peer: Some((peer, both(theirs))), ..cpu }.print();
     for (metric, part) in [("CPU of sender", ours.client), ("CPU of receiver", ours.server)] {
         let theirs = if metric == "CPU of sender" { theirs.client } else { theirs.server };
         let cpu = Row::new(row, metric, "s/GiB", Better::Less, part / gib);

@@ -27,7 +27,12 @@ const AT_ONCE: usize = 32;
 const IDLE: Duration = Duration::from_secs(30);
 
 pub(crate) fn run() {
-    let program = std::env::current_exe().expect("the system tells");
+    // Endpoints allow four paths. The run with two shows what a lower limit would save.
+    [4, 2].into_iter().for_each(measure);
+}
+
+fn measure(paths: u32) {
+    let program = std::env::current_exe().expect("the program has a path");
     let mut child = Command::new(program)
         .args([CHILD, &PEERS.to_string()])
         .stdin(Stdio::piped())
@@ -48,7 +53,7 @@ pub(crate) fn run() {
         let mut dials = tokio::task::JoinSet::new();
         for client in clients.iter().cycle().take(PEERS) {
             let client = client.clone();
-            dials.spawn(async move { peer(&client, address, id).await });
+            dials.spawn(async move { peer(&client, address, id, paths).await });
             if dials.len() >= AT_ONCE {
                 peers.extend(dials.join_next().await.map(|dialled| dialled.expect("no dial fails")));
             }
@@ -69,7 +74,7 @@ pub(crate) fn run() {
     });
     let _ = child.kill();
     let _ = child.wait();
-    let row = "10,000 idle peers";
+    let row = &format!("10,000 idle peers, up to {paths} paths");
     let memory = Row::new(row, "resident memory of the node", "MB", Better::Less, full / 1e6);
     Row { goal: Some(300.0), ..memory }.print();
     Row::new(row, "of that, a session", "kB", Better::Less, (full - empty) / PEERS as f64 / 1e3).print();
@@ -106,10 +111,13 @@ pub(crate) fn hold(mut arguments: impl Iterator<Item = String>) {
 
 /// Opens a connection that the node takes for a session. The side with the lower ID decides about
 /// it, and the other one offers it (TP-7).
-async fn peer(client: &noq::Endpoint, address: SocketAddr, id: NodeId) -> noq::Connection {
+async fn peer(client: &noq::Endpoint, address: SocketAddr, id: NodeId, paths: u32) -> noq::Connection {
     let local = ours::fresh_key();
     let me = local.node_id();
-    let connection = ours::bare_connect(client, &ours::bare_config(local, false), id, address).await;
+    let (mut config, mut transport) = (ours::bare_config(local, false), noq::TransportConfig::default());
+    transport.max_concurrent_multipath_paths(paths);
+    config.transport_config(transport.into());
+    let connection = ours::bare_connect(client, &config, id, address).await;
     let message = if me < id { LinkMessage::Decide { number: 1 } } else { LinkMessage::Offer { seen: 0 } };
     let mut bytes = Vec::new();
     message.encode(&mut bytes);
@@ -125,6 +133,6 @@ async fn peer(client: &noq::Endpoint, address: SocketAddr, id: NodeId) -> noq::C
 /// Returns the resident memory of this process in bytes.
 pub(crate) fn resident() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").expect("this is Linux");
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("the kernel tells");
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("the status has it");
     line.trim().trim_end_matches(" kB").trim().parse::<u64>().expect("a number") * 1024
 }

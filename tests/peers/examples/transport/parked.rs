@@ -21,8 +21,13 @@ use crate::side::{median, runtime};
 pub(crate) const HUB: &str = "--hub";
 pub(crate) const CLIENTS: &str = "--clients";
 const PEERS: usize = 10_000;
-/// Clients in one process. Each has four descriptors, and a process may have 1,024.
-const GROUP: usize = 200;
+/// Clients in one process. Each has four descriptors. With many processes, the scheduler of a busy
+/// machine would leave the hub too little CPU time.
+const GROUP: usize = 1000;
+/// Clients that the hub wakes at a time.
+const AT_ONCE: usize = 16;
+/// Time limit for the next answer.
+const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 /// Time between two new clients. Each has a connection until it is parked, and the allocator keeps
 /// most of that memory.
 const ARRIVAL: Duration = Duration::from_millis(10);
@@ -31,8 +36,12 @@ const PARK_AFTER: Duration = Duration::from_secs(45);
 /// Duration of the measurement: three intervals of renewals.
 const IDLE: Duration = Duration::from_secs(36);
 
+/// Returns a command that runs this program with enough descriptors for a group.
 fn this_program() -> Command {
-    Command::new(std::env::current_exe().expect("the program has a path"))
+    let mut command = Command::new("sh");
+    command.args(["-c", r#"ulimit -Sn 4096 && exec "$0" "$@""#]);
+    command.arg(std::env::current_exe().expect("the program has a path"));
+    command
 }
 
 pub(crate) fn run() {
@@ -59,12 +68,11 @@ pub(crate) fn hub() {
         Row { goal: Some(20.0), ..row("resident memory above an empty hub", "MB", (full - empty) / 1e6) }
             .print();
         Row { goal: Some(5.0), ..row("CPU of the hub", "% of a core", load * 100.0) }.print();
-        let mut times = Vec::new();
-        for session in clients.sessions.clone().into_values() {
-            times.push(echo(&hub, &mut clients, session).await.as_secs_f64() * 1e3);
-            hub.close(session, 0);
-        }
-        row("message to a peer and its answer", "ms", median(times)).print();
+        let before = cpu_time();
+        let times = wake_all(&hub, &mut clients).await;
+        row("CPU of the hub to wake a peer", "ms", (cpu_time() - before).as_secs_f64() * 1e3 / PEERS as f64)
+            .print();
+        row("message and answer, 16 peers at a time", "ms", median(times)).print();
         for mut group in groups.join().expect("all groups have started") {
             // This closes its input first.
             group.wait().expect("it is a child");
@@ -110,11 +118,32 @@ async fn pass(clients: &mut Clients, time: Duration) {
     .await;
 }
 
-async fn echo(hub: &Endpoint, clients: &mut Clients, session: SessionId) -> Duration {
-    let began = Instant::now();
-    hub.send(session, Lane::Urgent, "hello".into()).expect("the session lives");
-    while !matches!(clients.next().await, Event::Message { session: from, .. } if from == session) {}
-    began.elapsed()
+/// Sends a message to each client, and closes its session after the answer. Returns the times in
+/// milliseconds.
+async fn wake_all(hub: &Endpoint, clients: &mut Clients) -> Vec<f64> {
+    let mut left: Vec<NodeId> = clients.sessions.keys().copied().collect();
+    let (mut open, mut times) = (BTreeMap::new(), Vec::new());
+    while times.len() < PEERS {
+        while open.len() < AT_ONCE
+            && let Some(peer) = left.pop()
+        {
+            let session = clients.sessions[&peer];
+            hub.send(session, Lane::Urgent, "hello".into()).expect("the session lives");
+            open.insert(session, (peer, Instant::now()));
+        }
+        match timeout(ANSWER_LIMIT, clients.next()).await.expect("a client answers") {
+            Event::Message { session, .. } => {
+                times.extend(open.remove(&session).map(|(_, at)| at.elapsed().as_secs_f64() * 1e3));
+                hub.close(session, 0);
+            }
+            // A replaced session loses its messages, so the hub asks again.
+            Event::Up { peer, .. } => {
+                left.extend(open.extract_if(.., |_, (of, _)| *of == peer).map(|_| peer))
+            }
+            _ => {}
+        }
+    }
+    times
 }
 
 /// Starts a group of clients, and waits until all are connected.
