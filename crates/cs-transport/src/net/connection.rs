@@ -5,7 +5,6 @@ use core::time::Duration;
 use std::sync::{Arc, OnceLock};
 
 use futures::StreamExt;
-use futures::future::{join3, join4};
 use noq::{Connection, ConnectionError, RecvStream, SendDatagramError, VarInt};
 use tokio::sync::{Notify, SetOnce};
 use tokio::task::{JoinSet, consume_budget};
@@ -16,13 +15,14 @@ use super::ask;
 use super::counters::Count;
 use super::endpoint::Shared;
 use super::event::{Event, SendRefused, SessionEnd, SessionId};
-use super::lanes::{Lanes, Reader, send_link};
+use super::lanes::{Lanes, Reader, send_alone};
 use super::meet;
 use super::monitor::{self, Ways};
 use super::parking;
 use super::peers::{Item, Outcome};
 use super::settings::WINDOW;
 use super::signal::{self, SignalLane};
+use super::tail::{self, TAIL_STREAM};
 use crate::arbiter::Verdict;
 use crate::quic::Peer;
 use crate::wire::{Lane, LinkMessage, MAX_LINK_MESSAGE, MAX_MESSAGE, PARK_STREAM, StreamKind};
@@ -196,12 +196,17 @@ fn open(shared: &Shared, connection: Connection, dialled: bool) -> Option<Arc<Li
 }
 
 async fn serve(shared: Arc<Shared>, link: Arc<Link>, tasks: JoinSet<()>) {
-    // Two tasks do everything that lasts as long as the connection. Each task takes memory, and
+    // One task does everything that lasts as long as the connection. Each task takes memory, and
     // most connections are idle.
-    let paths = tokio::spawn(watch_paths(shared.clone(), link.clone()));
-    let questions = ask::serve(shared.clone(), link.connection.clone(), false);
-    join3(read_streams(&shared, &link, tasks), questions, read_datagrams(&shared, &link)).await;
-    let _ = paths.await;
+    tokio::join!(
+        monitor::run(&shared, &link),
+        read_streams(&shared, &link, tasks),
+        read_datagrams(&shared, &link),
+        ask::serve(shared.clone(), link.connection.clone(), false),
+        parking::when_idle(&shared, &link),
+        meet::renew_on_demand(&shared, &link),
+        report_observed(&shared, &link),
+    );
     let end = link.connection.closed().await;
     shared.peers().closed(&link, may_be_parked(&end));
     shared.sessions_changed();
@@ -228,16 +233,6 @@ async fn read_streams(shared: &Arc<Shared>, link: &Arc<Link>, mut tasks: JoinSet
     while tasks.join_next().await.is_some() {}
 }
 
-async fn watch_paths(shared: Arc<Shared>, link: Arc<Link>) {
-    join4(
-        parking::when_idle(&shared, &link),
-        monitor::run(&shared, &link),
-        meet::renew_on_demand(&shared, &link),
-        report_observed(&shared, &link),
-    )
-    .await;
-}
-
 /// Carries out the arbiter's decision.
 async fn act(shared: Arc<Shared>, link: Arc<Link>, outcome: Outcome) {
     let message = match outcome.verdict {
@@ -255,7 +250,7 @@ async fn act(shared: Arc<Shared>, link: Arc<Link>, outcome: Outcome) {
         let mut bytes = Vec::new();
         message.encode(&mut bytes);
         // An error means that the connection has ended, which is noticed elsewhere.
-        let _ = send_link(&link.connection, &bytes).await;
+        let _ = send_alone(&link.connection, StreamKind::Link.to_byte(), &[bytes]).await;
     }
     if matches!(outcome.verdict, Verdict::Offer { .. }) {
         return;
@@ -284,6 +279,7 @@ async fn read(shared: Arc<Shared>, link: Arc<Link>, stream: RecvStream) {
         Some(StreamKind::Signal) => signal::read(&shared, &link, stream).await,
         Some(StreamKind::Lane(lane)) => read_lane(&shared, &link, lane, stream).await,
         None if kind == PARK_STREAM => parking::read(&shared, &link, stream).await,
+        None if kind == TAIL_STREAM => tail::read(&shared, &link.connection, stream).await,
         // Dropping the stream stops it (TP-6).
         None => true,
     };

@@ -24,6 +24,7 @@ mod event;
 mod handshakes;
 mod lan;
 mod lanes;
+mod load;
 mod mapping;
 mod meet;
 mod monitor;
@@ -45,6 +46,9 @@ mod sightings;
 mod signal;
 mod socket;
 mod stun;
+mod tail;
+#[cfg(test)]
+mod tests;
 mod tls;
 
 pub use ask::AskError;

@@ -17,6 +17,7 @@ use super::endpoint::Shared;
 use super::event::Event;
 use super::report::{How, PathKind, PathReport};
 use super::routes::{SendAlert, is_route};
+use super::tail;
 use crate::few::Few;
 use crate::paths::{Output, Paths, Sample};
 use crate::quic::{Answers, path_number};
@@ -25,8 +26,8 @@ use crate::quic::{Answers, path_number};
 /// shorter interval gains nothing.
 const LOOK: Duration = Duration::from_millis(10);
 
-/// If the peer dialled the session, this node dials after a silence of this length. Shorter
-/// silences are common in wireless networks, and a new session loses the queue of the old one.
+/// After this silence on the only path, a node looks for others. Shorter silences are common in
+/// wireless networks and with overloaded peers. Hole punching would add to their load.
 const SILENCE: Duration = Duration::from_secs(3);
 
 /// The paths of a session as they are reported.
@@ -140,7 +141,7 @@ struct Silent {
     path: u32,
     /// The count of received packets at the beginning.
     heard: u64,
-    /// When this side dials.
+    /// When this side acts.
     until: Instant,
 }
 
@@ -204,8 +205,12 @@ impl Monitor<'_> {
     async fn step(&mut self) {
         let now = self.now();
         self.follow();
+        let has_choice = self.open.iter().nth(1).is_some();
         for (number, watched) in self.open.iter() {
             self.paths.sampled(now, number, watched.sample());
+            if has_choice {
+                self.alert.tails.keep(watched.remote);
+            }
         }
         self.paths.handle_timeout(now);
         while let Some(output) = self.paths.poll_output() {
@@ -222,20 +227,22 @@ impl Monitor<'_> {
                 }
                 Output::Stranded(path) => {
                     self.shared.tally.paths_died.add();
-                    self.link.renew.notify_one();
+                    // Without another node, candidates could only take the silent path.
+                    if !self.shared.reach.vias(&self.link.peer.node).is_empty() {
+                        self.link.renew.notify_one();
+                    }
                     let heard = self.open.get(path).map_or(0, |watched| watched.sample().heard);
                     let silent = Silent { path, heard, until: Instant::now() + SILENCE };
-                    self.silent = Some(silent).filter(|_| !self.link.dialled && self.link.is_up());
+                    self.silent = Some(silent);
                 }
             }
         }
-        self.dial_again();
+        self.end_silence();
     }
 
-    /// Dials the peer, because this node's outside address may have changed without a change on
-    /// this machine. For example, a router can get a new address from its provider. QUIC lets only
-    /// the dialler move, so this side must dial (TP-50).
-    fn dial_again(&mut self) {
+    /// Looks for other paths after a long silence. An acceptor also dials the peer, because its
+    /// router may have a new address, and QUIC lets only the dialler move (TP-50).
+    fn end_silence(&mut self) {
         let Some(Silent { path, heard, until }) = self.silent else { return };
         let is_silent = self.open.get(path).is_some_and(|watched| watched.sample().heard == heard);
         if is_silent && until > Instant::now() {
@@ -243,7 +250,10 @@ impl Monitor<'_> {
         }
         self.silent = None;
         if is_silent {
-            dial::after_silence(self.shared, self.link);
+            self.link.renew.notify_one();
+            if !self.link.dialled && self.link.is_up() {
+                dial::after_silence(self.shared, self.link);
+            }
         }
     }
 
@@ -256,6 +266,7 @@ impl Monitor<'_> {
             }
             self.shared.routes.unwatch(watched.remote, &self.alert);
             self.shared.routes.watch(remote, &self.alert);
+            self.alert.tails.take(watched.remote);
             watched.remote = remote;
             // Congestion control starts again at the new address.
             watched.answers = answers(&self.link.connection, &watched.path);
@@ -323,6 +334,10 @@ impl Monitor<'_> {
         drop(known);
         // This fails for the last path, which stays, and for one that is already closed.
         let _ = watched.path.close();
+        let packets = self.alert.tails.take(watched.remote);
+        if !packets.is_empty() {
+            tokio::spawn(tail::send(self.link.connection.clone(), number, packets));
+        }
     }
 
     fn sweep(&mut self) {
