@@ -89,7 +89,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn base64_decodes_to_the_same_bytes(bytes in proptest::collection::vec(any::<u8>(), 0..40), text in "[A-Za-z0-9+/=]{0,12}") {
+        fn base64_decodes_to_the_same_bytes(
+            bytes in proptest::collection::vec(any::<u8>(), 0..40),
+            text in "[A-Za-z0-9+/=]{0,12}",
+        ) {
             prop_assert_eq!(Value::from_bytes(&bytes).to_bytes(), Some(bytes));
             let value = Value::from(&*text);
             prop_assert!(value.to_bytes().is_none_or(|bytes| Value::from_bytes(&bytes) == value));

@@ -76,8 +76,7 @@ pub enum Request {
         #[serde(default)]
         listed: bool,
     },
-    /// Fetches the content of these paths and keeps it in the folder. Without paths, a device that
-    /// joined with `only` lists the whole space from now on.
+    /// Fetches these paths and keeps them. Without paths, gets the names of all files.
     Want {
         /// The space, by its name or ID.
         space: Option<String>,
@@ -592,10 +591,8 @@ pub enum Request {
         /// The space, by its name or ID.
         space: Option<String>,
     },
-
     /// Returns the name of this device, and how new devices can find it.
     ThisDevice,
-
     /// Sends a request to the DHT.
     Dht(DhtAsk),
     /// Stops the node in an orderly way.

@@ -262,28 +262,7 @@ impl<F: Vfs> Folder<F> {
         is_vouched_for: bool,
     ) -> Result<Self, FolderError> {
         vfs.reopen().map_err(root_fault)?;
-        let found = marker::read(&vfs)?;
-        let marker = match (index.meta("marker")?, found) {
-            (Some(known), Some(found)) if known == found => found,
-            (Some(_), Some(_)) => return Err(FolderError::OtherFolder),
-            (Some(known), None) => {
-                if !is_vouched_for && !marker::is_evident(&vfs, &mut index, &options.chunk_key)? {
-                    return Err(FolderError::MarkerMissing);
-                }
-                marker::write(&vfs, known)?
-            }
-            (None, Some(found)) => found,
-            (None, None) => marker::create(&vfs, &options.marker)?,
-        };
-        for name in [TMP, KEPT] {
-            make_dir_if_missing(&vfs, &own(&[name]))?;
-        }
-        marker::hide_from_git(&vfs);
-        // `.cosync` has copies of files that only their owner may read. This fails on a disk
-        // without permissions, or if the directory has another owner.
-        let _ = vfs.set_dir_mode(&own(&[]), 0o700);
-        vfs.sync().map_err(FolderError::Disk)?;
-        index.put_meta("marker", &marker)?;
+        let marker = claim(&vfs, &mut index, &options, is_vouched_for)?;
         recover::recover(&vfs, &mut index)?;
         index.commit()?;
         let is_replaced = marker::is_replaced(&vfs, &mut index)?;
@@ -478,6 +457,39 @@ impl<F: Vfs> Folder<F> {
             false => Ok(()),
         }
     }
+}
+
+/// Checks that a directory is the folder of this index, and prepares its private directory. Returns
+/// the marker.
+fn claim(
+    vfs: &impl Vfs,
+    index: &mut Index,
+    options: &Options,
+    is_vouched_for: bool,
+) -> Result<Vec<u8>, FolderError> {
+    let found = marker::read(vfs)?;
+    let marker = match (index.meta("marker")?, found) {
+        (Some(known), Some(found)) if known == found => found,
+        (Some(_), Some(_)) => return Err(FolderError::OtherFolder),
+        (Some(known), None) => {
+            if !is_vouched_for && !marker::is_evident(vfs, index, &options.chunk_key)? {
+                return Err(FolderError::MarkerMissing);
+            }
+            marker::write(vfs, known)?
+        }
+        (None, Some(found)) => found,
+        (None, None) => marker::create(vfs, &options.marker)?,
+    };
+    for name in [TMP, KEPT] {
+        make_dir_if_missing(vfs, &own(&[name]))?;
+    }
+    marker::hide_from_git(vfs);
+    // `.cosync` has copies of files that only their owner may read. This fails on a disk
+    // without permissions, or if the directory has another owner.
+    let _ = vfs.set_dir_mode(&own(&[]), 0o700);
+    vfs.sync().map_err(FolderError::Disk)?;
+    index.put_meta("marker", &marker)?;
+    Ok(marker)
 }
 
 const TMP: &[u8] = b"tmp";

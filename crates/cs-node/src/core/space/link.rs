@@ -12,7 +12,7 @@ use cs_identity::{NodeId, OpId, Rights};
 
 use crate::core::parts::interest::Interest;
 use crate::core::ports::SessionId;
-use crate::core::space::scope::Common;
+use crate::core::space::scope::Overlap;
 use crate::wire::{Holding, Set};
 
 /// The summary of what a device has. Two fingerprints are equal if their sets are equal.
@@ -64,7 +64,7 @@ pub(crate) struct Link {
     /// The paths whose operations the peer wants.
     pub(crate) interest: Interest,
     /// `None` if both sides want all operations.
-    pub(crate) common: Option<Common>,
+    pub(crate) overlap: Option<Overlap>,
     /// The last summary that this node sent, and when.
     pub(crate) told: Option<(Summary, Duration)>,
     /// The value of `names_heard` when this node last sent the names of other members to the peer.
@@ -127,7 +127,7 @@ impl Link {
             gossiping: false,
             theirs: None,
             interest: Interest::default(),
-            common: None,
+            overlap: None,
             told: None,
             told_names: None,
             named: BTreeSet::new(),

@@ -104,9 +104,9 @@ impl Space {
         let rights = self.rights_of(cx, &peer);
         let Some(link) = self.links.get_mut(&peer) else { return };
         let before = std::mem::replace(&mut link.rights, rights);
-        self.review_common(cx, peer);
+        self.review_overlap(cx, peer);
         let Some(link) = self.links.get_mut(&peer) else { return };
-        let may = rights.contains(Rights::RELAY) && link.common.is_none();
+        let may = rights.contains(Rights::RELAY) && link.overlap.is_none();
         if may != link.gossiping {
             link.gossiping = may;
             let input = if may { GossipInput::PeerUp { peer } } else { GossipInput::PeerDown { peer } };
@@ -190,7 +190,7 @@ impl Space {
                 // The node chooses its sessions itself. Gossip must use the links that exist.
                 GossipOutput::Connect { peer }
                     if self.is_out_of_sight(&peer)
-                        || self.links.get(&peer).is_some_and(|it| it.common.is_some()) =>
+                        || self.links.get(&peer).is_some_and(|it| it.overlap.is_some()) =>
                 {
                     let _ = self.gossip.handle_input(cx.now, GossipInput::PeerDown { peer });
                 }

@@ -31,7 +31,7 @@ pub(crate) struct Scope {
 
 /// The operations that this device and a peer are both interested in.
 #[derive(Debug)]
-pub(crate) struct Common {
+pub(crate) struct Overlap {
     pub(crate) interest: Interest,
     pub(crate) operations: reconcile::Index,
 }
@@ -43,7 +43,7 @@ impl Scope {
 
     /// Whether a peer is interested in everything that this device is.
     pub(crate) fn is_within(&self, link: &Link) -> bool {
-        link.common.as_ref().is_none_or(|common| common.interest == self.wanted)
+        link.overlap.as_ref().is_none_or(|overlap| overlap.interest == self.wanted)
     }
 }
 
@@ -117,15 +117,16 @@ impl Space {
             self.widen(cx, [operation.path.clone()]);
         }
         for link in self.links.values_mut() {
-            if let Some(common) = link.common.as_mut().filter(|common| common.interest.covers(operation)) {
-                common.operations.insert(*operation.id().as_bytes());
+            if let Some(overlap) = link.overlap.as_mut().filter(|overlap| overlap.interest.covers(operation))
+            {
+                overlap.operations.insert(*operation.id().as_bytes());
                 link.hurry();
             }
         }
     }
 
     /// Updates what this device has in common with a member, after an interest may have changed.
-    pub(crate) fn review_common(&mut self, cx: &mut Context, peer: NodeId) {
+    pub(crate) fn review_overlap(&mut self, cx: &mut Context, peer: NodeId) {
         let Some(link) = self.links.get(&peer).filter(|link| link.rights.contains(Rights::RELAY)) else {
             return;
         };
@@ -134,12 +135,12 @@ impl Space {
             return self.widen(cx, [BlindPath::root()]);
         }
         let interest = Some(self.scope.wanted.and(&link.interest)).filter(|both| !both.is_whole());
-        if interest.as_ref() == link.common.as_ref().map(|common| &common.interest) {
+        if interest.as_ref() == link.overlap.as_ref().map(|overlap| &overlap.interest) {
             return;
         }
-        let common = interest.map(|interest| Common { operations: self.covered(cx, &interest), interest });
+        let overlap = interest.map(|interest| Overlap { operations: self.covered(cx, &interest), interest });
         if let Some(link) = self.links.get_mut(&peer) {
-            link.common = common;
+            link.overlap = overlap;
             link.missing.remove(&Set::Operations);
             link.hurry();
         }

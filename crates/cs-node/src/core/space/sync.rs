@@ -58,8 +58,8 @@ fn short(set: &reconcile::Index, interest: Option<&Interest>) -> [u8; 16] {
 
 /// Returns this node's summary with only the operations that a peer wants too.
 fn for_link(mine: Summary, link: &Link) -> Summary {
-    let common = link.common.as_ref().map(|common| short(&common.operations, Some(&common.interest)));
-    Summary { operations: common.unwrap_or(mine.operations), ..mine }
+    let overlap = link.overlap.as_ref().map(|overlap| short(&overlap.operations, Some(&overlap.interest)));
+    Summary { operations: overlap.unwrap_or(mine.operations), ..mine }
 }
 
 /// Returns how long the summaries of a link may differ before this node reconciles.
@@ -228,10 +228,10 @@ impl Space {
 
     /// Returns the part of a set that is compared with a peer.
     fn compared_with(&self, peer: &NodeId, set: Set) -> &reconcile::Index {
-        match (set, self.links.get(peer).and_then(|link| link.common.as_ref())) {
+        match (set, self.links.get(peer).and_then(|link| link.overlap.as_ref())) {
             (Set::Control, _) => &self.control,
             (Set::Operations, None) => &self.operations,
-            (Set::Operations, Some(common)) => &common.operations,
+            (Set::Operations, Some(overlap)) => &overlap.operations,
         }
     }
 
