@@ -142,7 +142,7 @@ async fn overview(node: &Shared) -> Result<Markup, Problem> {
 fn card(space: &Space, rate: Rate, safety: Option<&Safety>) -> Markup {
     let is_paused = space.state == SpaceState::Paused;
     let request = json!({ "request": if is_paused { "resume" } else { "pause" }, "space": space.id });
-    let here = space.files.saturating_sub(space.files_wanted + space.files_elsewhere);
+
     html! {
         section.card {
             h2 { a href=(format!("#/files/{}", space.id)) { (safe(&space.name)) } }
@@ -151,10 +151,7 @@ fn card(space: &Space, rate: Rate, safety: Option<&Safety>) -> Markup {
                 (if space.files == 1 { " file, " } else { " files, " }) (size(space.bytes))
                 @if let Some(folder) = &space.folder { ", in " code { (safe(folder)) } }
             }
-            @if space.files_wanted > 0 {
-                progress value=(here) max=(space.files) aria-label="Files that are here" {}
-                p.faint { (size(space.bytes_wanted)) " still to receive" }
-            }
+            @if space.files_wanted > 0 { (progress(space, rate.received)) }
             @if rate.received >= SLOWEST { p.faint { "Receiving " (size(rate.received)) "/s" } }
             @if rate.sent >= SLOWEST { p.faint { "Sending " (size(rate.sent)) "/s" } }
             @if let Some(keeps) = space.keeps {
@@ -170,11 +167,36 @@ fn card(space: &Space, rate: Rate, safety: Option<&Safety>) -> Markup {
     }
 }
 
+/// Shows how much has arrived, and how long the rest takes at this many bytes a second.
+fn progress(space: &Space, rate: u64) -> Markup {
+    // Only the bytes of files that are being fetched are known, so the files may show less.
+    let share = |wanted: u64, all: u64| 1000 - (wanted.saturating_mul(1000) / all.max(1)).min(1000);
+    let here = share(space.bytes_wanted, space.bytes).min(share(space.files_wanted - 1, space.files));
+    html! {
+        progress value=(here) max="1000" aria-label="Content that is here" {}
+        p.faint {
+            (size(space.bytes_wanted)) " still to receive"
+            @if rate >= SLOWEST { ", " (time_left(space.bytes_wanted / rate)) }
+        }
+    }
+}
+
+fn time_left(seconds: u64) -> String {
+    match seconds {
+        0..60 => "less than a minute".to_owned(),
+        60..7_200 => format!("about {} min", (seconds + 30) / 60),
+        _ => format!("about {} h", (seconds + 1_800) / 3_600),
+    }
+}
+
 fn safe_or_not(safety: &Safety) -> Markup {
     html! {
         @if safety.files == 0 || safety.unchecked.is_some() {}
         @else if safety.is_safe() { p.good { "Safe: everything is also on another device." } }
-        @else { p.bad { (count(safety.only_here, "file", "files")) " may be only on this device." } }
+        @else { p.bad {
+            "A version of " (count(safety.only_here, "file", "files")) " may be only on this device"
+            @if let Some(path) = safety.examples.first() { ", such as " code { (safe(path)) } } "."
+        } }
     }
 }
 
@@ -187,9 +209,12 @@ async fn spaces(node: &Shared) -> Result<Markup, Problem> {
     let status = status(node).await?;
     Ok(html! {
         h1 { "Files" }
-        ul { @for space in &status.spaces {
-            li { a href=(format!("#/files/{}", space.id)) { (safe(&space.name)) } }
-        } }
+        @for space in &status.spaces {
+            section.card {
+                h2 { a href=(format!("#/files/{}", space.id)) { (safe(&space.name)) } }
+                p { (count(space.files, "file", "files")) ", " (size(space.bytes)) }
+            }
+        }
     })
 }
 
