@@ -109,9 +109,9 @@ fn a_keeper_that_was_restored_from_a_backup_gets_again_what_it_lacks() {
 #[test]
 fn a_single_keeper_finds_that_its_disk_was_emptied() {
     let (mut world, film) = world_with_film(6, 1);
-    world.run_for(HOUR).unwrap();
+    world.run_for(HOUR / 2).unwrap();
     world.vaults(2).iter().flat_map(objects).for_each(|(disk, name)| disk.remove(&name).unwrap());
-    world.run_for(2 * HOUR).unwrap();
+    world.run_for(60 * SECOND).unwrap();
     assert!(comes_back(&mut world, &film, 30 * SECOND));
 }
 

@@ -135,7 +135,7 @@ const LIST: [Healing; 12] = [
     Healing {
         trouble: Trouble::Shards,
         found: "Keepers lacked a part of what they should store",
-        detector: "keepers compare their shards each hour, and check some of them",
+        detector: "a keeper checks its disk each minute, and some shards of all keepers each hour",
         remedy: "each missing shard is computed from others",
         check: "a keeper has stored it",
         limit: "8 MB/s",

@@ -203,6 +203,7 @@ impl Space {
         self.store_more(cx);
         self.on_shelf_timeout(cx);
         self.on_mending_timeout(cx);
+        self.check_witness(cx);
         self.on_scrubbing_timeout(cx);
     }
 

@@ -14,12 +14,18 @@ use crate::core::space::Space;
 /// The most bytes a second that are read, so that the disk stays free for other work.
 const RATE: u64 = 50_000_000;
 
+/// The shortest time between two checks that the vault is still there.
+const WITNESS_AFTER: Duration = Duration::from_secs(20);
+
 /// The segments that are still to be read.
 #[derive(Debug, Default)]
 pub(crate) struct Scrubbing {
     rest: VecDeque<Segment>,
     pub(crate) at: Option<Duration>,
     has_lost: bool,
+    /// A segment whose info was here when it was last read or written.
+    pub(crate) witness: Option<Segment>,
+    witness_at: Duration,
 }
 
 impl Space {
@@ -27,7 +33,18 @@ impl Space {
     pub(crate) fn scrub(&mut self, cx: &Context) {
         if self.keepers.scrubbing.at.is_none() {
             let rest = self.segments_here(cx).into();
-            self.keepers.scrubbing = Scrubbing { rest, at: Some(cx.now), has_lost: false };
+            self.keepers.scrubbing = Scrubbing { rest, at: Some(cx.now), ..Scrubbing::default() };
+        }
+    }
+
+    /// Notices a vault that was emptied or unmounted. It reads the same byte each time, which the
+    /// system has in memory, so a sleeping disk stays asleep.
+    pub(crate) fn check_witness(&mut self, cx: &Context) {
+        let scrubbing = &mut self.keepers.scrubbing;
+        let Some(segment) = scrubbing.witness.filter(|_| scrubbing.witness_at <= cx.now) else { return };
+        scrubbing.witness_at = cx.now + WITNESS_AFTER;
+        if self.shards_here(cx, &segment).is_some() && self.read_object(info_name(&segment), 0, 1).is_none() {
+            self.scrub(cx);
         }
     }
 
@@ -60,6 +77,7 @@ impl Space {
         // the info first.
         if let Some(info) = self.read_object(info_name(segment), 0, 0) {
             bytes = info.len();
+            self.keepers.scrubbing.witness = Some(*segment);
             for shard in shards_in(row.shards) {
                 if let Some(data) = self.read_object(shard_name(segment, shard), 0, 0) {
                     bytes += data.len();

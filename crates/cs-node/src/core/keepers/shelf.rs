@@ -378,6 +378,7 @@ impl Space {
         }
         self.put_object(&object, bytes)?;
         let segment = object_name(&info.id(), Some(0));
+        self.keepers.scrubbing.witness = Some(segment);
         if self.shards_here(cx, &segment).is_none() {
             let total = info.coding.total() as u8;
             let enough = total - code_of(info.coding).map_or(0, |code| code.losses_survived() as u8);
