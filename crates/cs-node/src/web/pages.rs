@@ -1,6 +1,6 @@
 //! The pages, made from replies of the node. `maud` escapes all texts.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use cs_node::api::{
     DeviceHolding, Entry, Health, Invitation, LogEntry, Member, Net, Problem, RECOVERY_KEY, Reply, Request,
@@ -10,7 +10,7 @@ use maud::{Markup, html};
 use serde_json::json;
 
 use crate::cli::show::{self, ROUNDING_MS};
-use crate::cli::words::{count, now_ms, number, safe, size, when};
+use crate::cli::words::{count, now_ms, number, safe, size, span, when};
 use crate::web::actions::problem;
 use crate::web::rates::Rate;
 use crate::web::{Shared, charts, decisions, lock};
@@ -176,16 +176,8 @@ fn progress(space: &Space, rate: u64) -> Markup {
         progress value=(here) max="1000" aria-label="Content that is here" {}
         p.faint {
             (size(space.bytes_wanted)) " still to receive"
-            @if rate >= SLOWEST { ", " (time_left(space.bytes_wanted / rate)) }
+            @if rate >= SLOWEST { ", about " (span(Duration::from_secs(space.bytes_wanted.div_ceil(rate)))) }
         }
-    }
-}
-
-fn time_left(seconds: u64) -> String {
-    match seconds {
-        0..60 => "less than a minute".to_owned(),
-        60..7_200 => format!("about {} min", (seconds + 30) / 60),
-        _ => format!("about {} h", (seconds + 1_800) / 3_600),
     }
 }
 
