@@ -1,15 +1,15 @@
 //! Requests broadcasts that others announced and this node lacks.
 //!
-//! **When** (GOS-10): a bulk payload is requested at once. For others, a pushed copy is probably on
-//! its way. The node measures how long after its announcement such a copy arrives, and waits an
-//! eighth longer than the recent maximum. The wait has three bounds:
+//! **When** (GOS-10): a bulk payload is requested at once. Any other payload will probably arrive
+//! without a request, as a *pushed* copy. The node measures the delay between an announcement and
+//! the pushed copy. It waits for 9/8 of the longest recent delay. The wait has three bounds:
 //!
-//! - at most half a mean round trip for each link that broadcasts crossed lately (4 to 16 links),
+//! - at most `hops * mean round trip / 2`, with the hop count of recent broadcasts (4 to 16),
 //! - at least the round trip of the slowest neighbour,
 //! - and never more than 5 s.
 //!
-//! A random factor of 1 to 2 keeps the nodes behind one broken link from all requesting at the same
-//! time.
+//! The bounded wait is then multiplied by a random factor of 1 to 2. So the nodes behind one broken
+//! link do not all request at the same time.
 //!
 //! **From which peer** (GOS-11): a *holder* is a peer that announced the broadcast. The holder with
 //! the fewest hops is asked first, and the round trip breaks ties. If the answer is late, the node
@@ -33,11 +33,11 @@ use crate::wire::{Lane, MAX_ENCODED, Message, MessageId};
 
 /// Maximum number of announced broadcasts that are awaited. More announcements are ignored.
 const MAX_MISSING: usize = 4096;
-/// Maximum number of awaited broadcasts that one peer announced first.
+/// Maximum number of missing broadcasts per peer. Each counts for the peer that announced it first.
 const MAX_MISSING_EACH: usize = 512;
 /// Maximum number of holders that are remembered for each missing broadcast.
 const MAX_HOLDERS: usize = 8;
-/// How often all holders are asked, each time with twice the time-out.
+/// Maximum number of rounds in which all holders are asked. Each round doubles the time-out.
 const ROUNDS: u8 = 3;
 /// Bounds of the wait between an announcement and the request.
 const LEAST_WAIT: Duration = Duration::from_millis(10);
@@ -102,11 +102,11 @@ pub(crate) enum Progress {
 /// How a missing broadcast arrived.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Came {
-    /// Without a request.
+    /// This node was not waiting for it, or requested it with [`Message::Pull`].
     ByItself,
     /// A peer sent it because this node requested it.
     OnRequest,
-    /// Pushed, after these peers had been asked.
+    /// Pushed after its announcement. Lists the holders that were asked in this round, if any.
     Late(Vec<NodeId>),
 }
 
@@ -180,8 +180,8 @@ impl Wanted {
     }
 
     /// Requests a broadcast from the next holder (GOS-11). The holder nearest to the publisher
-    /// comes first, which keeps the tree shallow. Returns the peer if it was asked to push from now
-    /// on.
+    /// comes first, which keeps the tree shallow. Returns the holder if the request also asks it to
+    /// push future broadcasts.
     pub(crate) fn ask(&mut self, core: &mut Core, members: &Membership, id: MessageId) -> Option<NodeId> {
         let missing = self.missing.get_mut(&id)?;
         let distance = |peer: &NodeId| members.links.get(peer).map(Link::limit);

@@ -1,4 +1,4 @@
-//! Networks of machines in virtual time.
+//! Tests networks of `Gossip` state machines in simulated time.
 
 use std::time::Duration;
 
@@ -225,7 +225,7 @@ fn peers_that_misbehave_are_shunned_within_thirty_seconds() {
         network.run(SECOND / 20);
     }
     for (place, before) in (10..14).zip(before) {
-        // A peer that is shunned finds new neighbours, which shun it as quickly.
+        // A shunned (banned) peer finds new neighbours for a short time. Check only the old ones.
         assert!(!before.is_empty() && network.friends(place).is_disjoint(&before), "{place}");
     }
     let shunned = |node: &crate::network::Node| node.gossip.counters().shunned;

@@ -109,8 +109,8 @@ fn a_wrong_level_for_the_log_is_told() {
     assert!(String::from_utf8(output.stderr).unwrap().starts_with("error: COSYNC_LOG is `cosync=loud`"));
 }
 
-/// A regression: stopping waited for the thread of a folder, which waited to send its news. Each
-/// round stops the transfer at another point.
+/// A regression: at shutdown, the node waited for a folder's thread, which was blocked on a full
+/// channel. Each round stops the transfer at another point.
 #[test]
 fn a_node_in_the_middle_of_a_transfer_can_be_stopped_at_any_time() {
     let lab = Lab::new();

@@ -22,7 +22,8 @@ pub use config::{RouterConfig, RouterConfigError};
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub struct RequestId(pub u64);
 
-/// One message of a request to one holder. A request has two if a second holder is asked.
+/// One attempt to get an answer from one holder. A request has two attempts if a second holder is
+/// asked.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub struct AttemptId(pub u64);
 
@@ -53,7 +54,7 @@ pub enum RouterOutput {
     Send {
         /// The ID that [`Router::request`] returned.
         request: RequestId,
-        /// The attempt. Name it in the input with the result.
+        /// The attempt. Pass this ID in the [`RouterInput`] that reports the result.
         attempt: AttemptId,
         /// The holder to ask.
         to: NodeId,
@@ -127,17 +128,16 @@ pub struct RouterCounters {
 /// A state machine that sends each request to a fast holder, and to a second one if the first is
 /// slow.
 ///
-/// Of two random holders, the router asks the one with the lower latency times (open requests + 1)
-/// (SHARD-27). This is "the power of two choices" (Mitzenmacher 2001) with latencies as in
-/// Finagle's Peak-EWMA. Clients then do not all choose the same holder. After its first slow
-/// answer, a slow holder gets fewer requests. A holder that refuses or fails is not asked twice for
-/// one request.
+/// The router picks two random holders, and asks the one with the lower cost (SHARD-27). The cost
+/// is `latency * (open requests + 1)`. This is "the power of two choices" (Mitzenmacher 2001) with
+/// latencies as in Finagle's Peak-EWMA. Clients then do not all choose the same holder. After its
+/// first slow answer, a slow holder gets fewer requests. A holder that refuses or fails is not
+/// asked twice for one request.
 ///
-/// A request that takes longer than 95 % of the last thousand is sent to a second holder
-/// (SHARD-28). The slower holder is asked to cancel. At most 5 of 100 requests are sent twice.
-/// Unused budget is saved, for up to 10 second requests. So second requests cannot double the load
-/// of a system that is slow because of its load. Source: "The tail at scale" (Dean and Barroso
-/// 2013).
+/// A request is also sent to a second holder when it exceeds the 95th percentile of recent
+/// latencies (SHARD-28). The slower holder is asked to cancel. At most 5 of 100 requests are sent
+/// twice. The router saves unused budget for up to 10 such requests. So second requests cannot
+/// double the load of an overloaded system. Source: "The tail at scale" (Dean and Barroso 2013).
 #[derive(Debug)]
 pub struct Router {
     config: RouterConfig,
@@ -149,7 +149,7 @@ pub struct Router {
     requests: BTreeMap<RequestId, Request>,
     attempts: BTreeMap<AttemptId, Attempt>,
     timers: std::collections::BTreeSet<(Duration, Timer)>,
-    /// How many second requests are allowed now, in hundredths.
+    /// The remaining budget for requests to a second holder. Each costs 100.
     budget: u32,
     last: u64,
     outbox: VecDeque<RouterOutput>,
@@ -180,7 +180,7 @@ enum Timer {
     GiveUp(RequestId),
 }
 
-/// Maximum number of saved second requests, in hundredths.
+/// The largest budget: enough for 10 requests to a second holder.
 const BUDGET_MAX: u32 = 1000;
 
 impl Router {

@@ -27,8 +27,8 @@ fn the_router_avoids_a_slow_server_and_keeps_latencies_low() {
     assert!(router.wasted < 0.08 && router.hedged <= 0.05 && router.failed == 0.0, "{router:?}");
 }
 
-/// SHARD-28, SHARD-29: when all servers are full, second requests do not add much load. Other
-/// servers answer refused requests.
+/// SHARD-28, SHARD-29: when all servers are full, second requests do not add much load. If one
+/// server refuses a request, another one answers it.
 #[test]
 fn second_requests_do_not_worsen_an_overload() {
     let scenario = Scenario { requests: 20_000, load: 0.95, slowness: 1.0, ..Scenario::default() };

@@ -1,10 +1,10 @@
 //! Joins a space: finds the inviter, redeems an invitation or a code, and receives the control
-//! statements (NODE-6, NODE-7).
+//! statements (NODE-6, NODE-7). These are the signed changes of rights and keys.
 //!
-//! A [`Joining`] asks one peer at a time. An invitation names the inviter. A code only leads to a
-//! rendezvous key, under which the inviter publishes its addresses. Anybody could publish there. So
-//! the code is the password of a key exchange. Each exchange lets the other side test only one
-//! guess of the code.
+//! A [`Joining`] asks one peer at a time. An invitation names the inviter. The first half of a code
+//! gives a rendezvous key. The inviter publishes its addresses under that key. Anybody could
+//! publish there. So the devices authenticate each other in a key exchange, with the second half as
+//! the password. Each exchange lets the other side test only one guess of the code.
 //!
 //! `invitations` is the inviter's side, and `recovery` joins with a recovery key.
 
@@ -37,8 +37,8 @@ const LIMIT: Duration = Duration::from_secs(45);
 /// The longest time that the user can set.
 const LIMIT_MAX: Duration = Duration::from_secs(60 * 60);
 
-/// The most proofs of a code that one peer gets. A second one is for a session that ended before
-/// the answer came.
+/// Maximum number of times that this device proves to one peer that it knows the code. A second
+/// proof is needed if the session ended before the answer came.
 const PROOFS_PER_PEER: usize = 2;
 
 /// The most proofs of a code that one join sends. Each lets its receiver guess the code once.
@@ -74,7 +74,7 @@ pub(crate) struct Joining {
     pub(crate) means: Means,
     /// The folder for the files, and what to do with files that are already there.
     pub(crate) folder: Option<(PathBuf, Ours)>,
-    /// The offer of this device if it stores the space for others.
+    /// The storage that this device offers, if it stores the space for others.
     pub(crate) keeps: Option<Keeps>,
     /// The parts of the space that this device keeps.
     pub(crate) parts: Parts,
@@ -85,7 +85,7 @@ pub(crate) struct Joining {
     /// The number of proofs that each peer got.
     proofs: BTreeMap<NodeId, usize>,
     last: Option<Refusal>,
-    /// The first parts of a welcome, and their sender.
+    /// The sender of an incomplete [`Message::Welcome`], and the statements received so far.
     welcome: Option<(NodeId, Vec<ByteVec>)>,
 }
 
@@ -245,7 +245,8 @@ impl Joining {
         }
     }
 
-    /// Takes the statements in a part of a welcome. Returns all of them after the last part.
+    /// Collects the statements from one part of a [`Message::Welcome`]. Returns all of them after
+    /// the last part.
     pub(crate) fn collect(
         &mut self,
         peer: NodeId,
