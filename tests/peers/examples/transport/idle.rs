@@ -2,6 +2,7 @@
 //!
 //! The node is a real endpoint in a process of its own. The peers are connections of this process
 //! with different keys. They send the first messages of a session, and then nothing.
+//! `transport idle 1000` uses fewer peers, for a slow or busy machine.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::SocketAddr;
@@ -27,14 +28,15 @@ const AT_ONCE: usize = 32;
 const IDLE: Duration = Duration::from_secs(30);
 
 pub(crate) fn run() {
+    let count = std::env::args().nth(2).map_or(PEERS, |count| count.parse().expect("a number"));
     // Endpoints allow four paths. The run with two shows what a lower limit would save.
-    [4, 2].into_iter().for_each(measure);
+    [4, 2].into_iter().for_each(|paths| measure(count, paths));
 }
 
-fn measure(paths: u32) {
+fn measure(count: usize, paths: u32) {
     let program = std::env::current_exe().expect("the program has a path");
     let mut child = Command::new(program)
-        .args([CHILD, &PEERS.to_string()])
+        .args([CHILD, &count.to_string()])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
@@ -48,10 +50,10 @@ fn measure(paths: u32) {
     let mut received = 0;
     let mut full = 0.0;
     runtime().block_on(async {
-        let clients: Vec<_> = (0..PEERS / ON_A_SOCKET).map(|_| ours::bare_client()).collect();
-        let mut peers = Vec::with_capacity(PEERS);
+        let clients: Vec<_> = (0..count / ON_A_SOCKET).map(|_| ours::bare_client()).collect();
+        let mut peers = Vec::with_capacity(count);
         let mut dials = tokio::task::JoinSet::new();
-        for client in clients.iter().cycle().take(PEERS) {
+        for client in clients.iter().cycle().take(count) {
             let client = client.clone();
             dials.spawn(async move { peer(&client, address, id, paths).await });
             if dials.len() >= AT_ONCE {
@@ -74,11 +76,11 @@ fn measure(paths: u32) {
     });
     let _ = child.kill();
     let _ = child.wait();
-    let row = &format!("10,000 idle peers, up to {paths} paths");
+    let row = &format!("{count} idle peers, up to {paths} paths");
     let memory = Row::new(row, "resident memory of the node", "MB", Better::Less, full / 1e6);
-    Row { goal: Some(300.0), ..memory }.print();
-    Row::new(row, "of that, a session", "kB", Better::Less, (full - empty) / PEERS as f64 / 1e3).print();
-    let per_peer = |bytes: u64| bytes as f64 / PEERS as f64 / IDLE.as_secs_f64() * 60.0;
+    Row { goal: (count == PEERS).then_some(300.0), ..memory }.print();
+    Row::new(row, "of that, a session", "kB", Better::Less, (full - empty) / count as f64 / 1e3).print();
+    let per_peer = |bytes: u64| bytes as f64 / count as f64 / IDLE.as_secs_f64() * 60.0;
     Row::new(row, "keep-alives to the node, a peer", "B/min", Better::Less, per_peer(sent)).print();
     Row::new(row, "keep-alives from the node, a peer", "B/min", Better::Less, per_peer(received)).print();
 }
@@ -92,7 +94,8 @@ pub(crate) fn hold(mut arguments: impl Iterator<Item = String>) {
         println!("{}\n{}\n{}", endpoint.local_addrs()[0], endpoint.node_id(), resident());
         let mut up = 0;
         while up < expected {
-            up += usize::from(matches!(events.recv().await, Some(Event::Up { .. })));
+            let event = tokio::time::timeout(2 * IDLE, events.recv()).await.expect("peers arrive");
+            up += usize::from(matches!(event, Some(Event::Up { .. })));
         }
         println!("all");
         let asked = tokio::task::spawn_blocking(|| std::io::stdin().read_exact(&mut [0]));
