@@ -1,15 +1,19 @@
 //! Joins the network, and joins it again after an outage (DHT-16).
 //!
-//! 1. The node asks all known bootstrap peers for a random sample of peers. Each answer adds to the
-//!    lookup of the next step, so no single bootstrap peer decides which peers the node finds.
-//! 2. It looks up its own position, so that its neighbours learn of it. Then it has joined.
-//! 3. It looks up a random key of every bucket, to fill the table.
-//! 4. It looks up its own position again after 20 seconds, 40, 80 and so on up to an hour, with new
-//!    samples. Otherwise, nodes that joined through each other might never find the others.
+//! A node's *position* is the hash of its ID. Its *neighbours* are the peers closest to it.
 //!
-//! Failed attempts are repeated after 2 seconds, doubling to 64. After 8 requests in a row without
-//! an answer, the node assumes that it is cut off. It then begins again, through bootstrap peers
-//! and known ones.
+//! 1. The node asks each bootstrap peer for a random sample of its routing table.
+//! 2. It looks up its own position, starting from all these samples. So one hostile bootstrap peer
+//!    cannot control the result. The lookup reaches the neighbours, which add the node to their
+//!    tables. The node has now joined.
+//! 3. It looks up a random key in each bucket, to fill its own table.
+//! 4. It repeats steps 1 and 2 after 20 s. The wait doubles each time, up to an hour. Without this,
+//!    nodes that join at the same time can form a separate network.
+//!
+//! If no bootstrap peer answers, the node tries again after 2 s. This wait doubles up to 64 s.
+//!
+//! If 8 requests in a row get no answer, the node assumes that it is offline. It returns to step 1,
+//! and also asks peers from its routing table.
 
 use super::{Dht, Goal, Purpose};
 use crate::event::{Contact, Event, LookupId};
@@ -27,11 +31,11 @@ const KNOWN_MAX: usize = 16;
 /// The wait after the first attempt. It doubles up to [`BACKOFF_MAX`].
 const BACKOFF_MIN: Duration = Duration::from_secs(2);
 const BACKOFF_MAX: Duration = Duration::from_secs(64);
-/// How long a store waits while this node knows no peer. It then ends without a replica, and the
-/// record is stored after the node has joined.
+/// How long a store waits for the first peer. After that, it reports zero replicas. The node keeps
+/// the record, and stores it after joining.
 const FIRST_PEER_LIMIT: Duration = Duration::from_secs(10);
-/// After this many lost requests in a row, the node considers itself cut off. With a small routing
-/// table, fewer are enough.
+/// After this many lost requests in a row, the node assumes that it is offline. With a small
+/// routing table, fewer are enough.
 const LOSSES_MAX: u32 = 8;
 /// The first wait before a joined node looks up its own position again. It doubles up to
 /// `Config::refresh_interval`.
@@ -45,7 +49,7 @@ pub(crate) struct Join {
     stage: Stage,
     retry_at: Duration,
     attempts: u32,
-    /// The lookup of this node's own position. It also gets the peers that bootstrap peers name.
+    /// The running lookup of this node's own position. Samples that arrive late are added to it.
     placing: Option<LookupId>,
     /// When this node looks up its own position again.
     resettle_at: Duration,
@@ -61,7 +65,7 @@ enum Stage {
     /// No peer is known.
     #[default]
     Alone,
-    /// Bootstrap peers were asked for others.
+    /// The node waits for samples from bootstrap peers.
     Calling,
     /// A peer answered, and the node looks up its own position.
     Placing,
@@ -103,7 +107,7 @@ impl Dht {
         self.call();
     }
 
-    /// Asks bootstrap peers and some known ones for others.
+    /// Requests samples from the bootstrap peers, and from some peers of the routing table.
     fn call(&mut self) {
         self.timers.clear(self.join.retry_at, Timer::Rejoin);
         let mut nodes: Vec<Node> = Vec::new();
@@ -136,13 +140,12 @@ impl Dht {
                 self.end_waiting_lookups();
                 self.call();
             }
-            // Stores waited for a first peer, or a peer answered and named no other. In both cases,
-            // the lookups that still wait end.
+            // No new attempt is needed. Lookups that still have no peer to ask end now.
             Stage::Alone | Stage::Placing | Stage::Joined => self.end_waiting_lookups(),
         }
     }
 
-    /// Sets the time at which stores no longer wait for a first peer.
+    /// Starts the timer for [`FIRST_PEER_LIMIT`], unless a retry is already scheduled.
     pub(crate) fn wait_for_first_peer(&mut self) {
         if self.join.retry_at <= self.now {
             self.join.retry_at = self.now + FIRST_PEER_LIMIT;
@@ -150,12 +153,11 @@ impl Dht {
         }
     }
 
-    /// Handles the answer of a bootstrap peer, which named these peers.
+    /// Handles the sample `named` from the bootstrap peer `peer`.
     pub(crate) fn meet(&mut self, peer: Node, named: &[Node]) {
         self.ask_config(peer);
         if let Some(lookup) = self.join.placing {
-            // Each bootstrap peer adds its own view, so that the first answer does not decide
-            // alone.
+            // Otherwise the fastest bootstrap peer would control the lookup.
             self.feed(lookup, named);
         }
     }
@@ -171,7 +173,7 @@ impl Dht {
         self.feed_waiting_lookups();
     }
 
-    /// A peer did not answer. If none answers any more, the node is cut off.
+    /// Counts a lost request. After too many in a row, the node joins again.
     pub(crate) fn note_loss(&mut self) {
         self.join.losses = self.join.losses.saturating_add(1);
         let enough = LOSSES_MAX.min(2 * self.table.len() as u32 + 1);

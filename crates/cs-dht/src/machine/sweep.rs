@@ -88,10 +88,11 @@ impl Dht {
 
     /// The number of leading bits that a key must share with `around` to be stored at these peers.
     ///
-    /// The holders include the `complete` closest peers to `around`. So they include all peers that
-    /// share more leading bits with it than the farthest of these. For any key that shares those
-    /// bits too, these peers are the closest ones. K / 2 of them are enough: a holder that stores
-    /// the record again also reaches the others.
+    /// The lookup found the `complete` closest peers to `around`. Suppose that the farthest of them
+    /// shares n leading bits with `around`. Then the lookup found every peer that shares more than
+    /// n bits. These peers are also the closest ones to every other key with that prefix.
+    ///
+    /// K / 2 such peers are enough. When they renew the record, it reaches the other holders.
     fn covered(&self, around: &Key, holders: &[Holder], complete: usize) -> Option<u32> {
         let distance = |(node, _): &Holder| around.distance(&Key::of_peer(&node.id));
         if let Some(farthest) = holders.get(complete.saturating_sub(1)) {

@@ -10,7 +10,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3_600);
 const HOUR_MS: u64 = 3_600_000;
 
-/// A value that peer `publisher` signs, and that expires after `hours`.
+/// Returns a value with the sequence number `seq`, signed by `publisher` and valid for `hours`.
 fn value(net: &Net, publisher: usize, seq: u64, hours: u64) -> Signed<MutableValue> {
     let value = MutableValue {
         publisher: net.id(publisher),
@@ -23,8 +23,8 @@ fn value(net: &Net, publisher: usize, seq: u64, hours: u64) -> Signed<MutableVal
     Signed::sign(&net.peers[publisher].secret, value)
 }
 
-/// Stores a value of peer 3 from peer `from`. Returns how many peers took it, and how many hold
-/// another value.
+/// Makes peer `from` publish a value that is signed with the key of peer 3. Returns the number of
+/// peers that stored it, and the number that reported a conflict.
 fn put(net: &mut Net, from: usize, seq: u64, expected: Option<u64>) -> (usize, usize) {
     let value = value(net, 3, seq, 24);
     match net.ask(from, |dht, now| dht.put(now, value, expected)) {
@@ -41,7 +41,8 @@ fn read(net: &mut Net, from: usize) -> Option<u64> {
     }
 }
 
-/// DHT-10. Two devices share a publisher's key, and both have read number 1000.
+/// DHT-10. Peers 3 and 5 sign with the same key. Both try to replace the value with the sequence
+/// number 1000, and peer 5 is first.
 #[test]
 fn a_failed_swap_is_not_repeated() {
     let mut net = Net::grown(61, 40, 0);
@@ -57,7 +58,7 @@ fn a_failed_swap_is_not_repeated() {
 
 /// DHT-10.
 #[test]
-fn a_successful_swap_is_stored_again() {
+fn a_successful_swap_is_renewed() {
     let mut net = Net::grown(62, 40, 0);
     assert_eq!(put(&mut net, 3, 1, Some(0)), (20, 0));
     net.run(HOUR);
@@ -66,7 +67,7 @@ fn a_successful_swap_is_stored_again() {
     assert!(stores >= 2, "{stores} stores in an hour");
 }
 
-/// DHT-10. Peers that joined later hold no value, which is not a conflict.
+/// DHT-10. New peers do not have the value that the swap expects. They must still accept the swap.
 #[test]
 fn a_swap_succeeds_at_peers_without_the_former_value() {
     let mut net = Net::grown(63, 25, 0);
@@ -82,7 +83,7 @@ fn a_swap_succeeds_at_peers_without_the_former_value() {
 }
 
 #[test]
-fn a_value_put_without_known_peers_is_stored_when_one_is_known() {
+fn a_put_waits_for_the_first_peer() {
     let mut net = Net::grown(64, 25, 0);
     let index = net.add();
     let early = value(&net, index, 1, 24);
@@ -99,7 +100,7 @@ fn a_value_put_without_known_peers_is_stored_when_one_is_known() {
 }
 
 #[test]
-fn the_wait_for_a_first_peer_ends_and_the_value_is_stored_after_joining() {
+fn a_put_that_timed_out_without_peers_is_repeated_after_joining() {
     let mut net = Net::grown(65, 25, 0);
     let index = net.add();
     let early = value(&net, index, 1, 24);
@@ -121,13 +122,13 @@ fn the_wait_for_a_first_peer_ends_and_the_value_is_stored_after_joining() {
 
 /// DHT-13.
 #[test]
-fn a_refusal_names_the_wrong_time() {
+fn an_invalid_expiry_time_is_refused_with_its_reason() {
     let mut net = Net::grown(66, 25, 0);
     let (ended, endless) = (value(&net, 3, 1, 0), value(&net, 3, 1, 49));
     assert_eq!(net.with(3, |dht, now| dht.put(now, ended, None)), Err(Refused::Expired));
     assert_eq!(net.with(3, |dht, now| dht.put(now, endless.clone(), None)), Err(Refused::LivesTooLong));
-    // With a clock that is two hours ahead, the node accepts the second value, and the peers refuse
-    // it.
+    // The limit is 48 hours. With its clock two hours ahead, the node sees a lifetime of 47 hours
+    // and accepts the value. The peers still see 49 hours and refuse it.
     let ahead = net.unix_ms() + 2 * HOUR_MS;
     net.with(3, |dht, now| dht.set_wall_clock(now, ahead));
     let lookup = net.with(3, |dht, now| dht.put(now, endless, None)).unwrap();

@@ -192,7 +192,7 @@ fn a_lookup_ends_without_result_when_nobody_can_be_reached() {
 }
 
 /// DHT-16. Without the repeated lookups of their own position, one in twelve nodes of a
-/// fast-growing network would stay on such an island.
+/// fast-growing network would stay in a separate network.
 #[test]
 fn nodes_that_joined_through_an_isolated_node_find_the_others() {
     let mut net = Net::grown(18, 30, 0);
