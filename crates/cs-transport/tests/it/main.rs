@@ -21,7 +21,7 @@ mod turn;
 mod vectors;
 mod world;
 
-/// Reports that a test could not run here. The harness would hide a `println!` of a test that passes.
+/// Reports that a test could not run here. The harness would hide a `println!`.
 fn skip(why: &str) {
     use std::io::Write;
     let _ = writeln!(std::io::stdout(), "\nskipped: {why}");
