@@ -103,7 +103,7 @@ pub enum PeerFault {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Refused {
-    /// There are [`MAX_PEERS`](super::MAX_PEERS) already, or all channel numbers were used recently.
+    /// There are [`MAX_PEERS`](super::MAX_PEERS) already, or every channel was used recently.
     #[error("the allocation has too many peers")]
     Full,
     /// The address is unspecified, or has another family than the allocation.
