@@ -20,8 +20,8 @@ use crate::wire;
 
 /// Maximum number of statements in a space. They are not compacted.
 pub const MAX_STATEMENTS: usize = 65_536;
-/// Maximum memory of the pasts of all statements, in units of 8 bytes. Only authors that fork their
-/// logs thousands of times can reach it.
+/// Maximum total memory for recording the past of each statement, in units of 8 bytes. Only authors
+/// that fork their logs thousands of times can reach it.
 const MAX_PAST_ENTRIES: usize = 4 << 20;
 /// Both limits are divided into this many parts, and the last part is reserved for managers.
 /// Otherwise a member could fill the space, and leave no room for the statement that revokes its
@@ -407,8 +407,8 @@ impl ControlGraph {
         last.into_values().fold(Policy::default(), |outer, policy| policy.within(&outer))
     }
 
-    /// The statements that need MANAGE and count after all cuts and forks, each with the result of
-    /// `pick`.
+    /// Returns the statements that `pick` selects, each with its result. They need MANAGE, and are
+    /// omitted if a cut or fork has made them invalid.
     fn standing_statements<T>(
         &self,
         pick: impl Fn(&Action) -> Option<(T, BlindPath)>,

@@ -32,20 +32,20 @@
 //! An accepted statement can lose its effect when a cut or a fork becomes known.
 //!
 //! **Cuts** revoke grants (rule ID-13). A cut *binds* the grant that it revokes, and a cascading
-//! cut also binds all grants below. The operations, statements and further grants made under a
-//! bound grant count only inside the [`Frontier`] of every cut that binds it. An operation whose
-//! author had seen the cut is always outside the frontier. A grant forms a *chain* with its parent,
-//! the parent's parent, and so on. If one of them does not count, the chain is void: nothing made
-//! under the grant counts.
+//! cut also binds all grants below. This affects all operations, statements and further grants made
+//! under a bound grant. They count only if they are inside the [`Frontier`] of every cut that binds
+//! this grant. An operation whose author had seen the cut is always outside the frontier. A grant
+//! forms a *chain* with its parent, the parent's parent, and so on. If one of them does not count,
+//! the chain is void: nothing made under the grant counts.
 //!
 //! All accepted cuts apply, even if two managers cut each other at once, or if the author of a cut
 //! is cut later. The root or the guardians can then grant again.
 //!
 //! **Forks** are two statements of one author with one sequence number (rule ID-14). From there on,
 //! the author's grants, policies, epochs and endorsements do not count. There is one exception. If
-//! a cut binds the author's grant, the branch that its frontier names still counts. The author's
-//! cuts still count, so nobody can undo a cut by forking. [`AuthorLog`] has the same rule for
-//! operations.
+//! a cut binds the author's grant, the branch named in the cut's frontier still counts. The
+//! author's cuts still count, so nobody can undo a cut by forking. [`AuthorLog`] has the same rule
+//! for operations.
 //!
 //! **Endorsements** make an excluded operation count (rule ID-16). The endorsing device must have
 //! the right to write at the operation's path. An endorsement overrides only cuts and forks in its

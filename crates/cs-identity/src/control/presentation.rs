@@ -1,5 +1,5 @@
-//! Proofs of possession: the holder of a chain shows it to one verifier, and nobody else can use
-//! it.
+//! Proofs of possession: a device proves to one verifier that it holds a chain. Nobody else can use
+//! the proof.
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]
 
 use alloc::vec::Vec;

@@ -25,7 +25,8 @@ enum Blocker {
 pub(crate) type Branch<'a> = dyn Fn(&Mark, u64) -> Option<OpId> + 'a;
 
 impl Standing {
-    /// Whether an accepted policy, epoch or endorsement counts after all cuts and forks known.
+    /// Whether an accepted policy, epoch or endorsement still counts, given all known cuts and
+    /// forks.
     pub(crate) fn stands(&self, at: At, right: Rights, prefix: &BlindPath) -> bool {
         let entry = self.history.entry(at);
         let author = entry.statement.author;
