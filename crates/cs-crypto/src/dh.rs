@@ -20,7 +20,7 @@
 //!
 //! The disadvantage: a thief of the key can both sign and agree on keys. Besides, the IDs P and -P
 //! have the same X25519 key, and the same owner. A protocol that names a peer by this key alone
-//! must also carry the ID or its sign.
+//! must also carry the ID or its sign bit.
 
 use core::fmt;
 

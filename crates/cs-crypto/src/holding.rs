@@ -1,4 +1,5 @@
-//! Proofs that a device holds all bytes of a content, for devices that hold it too (CRYPTO-25).
+//! Proofs that a device holds all bytes of a file or chunk (CRYPTO-25). The verifier needs these
+//! bytes too.
 //!
 //! A device that wants to delete its copy of a file asks others to prove that they have all of it.
 //! It sends a new nonce, and each holder answers with a hash over the nonce and all bytes. Nobody

@@ -5,7 +5,8 @@
 //!
 //! - Its Poly1305 prepares each key outside of the code that is compiled for AVX2. For a short
 //!   message, this takes most of the time.
-//! - Its ChaCha20 computes up to three remaining blocks one by one, each at the price of four.
+//! - Its ChaCha20 computes up to three remaining blocks one by one. Each takes as long as four
+//!   blocks computed together.
 //!
 //! So this backend always requests four blocks at once, and the first of them is the
 //! authenticator's key. It chooses the implementation of Poly1305 by length ([`mac`](super::mac)).

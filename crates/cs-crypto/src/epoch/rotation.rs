@@ -4,8 +4,8 @@
 //! takes the greatest epoch, by number and then commitment, that meets these conditions:
 //!
 //! - A valid statement announces it.
-//! - No statement, valid or not, has a box (the encrypted keys) of the epoch for a device that may
-//!   not read.
+//! - All its boxes (the encrypted keys) are for devices that may read. This includes the boxes in
+//!   invalid statements.
 //! - The authors of all its valid statements had seen every revocation that the writer knows.
 //!
 //! The last condition also protects the epoch later. A device that gets the epoch from such a

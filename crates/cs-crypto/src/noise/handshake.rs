@@ -489,7 +489,7 @@ impl State {
         }
     }
 
-    /// Computes a kept product again if the message was forged. Otherwise the time of the refusal
+    /// Computes a cached DH result again if the message was forged. Otherwise a faster refusal
     /// would show which peers this side knows.
     fn pay_for_product(&mut self) {
         let was_known = self.product.take().is_some_and(|(_, was_known)| was_known);
