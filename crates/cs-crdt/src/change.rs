@@ -43,8 +43,8 @@ pub enum Kind {
     Union,
 }
 
-/// A bundle of edits by one author, which takes effect as a whole. Dots in it index its own table
-/// of actors.
+/// A bundle of edits by one author, which takes effect as a whole. Its dots name their authors by
+/// an index into its own table of actors.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
     /// The author, then the others it mentions, ascending.
@@ -61,7 +61,7 @@ pub struct Change {
     pub(crate) edits: Vec<Edit>,
 }
 
-/// A place: one that is listed before it, and a step from there.
+/// A place, given as its parent and one step from there. The parent is listed earlier.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PlaceRef {
     pub(crate) parent: u32,
@@ -127,11 +127,11 @@ pub(crate) enum Action {
         from: Option<Dot>,
         target: Target,
     },
-    /// Removes nodes, which ascend. `seen` has the dots that kept them alive.
+    /// Removes nodes, listed in ascending order. `seen` has the dots that kept them alive.
     Prune(Vec<Dot>),
     /// Keeps a node that is edited. `seen` has the dots that kept it alive before.
     Touch(Dot),
-    /// Removes what `seen` covers of one kind of value in the place.
+    /// Removes the values of one kind from the place, but only those that `seen` covers.
     Drop(Kind),
 }
 
@@ -265,8 +265,8 @@ impl Change {
         (self.first, self.first.saturating_add(width).saturating_sub(1))
     }
 
-    /// All dots that it refers to. It can be applied once all of these were. Entries may repeat an
-    /// actor.
+    /// All dots that it refers to. These dots must be applied before the change. Entries may repeat
+    /// an actor.
     pub(crate) fn references(&self) -> impl Iterator<Item = Dot> + '_ {
         let deps = self.deps.iter().map(|(actor, counter)| Dot::new(actor, counter));
         let places = self.places.iter().filter_map(|place| match place.hop {

@@ -1,17 +1,17 @@
-//! Compaction: forgetting what every replica has seen removed (CRDT-20).
+//! Compaction: forgets removed content after every replica has seen the removal (CRDT-20).
 //!
 //! These are dropped:
 //!
 //! - Removed items. An end of a mark that was at a removed character moves to the nearest character
-//!   that stayed, on the side that the end names.
+//!   that stayed. An end before the character moves right, and an end after it moves left.
 //! - Marks that can cover nothing any more, and marks that remove a key which no earlier mark has
 //!   set.
 //! - The separate increments of a counter. Each author keeps one, with their sum and their last
 //!   dot. They stay as they are if the sum does not fit `i64`.
 //! - Tree nodes that are not shown, and all former places of the others.
 //!
-//! Of a moved element, its own item and the one that shows it stay. Trees in which a move was
-//! skipped stay as they are, and so do lists in which a carrier was moved.
+//! A moved element keeps its original item, and the *carrier*: the item at its new position. Trees
+//! in which a move was skipped stay as they are, and so do lists in which a carrier was moved.
 
 use alloc::vec::Vec;
 

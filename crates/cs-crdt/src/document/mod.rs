@@ -158,9 +158,9 @@ impl Document {
     /// cannot send or store longer ones. Other replicas apply them in order, and may show the
     /// document with only the first ones applied.
     ///
-    /// A scalar string is never cut, since no edit appends to one. A [text](Transaction::splice) is
-    /// cut, but is no substitute: if two devices replace a text at once, it shows both,
-    /// concatenated.
+    /// A scalar string is never cut, since no edit appends to one. A [text](Transaction::splice)
+    /// can be cut, but it merges differently. If two devices replace a text concurrently, it shows
+    /// both new texts, concatenated.
     ///
     /// # Errors
     /// Those of [`edit`](Self::edit), but [`EditError::TooLarge`] only if a single value is longer
@@ -261,8 +261,8 @@ impl Document {
     }
 
     /// Records a change that does not count, such as one whose author had lost the right to write
-    /// (CRDT-10). Nothing that it wrote is shown, and what it removed stays. But its dots are used
-    /// and its items keep their positions, so that changes by others that build on it apply. A
+    /// (CRDT-10). Nothing that it wrote is shown, and its removals have no effect. But its dots are
+    /// used and its items keep their positions, so that changes by others that build on it apply. A
     /// change that was applied already stays as it is.
     ///
     /// # Errors

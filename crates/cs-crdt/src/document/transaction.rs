@@ -322,7 +322,7 @@ impl<'a> Transaction<'a> {
         Ok(hops)
     }
 
-    /// The kind of value in a place, if it was not removed for good (CRDT-15).
+    /// The kind of value in a place, if it was not removed permanently (CRDT-15).
     pub(crate) fn kind(&self, hops: &[Hop]) -> Option<Kind> {
         let slot = self.slot(hops)?;
         let rule = self.document.schema.as_ref().and_then(|schema| {
@@ -350,8 +350,8 @@ impl<'a> Transaction<'a> {
         self.fill(hops, value)
     }
 
-    /// Marks a record in a list again if this edit wrote its only member. So the record stays, even
-    /// if others remove it at the same time (CRDT-17).
+    /// Writes the presence mark of a record (a map in a list) again, if this edit wrote its only
+    /// member. So the record stays, even if others remove it at the same time (CRDT-17).
     pub(crate) fn make_record_again(&mut self, hops: &[Hop]) -> Result<(), EditError> {
         let Some((Hop::Key(_), record)) = hops.split_last() else { return Ok(()) };
         let Some((Hop::Element(element), list)) = record.split_last() else { return Ok(()) };

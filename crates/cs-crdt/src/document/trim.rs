@@ -7,8 +7,8 @@
 //! So trimming keeps the first item of each stretch of removed ones: the *stub*. Every other item
 //! that stays has the same successor as before, and own edits have the same bytes. The successor
 //! and the content of a stub are forgotten. So a change is refused if it inserts after a stub,
-//! moves one or edits in one. Stubs have no mark of their own: each old item that is blank counts
-//! as one.
+//! moves one or edits in one. No flag identifies a stub: each blank item from before the trimming
+//! counts as a stub.
 
 use crate::{actor::Dot, document::Document, state::slot::Slot};
 

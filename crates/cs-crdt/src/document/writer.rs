@@ -1,8 +1,8 @@
 //! The actor of a document's own edits (CRDT-16).
 //!
-//! A document also takes a new actor after it received changes of its own actor. The new actor
-//! depends on the content of the document's next own edit. So two copies that continue apart get
-//! different actors.
+//! A document takes a new actor after it was loaded or copied. It also does so after it received
+//! changes of its own actor. The new actor depends on the content of the document's next own edit.
+//! So two copies that are edited separately get different actors.
 
 use alloc::vec::Vec;
 use core::sync::atomic::{AtomicU32, Ordering};

@@ -5,10 +5,11 @@
 //! removes n characters, the last n copies stand for them, in order.
 //!
 //! - A copy belongs to the first author of its character.
-//! - If several people bring back one character at the same time, the copy with the least author,
-//!   then counter, stays. This holds even if it is removed later. The other copies are *gone*.
+//! - If several people bring back one character at the same time, the copy with the lowest (author,
+//!   counter) stays. This holds even if it is removed later. The other copies are *gone*.
 //! - An undo of typing also makes its characters gone: `seen` of its removal names the last of
-//!   them. So an undo does not bring back what another author took back.
+//!   them. So if an author undoes its typing, an undo by another author does not restore these
+//!   characters.
 //! - A gone character is removed, and so is every copy of it, whenever the copy arrives.
 //!
 //! Both sets in this module only grow. So the order of arrival does not matter.

@@ -5,7 +5,7 @@
 //! 2018](https://doi.org/10.1016/j.jpdc.2017.08.003)). It is a state with only the new dots, and a
 //! causal context that shows which of the old dots are gone. Yjs does the same with its state
 //! vectors and delete sets. A document remembers nothing of removed values. So an update names the
-//! old dots that are *left*, and its reader drops all others.
+//! old dots that *remain*, and its reader drops all other old dots.
 
 use alloc::vec::Vec;
 

@@ -5,9 +5,10 @@
 //! these registers (`tree_shape`). So snapshots can be joined, and no log is kept. The time for a
 //! late move is in proportion to the depth of the tree, and not to the history.
 //!
-//! A node is shown while its planting, a move or a touch of it is not removed, or while a node
-//! below it is shown. An edit inside a node touches the node. An undo inside a removed node does
-//! not, so the node stays removed.
+//! Three kinds of edits keep a node alive: its creation, a move and a *touch*. The node is shown
+//! until all these edits are removed. It is also shown while a node below it is shown. An edit
+//! inside a node touches the node. An undo inside a removed node does not, so the node stays
+//! removed.
 //!
 //! This is the method of [Wallace](https://madebyevan.com/algos/crdt-mutable-tree-hierarchy/). The
 //! result is that of [Kleppmann et al. 2021](https://doi.org/10.1109/TPDS.2021.3118603): of moves
