@@ -3,8 +3,9 @@
 //! 1. Each segment is copied with its live records, in their order. Opening the store removes
 //!    such copies, so a crash here changes nothing.
 //! 2. The index is removed, since the places of all records change.
-//! 3. The copies replace the segments, the oldest first. A removal of a fact is thus dropped only
-//!    after all its earlier values. So after a crash, the log has the same content as before.
+//! 3. The copies replace the segments, the oldest first. So the record that removes a fact is
+//!    dropped only after all earlier values of that fact. After a crash, the log has the same
+//!    content as before.
 
 use std::collections::BTreeSet;
 use std::io;

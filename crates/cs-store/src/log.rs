@@ -101,7 +101,7 @@ impl<D: Disk> Log<D> {
 
     /// Appends an empty batch, the seal, which proves that the previous batch was durable. Invalid
     /// bytes in the previous batch are then damage, not an interrupted write (STORE-7). The seal is
-    /// synced too, since the next batch proves the same about the seal.
+    /// synced too, since recovery takes the next batch as proof that the seal was durable.
     pub(crate) fn seal(&mut self) -> Result<(), AppendFault> {
         if let Some(kind) = self.failed {
             return Err(AppendFault::Failed(kind));

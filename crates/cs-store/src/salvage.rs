@@ -1,8 +1,8 @@
 //! Saves the valid parts of a damaged log (STORE-8).
 //!
-//! 1. The valid batches of the damaged segment are copied to `new-NNNNNNNN`. The damaged one gets
-//!    another name, and the copy gets the old one. If a crash prevents the last step, the next
-//!    start does it.
+//! 1. The valid batches of the damaged segment are copied to `new-NNNNNNNN`. The damaged segment is
+//!    renamed, and the copy gets the segment's original name. If a crash prevents the last step,
+//!    the next start does it.
 //! 2. Signed records in the damaged bytes are appended to the log again, since their signatures
 //!    prove them.
 //! 3. Local facts have no signature. They are taken from the old index, unless a later batch

@@ -351,8 +351,8 @@ impl<D: Disk> Store<D> {
         Ok(self.catalog.documents(space, prefix)?)
     }
 
-    /// Returns the operations of a document to which no other one refers as a dependency or
-    /// backlink, ascending.
+    /// Returns the heads of a document, ascending. A head is an operation that no other operation
+    /// names as a dependency or backlink.
     ///
     /// # Errors
     /// [`StoreError::IndexDamaged`].

@@ -83,7 +83,8 @@ impl Chance {
 }
 
 /// Does random work until the power fails or the script ends. Records in `acknowledged` what
-/// commits promised. Returns what a commit in progress would have added.
+/// commits promised. Returns the contents that the store has if an interrupted commit became
+/// durable.
 fn live(store: &mut Store<MemDisk>, chance: &mut Chance, acknowledged: &mut Model) -> Model {
     let mut staged = acknowledged.clone();
     for _ in 0..chance.below(60) {
