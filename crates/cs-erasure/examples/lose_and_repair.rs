@@ -1,4 +1,4 @@
-//! Codes a text into ten shards, loses four of them, and repairs them although a fifth was altered.
+//! Codes a text into ten shards, loses four of them and alters one more. Then it repairs all five.
 //!
 //! `cargo run -p cs-erasure --example lose_and_repair`
 

@@ -14,12 +14,12 @@
 //!   below p. The same works with known points instead of lost ones, and with the factors applied
 //!   before the transforms instead of after.
 //!
-//! So all blocks are transformed first. Then follow one transform to the block c, a product by L
-//! there, and one transform back. Last comes one transform to each block with a wanted shard.
+//! So all blocks are transformed first. Their sum is then transformed to the block c, multiplied by
+//! L there, and transformed back. Last comes one transform to each block with a wanted shard.
 //!
 //! If GF(2^8) has no unused block, c is in GF(2^16). Only the lowest layer of the transform at c
-//! then leaves GF(2^8). Together with the product, it is a matrix of two rows over GF(2^8) for each
-//! pair.
+//! then needs elements outside GF(2^8). This layer, the product by L and the inverse layer combine
+//! into one matrix for each pair of points. That matrix has two rows, and is over GF(2^8).
 
 use alloc::vec;
 use alloc::vec::Vec;

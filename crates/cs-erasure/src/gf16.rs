@@ -1,8 +1,8 @@
 //! GF(2^16) as an extension of GF(2^8): `low + high * b` with `b^2 = b + 128` (ERA-7).
 //!
-//! An element with a high byte of 0 is that of GF(2^8), so one arithmetic serves both fields. The
-//! basis also begins with that of GF(2^8). So the twiddle factors of all but the lowest layers are
-//! in GF(2^8), and products by them work byte by byte.
+//! An element with a high byte of 0 is also an element of GF(2^8), so one arithmetic serves both
+//! fields. The basis also begins with that of GF(2^8). So the twiddle factors of all but the lowest
+//! layers are in GF(2^8), and products by them work byte by byte.
 
 use crate::gf8;
 

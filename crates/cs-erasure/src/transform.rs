@@ -55,8 +55,8 @@ fn small(kernel: Kernel, shape: Shape, depth: u32, sources: &[&[u8]], targets: &
     }
 }
 
-/// Computes the parity if there are at least as many data as parity shards. It adds the polynomials
-/// through each block of data shards, and computes the values of the sum at the base points.
+/// Computes the parity if there are at least as many data as parity shards. It interpolates one
+/// polynomial for each block of data shards. Then it evaluates their sum at the base points.
 fn gather(kernel: Kernel, shape: Shape, sources: &[&[u8]], targets: &mut [&mut [u8]], len: usize) {
     let base = shape.base;
     let width = width(base, len);
@@ -132,8 +132,8 @@ impl<'p> Columns<'p> {
         self.kernel.pass(&Pass { layer, depth, from, to, steps }, &mut strip);
     }
 
-    /// Adds the coefficients of all blocks (offset, rows), each row times its weight. Then computes
-    /// the top layers towards the values at `offset`. Returns the place of the sum.
+    /// Adds the coefficients of all blocks (offset, rows), each row times its weight. Then begins
+    /// the forward transform at `offset`, with the top layers only. Returns the place of the sum.
     pub(crate) fn sum_of_blocks(
         &mut self,
         blocks: &[(usize, &[&[u8]])],
@@ -182,10 +182,10 @@ impl<'p> Columns<'p> {
         }
     }
 
-    /// Computes the other layers after [`sum_of_blocks`](Self::sum_of_blocks) towards the values at
-    /// `offset`, and then all layers back to coefficients. `pairs` replaces the lowest layer in
-    /// both directions. With `forward`, also computes the top layers towards the values at that
-    /// point.
+    /// Finishes the forward transform at `offset` that [`sum_of_blocks`](Self::sum_of_blocks)
+    /// began. Then transforms the values back to coefficients. `pairs` replaces the lowest layer in
+    /// both directions. With `forward`, also computes the top layers of the forward transform at
+    /// that point.
     pub(crate) fn turn(&mut self, place: Place, offset: usize, pairs: &[[u16; 2]], forward: Option<usize>) {
         let down = Some(Step::Forward { offset, whole: true });
         for layers in self.passes().rev().skip(1).filter(|(layer, _)| *layer > 0) {

@@ -1,4 +1,5 @@
-//! The reference for all kernels. It works element by element, and only shares the field with them.
+//! The reference for all kernels. It works element by element, and shares only the field arithmetic
+//! with them.
 
 use crate::gf16;
 
