@@ -103,15 +103,7 @@ impl<D: Disk> Log<D> {
     /// bytes in the previous batch are then damage, not an interrupted write (STORE-7). The seal is
     /// synced too, since recovery takes the next batch as proof that the seal was durable.
     pub(crate) fn seal(&mut self) -> Result<(), AppendFault> {
-        if let Some(kind) = self.failed {
-            return Err(AppendFault::Failed(kind));
-        }
-        let tail = self.tail;
-        if tail.offset >= self.segment_limit {
-            // A full segment needs no seal. The next segment shows that this one was durable.
-            return Ok(());
-        }
-        self.append_at(tail, &Batch::default()).map_err(|error| self.recover_from(&error))
+        self.append(&Batch::default())
     }
 
     fn append_at(&mut self, position: Position, batch: &Batch) -> io::Result<()> {

@@ -436,3 +436,15 @@ fn a_repaired_index_has_the_staged_records() {
     drop(store);
     is_whole(&open(&disk.crash(1)).0);
 }
+
+/// STORE-7: a checkpoint also seals a segment that its last batch has filled.
+#[test]
+fn damage_at_the_end_of_a_full_segment_is_reported() {
+    let (disk, mut options) = (MemDisk::new(), small());
+    let (mut store, _) = Store::open(disk.clone(), options.clone()).unwrap();
+    store.put_local(b"long", &vec![7; options.segment_bytes as usize]).unwrap();
+    store.close().unwrap();
+    flip(&disk, SEGMENT, find(&disk, &[7; 100]));
+    options.rebuild_index = true;
+    assert!(matches!(Store::open(disk, options), Err(OpenError::Corrupt(_))));
+}
