@@ -76,3 +76,15 @@ fn members_that_stay_away_and_content_that_keepers_lack_miss_their_targets() {
     world.run_for(4 * MINUTE).unwrap();
     assert_eq!(values(&mut world), [0, 0, 0]);
 }
+
+#[test]
+fn steady_edits_are_timed_one_by_one() {
+    let (mut world, _) = world_of(95, &[Access::Write]);
+    for n in 0..200 {
+        world.ask(0, Request::Put { space: None, path: "count".into(), value: n.into() }).unwrap().unwrap();
+        world.run_for(Duration::from_millis(40)).unwrap();
+    }
+    world.run_for(3 * MINUTE).unwrap();
+    let slowest = value(&health_of_all(&mut world, 0), "edit-p99-ms");
+    assert!(slowest.is_some_and(|ms| ms < 2_000), "{slowest:?}");
+}

@@ -11,6 +11,7 @@ pub(crate) mod upkeep;
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use cs_identity::Rights;
 use cs_transport::net::PathKind;
 use minicbor::{Decode, Encode};
 
@@ -18,7 +19,7 @@ use crate::api::{Health as Report, HealthHour, Reply};
 use crate::core::commands::Answer;
 use crate::core::context::Context;
 use crate::core::node::Node;
-use crate::core::space::Space;
+use crate::core::space::{Link, Space};
 
 /// The key prefix of the hours of the last week. The number of the hour within its week follows (1
 /// byte).
@@ -33,20 +34,23 @@ const DELAYS: usize = 256;
 /// How long this device's edits take to reach all connected devices.
 #[derive(Debug, Default)]
 pub(crate) struct Delays {
-    /// When the first edit was made that a connected device still lacks.
-    since: Option<Duration>,
+    /// The edits that a connected device still lacks: when each was made, and the fingerprint of
+    /// the operations after it.
+    open: VecDeque<(Duration, [u8; 16])>,
     ms: VecDeque<u32>,
 }
 
 impl Delays {
     /// Notes that this device has written something.
-    pub(crate) fn begin(&mut self, now: Duration) {
-        self.since.get_or_insert(now);
+    pub(crate) fn begin(&mut self, now: Duration, operations: [u8; 16]) {
+        if self.open.len() < DELAYS {
+            self.open.push_back((now, operations));
+        }
     }
 
-    /// Notes that all connected devices have everything.
-    pub(crate) fn end(&mut self, now: Duration) {
-        if let Some(since) = self.since.take() {
+    /// Notes that all connected devices have this many of the open edits.
+    fn end(&mut self, now: Duration, edits: usize) {
+        for (since, _) in self.open.drain(..edits) {
             if self.ms.len() == DELAYS {
                 self.ms.pop_front();
             }
@@ -54,9 +58,9 @@ impl Delays {
         }
     }
 
-    /// Forgets the edit under way, since its delay cannot be measured any more.
+    /// Forgets the edits under way, since their delays cannot be measured any more.
     pub(crate) fn forget(&mut self) {
-        self.since = None;
+        self.open.clear();
     }
 }
 
@@ -172,11 +176,19 @@ impl From<Hour> for HealthHour {
 }
 
 impl Space {
-    /// Records the delay of the last edits if all connected devices have everything.
+    /// Records the delays of the edits that all connected devices have, with their content.
     pub(crate) fn note_delay(&mut self, cx: &Context) {
-        match self.all_have_everything() {
-            Some(true) => self.delays.end(cx.now),
-            Some(false) => {}
+        let (mine, open) = (self.summary(), &self.delays.open);
+        let arrived = |link: &Link| match link.theirs.filter(|theirs| theirs.pending == 0) {
+            Some(theirs) if theirs.operations == mine.operations => open.len(),
+            Some(theirs) => {
+                open.iter().position(|(_, after)| *after == theirs.operations).map_or(0, |at| at + 1)
+            }
+            None => 0,
+        };
+        let wants_all = |link: &&Link| link.rights.contains(Rights::READ) && self.scope.is_within(link);
+        match self.links.values().filter(wants_all).map(arrived).min() {
+            Some(edits) => self.delays.end(cx.now, edits),
             None => self.delays.forget(),
         }
     }

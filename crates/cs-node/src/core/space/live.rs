@@ -47,7 +47,7 @@ impl Space {
     /// Sends a new operation of this device to the members.
     pub(crate) fn spread_operation(&mut self, cx: &mut Context, bytes: &[u8]) {
         if self.connected_devices() > 0 {
-            self.delays.begin(cx.now);
+            self.delays.begin(cx.now, self.summary().operations);
         }
         self.publish(cx, GossipLane::Normal, Live::Operation, bytes);
     }

@@ -186,15 +186,6 @@ impl Space {
         self.links.values().filter(|link| link.rights.contains(Rights::READ)).count()
     }
 
-    /// Whether every connected device has everything that this one has. Devices with a smaller
-    /// interest are ignored. `None` if no device is connected.
-    pub(crate) fn all_have_everything(&self) -> Option<bool> {
-        let mine = self.summary();
-        let mut devices = self.links.values().filter(|link| link.rights.contains(Rights::READ)).peekable();
-        devices.peek()?;
-        Some(devices.filter(|link| self.scope.is_within(link)).all(|link| self.is_in_sync(link, &mine)))
-    }
-
     /// Whether a connected device has everything that this one has. Drafts are on this device
     /// alone.
     pub(crate) fn is_in_sync(&self, link: &Link, mine: &Summary) -> bool {
