@@ -1,6 +1,6 @@
 //! Starts a node in the background, and stops a running node.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::OpenOptionsExt;
 use std::process::Stdio;
@@ -14,9 +14,6 @@ use tokio::process::Command;
 use crate::cli::args::Node;
 use crate::cli::client::Client;
 use crate::cli::{live, start};
-
-/// Before a node starts, a log longer than this (in bytes) is renamed. One renamed log is kept.
-const LOG_LIMIT: u64 = 8 << 20;
 
 /// How often the command checks whether the node has ended.
 const POLL: Duration = Duration::from_millis(20);
@@ -81,11 +78,7 @@ pub(crate) fn command(client: &Client, arguments: &[&str]) -> io::Result<Command
 }
 
 fn open_log(client: &Client) -> io::Result<File> {
-    let path = client.home.log();
-    if fs::metadata(&path).is_ok_and(|m| m.len() > LOG_LIMIT) {
-        fs::rename(&path, path.with_extension("log.old"))?;
-    }
-    OpenOptions::new().append(true).create(true).mode(0o600).open(path)
+    OpenOptions::new().append(true).create(true).mode(0o600).open(client.home.log())
 }
 
 /// `cosync down`.

@@ -45,7 +45,11 @@ impl Running {
     /// Opens the state directory, and starts the node and its API.
     pub(crate) async fn start(client: &Client, node: &Node, way: Way) -> Result<Self, Problem> {
         let live = Live::new(client.out);
-        trace::begin(if way == Way::Background { "warn,cosync=info" } else { "warn" }, live.bar())?;
+        trace::begin(
+            client.home.log(),
+            if way == Way::Background { "warn,cosync=info" } else { "warn" },
+            live.bar(),
+        )?;
         // From here on, a signal stops the node in an orderly way instead of killing it.
         let signals = Signals::catch(way)?;
         let options = start::options(client, node).await?;

@@ -1,5 +1,7 @@
 //! The log of the node, by `tracing`, at the levels of COSYNC_LOG.
 
+use std::path::{Path, PathBuf};
+
 use cs_node::api::{Problem, ProblemCode, Status};
 use cs_node::core::{Event, Severity};
 use indicatif::ProgressBar;
@@ -10,8 +12,12 @@ use crate::cli::words::{count, safe, short};
 
 const VARIABLE: &str = "COSYNC_LOG";
 
-/// Starts logging to standard error, at `level` unless COSYNC_LOG is set.
-pub(crate) fn begin(level: &str, bar: Option<ProgressBar>) -> Result<(), Problem> {
+/// The most bytes in the log of a node in the background. As many older ones are kept too.
+const LOG_LIMIT: u64 = 8 << 20;
+
+/// Starts logging to standard error, at `level` unless COSYNC_LOG is set. In the background,
+/// standard error appends to `file`.
+pub(crate) fn begin(file: PathBuf, level: &str, bar: Option<ProgressBar>) -> Result<(), Problem> {
     let wanted = std::env::var(VARIABLE).ok().filter(|v| !v.is_empty());
     let filter = EnvFilter::try_new(wanted.as_deref().unwrap_or(level)).map_err(|error| {
         Problem::new(
@@ -25,10 +31,22 @@ pub(crate) fn begin(level: &str, bar: Option<ProgressBar>) -> Result<(), Problem
         // A log that cannot be written would be reported on standard error, which is that same log,
         // and panic.
         .log_internal_errors(false)
-        .with_writer(move || Above(bar.clone()));
+        .with_writer(move || {
+            rotate(&file);
+            Above(bar.clone())
+        });
     // Fails only on a second call, which needs no second log.
     let _ = log.try_init();
     Ok(())
+}
+
+/// Moves the content of a long log to `cosync.log.old`. The file itself stays, since it is open.
+fn rotate(file: &Path) {
+    if file.metadata().is_ok_and(|found| found.len() > LOG_LIMIT) {
+        // On a full disk, the old lines are dropped.
+        let _ = std::fs::copy(file, file.with_extension("log.old"));
+        let _ = std::fs::write(file, "");
+    }
 }
 
 /// Logs an event of the node.

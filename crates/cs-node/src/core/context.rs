@@ -80,7 +80,7 @@ impl Context {
         unix_ms: u64,
         entropy: Entropy,
     ) -> Self {
-        let agreed_ms = store.count(AGREED);
+        let (agreed_ms, journal) = (store.count(AGREED), Journal::load(&store));
         let mut cx = Self {
             me: secret.node_id(),
             secret,
@@ -98,7 +98,7 @@ impl Context {
             latest_of_others: 0,
             agreed_ms,
             is_ahead: false,
-            journal: Journal::default(),
+            journal,
             changes: Changes::default(),
             troubles: Troubles::default(),
             improvements: Improvements::new(),

@@ -364,6 +364,7 @@ impl Node {
     }
 
     pub(crate) fn close(mut self) {
+        self.cx.journal.save(&mut self.cx.store);
         for space in self.spaces.values_mut() {
             space.seen.keep(Duration::MAX, &space.id, &mut self.cx);
         }
@@ -557,7 +558,7 @@ impl From<Fault> for Problem {
         };
         let message = match fault {
             // The fault's own text blames the author of an operation, which is this device here.
-            Fault::Forbidden => "Refused: this device has no right to do that here.".into(),
+            Fault::Forbidden => "This device may not do that in this space, so nothing was changed.".into(),
             _ => format!("Refused: {fault}."),
         };
         Self::new(code, message, hint)

@@ -95,6 +95,8 @@ fn compare(before: Option<&Space>, now: &Space, time: Range<u64>) -> Vec<Event> 
     for problem in now.problems.iter().filter(is_new) {
         // A problem without a path concerns the whole folder.
         match problem.path.as_str() {
+            "" if now.state != SpaceState::Stopped => report("problem", true, problem.why.clone()),
+            "" if before.is_some_and(|before| before.state == SpaceState::Stopped) => {}
             "" => report("stopped", true, problem.why.clone()),
             path => report("problem", true, format!("{path}: {}", problem.why)),
         }

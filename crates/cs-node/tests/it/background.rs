@@ -224,3 +224,20 @@ fn systemd_is_told_when_the_node_answers() {
     assert_eq!(node.run(&["down"]).code, 0);
     assert!(running.wait().unwrap().success());
 }
+
+#[test]
+fn the_log_is_rotated_while_the_node_runs_and_its_lines_survive_a_restart() {
+    let lab = Lab::new();
+    let (a, b) = (lab.node("a"), lab.node("b"));
+    let invited = a.share(&lab.folder("mine", &[]), &[]);
+    let [log, old] = ["cosync.log", "cosync.log.old"].map(|name| a.home.join(name));
+    fs::File::options().write(true).open(&log).unwrap().set_len(9 << 20).unwrap();
+    b.join(&invited["invitation"], &lab.path("theirs"));
+    let id = b.json(&["id"])["node"].as_str().unwrap().to_owned();
+    [&b, &a].iter().for_each(|node| drop(node.json(&["down"])));
+    assert!(log.metadata().unwrap().len() < 1 << 20 && old.metadata().unwrap().len() == 9 << 20);
+
+    a.up(&[]);
+    assert!(a.run(&["logs"]).out.contains("connected with"));
+    assert_eq!(a.problem(&["logs", "--device", &id])["code"], "unreachable");
+}

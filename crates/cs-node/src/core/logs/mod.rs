@@ -14,6 +14,7 @@ use cs_identity::{NodeId, Rights, SpaceId};
 use cs_transport::wire::Lane;
 
 use crate::api::{LogLine, Logs, Problem, ProblemCode, Reply};
+use crate::core::archive::Archive;
 use crate::core::commands::Answer;
 use crate::core::context::Context;
 use crate::core::node::Node;
@@ -22,6 +23,9 @@ use crate::wire::{ABILITY_LOGS, MAX_LINES, Message, Noted};
 
 /// The number of lines that a device keeps.
 const KEPT: usize = 2_000;
+
+/// The key under which the store has the lines of earlier runs.
+const JOURNAL: &[u8] = b"journal";
 
 /// The longest line, in bytes.
 const MAX_TEXT: usize = 300;
@@ -43,7 +47,29 @@ struct Line {
     text: String,
 }
 
+/// A line in the store: its time, severity, space and text.
+type Row = (u64, u8, Option<[u8; 32]>, String);
+
 impl Journal {
+    pub(crate) fn load(store: &Archive) -> Self {
+        let rows: Vec<Row> = minicbor::decode(&store.local(JOURNAL).unwrap_or_default()).unwrap_or_default();
+        let line = |(unix_ms, severity, space, text): Row| Line {
+            unix_ms,
+            severity: Severity::numbered(severity),
+            space: space.map(SpaceId::from_bytes),
+            text,
+        };
+        Self { lines: rows.into_iter().map(line).collect() }
+    }
+
+    /// Stores the lines when the node stops.
+    pub(crate) fn save(&self, store: &mut Archive) {
+        let row =
+            |it: &Line| (it.unix_ms, it.severity as u8, it.space.map(|id| *id.as_bytes()), it.text.clone());
+        let rows: Vec<Row> = self.lines.iter().map(row).collect();
+        store.put_local(JOURNAL, &minicbor::to_vec(rows).expect("writing to a vector cannot fail"));
+    }
+
     pub(crate) fn note(&mut self, unix_ms: u64, event: &Event) {
         if self.lines.len() == KEPT {
             self.lines.pop_front();
@@ -108,13 +134,28 @@ impl Node {
             since_s.map_or(0, |since_s| self.cx.unix_ms().saturating_sub(since_s.saturating_mul(1000)));
         let me = self.cx.me.to_string();
         let own = self.cx.journal.since(since_ms, severity);
-        let own = own.map(|line| LogLine::new(line.unix_ms, line.severity.name(), &me, &line.text));
+        let own = own.map(|line| {
+            let space = line.space.and_then(|id| self.spaces.get(&id));
+            let text = space.map_or(line.text.clone(), |space| format!("{}: {}", space.name, line.text));
+            LogLine::new(line.unix_ms, line.severity.name(), &me, &text)
+        });
         let logs = Logs { lines: own.collect(), ..Logs::default() };
         let until = self.cx.now + PATIENCE;
         let mut gathering = Gathering { command, only: device, logs, waiting: BTreeSet::new(), until };
         if all || gathering.only.is_some() {
             gathering.waiting = self.ask_for_logs(since_ms, severity);
             gathering.logs.asked = gathering.silent_devices();
+        }
+        let named =
+            gathering.only.as_ref().and_then(|only| self.device(None, only, &self.cx.petnames()).ok());
+        let is_asked = |device: &NodeId| gathering.waiting.iter().any(|(peer, _)| peer == device);
+        if let Some(device) = named.filter(|device| *device != self.cx.me && !is_asked(device)) {
+            let (code, why) = match self.peers.contains_key(&device) {
+                true => (ProblemCode::Forbidden, "does not show its log to this device"),
+                false => (ProblemCode::Unreachable, "is not connected"),
+            };
+            let hint = "Logs come from connected devices that are yours, or are in a space that you manage.";
+            return Some(Err(Problem::new(code, format!("{} {why}.", self.cx.called(&device)), hint)));
         }
         self.gatherings.push(gathering);
         self.end_gatherings();

@@ -287,9 +287,11 @@ impl Space {
 
     fn folder_failed(&mut self, cx: &mut Context, why: String) {
         // The folder is opened again every few seconds. One line in the log is enough.
-        if self.files.noted_failure.as_ref() != Some(&why) {
-            self.files.noted_failure = Some(why.clone());
-            cx.event(Event::FolderFailed { space: self.id, why: why.clone() });
+        // Managers can read the log, and need not learn where the folder is.
+        let dir = self.files.dir.as_ref().map(|dir| format!("{}: ", dir.display())).unwrap_or_default();
+        let cause = why.strip_prefix(&dir).unwrap_or(&why).to_owned();
+        if self.files.noted_failure.replace(cause.clone()).as_ref() != Some(&cause) {
+            cx.event(Event::FolderFailed { space: self.id, why: cause });
             self.changed(cx.now);
         }
         cx.trouble(Trouble::Folder, Of::Space(self.id));
