@@ -233,8 +233,7 @@ pub struct WriteTurn(State);
 
 impl WriteTurn {
     /// Writes the next message, which contains `payload`. The pattern decides whether the payload
-    /// is encrypted: always in IK, and from the second message on in XX. See
-    /// [`Self::is_encrypted`].
+    /// is encrypted: always in IK, and from the second message on in XX.
     ///
     /// # Errors
     /// [`HandshakeError::TooLong`] if the payload does not fit, and [`HandshakeError::LowOrder`] if

@@ -131,16 +131,19 @@ fn carry_out(args: Args, out: Output) -> Result<(), Problem> {
             "Free some memory or processes.",
         )
     })?;
-    let result = runtime.block_on(act(args.command, args.space.is_some(), &Client::new(home, out)));
+    let result = runtime.block_on(act(args.command, args.space, &Client::new(home, out)));
     // A name lookup may still hang. It must not delay the end of the process.
     runtime.shutdown_background();
     result
 }
 
-async fn act(mut command: Command, names_space: bool, client: &Client) -> Result<(), Problem> {
+async fn act(mut command: Command, mut space: Option<String>, client: &Client) -> Result<(), Problem> {
+    if let Command::Doctor { subject: subject @ None } = &mut command {
+        *subject = space.take();
+    }
     match command.subject() {
         Some(subject) => locate::locate(client, subject).await?,
-        None if names_space => {
+        None if space.is_some() => {
             return Err(Problem::new(
                 ProblemCode::Usage,
                 "This command is not about one space.",
@@ -253,11 +256,11 @@ fn refuse_nothing(reply: &Reply, named: Option<String>) -> Result<(), Problem> {
 
 fn targets_met(indicators: &[Indicator]) -> Result<(), Problem> {
     let missed: Vec<&str> =
-        indicators.iter().filter(|one| !one.is_met).map(|one| one.name.as_str()).collect();
+        indicators.iter().filter(|one| !one.is_met).map(|one| one.text.as_str()).collect();
     if missed.is_empty() {
         return Ok(());
     }
-    let what = format!("Targets are missed: {}.", missed.join(", "));
+    let what = format!("Targets are missed: {}.", missed.join("; "));
     Err(Problem::new(ProblemCode::Failed, what, "`cosync doctor` explains why, and what to do."))
 }
 

@@ -294,7 +294,7 @@ pub(crate) enum Command {
     /// confirmed them.
     ///
     /// The signed history still has the path's encrypted name and its size. It also shows which
-    /// device changed the path, and when. Members can still read the name. Copies outside of
+    /// device changed the path, and when. Devices can still read the name. Copies outside of
     /// cosync, such as backups, stay.
     Purge {
         #[command(flatten)]

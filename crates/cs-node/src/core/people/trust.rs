@@ -122,7 +122,7 @@ impl Node {
         let (warnings, keys) = (self.claims.warnings(), self.spaces[&id].recovery_keys());
         for member in &mut members {
             if let Ok(node) = member.node.parse() {
-                describe(member, &node, &names, &mut web);
+                describe(&self.cx, member, &node, &names, &mut web);
                 let is_key = keys.contains(&node);
                 member.called = self.cx.name_of(&node).or_else(|| is_key.then(|| RECOVERY_KEY.to_owned()));
                 let warning = warnings.get(&node).map(|&warning| warning.to_owned());
@@ -286,7 +286,7 @@ impl Node {
     }
 }
 
-fn describe(member: &mut Member, node: &NodeId, names: &Petnames, web: &mut WebOfTrust) {
+fn describe(cx: &Context, member: &mut Member, node: &NodeId, names: &Petnames, web: &mut WebOfTrust) {
     let explanation = web.explain(node);
     let principal = web.people().principal(node, u64::MAX);
     member.name = names.name(node).map(str::to_owned);
@@ -297,6 +297,11 @@ fn describe(member: &mut Member, node: &NodeId, names: &Petnames, web: &mut WebO
         // The usual case of a new device, so it is explained without the terms of the web of trust.
         Explanation::Not(NotTrusted::Unattested) => {
             "not trusted: nobody whom you trust has confirmed it".to_owned()
+        }
+        Explanation::Flow { steps } if !steps.is_empty() => {
+            let who = |id: &NodeId| if *id == cx.me { "you".to_owned() } else { cx.called(id) };
+            let issuers: Vec<String> = steps.iter().rev().map(|step| who(&step.issuer)).collect();
+            format!("trusted because it is confirmed by {}", issuers.join(", which is confirmed by "))
         }
         told => told.tell(names).to_string(),
     };
