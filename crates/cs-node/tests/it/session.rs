@@ -168,7 +168,7 @@ fn a_device_that_may_only_read_is_told_so_when_it_writes() {
     assert_eq!((&problem["code"], &problem["exit_code"]), (&"forbidden".into(), &7.into()));
     let problem = b.problem(&["invite"]);
     assert_eq!(problem["exit_code"], 7);
-    assert!(problem["message"].as_str().unwrap().contains("this device has no right"), "{problem}");
+    assert!(problem["message"].as_str().unwrap().contains("This device may not do that"), "{problem}");
 }
 
 #[test]

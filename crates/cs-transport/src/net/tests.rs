@@ -1,4 +1,5 @@
-//! Endpoints on the loopback in virtual time, with paths and relays that become slow or fail.
+//! Endpoints on the loopback in virtual time, with paths and relays that become slow or fail
+//! (TP-59, TP-60).
 
 use core::net::SocketAddr;
 use std::sync::{Arc, Mutex};
