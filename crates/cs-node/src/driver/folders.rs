@@ -32,6 +32,8 @@ pub(crate) type Received = tokio::sync::mpsc::Receiver<(SpaceId, News)>;
 /// A report of a folder.
 #[derive(Debug)]
 pub(crate) enum News {
+    /// All old versions were reported. None is removed before [`Folders::end_hold`].
+    KeptTold,
     /// An event for the core, with the read permissions that a user has set on edited files.
     Event(FolderEvent, Vec<(RelPath, Access)>),
     /// Paths whose old versions were removed.
@@ -80,6 +82,8 @@ enum Told {
     Purge(Vec<RelPath>),
     /// Sets the versions that the folder must not remove.
     Protect(BTreeSet<OpId>),
+    /// The answer to [`News::KeptTold`]: old versions may be removed from now on.
+    EndHold,
     /// Reports changes that the watcher saw.
     Seen(Dirty),
 
@@ -163,6 +167,13 @@ impl Folders {
         }
     }
 
+    /// Lets a folder remove the old versions that are not protected.
+    pub(crate) fn end_hold(&self, space: &SpaceId) {
+        if let Some(folder) = self.open.get(space) {
+            let _ = folder.sender.send(Told::EndHold);
+        }
+    }
+
     /// Scans a whole folder. [`News::Scanned`] follows.
     pub(crate) fn scan(&self, space: &SpaceId, answer: Answer) {
         if let Some(folder) = self.open.get(space) {
@@ -203,12 +214,14 @@ fn serve(
     turns: &Turns,
     news: &NewsSender,
 ) {
-    let mut reporter = Reporter { space: opening.space, news, held: Vec::new(), clients: Vec::new() };
+    let mut reporter =
+        Reporter { space: opening.space, news, held: Vec::new(), clients: Vec::new(), has_told_kept: false };
     let mut folder = match open(home, opening).and_then(|mut folder| folder.keep_bases().map(|()| folder)) {
         Ok(folder) => folder,
         Err(error) => return reporter.report(opening_failed(&opening.dir, error)),
     };
     folder.set_kept_limit(kept_limit);
+    folder.hold_old_versions(true);
     let mut agent = Agent::new(folder, &mut |event| reporter.report(event));
     reporter.release(&mut agent);
     let see = move |dirty| drop(own.send(Told::Seen(dirty)));
@@ -296,6 +309,7 @@ fn take(told: Told, agent: &mut Agent<DirVfs>, lookout: &mut Lookout, reporter: 
         Told::Purge(paths) => agent.purge(paths),
         Told::Free(paths) => agent.expect_freed(paths),
         Told::Protect(versions) => agent.protect(versions),
+        Told::EndHold => agent.end_hold(),
         Told::Seen(Dirty::Paths(paths)) => {
             paths.into_iter().for_each(|path| agent.command(FolderCommand::Scan { scope: Some(path) }));
         }
@@ -317,6 +331,7 @@ struct Reporter<'a> {
 
     /// The clients that wait for the end of a scan.
     clients: Vec<Answer>,
+    has_told_kept: bool,
 }
 
 impl Reporter<'_> {
@@ -332,6 +347,10 @@ impl Reporter<'_> {
         for event in std::mem::take(&mut self.held) {
             let chosen = agent.chosen_access(&event);
             self.send(News::Event(event, chosen));
+        }
+
+        if agent.has_told_kept() && !std::mem::replace(&mut self.has_told_kept, true) {
+            self.send(News::KeptTold);
         }
 
         let purged = agent.take_purged();

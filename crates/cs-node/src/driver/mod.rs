@@ -403,6 +403,10 @@ impl Driver {
                 self.core.note_access(&space, chosen);
                 self.input(Input::Folder { space, event });
             }
+            News::KeptTold => {
+                self.folders.protect(&space, self.core.open_sides(&space));
+                self.folders.end_hold(&space);
+            }
             News::Scanned(answer) => {
                 drop(answer.send(Ok(Reply::Done { message: "The folder was scanned.".into() })))
             }

@@ -72,6 +72,8 @@ pub(crate) struct Keeping {
     pub(crate) unix_ms: u64,
     /// Versions that are never removed.
     protected: BTreeSet<OpId>,
+    /// Whether `protected` may still lack versions. Then nothing is removed.
+    is_on_hold: bool,
 }
 
 /// A warning that a version of a file will be removed.
@@ -149,6 +151,13 @@ impl<F: Vfs> Folder<F> {
         self.keeping.protected = versions;
     }
 
+    /// Stops or resumes the removal of old versions. After a start, the core must first see them
+    /// all, to find those that exist on this device only.
+    pub(crate) fn hold_old_versions(&mut self, is_on_hold: bool) {
+        self.keeping.is_on_hold = is_on_hold;
+        self.keeping.look_above = 0;
+    }
+
     /// Returns the size of all old versions in bytes.
     pub fn kept_bytes(&self) -> u64 {
         self.keeping.bytes
@@ -220,6 +229,9 @@ impl<F: Vfs> Folder<F> {
 
     /// Returns the kept versions that may be removed, the oldest first.
     pub(crate) fn removable(&mut self) -> Result<Vec<(SourceId, Kept)>, FolderError> {
+        if self.keeping.is_on_hold {
+            return Ok(Vec::new());
+        }
         let leaving: BTreeSet<SourceId> = self.staged.values().filter_map(|staged| staged.source).collect();
         let mut all = self.index.all_kept()?;
         let protected = &self.keeping.protected;

@@ -119,6 +119,16 @@ impl<F: Vfs> Agent<F> {
         Ok(is_some)
     }
 
+    /// Returns whether all old versions were reported to the core.
+    pub(crate) fn has_told_kept(&self) -> bool {
+        self.untold.as_ref().is_some_and(Vec::is_empty)
+    }
+
+    /// Ends [`Folder::hold_old_versions`].
+    pub(crate) fn end_hold(&mut self) {
+        self.folder.hold_old_versions(false);
+    }
+
     /// Reports edits, which must be durable by now. Otherwise a power cut could remove what other
     /// devices know.
     fn tell_changes(changes: Vec<LocalChange>, tell: &mut dyn FnMut(FolderEvent)) {

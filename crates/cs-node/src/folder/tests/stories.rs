@@ -480,7 +480,9 @@ fn what_people_may_still_choose_is_kept_whatever_its_age() {
     assert_eq!(apply(&mut a, "x", &Content::Deleted, 9), Applied::Done);
     let late = a.now_ms + 1000 * 24 * 3600 * 1000;
     let folder = a.folder().expect("no fuse");
-    for (protected, is_there) in [(ours, true), (Vec::new(), false)] {
+    let steps = [(true, Vec::new(), true), (false, ours, true), (false, Vec::new(), false)];
+    for (is_on_hold, protected, is_there) in steps {
+        folder.hold_old_versions(is_on_hold);
         folder.protect(protected.into_iter().collect());
         folder.expire(late).expect("no fuse");
         assert_eq!(folder.read_chunk(&chunk).expect("memory").is_some(), is_there);

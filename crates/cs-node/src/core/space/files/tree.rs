@@ -386,10 +386,14 @@ impl Tree {
         resolve(&self.transparent, deps)
     }
 
-    /// Returns all versions of the paths in conflict.
+    /// Returns all versions of the paths in conflict, and the versions of logs that forked. No other
+    /// device may have their content.
     pub(crate) fn open_sides(&self) -> BTreeSet<OpId> {
         let nodes = self.conflicts.iter().filter_map(|path| self.nodes.get(path));
-        nodes.flat_map(|node| node.heads.iter().map(|head| head.id)).collect()
+        nodes
+            .flat_map(|node| node.heads.iter().map(|head| head.id))
+            .chain(self.forked.iter().copied())
+            .collect()
     }
 
     /// Returns the totals of the paths that are not deleted.
@@ -502,6 +506,15 @@ mod tests {
         assert!(is_withdrawn(&tree));
         tree.note_forked(id(1));
         assert!(!is_withdrawn(&tree));
+    }
+
+    #[test]
+    fn the_content_of_a_forked_version_is_protected() {
+        let mut tree = Tree::default();
+        tree.pass_over(id(1), &[]);
+        tree.pass_over(id(2), &[]);
+        tree.note_forked(id(2));
+        assert_eq!(tree.open_sides(), BTreeSet::from([id(2)]));
     }
 
     #[test]
