@@ -148,36 +148,37 @@ impl Folders {
 
     /// Sends a folder the paths whose content the next `Apply` removes from this device only.
     pub(crate) fn free(&self, space: &SpaceId, paths: Vec<(RelPath, u64)>) {
-        if let Some(folder) = self.open.get(space).filter(|_| !paths.is_empty()) {
-            let _ = folder.sender.send(Told::Free(paths));
+        if !paths.is_empty() {
+            self.tell(space, Told::Free(paths));
         }
     }
 
     /// Lets a folder remove the old versions of these paths.
     pub(crate) fn purge(&self, space: &SpaceId, paths: Vec<RelPath>) {
-        if let Some(folder) = self.open.get(space).filter(|_| !paths.is_empty()) {
-            let _ = folder.sender.send(Told::Purge(paths));
+        if !paths.is_empty() {
+            self.tell(space, Told::Purge(paths));
         }
     }
 
     /// Asks a folder to keep these versions.
     pub(crate) fn protect(&self, space: &SpaceId, versions: BTreeSet<OpId>) {
-        if let Some(folder) = self.open.get(space) {
-            let _ = folder.sender.send(Told::Protect(versions));
-        }
+        self.tell(space, Told::Protect(versions));
     }
 
     /// Lets a folder remove the old versions that are not protected.
     pub(crate) fn end_hold(&self, space: &SpaceId) {
-        if let Some(folder) = self.open.get(space) {
-            let _ = folder.sender.send(Told::EndHold);
-        }
+        self.tell(space, Told::EndHold);
     }
 
     /// Scans a whole folder. [`News::Scanned`] follows.
     pub(crate) fn scan(&self, space: &SpaceId, answer: Answer) {
+        self.tell(space, Told::Scan(answer));
+    }
+
+    /// Sends a message to the thread of a folder, if the folder is open.
+    fn tell(&self, space: &SpaceId, told: Told) {
         if let Some(folder) = self.open.get(space) {
-            let _ = folder.sender.send(Told::Scan(answer));
+            let _ = folder.sender.send(told);
         }
     }
 
