@@ -245,3 +245,23 @@ fn the_files_of_documents_go_with_a_device_that_leaves_also_if_there_are_no_othe
     assert_eq!(file(&world, 1, "list.json"), None);
     assert!(file(&world, 0, "list.json").is_some());
 }
+
+/// NODE-26.
+#[test]
+fn an_interrupted_command_removes_no_more_files() {
+    for (command, keeps_all) in [(Request::LeaveEmpty { space: None }, true), (request("films", 1), false)] {
+        let (mut world, _) = with_film(131, 1);
+        let names: Vec<String> = (0..200).map(|number| format!("films/{number}")).collect();
+        names.iter().for_each(|name| put(&mut world, 0, name, name.as_bytes()));
+        world.run_for(30 * SECOND).unwrap();
+        let here = |world: &World| names.iter().filter(|name| file(world, 1, name).is_some()).count();
+        let id = world.command(1, command).unwrap();
+        while here(&world) == names.len() {
+            world.run_for(SECOND / 100).unwrap();
+        }
+        world.interrupt(1, id);
+        world.run_for(60 * SECOND).unwrap();
+        assert_eq!(world.spaces(1).len(), 1, "the device stays in the space");
+        assert!(here(&world) >= if keeps_all { names.len() } else { 100 }, "{} files are left", here(&world));
+    }
+}

@@ -5,6 +5,7 @@ use std::time::Duration;
 use cs_node::api::{Access, Reply, Request};
 use cs_tests::sim::{Weather, World};
 
+use crate::healing::finding;
 use crate::stories::{file, invite, join, put, share};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -36,7 +37,7 @@ fn peers(world: &mut World, node: usize) -> Vec<usize> {
 fn assert_few_sessions(world: &mut World) {
     for node in 1..world.len() {
         let peers = peers(world, node);
-        assert!(peers.len() <= 7, "n{node}: {peers:?}");
+        assert!(peers.len() <= 8, "n{node}: {peers:?}");
     }
 }
 
@@ -63,6 +64,26 @@ fn edits_and_health_pass_through_neighbours() {
         panic!("no answer")
     };
     assert_eq!(spaces[0].covered, world.len() as u64);
+}
+
+#[test]
+fn a_nearer_neighbour_is_kept_and_another_one_is_dropped_again() {
+    let mut world = large(5);
+    let round_trips = |world: &mut World, node: usize| -> Duration {
+        peers(world, node).into_iter().map(|peer| world.round_trip(node, peer)).sum()
+    };
+    let mean = |world: &mut World| {
+        let sessions: usize = (0..world.len()).map(|node| peers(world, node).len()).sum();
+        (0..world.len()).map(|node| round_trips(world, node)).sum::<Duration>() / sessions as u32
+    };
+    let before = mean(&mut world);
+    world.run_for(20 * MINUTE).unwrap();
+    assert!(mean(&mut world) < before);
+    for found in ["A nearer neighbour was chosen", "Another neighbour was tried"] {
+        assert!((0..world.len()).any(|node| finding(&mut world, node, found).is_some()), "{found}");
+    }
+    assert_few_sessions(&mut world);
+    spread(&mut world, 1, "after the trial", 5 * SECOND);
 }
 
 #[test]

@@ -5,8 +5,9 @@ use crate::sim::happening::Happening;
 use crate::sim::network::{DIAL_TIMEOUT, IDLE_TIMEOUT, RPC_TIMEOUT};
 use crate::sim::world::World;
 use cs_identity::NodeId;
-use cs_node::core::Input;
+use cs_node::core::{Input, Network};
 use cs_node::wire::Message;
+use cs_transport::net::{How, PathKind, PathReport};
 use cs_transport::wire::Lane;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -94,6 +95,28 @@ impl World {
         self.input(node, Input::SessionUp { session: id, peer, addr, exporter });
         // Delivers messages that came while the machine slept.
         self.flush(node, id);
+    }
+
+    /// Returns the round trip between two machines, without jitter.
+    #[must_use]
+    pub fn round_trip(&self, a: usize, b: usize) -> Duration {
+        2 * self.network.least_delay(a, b)
+    }
+
+    /// Reports the path of each session to a node, as the driver does once a minute.
+    pub(crate) fn report_paths(&mut self, node: usize) {
+        let path = |id: u64| {
+            let session = &self.network.sessions[&id];
+            let other = session.ends[1 - session.end_of(node)];
+            let (addr, rtt) = (self.machines[other].addr, self.round_trip(node, other));
+            let (kind, how) = (PathKind::Direct, How::Dialled);
+            (id, vec![PathReport { addr, kind, how, rtt, loss_permille: 0, in_use: true }])
+        };
+        let paths = self.network.of_node(node).into_iter().map(path).collect();
+        let (now, input) = (self.now(), Input::Network(Box::new(Network { paths, ..Network::default() })));
+        if let Some(process) = &mut self.machines[node].process {
+            process.core.handle_input(process.local(now), input).expect("no peer is concerned");
+        }
     }
 
     /// Ends a session and reports that at both ends.

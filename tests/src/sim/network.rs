@@ -107,10 +107,15 @@ impl Network {
 
     /// Returns the delay of a datagram: that of the link, and some jitter.
     pub(crate) fn delay(&mut self, from: usize, to: usize) -> Duration {
+        let base = self.least_delay(from, to);
+        base + self.chance.span(base / 4)
+    }
+
+    /// Returns the delay of a link without jitter.
+    pub(crate) fn least_delay(&self, from: usize, to: usize) -> Duration {
         let link = (from.min(to) as u64) << 32 | from.max(to) as u64;
         let (least, most) = self.weather.delay;
-        let base = least + Chance::new(self.seed ^ link, "link").span(most.saturating_sub(least));
-        base + self.chance.span(base / 4)
+        least + Chance::new(self.seed ^ link, "link").span(most.saturating_sub(least))
     }
 
     pub(crate) fn loses_one(&mut self) -> bool {

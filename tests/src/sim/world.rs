@@ -250,6 +250,7 @@ impl World {
             Happening::Boot => self.boot(node),
             Happening::Turn { .. } => self.turn(node),
             Happening::WallClock { life } => {
+                self.report_paths(node);
                 let unix_ms = self.machines[node].unix_ms(self.now);
                 self.input(node, Input::WallClock { unix_ms });
                 self.plan(self.now + WALL_CLOCK, node, Happening::WallClock { life });
@@ -430,6 +431,15 @@ impl World {
         }
         self.input(node, Input::Command { id, request });
         Some(id)
+    }
+
+    /// Lets the client of a command go away, as after Ctrl-C.
+    pub fn interrupt(&mut self, node: usize, id: CommandId) {
+        let now = self.now;
+        let Some(process) = &mut self.machines[node].process else { return };
+        let local = process.local(now);
+        process.core.give_up(local, id);
+        self.turn_at(node, now);
     }
 
     /// Returns the answer to a command, if it has arrived.

@@ -159,6 +159,12 @@ impl<D: Disk> NodeCore<D> {
         self.node.handle_moved(now, moved);
     }
 
+    /// Notes that nobody waits for the answer to a command any more, for example after Ctrl-C. If
+    /// the command removes files from this device, it stops. Other commands continue.
+    pub fn give_up(&mut self, now: Duration, command: CommandId) {
+        self.node.give_up(now, command);
+    }
+
     /// Runs what is due. Early, late and repeated calls are harmless.
     pub fn handle_timeout(&mut self, now: Duration) {
         self.node.handle_timeout(now);

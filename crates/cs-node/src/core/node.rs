@@ -283,6 +283,12 @@ impl Node {
         self.after();
     }
 
+    pub(crate) fn give_up(&mut self, now: Duration, command: CommandId) {
+        self.cx.now = self.cx.now.max(now);
+        self.spaces.values_mut().for_each(|space| space.give_up_job(&mut self.cx, command));
+        self.after();
+    }
+
     pub(crate) fn handle_timeout(&mut self, now: Duration) {
         self.cx.now = self.cx.now.max(now);
         let now = self.cx.now;

@@ -321,6 +321,7 @@ impl Driver {
                 moved = self.names.moved() => self.core.handle_moved(self.clock.now(), moved),
                 () = sleep_until(wake) => {}
             }
+            self.give_up_abandoned();
             self.take_what_waits();
             if wall_clock_at <= Instant::now() {
                 wall_clock_at = Instant::now() + WALL_CLOCK_INTERVAL;

@@ -22,4 +22,11 @@ impl Driver {
         self.answers.insert(id, answer);
         self.input(Input::Command { id, request });
     }
+
+    /// Informs the core of the commands whose clients have gone.
+    pub(crate) fn give_up_abandoned(&mut self) {
+        for (id, _) in self.answers.extract_if(.., |_, answer| answer.is_closed()) {
+            self.core.give_up(self.clock.now(), id);
+        }
+    }
 }

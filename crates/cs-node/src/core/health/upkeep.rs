@@ -1,8 +1,8 @@
 //! Improvements that a device makes by itself, with the value before and after each, for `doctor`.
 //!
-//! Each is measured before it takes effect, so none has to be undone. A hub replaces another only
-//! after it has answered faster. Segments and the store are rewritten only if more than half of
-//! them is unused.
+//! Another neighbour in a large space is tried, and dropped again if it is not nearer. The other
+//! improvements are measured before they take effect. A hub replaces another only after it has
+//! answered faster. Segments and the store are rewritten only if more than half of them is unused.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,6 +27,10 @@ const MOST_PENDING: usize = 4 << 20;
 pub(crate) enum Improved {
     /// The round trip to the nearest hub, in milliseconds.
     Hub,
+    /// The round trip to a neighbour in a large space, in milliseconds.
+    Neighbour,
+    /// The same, for a neighbour that was tried and dropped again.
+    NeighbourUndone,
     /// The bytes of half-empty segments at keepers.
     Segments,
     /// The bytes of the store's log.
@@ -37,10 +41,16 @@ pub(crate) enum Improved {
 pub(crate) type Improvements = BTreeMap<Improved, (Duration, [u64; 2])>;
 
 impl Context {
+    /// Notes a change if it has lowered the value.
     pub(crate) fn improved(&mut self, what: Improved, before: u64, after: u64) {
         if after < before {
-            self.improvements.insert(what, (self.now, [before, after]));
+            self.tried(what, before, after);
         }
+    }
+
+    /// Notes a change, whatever its result.
+    pub(crate) fn tried(&mut self, what: Improved, before: u64, after: u64) {
+        self.improvements.insert(what, (self.now, [before, after]));
     }
 }
 
@@ -73,13 +83,17 @@ impl Node {
     pub(crate) fn upkeep_findings(&self) -> impl Iterator<Item = Finding> {
         self.cx.improvements.iter().filter_map(|(what, (at, values))| {
             let ago = span(Some(self.cx.now - *at).filter(|ago| *ago < SHOWN_AFTER)?);
-            let sizes = values.map(size);
-            let (text, [before, after]) = match what {
-                Improved::Hub => ("A nearer hub was chosen", values.map(|ms| format!("{ms} ms"))),
-                Improved::Segments => ("Content at keepers was packed again", sizes),
-                Improved::Store => ("The store was compacted", sizes),
+            let (sizes, times) = (values.map(size), values.map(|ms| format!("{ms} ms")));
+            let (text, [before, after], end) = match what {
+                Improved::Hub => ("A nearer hub was chosen", times, ""),
+                Improved::Neighbour => ("A nearer neighbour was chosen", times, ""),
+                Improved::NeighbourUndone => {
+                    ("Another neighbour was tried", times, " That did not help, and was undone.")
+                }
+                Improved::Segments => ("Content at keepers was packed again", sizes, ""),
+                Improved::Store => ("The store was compacted", sizes, ""),
             };
-            let finding = format!("{text} {ago} ago: {before} before, {after} after.");
+            let finding = format!("{text} {ago} ago: {before} before, {after} after.{end}");
             Some(Finding { level: Level::Fine, subject: "healing".to_owned(), finding, advice: None })
         })
     }

@@ -63,6 +63,11 @@ impl Network {
         }
     }
 
+    /// Returns the round trip on the path that a session uses.
+    pub(crate) fn round_trip(&self, session: SessionId) -> Option<Duration> {
+        self.paths.get(&session)?.iter().find(|path| path.in_use).map(|path| path.rtt)
+    }
+
     /// Whether strangers can reach this node. `None` while that is not known.
     pub(crate) fn is_reached(&self) -> Option<bool> {
         let is_reached = self.nat.mapping == NatMapping::Public || self.mapped().is_some();
@@ -141,9 +146,8 @@ impl Node {
     }
 
     fn round_trip(&self, peer: &NodeId) -> Option<Duration> {
-        let paths = self.peers.get(peer).and_then(|known| self.network.paths.get(&known.session));
-        let in_use = paths.and_then(|paths| paths.iter().find(|path| path.in_use));
-        in_use.map(|path| path.rtt).or_else(|| self.discovery.public.round_trip(peer))
+        let of_session = self.peers.get(peer).and_then(|known| self.network.round_trip(known.session));
+        of_session.or_else(|| self.discovery.public.round_trip(peer))
     }
 
     /// Returns how a peer is connected and why, for `doctor`. With `all`, also everything that was

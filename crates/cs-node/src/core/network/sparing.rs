@@ -45,6 +45,7 @@ impl Node {
         self.neighbours_at = self.has_large_space().then_some(now + INTERVAL);
         for space in self.spaces.values_mut() {
             let anchor = space.neighbours.anchor;
+            space.judge_trial(&mut self.cx, |id| self.network.round_trip(self.peers.get(id)?.session));
             space.choose_neighbours(&self.cx);
             if anchor != space.neighbours.anchor {
                 self.together.place_soon(now);

@@ -390,6 +390,14 @@ impl Space {
         self.freeing.jobs.note_stays(&file.path, why, is_changed);
     }
 
+    /// Gives up freeing the files whose removal has not begun.
+    pub(crate) fn spare_files(&mut self, cx: &mut Context, why: &str) {
+        let open = self.freeing.files.iter().filter(|(_, file)| !matches!(file.stage, Stage::Removing(_)));
+        for version in open.map(|(version, _)| *version).collect::<Vec<_>>() {
+            self.stays(cx, version, Some(why.to_owned()));
+        }
+    }
+
     /// Reads the content of one file at a time, to check the proofs of others.
     fn read_for_proofs(&mut self, cx: &mut Context) -> bool {
         let Freeing { files, reading, .. } = &mut self.freeing;

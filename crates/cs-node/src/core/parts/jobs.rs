@@ -27,6 +27,8 @@ use crate::wire::ABILITY_FREEING;
 const AT_ONCE: usize = 32;
 const BYTES_AT_ONCE: u64 = 64 << 20;
 
+const INTERRUPTED: &str = "the command was interrupted";
+
 /// The content that a job frees.
 #[derive(Debug)]
 pub(crate) enum Goal {
@@ -92,6 +94,22 @@ impl Space {
         self.freeing.jobs.0.push_back(Job { command, goal, parts, left, freed });
         if is_leaving {
             self.confirm_again(cx);
+        }
+        self.free_on(cx);
+    }
+
+    /// Stops the job of a command that nobody waits for any more. Files that are not being removed
+    /// yet stay, and a device that was leaving stays in the space.
+    pub(crate) fn give_up_job(&mut self, cx: &mut Context, command: CommandId) {
+        let jobs = &mut self.freeing.jobs.0;
+        let Some(at) = jobs.iter().position(|job| job.command == command) else { return };
+        let job = &mut jobs[at];
+        job.left.clear();
+        job.freed.stays.push(Stays { why: INTERRUPTED.to_owned(), ..Stays::default() });
+        if job.parts.is_some() {
+            self.spare_files(cx, INTERRUPTED);
+        } else if let Some(job) = jobs.remove(at) {
+            cx.push(Output::Answer { id: command, result: Ok(Reply::Freed(job.freed)) });
         }
         self.free_on(cx);
     }

@@ -8,6 +8,10 @@
 //! - The *anchor*: the first device that answers, with managers first. All devices choose the same
 //!   one. So one manager sees every member, and adds up their health.
 //!
+//! On the last ring, the nearer of the next two devices is the neighbour. A *trial* connects both
+//! once a day, while no file is under way, and compares their round trips. So at most two devices
+//! choose the same one there, and no device but the anchor has more than eight neighbours.
+//!
 //! Devices that were skipped because they did not answer are still dialled, so parts of the space
 //! that were cut off join again. All other devices are *distant*. No device is distant while
 //! content is missing that no neighbour has.
@@ -18,6 +22,7 @@ use std::time::Duration;
 use cs_identity::{NodeId, Rights};
 
 use crate::core::context::Context;
+use crate::core::health::upkeep::Improved;
 use crate::core::space::Space;
 
 /// A space with more devices than this is large.
@@ -28,6 +33,16 @@ const RINGS: u8 = 3;
 /// How long neighbours have to get content for this device, before it asks all devices.
 const PATIENCE: Duration = Duration::from_secs(10);
 
+/// The time until the first trial, and between two trials.
+const FIRST_TRIAL_AFTER: Duration = Duration::from_secs(15 * 60);
+const TRIAL_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// The length of a trial. The transport reports round trips once a minute.
+const TRIAL_FOR: Duration = Duration::from_secs(90);
+
+/// Another neighbour must save this much of the round trip, and a quarter of it.
+const LEAST_GAIN: Duration = Duration::from_millis(5);
+
 /// The choice of neighbours. Empty in a small space.
 #[derive(Debug, Default)]
 pub(crate) struct Neighbours {
@@ -37,7 +52,10 @@ pub(crate) struct Neighbours {
     pub(crate) anchor: Option<NodeId>,
     /// Since when content is missing that no connected device has.
     lacks_since: Option<Duration>,
-
+    /// When the present or the next trial begins.
+    trial_at: Option<Duration>,
+    /// The device that a trial found to be the nearer one.
+    nearer: Option<NodeId>,
     /// Whether a command has failed for which distant devices could have helped.
     pub(crate) needs_all: bool,
 }
@@ -66,6 +84,18 @@ impl Search {
 impl Neighbours {
     pub(crate) fn is_large(&self) -> bool {
         !self.searches.is_empty()
+    }
+
+    /// Returns the two devices of a trial, the present neighbour first.
+    fn rivals(&mut self) -> Option<&mut [NodeId; 2]> {
+        self.searches.last_mut()?.order.first_chunk_mut()
+    }
+
+    fn prefer_nearer(&mut self) {
+        let nearer = self.nearer;
+        if let Some(rivals) = self.rivals().filter(|[_, other]| Some(*other) == nearer) {
+            rivals.reverse();
+        }
     }
 }
 
@@ -96,6 +126,8 @@ impl Space {
             std::mem::take(&mut self.neighbours.searches).into_iter().map(|search| search.reach);
         self.neighbours.searches =
             orders.map(|order| Search { order, reach: reaches.next().unwrap_or(1) }).collect();
+        self.neighbours.prefer_nearer();
+        self.neighbours.trial_at.get_or_insert(cx.now + FIRST_TRIAL_AFTER);
         self.find_distant(cx.now);
     }
 
@@ -118,12 +150,34 @@ impl Space {
         self.find_distant(cx.now);
     }
 
+    /// Ends a trial that has lasted long enough. The other device stays only if it is nearer.
+    pub(crate) fn judge_trial(&mut self, cx: &mut Context, round_trip: impl Fn(&NodeId) -> Option<Duration>) {
+        let neighbours = &mut self.neighbours;
+        let Some(at) = neighbours.trial_at.as_mut().filter(|at| **at <= cx.now) else { return };
+        if self.files.under_way() > 0 {
+            // Transfers lengthen round trips.
+            *at = cx.now + FIRST_TRIAL_AFTER;
+        } else if *at + TRIAL_FOR <= cx.now {
+            *at = cx.now + TRIAL_INTERVAL;
+            let Some(&mut [present, other]) = neighbours.rivals() else { return };
+            let (Some(before), Some(after)) = (round_trip(&present), round_trip(&other)) else { return };
+            let is_nearer = after + LEAST_GAIN.max(before / 4) <= before;
+            neighbours.nearer = Some(if is_nearer { other } else { present });
+            neighbours.prefer_nearer();
+            let what = if is_nearer { Improved::Neighbour } else { Improved::NeighbourUndone };
+            cx.tried(what, before.as_millis() as u64, after.as_millis() as u64);
+        }
+    }
+
     fn find_distant(&mut self, now: Duration) {
+        let is_trial = self.neighbours.trial_at.is_some_and(|at| at <= now);
+        let rivals = self.neighbours.rivals().filter(|_| is_trial).copied();
         let Neighbours { searches, distant, lacks_since, .. } = &mut self.neighbours;
         let needs_all = lacks_since.is_some_and(|since| since + PATIENCE <= now);
         let all = searches.last().filter(|_| !needs_all).into_iter().flat_map(|ring| &ring.order);
         *distant = all.copied().collect();
-        searches.iter().flat_map(Search::dialled).for_each(|id| _ = distant.remove(id));
+        let dialled = searches.iter().flat_map(Search::dialled).chain(rivals.iter().flatten());
+        dialled.for_each(|id| _ = distant.remove(id));
     }
 
     /// Returns the other devices that are connected, or would be if they ran.
