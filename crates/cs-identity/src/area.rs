@@ -1,3 +1,5 @@
+//! The contents of a grant: a set of rights, and the paths and times for which they hold.
+
 use alloc::vec::Vec;
 use core::fmt;
 use core::ops::{BitAnd, BitOr};

@@ -1,3 +1,5 @@
+//! The IDs of statements, operations and spaces. Each is a BLAKE3 hash of signed bytes.
+
 use core::fmt;
 use core::str::FromStr;
 

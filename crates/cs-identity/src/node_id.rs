@@ -1,3 +1,5 @@
+//! The public key of a device, which is also its ID, and the checks that refuse weak keys.
+
 use core::fmt;
 use core::str::FromStr;
 

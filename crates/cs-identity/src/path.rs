@@ -1,3 +1,5 @@
+//! Paths whose components are keyed hashes, so that nodes can compare them without the names.
+
 use alloc::vec::Vec;
 use core::fmt;
 

@@ -1,3 +1,5 @@
+//! The secret key of a device. It signs, and also serves for X25519.
+
 use core::fmt;
 
 use ed25519_dalek::SigningKey;

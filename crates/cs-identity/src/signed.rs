@@ -1,3 +1,5 @@
+//! Signed values. [`Unverified`] is decoded only, and [`Signed`] has a verified signature too.
+
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]
 
 use alloc::vec::Vec;

@@ -1,3 +1,5 @@
+//! The kinds of control statements, and the encoding of their bodies (rule ID-11).
+
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]
 
 use alloc::vec::Vec;

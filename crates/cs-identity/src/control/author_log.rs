@@ -1,3 +1,5 @@
+//! Judges the operations of one author in one document together, to find forks.
+
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::cell::RefCell;
 
@@ -9,6 +11,11 @@ use crate::node_id::NodeId;
 
 /// All known operations of one author in one document (rule ID-15). Together they show whether the
 /// log forks, or whether its claimed times or control pasts go backwards.
+///
+/// The log is numbered from 0 without gaps, and each operation names the one before. Two IDs with
+/// one number are a fork, even if one is known only from a backlink. The *control past* of an
+/// operation is the statements that its heads lead to. It must contain the operation's grant; the
+/// root names the genesis instead.
 ///
 /// From the first such fault on, operations do not count. Exceptions are operations that lead to a
 /// mark in the frontier of a cut of their grant, and operations that another writer endorsed.

@@ -1,3 +1,5 @@
+//! Checks a chain of grants without the control graph, so without revocations.
+
 use alloc::collections::BTreeMap;
 
 use thiserror::Error;

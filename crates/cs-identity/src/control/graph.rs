@@ -1,3 +1,5 @@
+//! [`ControlGraph`]: takes the statements of a space in any order, and answers who may do what.
+
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 

@@ -2,13 +2,14 @@
 //! Replicas with the same statements compute the same rights, whatever the order of arrival.
 //!
 //! A space begins with an [`Action::Genesis`], whose author is the *root*. Every other
-//! [`Statement`] names the latest statements that its author had seen. These are its *heads*. Its
-//! *past* is the heads, their heads, and so on. An *operation* is a signed change of a document,
-//! and has heads too.
+//! [`Statement`] names the latest statements that its author had seen. These are its *heads*. It
+//! also names the author's own previous statement, its *backlink*. Its *past* is everything that
+//! heads and backlinks lead to. An *operation* is a signed change of a document, and has heads too.
 //!
 //! A *grant* gives rights to a device, its *holder*. The holder can pass them on in a new grant
 //! *below* the first, which is then the *parent*. A *cut* revokes a grant. Its [`Frontier`] lists
-//! the earlier statements and operations that stay valid.
+//! the earlier statements and operations that stay valid, or *count*. A *cascading* cut also
+//! revokes all grants below.
 //!
 //! # Who may sign what
 //!
@@ -32,11 +33,11 @@
 //! An accepted statement can lose its effect when a cut or a fork becomes known.
 //!
 //! **Cuts** revoke grants (rule ID-13). A cut *binds* the grant that it revokes, and a cascading
-//! cut also binds all grants below. This affects all operations, statements and further grants made
-//! under a bound grant. They count only if they are inside the [`Frontier`] of every cut that binds
-//! this grant. An operation whose author had seen the cut is always outside the frontier. A grant
-//! forms a *chain* with its parent, the parent's parent, and so on. If one of them does not count,
-//! the chain is void: nothing made under the grant counts.
+//! cut also binds all grants below. Operations, statements and further grants made under a bound
+//! grant count only inside the [`Frontier`] of every cut that binds it. An operation whose author
+//! had seen the cut is always outside the frontier. A grant forms a *chain* with its parent, the
+//! parent's parent, and so on. If one of them does not count, the chain is void: nothing made under
+//! the grant counts.
 //!
 //! All accepted cuts apply, even if two managers cut each other at once, or if the author of a cut
 //! is cut later. The root or the guardians can then grant again.
@@ -52,7 +53,7 @@
 //! own past. A fork of the operation's own log can only be overridden by another author.
 //!
 //! [`ControlGraph::verdict`] judges operations by these rules. [`ControlGraph::rights`] decides
-//! about reads, and is stricter.
+//! about reads, and ignores frontiers: a revoked grant gives no rights.
 
 mod acceptance;
 mod action;

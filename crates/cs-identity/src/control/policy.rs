@@ -1,3 +1,5 @@
+//! Rules that managers set for the paths under a prefix, and their encoding (rule ID-30).
+
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]
 
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! Keeps the grants of a space, the cuts that bind them and the forks that void them.
+//! Keeps the grants of a space as a tree, and notes for each whether a cut or a fork has ended it.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;

@@ -1,3 +1,5 @@
+//! Drafts, signs and decodes control statements (rule ID-10). `action.rs` has their bodies.
+
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]
 
 use alloc::vec::Vec;
@@ -14,7 +16,8 @@ use crate::signature::{Domain, Signature};
 use crate::signed::{Signable, Signed};
 use crate::wire::{self, DecodeError};
 
-/// Maximum bytes of a statement. With its frame it fits into one message of the transport (1 MiB).
+/// Maximum bytes of a statement without its signature. With its frame it fits into one message of
+/// the transport (1 MiB).
 pub const MAX_STATEMENT_BYTES: usize = 900 * 1024;
 /// Maximum number of heads that a statement or operation names. If the author knows more heads, the
 /// graph keeps the rest as heads.

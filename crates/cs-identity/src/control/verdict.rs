@@ -1,3 +1,5 @@
+//! The input and the result of the question whether an operation counts.
+
 use alloc::vec::Vec;
 use core::fmt;
 

@@ -1,3 +1,5 @@
+//! Computes the current key and the devices of one person from that person's statements.
+
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]
 
 use alloc::collections::BTreeMap;

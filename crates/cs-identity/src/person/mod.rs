@@ -7,8 +7,9 @@
 //! the hash of the next key in advance, as a *commitment*. A thief of the current key can then
 //! neither make nor prevent a succession.
 //!
-//! The devices of a person follow from the set of statements alone, whatever the order of arrival.
-//! PROTOCOL.md has the formats, ID-18 to ID-22.
+//! A statement counts only if all that it builds on counts. The devices of a person follow from the
+//! set of statements alone, whatever the order of arrival. PROTOCOL.md has the formats, ID-18 to
+//! ID-22.
 
 mod ledger;
 mod people;

@@ -1,3 +1,5 @@
+//! Keeps the logs of many people, and finds the person that a key belongs to.
+
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
@@ -61,7 +63,7 @@ impl People {
         self.known.len() >= self.limit
     }
 
-    /// Forgets a person.
+    /// Drops a person's log. The person's keys then stand for themselves again.
     pub fn forget(&mut self, person: &NodeId) {
         if let Some(known) = self.known.remove(person) {
             self.unlink(person, known.keys());

@@ -1,3 +1,5 @@
+//! The statements of a person's log, and their encoding (rules ID-18 to ID-20).
+
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]
 
 use alloc::string::String;

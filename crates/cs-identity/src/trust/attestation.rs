@@ -1,3 +1,5 @@
+//! Attestations: one key states that another belongs to a person (rule ID-23).
+
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]
 
 use alloc::string::String;

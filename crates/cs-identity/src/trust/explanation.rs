@@ -1,3 +1,5 @@
+//! The reasons why a key is trusted or not, as data and as text for the user.
+
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt;

@@ -4,10 +4,10 @@
 //! directly. Trust reaches others along attestations. The number of keys that attest somebody means
 //! nothing by itself. There are two policies:
 //!
-//! - [`Policy::Flow`] limits trust. An attacker that tricks somebody into one attestation gets only
-//!   a few of its invented keys accepted.
-//! - [`Policy::Introducers`] accepts a person that one full or several marginal introducers attest,
-//!   within some steps from a root.
+//! - [`Policy::Flow`] limits how much trust passes through each attestation. An attacker that
+//!   tricks somebody into one attestation gets only a few of its invented keys accepted.
+//! - [`Policy::Introducers`] works like PGP. It accepts a person that one fully trusted or several
+//!   marginally trusted people attest, within some steps from a root.
 //!
 //! [`WebOfTrust::explain`] gives the reasons for each decision. PROTOCOL.md has the formats, ID-23
 //! to ID-27.

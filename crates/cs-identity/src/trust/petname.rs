@@ -1,3 +1,5 @@
+//! Petnames: the user's private names for keys (rule ID-27).
+
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]
 
 use alloc::collections::BTreeMap;
@@ -10,7 +12,7 @@ use crate::name;
 use crate::node_id::NodeId;
 use crate::wire::{self, DecodeError};
 
-/// Maximum number of petnames.
+/// Above this number of names, [`Petnames::set`] refuses names for further keys.
 pub const MAX_PETNAMES: usize = 65_536;
 
 /// The names that one user gives to keys. Each belongs to one key, and nobody else sees it (rule

@@ -1,3 +1,5 @@
+//! [`WebOfTrust`]: stores attestations, turns them into a graph of people, and runs a policy on it.
+
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
@@ -21,7 +23,7 @@ pub const MAX_ATTESTATIONS_OF_ISSUER: usize = 1024;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Policy {
-    /// Limits trust (rule ID-25).
+    /// Limits how many people are accepted through each attestation (rule ID-25).
     Flow {
         /// The approximate maximum number of accepted people. In a smaller community, the limit is
         /// lowered to fit its size.
