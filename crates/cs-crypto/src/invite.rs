@@ -14,9 +14,10 @@
 //! ```
 //!
 //! The joiner proves first. A wrong proof *burns* the code: nobody can use it any more. So an
-//! attacker has one guess (CRYPTO-10). The proofs cover both node IDs and the channel's binding. A
-//! man in the middle has two channels with different bindings, so its proofs fail (CRYPTO-11).
-//! SPAKE2 is that of the `spake2` crate (Ed25519 group, asymmetric roles).
+//! attacker has one guess (CRYPTO-10). The proofs cover both node IDs and the channel's *binding*,
+//! a value that only its two ends share. A man in the middle has two channels with different
+//! bindings, so its proofs fail (CRYPTO-11). SPAKE2 is that of the `spake2` crate (Ed25519 group,
+//! asymmetric roles).
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -139,9 +140,9 @@ impl Drop for Code {
 /// them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Meeting {
-    /// The joiner's node id.
+    /// The node ID of the device that enters the code.
     pub joiner: [u8; 32],
-    /// The inviter's node id.
+    /// The node ID of the device that made the code.
     pub inviter: [u8; 32],
     /// A value that is unique to the channel and equal at both ends, such as a handshake hash or an
     /// exported key.

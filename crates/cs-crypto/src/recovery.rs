@@ -39,7 +39,7 @@ const BOX_INFO: &[u8] = b"cosmic-sync 2026 recovery box 1";
 
 /// The smallest threshold. A single share that restores the secret would be a copy.
 pub const MIN_THRESHOLD: u8 = 2;
-/// Maximum number of shares.
+/// Maximum number of shares of one secret. Each share carries 16 bytes for every one of them.
 pub const MAX_SHARES: u8 = 32;
 /// The longest secret in bytes.
 pub const MAX_SECRET: usize = 1024;

@@ -1,8 +1,9 @@
-//! Encrypts chunks for machines that store them and cannot read them (CRYPTO-24).
+//! Encrypts chunks, the pieces of files, for machines that store them and must not read them
+//! (CRYPTO-24).
 //!
-//! All members of a space make the same name and bytes from one chunk. So a machine stores equal
-//! chunks once. A member can compute the names of a file's chunks, and needs no list of what others
-//! stored.
+//! All members of a space get the same name and the same ciphertext for a given chunk. So a machine
+//! stores equal chunks once. A member can compute the names of a file's chunks, and needs no list
+//! of what others stored.
 //!
 //! ```
 //! use cs_crypto::epoch::ChunkKey;

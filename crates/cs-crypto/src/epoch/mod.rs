@@ -1,10 +1,15 @@
-//! The keys of a space: epochs, keys per path, blinded path components, sealed operations.
+//! The keys of shared data: they encrypt changes, hide the names in paths, and change after a
+//! revocation.
 //!
 //! A *space* is data that its members share, and an *operation* is an encrypted change of it. An
-//! *epoch* begins after every revocation, and after a period of time. Each epoch has a new
-//! [`EpochRoot`]. The [`BlindKey`] and the [`ChunkKey`] of a space never change. Each member gets
-//! all three as [`EpochSecrets`], encrypted to its public key in a *box*. A member that may read
-//! only one subtree gets [`AreaSecrets`].
+//! *epoch* is the time between two changes of keys. A new one begins after every revocation, and
+//! after a period of time. Each has a new secret, the [`EpochRoot`], from which the key of every
+//! path is derived.
+//!
+//! Two more keys of a space never change. The [`BlindKey`] turns path components into *tags*, which
+//! others see instead of the names. The [`ChunkKey`] gives IDs to *chunks*, the pieces of files.
+//! Each member gets these two and the epoch's root as [`EpochSecrets`], encrypted to its public key
+//! in a *box*. A member that may read only one subtree gets [`AreaSecrets`].
 //!
 //! Keys are derived downwards only. The key of `a/b` opens everything below `a/b`, and reveals
 //! nothing of `a` or `a/c` (CRYPTO-6). A [`Keyring`] has the keys of one device. [`Epochs`] decides

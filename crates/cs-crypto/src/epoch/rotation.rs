@@ -1,11 +1,13 @@
 //! Decides which epoch to write with, and when a new one must begin.
 //!
+//! Members announce an epoch in signed statements, which carry its keys in one box for each reader.
+//! A statement is *valid* if the rules of the space accept it.
+//!
 //! A device writes only with an epoch that no revoked device can read, now or later (CRYPTO-20). It
 //! takes the greatest epoch, by number and then commitment, that meets these conditions:
 //!
 //! - A valid statement announces it.
-//! - All its boxes (the encrypted keys) are for devices that may read. This includes the boxes in
-//!   invalid statements.
+//! - All its boxes are for devices that may read. This includes the boxes in invalid statements.
 //! - The authors of all its valid statements had seen every revocation that the writer knows.
 //!
 //! The last condition also protects the epoch later. A device that gets the epoch from such a

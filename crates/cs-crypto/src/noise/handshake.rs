@@ -1,5 +1,5 @@
 //! Handshakes as a sequence of steps, each of which consumes the one before (HandshakeState of
-//! revision 34, section 5.3).
+//! Noise revision 34, section 5.3).
 
 use alloc::vec::Vec;
 use core::fmt;

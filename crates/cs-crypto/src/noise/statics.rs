@@ -1,4 +1,5 @@
-//! Keeps DH results of static keys, here called products, for later handshakes (CRYPTO-19).
+//! Caches the Diffie-Hellman (DH) result of two static keys, to make later handshakes between them
+//! faster (CRYPTO-19).
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;

@@ -1,4 +1,5 @@
-//! CipherState and SymmetricState (revision 34, sections 5.1 and 5.2).
+//! The keys and the transcript hash that each step of a handshake updates: Noise's CipherState and
+//! SymmetricState (revision 34, sections 5.1 and 5.2).
 
 use alloc::vec::Vec;
 

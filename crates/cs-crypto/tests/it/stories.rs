@@ -1,4 +1,5 @@
-//! Complete scenarios, step by step.
+//! Whole scenarios: handshakes, a revocation and an invitation. A *product* is the Diffie-Hellman
+//! result of two static keys.
 
 use cs_crypto::LowOrderPoint;
 use cs_crypto::dh::{KeyPair, public_key, shared_secret};
