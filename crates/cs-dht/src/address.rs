@@ -1,4 +1,4 @@
-//! The scope and the network of an address.
+//! Classifies addresses: from where each can be reached, and which subnet the limits count it for.
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -20,7 +20,7 @@ pub enum Scope {
 pub(crate) struct Subnet([u8; 8]);
 
 impl Scope {
-    /// The scope of an address.
+    /// Classifies an address by its IP alone. Any range that is not loopback or private is global.
     #[must_use]
     pub fn of(addr: &SocketAddr) -> Self {
         match addr.ip() {

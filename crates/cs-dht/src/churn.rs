@@ -1,8 +1,9 @@
 //! Measures how long peers stay, and adapts the intervals of DHT-15 to it.
 //!
 //! A publisher stores its records again every 40 minutes. A holder stores a signed record again if
-//! nobody renewed it for an hour. Both intervals suit a median session of an hour. If peers leave
-//! sooner, the intervals shrink in proportion.
+//! nobody renewed it for an hour. Both intervals assume a median *session*, the time that a peer
+//! stays online, of an hour. If peers leave sooner, the intervals shrink in proportion, to an
+//! eighth at the least.
 
 use core::time::Duration;
 

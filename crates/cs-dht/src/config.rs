@@ -39,9 +39,9 @@ pub struct Config {
     /// Number of paths that share no peer, for stores and repeated gets (Baumgart and Mies,
     /// *S/Kademlia*, 2007). 1 to 8, default 4.
     pub disjoint_paths: usize,
-    /// Whether peers at private and loopback addresses are accepted. Limits for each subnet do not
-    /// apply to them, since a home often has many nodes in one. Default true, so that sync works
-    /// without an internet connection.
+    /// Whether peers at private and loopback addresses are accepted. The routing table does not
+    /// limit their number in a subnet, since a home often has many nodes in one. Default true, so
+    /// that sync works without an internet connection.
     pub private_networks: bool,
     /// The shortest time after which a lookup continues without an answer. Default 80 ms.
     pub rto_min: Duration,
@@ -49,12 +49,12 @@ pub struct Config {
     pub rto_max: Duration,
     /// The time after which an answer does not count any more. Default 5 s.
     pub answer_limit: Duration,
-    /// The time after which an unused bucket is refreshed. Default 1 h.
+    /// The time between two refreshes of the routing table's buckets. Default 1 h.
     pub refresh_interval: Duration,
     /// The time after which a silent table entry is probed. Default 15 min.
     pub probe_interval: Duration,
-    /// The interval at which this node's records are stored again. Default 40 min, after which more
-    /// than half of the holders remain if sessions last an hour in the median.
+    /// The interval at which this node's records are stored again. Default 40 min. If the median
+    /// peer stays for an hour, more than half of the holders are then still online.
     pub republish_interval: Duration,
     /// The time after which a record held for others is stored again, if no peer did so. Default 1
     /// h.
@@ -65,8 +65,8 @@ pub struct Config {
     pub record_bytes_max: usize,
     /// Maximum number of records held for one publisher. Default 64.
     pub records_per_publisher_max: usize,
-    /// Maximum number of records from one subnet, or from one address in private networks. Default
-    /// 256.
+    /// Maximum number of records from one subnet, or from one subnet and port in private networks.
+    /// Default 256.
     pub records_per_subnet_max: usize,
     /// Maximum number of requests answered for each source and second. Others are dropped. Default
     /// 64.

@@ -2,7 +2,11 @@
 //! or too far apart.
 //!
 //! Node positions are hashes, so honest nodes are spread evenly. The mean gap between them is the
-//! inverse of their number.
+//! inverse of their number. Each store and `find_node` adds one *observation* of this gap.
+//!
+//! Peers that are too close together may be an attacker's, so the node covers a wider region
+//! (DHT-21). Peers that are too far apart may be hiding others, so a get continues over disjoint
+//! paths (DHT-24).
 
 use crate::config::K;
 use crate::key::Key;

@@ -203,7 +203,7 @@ pub enum Event {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Counters {
-    /// Requests sent.
+    /// Requests of all kinds, including probes and second attempts.
     pub requests_sent: u64,
     /// Replies received, in time or late.
     pub responses: u64,

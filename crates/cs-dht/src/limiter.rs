@@ -1,4 +1,5 @@
-//! Limits the requests of each source (DHT-18), in 128 bytes for any number of sources.
+//! Limits the requests of each source (DHT-18), in 128 bytes for any number of sources. A source is
+//! a subnet, or in private networks a subnet and port.
 
 use crate::address::Subnet;
 use core::net::SocketAddr;

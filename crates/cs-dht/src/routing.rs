@@ -1,10 +1,13 @@
 //! The routing table (DHT-3): the peers that this node knows. Lookups start from them, and replies
 //! name them. The table has no clock and sends nothing.
 //!
+//! Bucket `i` holds up to K peers whose positions share exactly `i` leading bits with this node's.
+//! One public subnet gets at most 2 places in a bucket, and 10 in the table.
+//!
 //! A peer enters the table only after it answered at its address. So a server that sends a request
-//! is probed first. A client is never probed. A full bucket replaces an entry that fails. It also
-//! replaces one that is younger than an hour and more than twice as slow as the new peer. A full
-//! table drops the worst entry of its fullest bucket.
+//! is first *probed* with a Ping. A client is never probed. A full bucket replaces an entry that
+//! fails. It also replaces one that is younger than an hour and more than twice as slow as the new
+//! peer. A full table drops the worst entry of its fullest bucket.
 
 use crate::address::{Scope, Subnet};
 use crate::config::K;

@@ -1,10 +1,11 @@
 //! Decides how long to wait for an answer (DHT-17), with the estimator of TCP (RFC 6298, section
 //! 2). One estimate covers all peers, since a lookup mostly asks peers for the first time.
 //!
-//! After `srtt + rttvar`, a lookup also asks another peer. After `srtt + 4 rttvar`, at least 80 ms
-//! and at most 2 s, it continues without the answer. For a second request to the same peer, it
-//! waits only `srtt + rttvar`, unless that peer is the closest of all. An answer still counts if it
-//! arrives within 5 s.
+//! `srtt` is the smoothed round-trip time, and `rttvar` its variation. After `srtt + rttvar`, an
+//! answer is *late*, and a lookup also asks another peer. After `srtt + 4 rttvar` (by default 80 ms
+//! to 2 s), it is *overdue*, and the lookup continues without it. For a second request to the same
+//! peer, it waits only `srtt + rttvar`, unless that peer is the closest of all. After 5 s the
+//! request is *lost*, and an answer no longer counts.
 
 use core::time::Duration;
 
@@ -42,8 +43,8 @@ impl Estimator {
         (mean + self.variation).clamp(self.floor / 2, self.ceiling / 2)
     }
 
-    /// The time after which a request counts as lost: srtt + 4 rttvar. If a peer is known to be
-    /// slower, its own time replaces the mean.
+    /// The time after which an answer is overdue: srtt + 4 rttvar. If a peer is known to be slower,
+    /// its own time replaces the mean.
     pub(crate) fn timeout(&self, known: Option<Duration>) -> Duration {
         let Some(smoothed) = self.smoothed else {
             return self.ceiling / 2;

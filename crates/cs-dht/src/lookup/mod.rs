@@ -3,6 +3,9 @@
 //!
 //! # Paths
 //!
+//! A *path* is a list of candidates, sorted by distance to the key. Each answer adds the peers that
+//! it names to the path that asked. The numbers below are the defaults of `Config`.
+//!
 //! A get over one path is quick. It asks 6 peers at a time, and ends when the 7 closest candidates
 //! have answered. One peer may return an outdated signed record, but it is rare that all 7 do. For
 //! immutable values, which cannot be replaced, 3 are enough.
@@ -20,13 +23,14 @@
 //!
 //! # The last steps
 //!
-//! While answers name K peers that are closer than their sender, the lookup continues towards them.
-//! Then it asks all peers that it still needs at once, and one more for each that does not answer.
+//! A lookup moves towards the key until one of the K closest peers that it knows has answered. Then
+//! it asks all peers that it still needs at once, and one more for each that does not answer.
 //!
-//! Over one path, the lookup waits for late peers only if they are among the 3 closest. Over
-//! disjoint paths, it waits for the 5 closest, and asks late peers a second time if they are among
-//! the K closest. If a peer does not answer, the lookup tries a second address that another peer
-//! named. A hostile peer may have named a false one.
+//! A peer is *late* if it takes longer than most (see `rtt.rs`). Over one path, the lookup waits
+//! for late peers only if they are among the 3 closest. Over disjoint paths, it waits for the 5
+//! closest, and asks late peers a second time if they are among the K closest. If a peer does not
+//! answer, the lookup tries a second address that another peer named. A hostile peer may have named
+//! a false one.
 
 mod path;
 #[cfg(test)]
@@ -279,7 +283,7 @@ impl Lookup {
         closest.is_some_and(|(distance, _)| *distance == Key::of_peer(id).distance(&self.target))
     }
 
-    /// An answer is overdue.
+    /// Notes that an answer is overdue, and tries another address of the peer.
     pub(crate) fn slow(&mut self, id: &NodeId) {
         let Some(candidate) = self.candidate(id) else { return };
         candidate.slow = candidate.slow.saturating_add(1);
@@ -290,7 +294,7 @@ impl Lookup {
         }
     }
 
-    /// A request has no answer.
+    /// Notes that a request is lost, and tries another address of the peer.
     pub(crate) fn failed(&mut self, id: &NodeId) {
         let Some(candidate) = self.candidate(id) else { return };
         candidate.lost = candidate.lost.saturating_add(1);

@@ -1,5 +1,8 @@
-//! The state machine of a node: its state and its methods. The modules below decide what the node
-//! does.
+//! [`Dht`], the state machine of a node. Its methods pass the work to the modules below.
+//!
+//! `serve` answers requests, and `answer` checks the replies to this node's requests. `query` runs
+//! lookups, `region` widens them around crowded keys, and `sweep` sends the records at their end.
+//! `join` enters the network, and `maintain` does the periodic work.
 
 mod answer;
 mod join;

@@ -5,10 +5,10 @@
 //! three times closer together than usual ([`SizeEstimate`](crate::estimate::SizeEstimate)).
 //!
 //! Then the node covers a whole region around the key. It is large enough for K honest peers, by
-//! the estimated size of the network. The node makes five lookups, of random keys in one half of
-//! the region, one quarter, one eighth and so on. A store goes to up to K peers of each part. A get
-//! asks up to 60 more peers. An attacker that crowds every part still succeeds, but needs node IDs
-//! in proportion to the size of the network.
+//! the estimated size of the network. The region has five parts: its outer half, the next quarter,
+//! the next eighth and so on. The node looks up a random key in each. A store goes to up to K peers
+//! of each part. A get asks up to 60 more peers. An attacker that crowds every part still succeeds,
+//! but needs node IDs in proportion to the size of the network.
 //!
 //! Source: Sridhar et al., *Content Censorship in the InterPlanetary File System*, NDSS 2024.
 

@@ -1,4 +1,7 @@
 //! Answers the requests of other peers.
+//!
+//! A `Down` request is a *hint* that a peer which this node named did not answer (DHT-20). The node
+//! probes that peer, unless it answered within the last minute. The hint alone changes nothing.
 
 use super::Dht;
 use crate::address::Scope;

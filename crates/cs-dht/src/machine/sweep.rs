@@ -1,6 +1,10 @@
-//! Stores records at the peers that a lookup found. These are the record of the lookup, and others
-//! that belong to the same peers. Also stores copies after a get, and all records when this node
-//! leaves.
+//! Sends records to the peers that a lookup found, in three cases:
+//!
+//! - A store sends its record to the K closest peers. It then *sweeps*: it also sends other records
+//!   that are due soon and belong at the same peers, which saves their lookups.
+//! - A get of an immutable value leaves a copy at the closest peer that did not have it. That peer
+//!   holds the copy for up to an hour (DHT-22).
+//! - A node that leaves informs its neighbours, and hands over the records that it held (DHT-23).
 
 use super::query::Holder;
 use super::{Dht, Goal, Purpose};

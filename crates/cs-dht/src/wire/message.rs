@@ -144,14 +144,14 @@ pub enum Answer {
 pub enum StoreRefusal {
     /// The token is too old, or belongs to another address. Request a new one.
     Token,
-    /// The peer holds a newer record.
+    /// The peer holds another record with the same or a higher sequence number.
     Stale,
     /// The peer does not hold the expected sequence number.
     Conflict,
     /// The quota of the publisher or subnet is used up, or all room is taken by records closer to
     /// the peer.
     Full,
-    /// The record has an invalid signature, expiry time or key.
+    /// By the peer's clock, the record has expired or expires too late (DHT-13).
     Invalid,
 }
 

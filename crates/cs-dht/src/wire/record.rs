@@ -134,13 +134,13 @@ pub enum Record {
 /// The kinds of record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RecordKind {
-    /// [`Record::Peer`].
+    /// The addresses of a peer; 1 on the wire.
     Peer,
-    /// [`Record::Provider`].
+    /// A peer that holds some content; 2 on the wire.
     Provider,
-    /// [`Record::Mutable`].
+    /// A value that its publisher can replace; 3 on the wire.
     Mutable,
-    /// [`Record::Immutable`].
+    /// A value named by its hash; 4 on the wire.
     Immutable,
 }
 
