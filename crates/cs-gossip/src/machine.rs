@@ -1,4 +1,5 @@
-//! [`Gossip`], the state machine. It passes each input to the part that handles it.
+//! [`Gossip`], the state machine. It passes each input to `membership`, which chooses the
+//! neighbours, or to `plumtree`, which distributes the payloads.
 
 use core::time::Duration;
 
@@ -150,13 +151,13 @@ pub struct Counters {
     pub delivered: u64,
     /// Payloads that arrived more than once.
     pub duplicates: u64,
-    /// Payloads sent.
+    /// Copies of payloads sent to peers, pushed or on request.
     pub pushed: u64,
-    /// Announcements sent.
+    /// IDs announced, counted once for each peer.
     pub announced: u64,
     /// Requests for payloads.
     pub grafts: u64,
-    /// Links removed from the tree.
+    /// Times that this node told a neighbour to stop pushing payloads to it.
     pub prunes: u64,
     /// Announced broadcasts that no peer sent. Reconciliation finds them.
     pub lost: u64,

@@ -1,20 +1,20 @@
 //! Chooses the neighbours of a node, after HyParView (Leitão, Pereira, Rodrigues, DSN 2007).
 //!
 //! A node has at most `active_max` neighbours, and looks for more below `active_min`. It remembers
-//! up to `passive_max` other peers.
+//! up to `passive_max` other peers, and names up to 8 peers in each reply or shuffle.
 //!
 //! - **Requests** (GOS-2): if a full node must accept a new neighbour, it drops an old one. It
 //!   sends the dropped neighbour the IDs of other peers. It prefers to drop a neighbour that does
 //!   not answer. Otherwise it takes two random neighbours whose links the trees need least, and
 //!   drops the one with the longer round trip.
-//! - **New nodes** (GOS-3): the first peer forwards a join to all its other neighbours. From each
-//!   of them, the join takes a random walk of six steps. The peers on its last steps remember the
-//!   new node. The walk ends after the last step, or at a peer with too few neighbours. That peer
-//!   asks the new node to be a neighbour.
-//! - **Search**: the node asks four known peers at once, and eight if no neighbour answers. After
-//!   four mean round trips (200 to 750 ms) it asks others as well, up to 24. Peers that fail are
-//!   tried again after 1 s, doubling to 30 s. The peers of [`join`](crate::Gossip::join) are never
-//!   forgotten.
+//! - **New nodes** (GOS-3): the peer that a new node contacts forwards the join to all its other
+//!   neighbours. From each of them, the join takes a random walk of six steps. The peers on its
+//!   last steps remember the new node. The walk ends after the last step, or at a peer with too few
+//!   neighbours. That peer asks the new node to be a neighbour.
+//! - **Search**: the node asks as many known peers at once as it lacks neighbours. These are at
+//!   most four, or eight if no neighbour answers. After four mean round trips (200 to 750 ms) it
+//!   asks others as well, up to 24. Peers that fail are tried again after 1 s, doubling to 30 s.
+//!   The peers of [`join`](crate::Gossip::join) are never forgotten.
 //! - **Exchange** (GOS-4): neighbours regularly exchange known peers. At that time, the node may
 //!   ask a peer that failed before, so that separated networks merge. Or it replaces a link that no
 //!   tree needs, so that the topology keeps changing.

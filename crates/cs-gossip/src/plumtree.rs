@@ -1,6 +1,7 @@
 //! Distributes broadcasts, after Plumtree (Leitão, Pereira, Rodrigues, SRDS 2007).
 //!
-//! The lane and the size of a payload decide who gets it (GOS-9):
+//! A node either *pushes* a payload to a neighbour, or only *announces* its ID. The lane and the
+//! size of the payload decide which (GOS-9):
 //!
 //! - Control and urgent payloads are pushed to every neighbour.
 //! - Normal ones are pushed along a tree, and announced to the other neighbours.

@@ -1,8 +1,9 @@
 //! Requests broadcasts that others announced and this node lacks.
 //!
-//! **When** (GOS-10): a bulk payload is requested at once. Any other payload will probably arrive
-//! without a request, as a *pushed* copy. The node measures the delay between an announcement and
-//! the pushed copy. It waits for 9/8 of the longest recent delay. The wait has three bounds:
+//! **When** (GOS-10): a bulk or large payload is requested at once. Any other payload will probably
+//! arrive without a request, as a *pushed* copy. The node measures the delay between an
+//! announcement and the pushed copy. It waits for 9/8 of the longest recent delay. The wait has
+//! three bounds:
 //!
 //! - at most `hops * mean round trip / 2`, with the hop count of recent broadcasts (4 to 16),
 //! - at least the round trip of the slowest neighbour,

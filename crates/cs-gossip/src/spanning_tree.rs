@@ -10,10 +10,10 @@
 //! is no such neighbour, the node begins a new tree, at the earliest two seconds after the last
 //! tree began.
 //!
-//! **Renewal.** The publisher of a normal broadcast begins a new tree with a chance of 1 in 128. If
-//! there were n > 128 broadcasts since the last tree began, the chance is 1 in n. At least 10 s
-//! must have passed since then. The first publisher always begins a tree. Broadcasts use a new tree
-//! when it is 28 mean round trips old, and stay on the tree that they began on.
+//! **Renewal.** The publisher of a normal broadcast begins a new tree with a chance of 1 in n. n is
+//! the number of broadcasts since the last tree began, and at least 128. The last tree must be at
+//! least 10 s old. The first publisher always begins a tree. Broadcasts use a new tree when it is
+//! 28 mean round trips old, and stay on the tree that they began on.
 //!
 //! A `Wave` is one such tree, as this node knows it.
 

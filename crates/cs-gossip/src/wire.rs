@@ -57,7 +57,8 @@ impl fmt::Debug for MessageId {
     }
 }
 
-/// The priority of a payload. Each lane is served before those after it.
+/// The priority of a payload. Control is sent first, then urgent. Normal and bulk share the rest in
+/// the ratio 4 to 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Lane {
     /// Messages that keep the network connected, and changes of access rights. Pushed to all

@@ -1,5 +1,6 @@
-//! The hash of an id, as sketches see it: 64 bits, of which some are the partition and some the
-//! short id.
+//! How sketches use the 64-bit hash of an id (REC-3). The first bits choose its partition. Some
+//! further bits, the *short id*, stand for the id within that partition. Both together are its
+//! *name*.
 
 use core::ops::RangeInclusive;
 

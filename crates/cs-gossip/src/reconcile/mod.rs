@@ -7,10 +7,12 @@
 //! continue on a new one with [`Session::resume`]. If a session takes too long, drop it.
 //! Differences are reported at the end, so the next session starts from the beginning.
 //!
-//! The responder sends *syndromes*: sums of powers of the hashes of its ids. The initiator
-//! subtracts its own syndromes, and decodes the hashes that only one side has. This needs as many
-//! syndromes as there are differences. So both sets are divided into *partitions* with few
-//! differences each. A *sketch* is the syndromes of consecutive partitions.
+//! The side that starts a session is the *initiator*, and the other is the *responder*. The
+//! responder sends *syndromes*: sums of powers of the hashes of its ids. The initiator subtracts
+//! its own syndromes, and decodes the hashes that only one side has. This needs as many syndromes
+//! as there are differences. So both sets are divided into *partitions* with few differences each.
+//! A *sketch* is the syndromes of consecutive partitions. If very many ids differ, Bloom filters
+//! first remove most of them.
 //!
 //! ```
 //! use cs_gossip::reconcile::{Config, Index, Output, Session};

@@ -1,13 +1,13 @@
 //! Names the ids that only the responder has, as briefly as possible (REC-9).
 //!
-//! After decoding, the initiator knows the short names of all ids that the responder has. So it
-//! need not send names in full. It sends a bucket, which is the first `width` bits of the name,
-//! with about one element in each. Then it sends the place of the id in that bucket. The gap to the
-//! bucket before is Rice-coded, and the place is in unary. This takes `log2(n / d) + 3` bits for
-//! each of `d` differences among `n` ids.
+//! After decoding, the initiator knows the name (partition and short id) of every id that the
+//! responder has. So it need not send names in full. It sends a *bucket*: the first `width` bits of
+//! the name, few enough that a bucket holds about one id. Then it sends the place of the id in that
+//! bucket. The gap to the bucket before is Rice-coded, and the place is in unary. This takes
+//! `log2(n / d) + 3` bits for each of `d` differences among `n` ids.
 //!
-//! If the whole set is compared, there are no buckets, and places are the gaps. This takes `log2(n
-//! / d) + 1.5` bits.
+//! If at least one id in 64 is named, there are no buckets, and the gaps between places are sent.
+//! This takes `log2(n / d) + 1.5` bits.
 
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]
 

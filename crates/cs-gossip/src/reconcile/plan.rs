@@ -1,12 +1,15 @@
-//! Chooses filters, partitions, widths and depth for an estimated difference, by their cost in
-//! bytes (REC-5).
+//! Chooses the *plan* that finds an estimated difference with the fewest bytes (REC-5). A plan has
+//! the sizes of the filters, the number of partitions, the width of short ids, and the *depth*: the
+//! number of syndromes of each partition.
 //!
 //! Sketches are cheap if few ids differ, and Bloom filters if many do. The plan uses partitions of
 //! about 24 differences, and the narrowest short ids that save bytes.
 //!
-//! The sides change roles in two cases. In the first, no filter saves bytes, and the other side
-//! lacks many more ids than the sketching side does. In the second, filters save bytes, and the set
-//! of the sketching side is much smaller.
+//! The side that sketches asks to change roles in two cases:
+//!
+//! - The plan has no filter, and this side has many more ids that the other lacks than the reverse.
+//!   The other side would have to name each of them.
+//! - The plan has filters, and this side's set is much smaller than the other.
 
 use crate::reconcile::bloom;
 use crate::reconcile::element::{Cut, Estimator};

@@ -86,13 +86,13 @@ pub enum PeerFault {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Counters {
-    /// Messages sent.
+    /// Messages for the peer, including those repeated after a resume.
     pub messages_sent: u64,
-    /// Bytes sent.
+    /// The length of the sent messages, without the channel's framing.
     pub bytes_sent: u64,
-    /// Messages received.
+    /// Valid messages of the peer, without Resume.
     pub messages_received: u64,
-    /// Bytes received.
+    /// The length of the received messages, without the channel's framing.
     pub bytes_received: u64,
     /// How often the search began again with new hashes. This is 0 unless ids collide, by chance or
     /// because somebody prepared them.
@@ -176,9 +176,9 @@ pub(crate) enum Step {
 }
 
 impl Session {
-    /// Starts a session. The first output is a greeting of 9 bytes, or about 45 in [`Mode::Quick`].
-    /// Takes `O(1)`, or a pass over the index with [`Config::verify`]. `seed` determines the salts,
-    /// and must be different for each session.
+    /// Starts a session. The first output is the *greeting*, a message of 9 bytes, or about 45 in
+    /// [`Mode::Quick`]. Takes `O(1)`, or a pass over the index with [`Config::verify`]. `seed`
+    /// determines the salts, and must be different for each session.
     #[must_use]
     pub fn initiate(config: Config, index: &Index, seed: [u8; 32]) -> Self {
         let salt = salt_from(seed);
@@ -207,8 +207,8 @@ impl Session {
         session
     }
 
-    /// Waits for the greeting of a peer. Takes `O(1)`. `seed` determines the salt of filters
-    /// (REC-3). The responder does not use `_config`.
+    /// Waits for the first message of a peer. Takes `O(1)`. `seed` determines the salt of filters
+    /// (REC-6). The responder does not use `_config`.
     #[must_use]
     pub fn respond(_config: Config, index: &Index, seed: [u8; 32]) -> Self {
         Self::new(Role::Sketching(Sketcher::new()), index, salt_from(seed))

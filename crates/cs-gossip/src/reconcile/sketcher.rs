@@ -1,5 +1,5 @@
-//! The side that sketches, which is usually the responder. It plans, and sends filters, sketches
-//! and lists.
+//! The side that sends syndromes, which is usually the responder. It chooses a plan from the other
+//! side's estimate, and sends filters, sketches and, in the last round, lists of hashes.
 
 use core::ops::Range;
 use std::collections::VecDeque;

@@ -1,4 +1,4 @@
-//! Rules of PROTOCOL.md that a single machine can show.
+//! Checks the broadcast rules of PROTOCOL.md on one `Gossip`. The test plays all of its peers.
 
 use std::time::Duration;
 
