@@ -4,9 +4,9 @@
 //! - `pending` has those of batches that are durable in the log, but not yet in the index file.
 //! - redb has the rest, on disk.
 //!
-//! A commit does not write to the index file. A checkpoint writes `pending` to redb, in key order,
-//! which costs less than a write for each batch. A crash loses the two layers in memory. The next
-//! start then reads the log from the position of the last checkpoint.
+//! A commit does not write to the index file. A *checkpoint* writes `pending` to redb, in key
+//! order, which costs less than a write for each batch. A crash loses the two layers in memory. The
+//! next start then reads the log from the position of the last checkpoint.
 
 use crate::disk::DiskFile;
 use crate::index_file::IndexFile;

@@ -1,8 +1,8 @@
 //! The file of the index, in blocks that each have a checksum (STORE-10).
 //!
 //! redb verifies its checksums only when it repairs the file. Damage that comes later could mislead
-//! it, or make it panic. Here every block is verified when it is read, and a bad one is an error
-//! that leads to a rebuild. This checksum covers the block and its number.
+//! it, or make it panic. Here every block but redb's own header is verified when it is read. A bad
+//! one is an error that leads to a rebuild. This checksum covers the block and its number.
 
 use crate::disk::DiskFile;
 use redb::{BackendError, StorageBackend};

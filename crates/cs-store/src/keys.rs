@@ -2,9 +2,9 @@
 //! range.
 //!
 //! ```text
-//! i id                                    -> place            a record by its id
+//! i id                                    -> kind place       a record by its id
 //! o space path document clock id          -> place            operations in order (STORE-11)
-//! s space segment offset                  -> id length        statements in the order of arrival
+//! s space segment offset                  -> id place         statements in the order of arrival
 //! d space document path                   -> -                the path of a document
 //! t space document id                     -> tip              heads, and missing IDs
 //! n space number                          -> space id         the `space` of the other keys

@@ -25,7 +25,7 @@ pub struct MemDisk {
 pub struct Traffic {
     /// Writes, changes of size, renamed and removed files.
     pub writes: u64,
-    /// Bytes written.
+    /// The total length of all writes, including one that a power cut interrupted.
     pub bytes: u64,
     /// Syncs of files and of names.
     pub syncs: u64,

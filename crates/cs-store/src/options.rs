@@ -1,4 +1,4 @@
-//! The options for opening a store, and the report about it.
+//! The options of `Store::open`, and its report of what it found and repaired.
 
 use crate::fault::Damage;
 
@@ -8,7 +8,8 @@ use crate::fault::Damage;
 pub struct OpenOptions {
     /// Random bytes for a new log. An existing log keeps its own. They are the key for the checks
     /// of all batches, so salvage cannot mistake bytes from a peer for a batch. They need not be
-    /// secret on this machine. Default: zeros.
+    /// secret on this machine. The default is zeros, which every peer can guess, so set it if you
+    /// store what peers send.
     pub salt: [u8; 32],
     /// Maximum bytes of the index's cache. Default 4 MiB. Less than 64 KiB is slow.
     pub cache_bytes: usize,

@@ -1,5 +1,13 @@
 //! Opens a store after a crash, a full disk or a disk failure, and repairs what the options allow
 //! (STORE-6 to STORE-9).
+//!
+//! 1. A segment's header and name are durable before its first batch is written. So a last segment
+//!    of at most 64 bytes without a valid header is left from a crash, and is removed.
+//! 2. The last segment is synced, since the index must refer only to durable data.
+//! 3. The log is read from the last checkpoint on, and its records are added to the index. An
+//!    unusable index is rebuilt from the whole log.
+//! 4. A torn batch at the end is cut off. Damage stops the start, or goes to `salvage.rs`. A
+//!    missing log is damage too, if the index refers to it.
 
 use crate::catalog::{Catalog, ReplayFault};
 use crate::disk::{Disk, DiskFile};

@@ -1,15 +1,15 @@
 //! Saves the valid parts of a damaged log (STORE-8).
 //!
 //! 1. The valid batches of the damaged segment are copied to `new-NNNNNNNN`. The damaged segment is
-//!    renamed, and the copy gets the segment's original name. If a crash prevents the last step,
-//!    the next start does it.
+//!    renamed to `damaged-NNNNNNNN-K`. The copy gets the original name, and the next generation. If
+//!    a crash prevents the last step, the next start does it.
 //! 2. Signed records in the damaged bytes are appended to the log again, since their signatures
 //!    prove them.
 //! 3. Local facts have no signature. They are taken from the old index, unless a later batch
 //!    changed them.
 //!
-//! The checks of batches are keyed with the salt of the log. So a peer cannot hide a false batch in
-//! the ciphertext of an operation.
+//! The checks of batches are keyed with the salt of the log. So a peer that does not know the salt
+//! cannot hide a false batch in the ciphertext of an operation.
 
 use crate::catalog::{Catalog, is_authentic};
 use crate::disk::{Disk, DiskFile};

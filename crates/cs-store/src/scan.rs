@@ -1,4 +1,8 @@
 //! Reads a segment when the store opens, and verifies every batch (STORE-7).
+//!
+//! A crash can only tear the last batch of the log. So invalid bytes are *damage* if a valid batch
+//! or another segment follows them. Each checkpoint appends an empty batch, the *seal*, and the log
+//! is synced before and after it. Invalid bytes before a seal are therefore always damage.
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]
 
 use crate::disk::DiskFile;

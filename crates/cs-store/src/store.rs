@@ -1,4 +1,5 @@
-//! The store: stages records, commits them, and reads them.
+//! [`Store`]: collects (*stages*) records in a batch, commits the batch to the log, and finds
+//! records through the index.
 
 use crate::catalog::{Catalog, LocalFact, Staged};
 use crate::compact::{self, Sieve};
@@ -280,8 +281,8 @@ impl<D: Disk> Store<D> {
         Ok(Records::new(self, self.catalog.statements(space)?))
     }
 
-    /// Returns the IDs of all operations of a space, by path, document, clock and ID. A million
-    /// take about 0.3 s.
+    /// Returns the IDs of all operations of a space, by path, document, clock and ID. This reads
+    /// only the index.
     ///
     /// # Errors
     /// [`StoreError::IndexDamaged`], also from the iterator.

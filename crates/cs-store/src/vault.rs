@@ -1,7 +1,8 @@
-//! The vault: objects with names, on the disk of a keeper (STORE-35, STORE-36).
+//! Stores named objects within a quota, one file each, on the disk of a keeper (STORE-35,
+//! STORE-36).
 //!
-//! A keeper stores shards and sealed chunks for others, and cannot read them. The vault has no list
-//! in memory, so its use of memory does not grow with the number of objects.
+//! A *keeper* is a machine that stores shards and sealed chunks for others, and cannot read them.
+//! The vault has no list in memory, so its use of memory does not grow with the number of objects.
 //!
 //! ```
 //! use cs_store::vault::{Vault, VaultError};

@@ -1,3 +1,5 @@
+//! The numbers of data and parity shards of a segment, and which of them are allowed.
+
 use super::{MAX_SHARDS, Unfit};
 
 /// How a segment is distributed to keepers: as copies, or with an erasure code (STORE-31).

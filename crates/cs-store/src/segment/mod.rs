@@ -1,5 +1,5 @@
-//! Segments: many sealed chunks in one piece, distributed to several keepers (STORE-30 to
-//! STORE-34). They are not the segments of the log.
+//! Packs many sealed chunks (encrypted pieces of files) into a *segment*, and spreads it over
+//! several keepers (STORE-30 to STORE-34). These are not the segments of the log.
 //!
 //! A keeper is a machine that stores data for a space, and cannot read its names or contents. A
 //! [`Packer`] collects sealed chunks, and [`Segment::encode`] divides them into shards, one for

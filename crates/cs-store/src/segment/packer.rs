@@ -1,3 +1,5 @@
+//! Collects sealed chunks into segments, and cuts a segment into shards (STORE-30, STORE-31).
+
 use super::info::{ChunkEntry, MAX_CHUNKS, SegmentInfo, block_hashes};
 use super::{Coding, MAX_CHUNK, Unfit};
 use cs_identity::{NodeId, SpaceId};

@@ -1,3 +1,5 @@
+//! Typical uses of a store: commits, restarts and queries.
+
 use crate::make::{after, open, operation, path, small, space};
 use cs_store::{DirDisk, Disk, DiskFile, IndexState, MemDisk, OpenError, Staged, Store};
 
