@@ -1,3 +1,5 @@
+//! [`AnyCode`]: one type for copies, Reed-Solomon codes and local codes.
+
 use crate::code::Code;
 use crate::fault::{ConfigError, Refused};
 use crate::lrc::Lrc;

@@ -1,3 +1,5 @@
+//! Keyed checksums, which show that a shard was altered or swapped with another (ERA-5).
+
 use crate::code::Code;
 use crate::fault::Refused;
 

@@ -1,3 +1,6 @@
+//! [`Code`]: the Reed-Solomon code. It checks the caller's buffers, and passes the arithmetic to
+//! `transform`, `linear` and `repair`.
+
 use alloc::vec;
 use alloc::vec::Vec;
 

@@ -1,5 +1,5 @@
-//! Divides shards of any length into whole blocks. A *column* is one byte position in all shards,
-//! and a *strip* is a range of columns.
+//! Divides shards of any length into the blocks of 64 bytes that the kernels work on. A *column* is
+//! one byte position in all shards, and a *strip* is a range of columns.
 
 use alloc::vec;
 use alloc::vec::Vec;

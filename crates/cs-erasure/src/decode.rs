@@ -1,11 +1,12 @@
 //! Rebuilds many shards of a stripe with transforms, which takes less time than a matrix.
 //!
-//! The code has p base points (ERA-2). Let s(x) be the polynomial that is 0 at them. The points
-//! with s = b form the block b. By Lagrange interpolation, the transform of a block is a
-//! polynomial. It is the sum of v (s(x) + b) / (x + w) over the points w of the block and their
-//! values v. This holds since s' = 1. There are two cases:
+//! Each shard has a *point*, an element of the field, and the first p points are the *base points*
+//! (ERA-2). Let s(x) be the polynomial that is 0 at the base points. The p points with s(x) = b
+//! form *block* b. The inverse transform of a block gives the polynomial through its values. By
+//! Lagrange interpolation, and since s' = 1, this is the sum of v (s(x) + b) / (x + w) over the
+//! block's points w and their values v. There are two cases:
 //!
-//! - The parity shards are at the base points. Then the transforms of all blocks of a code word add
+//! - The parity shards are at the base points. Then these polynomials of all blocks of a stripe add
 //!   up to 0. So the sum over the available shards equals the sum S over the p lost points. Take a
 //!   block c that the code does not use, and the locator L(x), the product of (x + w) over the lost
 //!   points w. At c, S times L(x) is a polynomial of degree below p. Its value at a lost point w is

@@ -1,3 +1,5 @@
+//! The errors: codes that do not exist, and calls whose shards do not fit the code.
+
 use thiserror::Error;
 
 use crate::MAX_SHARDS;

@@ -2,8 +2,8 @@
 //!
 //! A byte `x` is the sum of the basis elements whose bits are set. The basis satisfies `b[0] = 1`
 //! and `b[i] = b[i + 1]^2 + b[i + 1]`. So the polynomial that is zero at the first `2^i` points has
-//! the value `x >> i` at the point `x`. The additive FFT then needs no table of twiddle factors
-//! (Lin, Chung and Han 2014; Gao and Mateer 2010).
+//! the value `x >> i` at the point `x`. The additive FFT then needs no table of the constants that
+//! it multiplies by, its *twiddle factors* (Lin, Chung and Han 2014; Gao and Mateer 2010).
 
 /// x^8 + x^4 + x^3 + x^2 + 1 (ERA-1).
 const POLYNOMIAL: u16 = 0x11d;

@@ -1,3 +1,5 @@
+//! [`Lrc`]: codes with a parity for each group of data shards, so that a repair reads less.
+
 use alloc::vec;
 use alloc::vec::Vec;
 

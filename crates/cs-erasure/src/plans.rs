@@ -1,3 +1,5 @@
+//! A cache of repair plans, by the set of lost shards.
+
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 

@@ -1,3 +1,6 @@
+//! [`Repair`]: chooses the shards to read for a set of losses, and computes the lost ones from
+//! them.
+
 use alloc::boxed::Box;
 use alloc::vec;
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! Finds a linear combination of rows.
+//! Finds how a lost shard of a local code is a linear combination of the available ones.
 
 use alloc::vec;
 use alloc::vec::Vec;

@@ -1,3 +1,5 @@
+//! Cuts a long object into *stripes*, which are coded one at a time, and reads it back (ERA-6).
+
 use alloc::vec;
 use alloc::vec::Vec;
 

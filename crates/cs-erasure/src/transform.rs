@@ -4,6 +4,10 @@
 //! `2^b` points. It computes the values at the points `offset + i` from `2^n` coefficients, in n
 //! layers of `2^(n - 1)` butterflies. The inverse takes as many.
 //!
+//! Each shard has a *point*, an element of the field. The side with fewer shards, data or parity,
+//! is at the first points, the *base points* (ERA-2). The other side follows in *blocks* of as many
+//! points.
+//!
 //! If the parity is at the base points, the inverse transforms of all blocks of data are added. The
 //! parity is the values of this sum. If the data is at the base points, the parity is the values of
 //! their polynomial at further blocks of points. Both give the bytes of the matrix (ERA-2).

@@ -1,4 +1,6 @@
-//! Loops over bytes, with the best instructions of the processor. All of them write the same bytes.
+//! The inner loops (*kernels*), once for each instruction set. All of them write the same bytes. A
+//! *row* is the bytes of one shard, or of an intermediate result. Loops read *sources* and write
+//! *targets*.
 //!
 //! This is the only module with unsafe code. It uses instructions that a processor may lack, and
 //! loads and stores by pointer. The functions for other modules check the safety conditions, in

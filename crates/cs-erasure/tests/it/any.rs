@@ -1,3 +1,5 @@
+//! The codes that `AnyCode` proposes, and the losses that they survive.
+
 use cs_erasure::{AnyCode, ConfigError};
 use proptest::prelude::*;
 

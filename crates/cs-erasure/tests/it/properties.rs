@@ -1,3 +1,5 @@
+//! Codes of many sizes rebuild every loss that they promise to survive.
+
 use cs_erasure::{Code, Lrc, Plans, Refused};
 use proptest::prelude::*;
 

@@ -1,3 +1,5 @@
+//! Single cases: refused inputs, repair plans, altered shards and objects in stripes.
+
 use cs_erasure::{Code, ConfigError, Lrc, Plans, Refused, StripeReader, StripeWriter};
 
 use crate::{coded, sample};

@@ -1,3 +1,5 @@
+//! Compares parity with recorded bytes, which must not change.
+
 use cs_erasure::{Code, Lrc};
 
 /// `tests/data/parity.txt`: k, m, and the parity as `folded` prints it.
