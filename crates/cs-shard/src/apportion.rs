@@ -1,3 +1,5 @@
+//! Divides a whole number in proportion to weights, with the same result on every machine.
+
 /// Divides `total` in proportion to weights, by largest remainders (SHARD-5). Each item is (weight,
 /// maximum), with a weight above 0. If the share of an item exceeds its maximum, the excess goes to
 /// the other items. If every item has its maximum, the rest is not divided.

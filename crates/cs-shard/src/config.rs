@@ -1,3 +1,5 @@
+//! The settings of a map, and the reasons why a map cannot be made.
+
 use thiserror::Error;
 
 use crate::wire::MAX_MEMBERS;

@@ -1,4 +1,5 @@
-//! Limits and fair shares of zones and subnets (SHARD-3, SHARD-5).
+//! Computes how many replicas of a partition one zone or subnet may hold, and each node's fair
+//! share of all replicas (SHARD-3, SHARD-5).
 //!
 //! Zones contain subnets, and subnets contain nodes. A partition has R replicas on distinct nodes:
 //! the configured number, or the number of members with a weight above 0 if that is less.
@@ -15,8 +16,8 @@
 //! zone gets at most z replicas, a subnet s and a node one, or less if it has too few nodes. Any
 //! excess goes to the others by weight.
 //!
-//! The division is done twice: in 65,536ths of a partition (the share), and in whole partitions
-//! (the target).
+//! The division is done twice. A node's *share* is counted in 65,536ths of a partition, and its
+//! *target* in whole partitions.
 
 use std::collections::BTreeMap;
 

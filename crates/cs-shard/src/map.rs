@@ -1,3 +1,5 @@
+//! [`PartitionMap`]: which nodes hold each partition, for nodes that are named by public keys.
+
 use core::fmt;
 
 use cs_identity::NodeId;

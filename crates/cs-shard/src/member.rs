@@ -1,3 +1,6 @@
+//! What placement knows of a node: its ID, its weight, and the zone and subnet that it can fail
+//! with.
+
 use core::net::IpAddr;
 use std::borrow::Cow;
 

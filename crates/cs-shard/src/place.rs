@@ -1,5 +1,8 @@
 //! Decides which node holds each replica of the next map (SHARD-6).
 //!
+//! A node's *load* is the number of its replicas. Its *share* is its fair load, and its *target* is
+//! that share in whole partitions (see `failure_domains`).
+//!
 //! 1. Holders that are still members keep their replicas.
 //! 2. Where the holders of a partition break the limits of `failure_domains`, the fullest of them
 //!    loses its replica. The fullest node is the one with the most replicas relative to its fair
@@ -13,9 +16,9 @@
 //! 6. Steps 3 to 5 are repeated until nothing changes, at most six times.
 //! 7. `rebalance` undoes moves that were not needed.
 //!
-//! The maximum load is the larger of the share rounded up and the share plus the slack. The minimum
-//! load is the smaller of the share rounded down and the share minus the slack. Differences of less
-//! than 1/256 of a partition do not count.
+//! The maximum load is the share plus `Config::slack_percent`, and at least the share rounded up.
+//! The minimum load is the share minus that slack, and at most the share rounded down. Differences
+//! of less than 1/256 of a partition do not count.
 //!
 //! Every node must compute the same map, so the order of all steps matters. Tests compare maps with
 //! recorded hashes. A change of the order needs a new version of the protocol.

@@ -1,3 +1,5 @@
+//! [`Placement`]: which nodes hold each partition, for IDs of any type.
+
 use core::fmt;
 
 use crate::config::{Config, ConfigError};

@@ -1,3 +1,5 @@
+//! Compares two maps, and lists what must be copied and what may then be deleted (SHARD-7).
+
 use std::collections::BTreeMap;
 
 use cs_identity::NodeId;

@@ -1,3 +1,5 @@
+//! The consistent-hash ring, which gives the order in which nodes are tried for a partition.
+
 use core::hash::{BuildHasher, Hash, Hasher};
 use std::borrow::Cow;
 
@@ -10,7 +12,7 @@ const TOKEN: &[u8; 16] = b"cs-shard token 1";
 const KEY: &str = "CosmicSyncCore 2026 cs-shard key";
 
 /// Maximum number of tokens on a ring, which take 16 MiB. If there would be more, the number for
-/// each weight is halved until they fit (SHARD-2).
+/// each weight is halved until they fit, or until it is 1 (SHARD-2).
 const MAX_TOKENS: u64 = 1 << 20;
 
 /// The key of a name: a uniform hash that is the same on every machine (SHARD-1). It does not hide

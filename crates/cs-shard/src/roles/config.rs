@@ -1,3 +1,5 @@
+//! The limits and intervals by which a node becomes a hub or a leaf.
+
 use core::time::Duration;
 
 use thiserror::Error;

@@ -1,10 +1,11 @@
 //! How a hub serves its leaves: it answers probes, chooses new hubs, and asks leaves to test
 //! whether other leaves are reachable (SHARD-23, SHARD-24).
 //!
-//! A hub attaches up to 200 leaves. Between 200 and 400, it attaches only leaves with fewer than
-//! two other hubs. Above 200 it also drops leaves that have two other hubs, unless it is their
-//! *home* (their parent in the tree). It attaches only nodes of lower levels. It forgets leaves
-//! that were silent for 75 s, which is 2.5 probe intervals.
+//! The numbers here are the defaults of `RolesConfig`. A hub attaches up to 200 leaves. Between 200
+//! and 400, it attaches only leaves with fewer than two other hubs. Above 200 it also drops leaves
+//! that have two other hubs, unless it is their *home* (their parent in the tree). It attaches only
+//! nodes of lower levels. It forgets leaves that were silent for 75 s, which is 2.5 probe
+//! intervals.
 //!
 //! Every 4 min, a hub with more than 150 leaves compares itself with the hubs within 25 ms. Let m
 //! be the number of new hubs that they need together, to have 105 leaves each. If c of these hubs
@@ -12,9 +13,9 @@
 //! m hubs are chosen together.
 //!
 //! The new hub is an eligible leaf (see `standing`). It has been attached for 20 min, and has sent
-//! at least 80 % of its probes. It is in the zone that has the most leaves for each hub, with the
-//! new hub counted. There it is near to many leaves, and they can attach to it and still have their
-//! hubs in distinct zones.
+//! at least 80 % of its probes. It comes from the zone with the most leaves for each hub, counting
+//! the new one. So it is near many leaves, and they can attach to it and still have their hubs in
+//! distinct zones.
 
 use core::time::Duration;
 use std::collections::BTreeMap;

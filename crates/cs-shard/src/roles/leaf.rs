@@ -7,14 +7,15 @@
 //! A hub must answer within twice its round trip plus 200 ms. Otherwise the leaf probes it again at
 //! once, and also its other hubs. If the hub is silent again, the leaf drops it and looks for
 //! another one. It sends as many probes as hubs are missing, and two more if it has no hub at all.
-//! The nearest hubs come first, but each leaf that a hub has counts like 200 µs of round trip.
+//! It prefers near hubs, and adds 200 µs to a hub's round trip for each leaf that the hub has.
 //!
-//! Nodes also probe hubs that they are not attached to, one at a time. They begin with *named*
+//! Nodes also probe hubs that they are not attached to, one at a time. They begin with *unverified*
 //! hubs, which others named and which they have not reached yet. A leaf does so every 2 min, or
-//! every 30 s while it has named hubs. A hub does so every 15 s. Both do so every 10 s in the first
-//! 5 min of a role. Until all named hubs were probed, a node that knows 16 or more hubs does not
-//! ask for more names. Otherwise names would arrive faster than they are checked. Only the lead of
-//! a region (see `region`) that has no parent always asks, because the answer also names the root.
+//! every 30 s while it has unverified hubs. A hub does so every 15 s. Both do so every 10 s in the
+//! first 5 min of a role. Until all of those were probed, a node that knows 16 or more hubs does
+//! not ask for more names. Otherwise names would arrive faster than they are checked. Only the lead
+//! of a region (see `region`) that has no parent always asks, because the answer also names the
+//! root.
 
 use core::time::Duration;
 

@@ -51,7 +51,7 @@ pub enum RolesMessage {
     },
     /// A hub asks a leaf to dial another one.
     Dial {
-        /// The node to dial.
+        /// The leaf whose reachability is tested.
         candidate: NodeId,
         /// The nonce of the candidate.
         nonce: u64,

@@ -109,7 +109,7 @@ pub enum RolesEvent {
 /// Counts since the start.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct RolesCounters {
-    /// Messages sent.
+    /// Messages of all kinds, including replies to probes.
     pub sent: u64,
     /// Changes of role.
     pub flips: u64,

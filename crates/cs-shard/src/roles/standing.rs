@@ -1,8 +1,9 @@
 //! How a node takes and gives up the role of a hub (SHARD-20, SHARD-24).
 //!
-//! A leaf can become a hub under two conditions:
+//! A leaf becomes a hub when its hub invites it, or by chance if it finds no hub at all. It must be
+//! *eligible*, which takes both of these:
 //!
-//! - Its score was at least threshold plus margin for 20 min.
+//! - Its score was at least `threshold` plus `margin` (see `RolesConfig`) for 20 min.
 //! - Strangers from three subnets reached it within the last day, which shows that no router blocks
 //!   them. The leaf asks its hub for this test, and the hub lets other leaves dial it.
 //!

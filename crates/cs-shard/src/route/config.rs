@@ -1,3 +1,5 @@
+//! When a router asks a second holder, and when it gives up.
+
 use core::time::Duration;
 
 use thiserror::Error;

@@ -1,5 +1,7 @@
 //! Summaries of many nodes in little space: sums, distinct counts, distributions and frequencies
 //! (SHARD-9 to SHARD-15).
+//!
+//! Sums are exact. The other values are *sketches*: estimates of a bounded size that can be merged.
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]
 
 mod count_min;
@@ -22,7 +24,7 @@ pub use top::{MAX_ITEM_BYTES, TOP_ITEMS, Top};
 
 const VERSION: u8 = 1;
 const ITEM: &str = "CosmicSyncCore 2026 cs-shard item";
-/// Maximum number of sums in a summary. They take at most 10 KiB.
+/// Maximum number of sums in a summary. Each takes at most 12 bytes.
 pub const MAX_SUMS: usize = 64;
 /// Maximum number of sketches of each kind. A summary with all of them has at most 196 KiB, and a
 /// usual one has 10 KiB.

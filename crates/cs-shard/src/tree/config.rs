@@ -1,3 +1,5 @@
+//! How often a node reports, and how much it accepts from its children.
+
 use core::time::Duration;
 
 use thiserror::Error;

@@ -1,3 +1,5 @@
+//! Properties of maps under random changes of their members.
+
 use cs_shard::wire::DecodeError;
 use cs_shard::{Config, Member, PartitionMap, Plan, Weight, Zone};
 use proptest::prelude::*;

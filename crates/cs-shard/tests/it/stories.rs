@@ -1,3 +1,5 @@
+//! Maps of particular clusters, from one node to ten thousand.
+
 use std::collections::BTreeSet;
 
 use cs_shard::{Config, ConfigError, Member, PartitionMap, Plan, Ring, Subnet, Weight, Zone, hash_key};

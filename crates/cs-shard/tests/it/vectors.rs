@@ -1,3 +1,5 @@
+//! Hashes, maps and summaries that must not change.
+
 use cs_shard::wire::DecodeError;
 use cs_shard::{
     Config, CountMin, HyperLogLog, Member, PartitionMap, Quantiles, Ring, Subnet, Top, Weight, Zone, hash_key,
