@@ -68,7 +68,9 @@ impl Catalog {
         match Kind::from_byte(kind).ok_or(ReplayFault::Newer)? {
             Kind::Operation => {
                 let filing = Filing::from_log(payload).map_err(|_| ReplayFault::Newer)?;
-                self.add_operation(&filing, place)?;
+                if !self.contains(&filing.id)? {
+                    self.add_operation(&filing, place)?;
+                }
             }
             Kind::Statement => {
                 let statement =
@@ -98,11 +100,8 @@ impl Catalog {
         self.index.read(&keys::record(id), parse)?.map(|found| found.ok_or(IndexFault::Damaged)).transpose()
     }
 
-    /// Adds an operation, unless it is known.
-    pub(crate) fn add_operation(&mut self, filing: &Filing, place: Place) -> Result<Staged, IndexFault> {
-        if self.contains(&filing.id)? {
-            return Ok(Staged::Duplicate);
-        }
+    /// Adds an operation that is not known yet.
+    pub(crate) fn add_operation(&mut self, filing: &Filing, place: Place) -> Result<(), IndexFault> {
         let Filing { id, space, path, document, clock, .. } = filing;
         let space = self.number_of(space);
         self.put_record(id, Kind::Operation, place);
@@ -111,8 +110,7 @@ impl Catalog {
         if !self.index.contains(&lies)? {
             self.index.put(&lies, &[]);
         }
-        self.move_tips(space, filing)?;
-        Ok(Staged::New)
+        self.move_tips(space, filing)
     }
 
     fn move_tips(&mut self, space: u32, filing: &Filing) -> Result<(), IndexFault> {
@@ -241,8 +239,16 @@ impl Catalog {
         self.index.read(&keys::local(key), <[u8]>::to_vec)
     }
 
-    pub(crate) fn local_prefix(&self, prefix: &[u8]) -> Result<Vec<LocalFact>, IndexFault> {
-        self.collect_prefix(&keys::local(prefix), |key, value| Some((key.get(1..)?.to_vec(), value.to_vec())))
+    /// Returns up to `most` local facts with this prefix, from the key `from` on.
+    pub(crate) fn local_page(
+        &self,
+        prefix: &[u8],
+        from: &[u8],
+        most: usize,
+    ) -> Result<Vec<LocalFact>, IndexFault> {
+        let end = keys::after_prefix(&keys::local(prefix));
+        let from = keys::local(from.max(prefix)).min(end.clone());
+        self.collect(&from, &end, most, |key, value| Some((key.get(1..)?.to_vec(), value.to_vec())))
     }
 
     /// Returns the position of the log up to which the index is complete. `None` if the index is
@@ -264,9 +270,22 @@ impl Catalog {
         prefix: &[u8],
         parse: impl Fn(&[u8], &[u8]) -> Option<T>,
     ) -> Result<Vec<T>, IndexFault> {
-        let mut scan = self.index.scan(prefix, &keys::after_prefix(prefix))?;
+        self.collect(prefix, &keys::after_prefix(prefix), usize::MAX, parse)
+    }
+
+    /// Parses the first `most` entries with keys in `from..to`.
+    fn collect<T>(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        most: usize,
+        parse: impl Fn(&[u8], &[u8]) -> Option<T>,
+    ) -> Result<Vec<T>, IndexFault> {
+        let mut scan = self.index.scan(from, to)?;
         let mut found = Vec::new();
-        while let Some(entry) = scan.next_with(&parse) {
+        while found.len() < most
+            && let Some(entry) = scan.next_with(&parse)
+        {
             found.push(entry?.ok_or(IndexFault::Damaged)?);
         }
         Ok(found)

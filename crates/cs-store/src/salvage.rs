@@ -72,7 +72,9 @@ impl Kept {
         };
         let salt = catalog.index.read(keys::POSITION, |value| value.last_chunk::<32>().copied());
         let Some(salt) = salt.ok().flatten().flatten() else { return };
-        if let (Ok(position), Ok(locals)) = (catalog.position(&salt), catalog.local_prefix(&[])) {
+        if let (Ok(position), Ok(locals)) =
+            (catalog.position(&salt), catalog.local_page(&[], &[], usize::MAX))
+        {
             *self = Self { salt: Some(salt), position, locals: locals.into_iter().collect() };
         }
     }
@@ -211,8 +213,11 @@ pub(crate) fn restore<D: Disk>(
     }
     if let Some(position) = kept.position {
         let touched = locals_since(writer.opened.log.disk(), position)?;
-        let rebuilt =
-            writer.opened.catalog.local_prefix(&[]).map_err(|_| OpenError::Io(io::ErrorKind::Other))?;
+        let rebuilt = writer
+            .opened
+            .catalog
+            .local_page(&[], &[], usize::MAX)
+            .map_err(|_| OpenError::Io(io::ErrorKind::Other))?;
         let rebuilt: BTreeMap<_, _> = rebuilt.into_iter().collect();
         for (key, value) in &kept.locals {
             if !touched.contains(key) && rebuilt.get(key) != Some(value) {

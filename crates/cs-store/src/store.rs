@@ -81,7 +81,8 @@ impl<D: Disk> Store<D> {
             return Ok(Staged::Duplicate);
         }
         let place = self.push(Kind::Operation, &[operation.bytes()])?;
-        Ok(self.catalog.add_operation(&Filing::of(operation), place)?)
+        self.catalog.add_operation(&Filing::of(operation), place)?;
+        Ok(Staged::New)
     }
 
     /// Adds a control statement to the batch.
@@ -383,7 +384,16 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// [`StoreError::IndexDamaged`].
     pub fn local_prefix(&self, prefix: &[u8]) -> Result<Vec<LocalFact>, StoreError> {
-        Ok(self.catalog.local_prefix(prefix)?)
+        self.local_page(prefix, prefix, usize::MAX)
+    }
+
+    /// Returns a part of [`Store::local_prefix`]: up to `most` facts whose keys are not below
+    /// `from`. Use it to go through more facts than should be in memory at once.
+    ///
+    /// # Errors
+    /// [`StoreError::IndexDamaged`].
+    pub fn local_page(&self, prefix: &[u8], from: &[u8], most: usize) -> Result<Vec<LocalFact>, StoreError> {
+        Ok(self.catalog.local_page(prefix, from, most)?)
     }
 
     /// Returns about how much memory a [`Store::checkpoint`] would free, in bytes.

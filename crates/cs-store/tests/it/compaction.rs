@@ -1,6 +1,6 @@
 //! Compaction frees room and changes no content, whatever interrupts it (STORE-13).
 
-use cs_store::{Disk, LocalFact, MemDisk, Store, StoreError};
+use cs_store::{Disk, LocalFact, MemDisk, OpenOptions, Store, StoreError};
 use proptest::prelude::*;
 
 use crate::make::{open, operation, space};
@@ -85,4 +85,22 @@ fn a_compaction_that_meets_a_full_disk_or_damage_leaves_nothing_behind() {
     assert!(disk.flip_bit("log-00000001", 70 * 8));
     assert_eq!(store.compact(), Err(StoreError::Corrupt { segment: 1, offset: 64 }));
     assert_eq!((content(&store), disk.names().unwrap()), (before, names));
+}
+
+#[test]
+fn a_page_of_local_facts_stays_within_its_prefix() {
+    let (mut store, _) = Store::open(MemDisk::new(), OpenOptions::default()).unwrap();
+    for key in ["a", "b1", "b2", "b3", "c"] {
+        store.put_local(key.as_bytes(), b"").unwrap();
+        if key == "b2" {
+            store.checkpoint().unwrap();
+        }
+    }
+    let page = |from: &str| -> Vec<Vec<u8>> {
+        store.local_page(b"b", from.as_bytes(), 2).unwrap().into_iter().map(|(key, _)| key).collect()
+    };
+    assert_eq!(page(""), [b"b1", b"b2"]);
+    assert_eq!(page("b2"), [b"b2", b"b3"]);
+    assert_eq!(page("b3"), [b"b3"]);
+    assert!(page("b4").is_empty() && page("d").is_empty());
 }
