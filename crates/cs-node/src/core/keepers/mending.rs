@@ -11,7 +11,7 @@
 //! 4. **Rebuild**: if a shard is still missing, one keeper fetches enough others and computes it. A
 //!    keeper with room gets it. The segment that can lose the fewest further shards comes first.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_erasure::Repair;
@@ -21,7 +21,7 @@ use cs_transport::wire::Lane;
 
 use crate::core::context::Context;
 use crate::core::health::healing::{Of, Trouble};
-use crate::core::keepers::shelf::Row;
+use crate::core::keepers::shelf::{Row, Walk};
 use crate::core::keepers::{Question, Segment, code_of, info_name, shard_name, shards_in};
 use crate::core::space::Space;
 use crate::wire::{FoundChunk, MAX_PART, Outcome};
@@ -33,6 +33,9 @@ const SETTLING: Duration = Duration::from_secs(30);
 
 /// The most segments that are compared at once.
 const PAGE: usize = 512;
+
+/// The most incomplete segments that a comparison notes. The next comparison finds the others.
+const MOST_LOST: usize = 8192;
 
 /// How many shards of its own, and of each other keeper, a keeper checks at a time.
 const AUDITS: usize = 8;
@@ -48,8 +51,8 @@ const PATIENCE: Duration = Duration::from_secs(60);
 pub(crate) struct Mending {
     /// When the next comparison or repair begins.
     at: Option<Duration>,
-    /// Segments that are still to be compared.
-    rest: VecDeque<Segment>,
+    /// How far the segments are compared.
+    walk: Walk,
     unanswered: usize,
     /// Which keeper has which shards of the segments that are being compared, one bit each.
     held: BTreeMap<Segment, BTreeMap<NodeId, u64>>,
@@ -115,10 +118,9 @@ impl Space {
         if mending.unanswered > 0 {
             // A missing answer would look like missing shards, so this comparison does not count.
             mending.unanswered = 0;
-            mending.rest.clear();
             mending.at = Some(cx.now + INTERVAL);
         } else if mending.lost.is_empty() {
-            self.keepers.mending.rest = self.segments_here(cx).into();
+            mending.walk = Walk::default();
             self.compare_page(cx);
         } else {
             self.repair_next(cx);
@@ -127,8 +129,10 @@ impl Space {
 
     fn compare_page(&mut self, cx: &mut Context) {
         let keepers = self.connected_keepers();
+        let mut walk = std::mem::take(&mut self.keepers.mending.walk);
+        let page = self.next_segments(cx, &mut walk, PAGE);
         let mending = &mut self.keepers.mending;
-        let page: Vec<Segment> = mending.rest.drain(..mending.rest.len().min(PAGE)).collect();
+        mending.walk = walk;
         if page.is_empty() {
             return self.repair_next(cx);
         }
@@ -147,12 +151,16 @@ impl Space {
     /// Takes another keeper's answer about which shards it has.
     pub(crate) fn hear_shards(&mut self, cx: &mut Context, from: NodeId, found: &[FoundChunk]) {
         let mending = &mut self.keepers.mending;
+        if mending.unanswered == 0 {
+            // The comparison was given up.
+            return;
+        }
         for found in found {
             if let Some(held) = mending.held.get_mut(&found.segment.0) {
                 held.insert(from, found.shards);
             }
         }
-        mending.unanswered = mending.unanswered.saturating_sub(1);
+        mending.unanswered -= 1;
         if mending.unanswered == 0 {
             self.end_page(cx);
         }
@@ -258,7 +266,11 @@ impl Space {
             let others = holders.iter().filter(|(_, shards)| **shards != 0).map(|(id, _)| *id);
             let rebuilds = others.chain((own != 0).then_some(cx.me)).min_by_key(draw);
             if rebuilds == Some(cx.me) {
-                self.keepers.mending.lost.insert((all.saturating_sub(enough), segment), holders);
+                let lost = &mut self.keepers.mending.lost;
+                lost.insert((all.saturating_sub(enough), segment), holders);
+                if lost.len() > MOST_LOST {
+                    lost.pop_last();
+                }
             }
         }
     }

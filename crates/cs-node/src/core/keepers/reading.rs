@@ -142,8 +142,7 @@ impl Reading {
 impl Space {
     /// Returns [`KEEPERS`] if a keeper is connected.
     pub(crate) fn keepers_as_peer(&self) -> Option<NodeId> {
-        self.keys.storage()?;
-        (!self.connected_keepers().is_empty()).then_some(*KEEPERS)
+        (self.offers().next().is_some() && self.keys.storage().is_some()).then_some(*KEEPERS)
     }
 
     /// Fetches chunks. Each comes with a version that needs it.

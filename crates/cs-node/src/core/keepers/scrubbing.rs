@@ -4,10 +4,10 @@
 //! The checks in `mending` would need days to find them all, and other keepers may fail in the
 //! meantime.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::core::context::Context;
+use crate::core::keepers::shelf::Walk;
 use crate::core::keepers::{Segment, info_name, shard_name, shards_in};
 use crate::core::space::Space;
 
@@ -17,10 +17,10 @@ const RATE: u64 = 50_000_000;
 /// The shortest time between two checks that the vault is still there.
 const WITNESS_AFTER: Duration = Duration::from_secs(20);
 
-/// The segments that are still to be read.
+/// How far the segments are read.
 #[derive(Debug, Default)]
 pub(crate) struct Scrubbing {
-    rest: VecDeque<Segment>,
+    walk: Walk,
     pub(crate) at: Option<Duration>,
     has_lost: bool,
     /// A segment whose info was here when it was last read or written.
@@ -32,8 +32,7 @@ impl Space {
     /// Begins to read all objects of this keeper, unless it does so already.
     pub(crate) fn scrub(&mut self, cx: &Context) {
         if self.keepers.scrubbing.at.is_none() {
-            let rest = self.segments_here(cx).into();
-            self.keepers.scrubbing = Scrubbing { rest, at: Some(cx.now), ..Scrubbing::default() };
+            self.keepers.scrubbing = Scrubbing { at: Some(cx.now), ..Scrubbing::default() };
         }
     }
 
@@ -54,7 +53,8 @@ impl Space {
         if self.keepers.scrubbing.at.take_if(|at| *at <= cx.now).is_none() {
             return;
         }
-        let Some(segment) = self.keepers.scrubbing.rest.pop_front() else {
+        let mut walk = std::mem::take(&mut self.keepers.scrubbing.walk);
+        let Some(segment) = self.next_segments(cx, &mut walk, 1).pop() else {
             if self.keepers.scrubbing.has_lost {
                 self.compare_soon(cx.now);
                 self.report_loss(cx);
@@ -63,6 +63,7 @@ impl Space {
         };
         let bytes = self.check_own(cx, &segment);
         let scrubbing = &mut self.keepers.scrubbing;
+        scrubbing.walk = walk;
         scrubbing.has_lost |= bytes.is_none();
         let pause = Duration::from_millis(1 + bytes.unwrap_or(0) as u64 * 1000 / RATE);
         scrubbing.at = Some(cx.now + pause);

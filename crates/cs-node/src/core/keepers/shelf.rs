@@ -74,6 +74,11 @@ fn today(cx: &Context) -> u32 {
     u32::try_from(cx.unix_ms() / (24 * 60 * 60 * 1000)).unwrap_or(u32::MAX)
 }
 
+/// A place in the list of a keeper's segments, which begins at the first one. A terabyte has up to
+/// a million segments, so the list is never in memory as a whole.
+#[derive(Debug, Default)]
+pub(crate) struct Walk(Vec<u8>);
+
 /// The contents that a keeper stores for the members of a space.
 pub(crate) struct Shelf {
     vault: Box<dyn AnyVault>,
@@ -274,7 +279,8 @@ impl Space {
         if !is_last {
             return;
         }
-        for segment in self.segments_here(cx) {
+        let mut walk = Walk::default();
+        while let Some(segment) = self.next_segments(cx, &mut walk, 1).pop() {
             if self.shards_here(cx, &segment).is_some_and(|row| row.day + RETENTION_DAYS < today) {
                 self.remove_segment(cx, &segment);
             }
@@ -331,12 +337,15 @@ impl Space {
         Row::from_bytes(&cx.store.local(&[SHARDS, self.id.as_bytes(), &segment[..31]].concat())?)
     }
 
-    /// Returns all segments of which anything is here.
-    pub(crate) fn segments_here(&self, cx: &Context) -> Vec<Segment> {
+    /// Returns the next `most` segments of which anything is here, and moves the walk past them.
+    pub(crate) fn next_segments(&self, cx: &Context, walk: &mut Walk, most: usize) -> Vec<Segment> {
         let prefix = [SHARDS, self.id.as_bytes()].concat();
-        let rows = cx.store.local_prefix(&prefix).into_iter();
+        let rows = cx.store.local_page(&prefix, &walk.0, most);
+        if let Some((last, _)) = rows.last() {
+            walk.0 = [last.as_slice(), &[0]].concat();
+        }
         let segment = |key: Vec<u8>| Segment::try_from([key.get(prefix.len()..)?, &[0]].concat()).ok();
-        rows.filter_map(|(key, _)| segment(key)).collect()
+        rows.into_iter().filter_map(|(key, _)| segment(key)).collect()
     }
 
     pub(crate) fn read_object(&self, object: [u8; 32], offset: u32, length: u32) -> Option<Vec<u8>> {
