@@ -12,18 +12,19 @@ use crate::keepers::{Group, Upload, restic};
 use crate::pair::{Cost, System, first_sync};
 use crate::rows::{Failure, Metric};
 use crate::syncthing::Syncthing;
-use crate::{documents, sources};
+use crate::{documents, hub, sources};
 
 /// A case.
 type Case = fn(&Bench) -> Result<(), Failure>;
 
 /// All cases by name.
-pub(crate) const CASES: [(&str, Case); 9] = [
+pub(crate) const CASES: [(&str, Case); 10] = [
     ("first-sync", begin),
     ("large", large),
     ("small", small),
     ("crates", crates),
     ("live", live),
+    ("hub", hub::with_leaves),
     ("keepers", keepers),
     ("repair", repair),
     ("sources", sources::slow_and_fast),

@@ -1,11 +1,13 @@
 //! Measures real nodes with real folders from outside, and Syncthing and restic if installed.
 //!
 //! Prints one JSON object for each row on standard output, and progress on standard error.
-//! Everything runs on loopback, in a directory on a real disk that is removed at the end.
+//! Everything runs on loopback or in networks of its own, in a directory on a real disk that is
+//! removed at the end.
 
 mod cases;
 mod cosync;
 mod documents;
+mod hub;
 mod keepers;
 mod pair;
 mod rows;
