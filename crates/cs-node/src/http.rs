@@ -13,15 +13,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{self, Poll};
 use std::time::Duration;
 
-use axum::extract::State;
 use axum::extract::rejection::BytesRejection;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use axum::{Json, Router};
+use axum::{Extension, Json, Router};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
-use hyper::body::Frame;
+use hyper::body::{Frame, Incoming};
+use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use tokio::net::{UnixListener, UnixStream};
@@ -67,6 +67,12 @@ pub fn listen(path: &Path) -> io::Result<UnixListener> {
 /// Serves the API until the task is dropped.
 pub async fn serve(listener: UnixListener, node: Handle) {
     let events = Stream::start(node.clone());
+    let router = Router::new()
+        .route("/v1", post(answer))
+        .route("/metrics", get(metrics))
+        .route("/events", get(follow))
+        .layer(axum::extract::DefaultBodyLimit::max(BODY_LIMIT));
+    let router = TowerToHyperService::new(router.with_state(()));
     let mut open = Vec::new();
     loop {
         make_room(&mut open);
@@ -82,13 +88,11 @@ pub async fn serve(listener: UnixListener, node: Handle) {
             hang_up: Arc::default(),
         };
         let (is_asked, hang_up) = (Arc::clone(&caller.is_asked), Arc::clone(&caller.hang_up));
-        let router = Router::new()
-            .route("/v1", post(answer))
-            .route("/metrics", get(metrics))
-            .route("/events", get(follow))
-            .layer(axum::extract::DefaultBodyLimit::max(BODY_LIMIT))
-            .with_state(caller);
-        let service = TowerToHyperService::new(router);
+        let router = router.clone();
+        let service = service_fn(move |mut request: hyper::Request<Incoming>| {
+            request.extensions_mut().insert(caller.clone());
+            router.call(request)
+        });
         let connection =
             hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service);
         // The connection ends with its client, or when a new one needs its place.
@@ -138,7 +142,7 @@ fn make_room(open: &mut Vec<Open>) {
 }
 
 async fn answer(
-    State(Caller { node, is_asked, .. }): State<Caller>,
+    Extension(Caller { node, is_asked, .. }): Extension<Caller>,
     body: Result<Bytes, BytesRejection>,
 ) -> Response {
     is_asked.store(true, Ordering::Relaxed);
@@ -162,7 +166,7 @@ async fn answer(
 
 /// Returns metrics in the format of
 /// [OpenMetrics](https://prometheus.io/docs/specs/om/open_metrics_spec/), version 1.
-async fn metrics(State(Caller { node, is_asked, .. }): State<Caller>) -> Response {
+async fn metrics(Extension(Caller { node, is_asked, .. }): Extension<Caller>) -> Response {
     const KIND: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
     is_asked.store(true, Ordering::Relaxed);
     let answers = (node.ask(Request::Status).await, node.ask(Request::Health).await);
@@ -177,7 +181,7 @@ async fn metrics(State(Caller { node, is_asked, .. }): State<Caller>) -> Respons
 }
 
 /// Sends events as they happen, until the client or the node ends.
-async fn follow(State(caller): State<Caller>, headers: HeaderMap) -> Response {
+async fn follow(Extension(caller): Extension<Caller>, headers: HeaderMap) -> Response {
     caller.is_asked.store(true, Ordering::Relaxed);
     let last = headers.get("last-event-id").map(|id| String::from_utf8_lossy(id.as_bytes()).into_owned());
     match caller.events.follow(last.filter(|id| !id.is_empty()), caller.hang_up).await {

@@ -43,7 +43,7 @@ pub(crate) trait AnyStore: Send {
     fn document(&self, space: &SpaceId, document: &DocumentId) -> Result<Vec<Bytes>, StoreError>;
     fn statements(&self, space: &SpaceId) -> Result<Vec<Bytes>, StoreError>;
     fn local(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
-    fn local_prefix(&self, prefix: &[u8]) -> Result<Vec<(Bytes, Bytes)>, StoreError>;
+    fn local_page(&self, prefix: &[u8], from: &[u8], most: usize) -> Result<Vec<(Bytes, Bytes)>, StoreError>;
 }
 
 impl<D: Disk> AnyStore for Store<D> {
@@ -123,8 +123,8 @@ impl<D: Disk> AnyStore for Store<D> {
         Self::local(self, key)
     }
 
-    fn local_prefix(&self, prefix: &[u8]) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
-        Self::local_prefix(self, prefix)
+    fn local_page(&self, prefix: &[u8], from: &[u8], most: usize) -> Result<Vec<(Bytes, Bytes)>, StoreError> {
+        Self::local_page(self, prefix, from, most)
     }
 }
 
@@ -311,7 +311,12 @@ impl Archive {
 
     /// Returns all local facts whose key has this prefix, with their keys.
     pub(crate) fn local_prefix(&self, prefix: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
-        self.read(|store| store.local_prefix(prefix)).unwrap_or_default()
+        self.local_page(prefix, prefix, usize::MAX)
+    }
+
+    /// Returns up to `most` of these facts, from the key `from` on.
+    pub(crate) fn local_page(&self, prefix: &[u8], from: &[u8], most: usize) -> Vec<(Vec<u8>, Vec<u8>)> {
+        self.read(|store| store.local_page(prefix, from, most)).unwrap_or_default()
     }
 
     /// Stores a local fact. If it is longer than the store allows, nothing is stored. That would be

@@ -118,7 +118,7 @@ impl Node {
         if matches!(list, ChunkList::Indirect(refs) if chunks.iter().any(|chunk| refs.contains(chunk))) {
             return None;
         }
-        let key = ChunkKey::new(space.keys.chunk_key()?);
+        let key = space.keys.cutting()?.clone();
         let (from, source) = self.source(into, *size, *mtime_ns)?;
         let found = self.spaces.get(&from)?.content_of(&self.cx, &source)?;
         Some(Copy {

@@ -67,7 +67,9 @@ impl<F: Vfs> Folder<F> {
     /// this one.
     pub(crate) fn is_hollow(&self, dir: &RelPath) -> bool {
         let is_private = |(name, _): &(Vec<u8>, Stat)| name.eq_ignore_ascii_case(RESERVED.as_bytes());
-        self.vfs.list(Some(dir)).is_ok_and(|found| !found.is_empty() && found.iter().all(is_private))
+        let has_private = RelPath::under(Some(dir), RESERVED.as_bytes())
+            .is_ok_and(|private| self.vfs.stat(&private).is_ok());
+        has_private && self.vfs.list(Some(dir)).is_ok_and(|found| found.iter().all(is_private))
     }
 
     /// Returns whether a directory stayed on the disk after it was deleted, because it contains the

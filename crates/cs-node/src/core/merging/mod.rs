@@ -52,7 +52,7 @@ use crate::core::merging::questions::Question;
 use crate::core::merging::rules::Rules;
 use crate::core::space::files::tree::Node;
 use crate::core::space::{FolderState, Space};
-use crate::folder::{ChunkId, ChunkKey, Content, FileVersion, RelPath};
+use crate::folder::{ChunkId, Content, FileVersion, RelPath};
 
 /// The time from the last version of a conflict to the first step. Several versions often come
 /// together.
@@ -370,8 +370,8 @@ impl Space {
         let Some(case) = self.merging.cases.get_mut(path) else { return };
         let (Stage::Reading(reading), Some(plan)) = (&case.stage, case.plans.pop_front()) else { return };
         let merged = if reading.is_complete() { plan.merge(rule, reading) } else { None };
-        let key = self.keys.chunk_key().map(ChunkKey::new);
-        let Some(made) = merged.zip(key).and_then(|(bytes, key)| plan.file(&key, &bytes)) else {
+        let key = self.keys.cutting();
+        let Some(made) = merged.zip(key).and_then(|(bytes, key)| plan.file(key, &bytes)) else {
             return self.begin_merge(cx, path);
         };
         if case.waits_for_turn(cx.now) {

@@ -16,7 +16,7 @@ use crate::core::space::documents::{merged, write};
 use crate::core::space::files::made::Made;
 use crate::core::space::report::show;
 use crate::core::space::{Fault, Space};
-use crate::folder::{ChunkKey, Content, LocalChange, RelPath};
+use crate::folder::{Content, LocalChange, RelPath};
 use crate::json;
 
 /// The purpose of a command on a JSON file.
@@ -128,7 +128,7 @@ impl Space {
         if !self.rights_of(cx, &cx.me).contains(Rights::WRITE) {
             return Err(Fault::Forbidden.into());
         }
-        let key = self.keys.chunk_key().map(ChunkKey::new).ok_or(Fault::NoKey)?;
+        let key = self.keys.cutting().ok_or(Fault::NoKey)?;
         if !self.files.is_open() {
             return Err(Problem::new(
                 ProblemCode::Folder,
@@ -144,7 +144,7 @@ impl Space {
             ));
         }
         let mtime_ns = Duration::from_millis(cx.unix_ms()).as_nanos();
-        let made = Made::new(&key, text, exec, i64::try_from(mtime_ns).unwrap_or(i64::MAX));
+        let made = Made::new(key, text, exec, i64::try_from(mtime_ns).unwrap_or(i64::MAX));
         let (id, content) = (OpId::from_bytes(cx.random()), made.content.clone());
         let change = LocalChange { path: path.clone(), base, content };
         let written = Box::new(Written { command, id, change });

@@ -50,7 +50,7 @@ use crate::core::rendering::shown::Shown;
 use crate::core::space::drafts::Edit;
 use crate::core::space::files::made::Made;
 use crate::core::space::{FolderState, Space};
-use crate::folder::{Access, ChunkKey, Content, FolderCommand, LocalChange, RelPath};
+use crate::folder::{Access, Content, FolderCommand, LocalChange, RelPath};
 use crate::json;
 
 /// The most files that are read and written for documents at once. It bounds the memory for many
@@ -277,7 +277,6 @@ impl Space {
     /// their layout.
     fn place_text(&mut self, cx: &mut Context, path: &RelPath, old: Option<&[u8]>) {
         let Some(value) = self.settled_value(cx, path) else { return };
-        let Some(key) = self.keys.chunk_key().map(ChunkKey::new) else { return };
         let text = text::rewrite(old.unwrap_or_default(), &json::from_document(&value));
         let has_same_readers = !self.rendering.readers.changed.remove(path);
         let before = self.rendering.shown.get(path).map(|shown| &shown.content);
@@ -287,7 +286,8 @@ impl Space {
         let exec = matches!(before, Some(Content::File { exec: true, .. }));
         let changed_ms = self.documents.entry(path).map_or(0, |entry| entry.clock >> 16);
         let mtime_ns = i64::try_from(changed_ms).unwrap_or(0).saturating_mul(1_000_000);
-        let made = Made::new(&key, &text, exec, mtime_ns);
+        let Some(key) = self.keys.cutting() else { return };
+        let made = Made::new(key, &text, exec, mtime_ns);
         let shown = self.describe(cx, path, &value, made.content.clone());
         let versions = vec![shown.id];
         self.rendering.jobs.insert(path.clone(), Job::Placing { shown, until: cx.now + PATIENCE });

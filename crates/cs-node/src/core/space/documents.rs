@@ -260,6 +260,9 @@ impl Space {
 
     /// Returns the changes of a document that do not count now.
     pub(crate) fn hidden_changes(&self, path: &RelPath) -> Result<BTreeSet<OpId>, Fault> {
+        if self.documents.hidden.is_empty() {
+            return Ok(BTreeSet::new());
+        }
         let blind = self.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
         Ok(self.documents.hidden.get(&document_id(KIND_JSON, &blind)).cloned().unwrap_or_default())
     }

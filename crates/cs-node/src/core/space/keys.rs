@@ -9,6 +9,7 @@
 //! names in all epochs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use cs_crypto::epoch::{self, BlindKey, ChunkKey, EpochId, EpochRoot, EpochSecrets, Epochs, Next, PathKey};
@@ -17,7 +18,7 @@ use cs_identity::control::Action;
 use cs_identity::{BlindPath, NodeId, PathError, SecretKey, SpaceId, Tag};
 
 use crate::core::context::Context;
-use crate::folder::RelPath;
+use crate::folder::{self, RelPath};
 
 /// The age at which an epoch is replaced: 30 days. A root that leaked unnoticed decrypts only what
 /// was written in that time.
@@ -43,6 +44,8 @@ pub(crate) struct Keyring {
     changed_at: Option<Duration>,
     blind: Option<BlindKey>,
     chunk: Option<ChunkKey>,
+    /// The same key with the table that decides where chunks end, made when it is first needed.
+    cutting: OnceLock<folder::ChunkKey>,
 }
 
 impl Keyring {
@@ -57,6 +60,7 @@ impl Keyring {
             changed_at: None,
             blind: Some(BlindKey::generate(cx.random())),
             chunk: Some(ChunkKey::generate(cx.random())),
+            cutting: OnceLock::new(),
         }
     }
 
@@ -167,6 +171,12 @@ impl Keyring {
     /// Returns the key of chunk IDs.
     pub(crate) fn chunk_key(&self) -> Option<[u8; 32]> {
         self.chunk.as_ref().map(|key| *key.to_bytes())
+    }
+
+    /// Returns the key that cuts a file into chunks, and names them.
+    pub(crate) fn cutting(&self) -> Option<&folder::ChunkKey> {
+        let key = self.chunk_key()?;
+        Some(self.cutting.get_or_init(|| folder::ChunkKey::new(key)))
     }
 
     /// Whether `id` is the name of a chunk with these bytes.

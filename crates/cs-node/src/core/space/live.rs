@@ -4,6 +4,8 @@
 //! relay. Every payload is checked before it is passed on. Gossip may lose changes, and does not
 //! carry large ones: `sync` finds what is missing.
 
+use std::time::Duration;
+
 use cs_gossip::{
     Event as GossipEvent, Input as GossipInput, Lane as GossipLane, MessageId, Output as GossipOutput,
     Verdict,
@@ -22,9 +24,10 @@ use crate::wire::Message;
 /// larger ones arrive by reconciliation.
 const MAX_LIVE: usize = 8 << 10;
 
-/// The most operations that are gossiped between two summaries. For more, reconciliation is
-/// cheaper: it sends each once, and their signatures are checked together.
-const MAX_BURST: usize = 32;
+/// Operations are gossiped up to one in this time, after a burst of [`MAX_BURST`]. For more,
+/// reconciliation is cheaper: it sends each once, and their signatures are checked together.
+const PACE: Duration = Duration::from_millis(10);
+const MAX_BURST: u32 = 32;
 
 /// The payload of a gossip message.
 #[derive(Encode, Decode)]
@@ -58,18 +61,24 @@ impl Space {
     }
 
     fn publish(&mut self, cx: &mut Context, lane: GossipLane, kind: fn(Vec<u8>) -> Live, bytes: &[u8]) {
-        self.changed(cx.now);
         if self.links.is_empty() {
-            return;
+            return self.changed(cx.now);
         }
         let payload = || minicbor::to_vec(kind(bytes.to_vec())).expect("writing to a vector cannot fail");
-        self.gossiped += 1;
-        let is_bulk = bytes.len() > MAX_LIVE || lane == GossipLane::Normal && self.gossiped > MAX_BURST;
+        // A flood is over once the writer has paused for the time of a burst.
+        self.paced_until = (self.paced_until + PACE).clamp(cx.now + PACE, cx.now + 2 * MAX_BURST * PACE);
+        self.changed(cx.now);
+        let is_bulk = bytes.len() > MAX_LIVE || lane == GossipLane::Normal && self.is_flooding(cx.now);
         if is_bulk || self.gossip.publish(cx.now, lane, payload()).is_err() {
             // A reconciliation transfers the change after the next summary.
             self.links.values_mut().for_each(Link::hurry);
         }
         self.pump_gossip(cx);
+    }
+
+    /// Whether this device writes faster than operations are gossiped.
+    pub(crate) fn is_flooding(&self, now: Duration) -> bool {
+        self.paced_until > now + MAX_BURST * PACE
     }
 
     /// Handles a gossip message from a peer.

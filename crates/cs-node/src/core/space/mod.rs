@@ -189,8 +189,8 @@ pub(crate) struct Space {
     reconciliations: u32,
     /// The peer that is sending many operations, and until when it counts as the only source.
     source: Option<(NodeId, Duration)>,
-    /// How many changes of this device were offered to gossip since the last summary.
-    gossiped: usize,
+    /// When the last changes of this device would have been sent, at the pace of gossip.
+    paced_until: Duration,
 }
 
 impl Space {
@@ -253,7 +253,7 @@ impl Space {
             keys_at: None,
             reconciliations: 0,
             source: None,
-            gossiped: 0,
+            paced_until: cx.now,
         }
     }
 

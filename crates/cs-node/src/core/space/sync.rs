@@ -25,6 +25,9 @@ use crate::wire::{Message, Set};
 /// The time from a change to the summary that shows it. It collects changes that come together.
 const SUMMARY_AFTER: Duration = Duration::from_millis(50);
 
+/// The same while this device writes many operations. Each summary then begins a reconciliation.
+const FLOOD_SUMMARY_AFTER: Duration = Duration::from_millis(250);
+
 /// The time between summaries while content arrives.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -82,7 +85,7 @@ impl Space {
 
     /// Plans a new summary after a set changed.
     pub(crate) fn changed(&mut self, now: Duration) {
-        let at = now + SUMMARY_AFTER;
+        let at = now + if self.is_flooding(now) { FLOOD_SUMMARY_AFTER } else { SUMMARY_AFTER };
         self.summary_at = self.summary_at.min(at);
         self.files.deletions.look_again(now);
         self.store_soon(now);
@@ -99,7 +102,7 @@ impl Space {
         let is_due = self.summary_at <= cx.now;
         if is_due {
             self.count_altered(cx.now);
-            (self.summary_at, self.gossiped) = (cx.now + SUMMARY_INTERVAL, 0);
+            self.summary_at = cx.now + SUMMARY_INTERVAL;
         }
         let mine = self.summary();
         for link in self.links.values_mut() {

@@ -514,12 +514,15 @@ impl Space {
             }
             let Some(node) = self.tree.node(path) else { continue };
             let versions = node.winning();
+            if self.files.applying.get(path) == Some(&versions) {
+                continue;
+            }
             let is_left = self.files.is_stuck(path)
                 || may_be_endorsed && self.tree.awaits_endorsement(node)
                 || self.merging.holds(path)
                 || self.moved.holds(path)
                 || self.rendering.holds(path);
-            if self.files.applying.get(path) == Some(&versions) || is_left {
+            if is_left {
                 continue;
             }
             let Some(winner) = node.winner() else {

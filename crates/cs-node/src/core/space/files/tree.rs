@@ -74,6 +74,9 @@ impl Node {
     /// Returns the heads that an edit of the winner supersedes: the winner, heads with the same
     /// content, and deletions.
     pub(crate) fn winning(&self) -> Vec<OpId> {
+        if let [only] = &self.heads[..] {
+            return vec![only.id];
+        }
         let Some(winner) = self.winner() else { return Vec::new() };
         let stands = |h: &&Head| h.content == Content::Deleted || h.content.same_data(&winner.content);
         let mut ids: Vec<OpId> = self.heads.iter().filter(stands).map(|h| h.id).collect();
