@@ -1,11 +1,16 @@
 //! Finds wall clocks that are wrong, by comparing them with those of connected members (NODE-18).
 //!
 //! Each edit carries the time of its author's clock. An edit that is dated more than a day ahead
-//! does not count before that time. So a device whose clock is ahead of those of all connected
-//! members signs nothing. Its edits wait as drafts, and are dated when the clock is right again.
+//! does not count before that time. A device that holds such edits does not report that it has
+//! everything. So that its own edits count, a device signs none while its clock is more than 12
+//! hours ahead of all connected members. Its edits wait as drafts, and are dated when the clock is
+//! right again.
 //!
 //! The comparison ignores clocks that are certainly behind. Such a clock is earlier than an
 //! operation, or than a time at which the clocks of this device and a member agreed.
+//!
+//! Times up to a day after the last such agreement do not count as ahead. So devices whose clocks
+//! were all set back still sync with each other.
 
 use std::time::Duration;
 

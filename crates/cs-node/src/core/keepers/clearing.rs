@@ -4,6 +4,9 @@
 //! which segments have these chunks. It repacks these segments: it stores the chunks that other
 //! files use in new segments. Then it asks the keepers to remove the old segments at once, and
 //! repeats the first question. A keeper is cleared when it answers that it has none of the chunks.
+//!
+//! The device needs all content for that. Old versions of other files may be in the same segments.
+//! Keepers then lose these too, and devices keep them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

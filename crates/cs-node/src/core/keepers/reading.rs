@@ -2,10 +2,11 @@
 //!
 //! For [`Fetch`](crate::core::space::files::fetch::Fetch), all connected keepers together are one
 //! peer, [`KEEPERS`]. This module finds the segment that holds a chunk, and the keepers that have
-//! its shards. [`Holders`](crate::core::space::holders::Holders) chooses among them. A needed shard
-//! may be missing, or only a slow keeper may have it. Then its bytes are computed from the same
-//! range of other shards. The chunk is then checked and decrypted, and goes to the folder like any
-//! other.
+//! its shards. For that it waits for the answers of all connected keepers, so a slow one delays the
+//! first chunks. [`Holders`](crate::core::space::holders::Holders) chooses among them. A needed
+//! shard may be missing, or only a slow keeper may have it. Then its bytes are computed from the
+//! same range of other shards. The chunk is then checked and decrypted, and goes to the folder like
+//! any other.
 //!
 //! If a chunk does not decrypt, it is read again in whole blocks. Their signed hashes show which
 //! keeper sent wrong bytes, and the other keepers are read instead.

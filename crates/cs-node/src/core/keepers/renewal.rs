@@ -2,9 +2,9 @@
 //!
 //! Keepers cannot read what they store, so they cannot know what is in use. A list of unused
 //! segments would be dangerous: one mistake in it would lose data. So a device names the segments
-//! that are in use. It must have all operations and all contents for that. It looks for each of its
-//! files at the keepers, as if the file were new. It sends the chunks that are missing, and renews
-//! the segments that hold the others. `packing` repacks half-empty segments.
+//! that are in use. It must have all operations, all contents and no conflict for that. It looks
+//! for each of its files at the keepers, as if the file were new. It sends the chunks that are
+//! missing, and renews the segments that hold the others. `packing` repacks half-empty segments.
 
 use std::time::Duration;
 

@@ -1,8 +1,13 @@
 //! Limits for the content that this device exchanges with others (NODE-30).
 //!
-//! The transport sends and receives at the present rates. In addition, a device never asks for more
-//! than arrives within half a second. So there is only little data under way when another limit
-//! begins.
+//! The transport sends no faster than the present limit. It also reads no faster, so the flow
+//! control of QUIC slows the sender down (TP-9). On a metered network, both directions stop. In
+//! addition, a device never asks for more than arrives within half a second. So there is only
+//! little data under way when another limit begins.
+//!
+//! The versions that a peer asked for take turns (`driver::serving`), so that a small edit does not
+//! wait for a large file. A device with a sending limit does not use the bulk lane for gossip, so
+//! that new changes are not delayed.
 
 mod rules;
 

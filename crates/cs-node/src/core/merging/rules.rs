@@ -1,7 +1,10 @@
 //! The merge rules: how the versions of a file are merged, by its path.
 //!
 //! People set rules for patterns of paths. They are in a document of the space, so all devices have
-//! the same ones. If no pattern fits, the file's name decides.
+//! the same ones.
+//!
+//! The longest pattern that fits counts. By default, `.json` files merge as JSON, files below
+//! `.git` not at all, and other files as text if they are UTF-8.
 
 use cs_crdt::three_way;
 use serde::{Deserialize, Serialize};

@@ -5,6 +5,9 @@
 //! nearest ones in different networks. [`Roles`] decides that. No node becomes a public hub by
 //! itself: its user must choose that.
 //!
+//! A node searches the DHT for hubs when none of its own answers. A hub without a parent in the
+//! tree searches there every 2 minutes.
+//!
 //! Hubs and the nodes that use them form a tree ([`Tree`]), which counts them for `cosync net`.
 //!
 //! The messages are sealed datagrams like those of the DHT, and their first byte distinguishes

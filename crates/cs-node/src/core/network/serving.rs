@@ -1,8 +1,9 @@
 //! Decides whether this node is a hub for the members of its spaces (NODE-23).
 //!
-//! A node is such a hub while its user allows that and devices in every network can reach it. It
-//! then passes on signals and relays for the members, and its hello announces that. A hub for
-//! strangers is a different role, which only the user can choose.
+//! A node is such a hub while its user allows that and devices in every network can reach it. For
+//! that it needs a global address, and no NAT or a port that its router maps. It then passes on
+//! signals and relays for the members, and its hello announces that. A hub for strangers is a
+//! different role, which only the user can choose.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

@@ -11,7 +11,9 @@
 //! file. Otherwise two devices with the last copies could rely on each other, and both remove them.
 //!
 //! Keepers cannot read the content, so they give no proofs and no promises. They count only for a
-//! device that leaves the space, which asks the keepers about all files first.
+//! device that leaves the space, which asks the keepers about all files first (NODE-38). For such a
+//! device, a connected older node also counts if it has everything. A connected member must have
+//! all operations of the device that leaves.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,9 +1,9 @@
 //! Lets a device keep only parts of a space (NODE-24), and remove content that others have
 //! (NODE-26).
 //!
-//! [`Parts`] records for path prefixes whether this device keeps the content. Content that is not
-//! kept here is never fetched, and its absence is not a deletion. The device still lists such
-//! files, if its `interest` covers their operations.
+//! [`Parts`] records for path prefixes whether this device keeps the content. The longest prefix
+//! that fits a path decides. Content that is not kept here is never fetched, and its absence is not
+//! a deletion. The device still lists such files, if its `interest` covers their operations.
 //!
 //! - `jobs` carries out `cosync free` and the freeing before `leave`.
 //! - `freeing` removes a file once other devices have proved that they have it. `pass` reads a file

@@ -2,8 +2,9 @@
 //!
 //! 1. A manager deletes the path and signs an *order*. All members pass it on and store it, so it
 //!    also reaches devices that return later.
-//! 2. Each device waits until the deletion is in its folder. Then the folder removes its old
-//!    versions of the path, and the device signs a confirmation, which is passed on too.
+//! 2. Each device waits until it has all operations of a connected member, and the deletion is in
+//!    its folder. Then the folder removes its old versions of the path, whatever their age, and
+//!    `restore` no longer offers them. The device signs a confirmation, which is passed on too.
 //! 3. The manager's device clears the keepers ([`clearing`](crate::core::keepers)).
 //!
 //! The operations stay, since nothing can be removed from a signed log. They have sealed names,

@@ -20,10 +20,11 @@
 //! | `sides` | shows documents as versions, and decides conflicts in them |
 //! | `files` | lets `get`, `put` and `set` work on JSON files that are not documents |
 //!
-//! After a start, a document that has no file yet gets one once the device may sign (NODE-16). A
-//! text that is not valid JSON changes nothing in the document until the text is corrected. Large
-//! deletions of documents do not wait for a decision, since every device keeps the history of
-//! documents. Older versions of cosync show a deleted document as empty.
+//! A new document gets no file in a part that this device does not keep (NODE-24). After a start, a
+//! document that has no file yet gets one once the device may sign (NODE-16). A text that is not
+//! valid JSON changes nothing in the document until the text is corrected. Large deletions of
+//! documents do not wait for a decision, since every device keeps the history of documents. Older
+//! versions of cosync show a deleted document as empty.
 
 mod edits;
 mod files;

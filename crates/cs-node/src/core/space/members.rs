@@ -6,8 +6,12 @@
 //!
 //! Everything is encrypted with keys of epochs. After a revocation a new epoch begins, and the
 //! revoked device gets no key of it. A newcomer gets the keys of all epochs, or only of a new one
-//! if it may not read older content. If two managers act at the same time, a reader may be left
-//! without a key. Another manager then repairs that (NODE-15).
+//! if it may not read older content. It then sees a file only after the next change of that file,
+//! and cannot open earlier documents.
+//!
+//! If two managers act at the same time, there may be no epoch to write with, or a reader may lack
+//! its key (NODE-15). A manager then begins an epoch, or adds a box for the reader. If the policy
+//! restricts older content, it always begins an epoch. Until then, the reader writes nothing.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Gives each message about a space to the method that handles it.
 //!
-//! A peer can send such messages only after both sides have opened the space (NODE-3). Each handler
-//! checks the rights of the peer itself.
+//! A peer can send such messages only after both sides have opened the space (NODE-3). This module
+//! does not check the rights of the peer. A handler that needs them checks them itself.
 
 use cs_identity::NodeId;
 

@@ -13,8 +13,9 @@
 //! choose the same one there, and no device but the anchor has more than eight neighbours.
 //!
 //! Devices that were skipped because they did not answer are still dialled, so parts of the space
-//! that were cut off join again. All other devices are *distant*. No device is distant while
-//! content is missing that no neighbour has.
+//! that were cut off join again. So are keepers, and the other devices of the same person. All
+//! other devices are *distant*: they are not dialled. No device is distant while content is missing
+//! that no neighbour has.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

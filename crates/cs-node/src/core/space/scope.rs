@@ -3,9 +3,10 @@
 //! A device that joins with `--only` has an [`Interest`] in these paths. Two devices compare and
 //! exchange the operations that both are interested in, and do not gossip with each other.
 //!
-//! An interest only grows, and always covers all stored operations. So "the peer has everything
-//! that this device has" means the same as on any other device. It grows when the user names or
-//! edits another path, and when a member connects whose version does not support interests.
+//! An interest only grows, and always covers the ignore file, `.cosync` and all stored operations.
+//! So "the peer has everything that this device has" means the same as on any other device. It
+//! grows when the user names or edits another path, and when a member connects whose version does
+//! not support interests.
 
 use cs_gossip::reconcile;
 use cs_identity::{BlindPath, NodeId, Rights, Signed};
