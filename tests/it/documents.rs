@@ -121,7 +121,7 @@ fn a_deleted_directory_comes_back_with_its_documents() {
 }
 
 #[test]
-fn an_edit_that_is_larger_than_an_operation_is_one_edit_for_people() {
+fn an_edit_of_several_operations_is_shown_as_one_edit() {
     let (mut world, _) = world_of(58, &[Access::Write]);
     let rows = |text: &str| json!({"rows": vec![json!({"text": text.repeat(50)}); 8_000]});
     put(&mut world, 0, json!("small"));

@@ -230,7 +230,7 @@ fn a_file_that_is_written_while_its_device_leaves_is_not_lost() {
 }
 
 #[test]
-fn the_files_of_documents_go_with_a_device_that_leaves_also_if_there_are_no_others() {
+fn a_device_that_leaves_removes_the_files_of_documents_even_without_other_files() {
     let (mut world, space) = world_of(155, &[Access::Write]);
     assert!(world.put_key(0, &space, "list.json", "milk"));
     world.edit(0, "/d", &["a"], |vfs| vfs.remove_all(&path("a")));

@@ -143,7 +143,7 @@ fn a_member_of_the_first_version_makes_a_device_list_everything() {
 }
 
 #[test]
-fn keepers_keep_what_the_only_running_device_does_not_know() {
+fn keepers_keep_files_that_the_only_running_device_does_not_list() {
     let mut world = world_with(8, 1);
     put(&mut world, 0, "film", &content(1, 1_000_000));
     until_kept(&mut world, "film");

@@ -91,7 +91,7 @@ fn a_keeper_that_stays_away_no_longer_counts() {
 }
 
 #[test]
-fn a_keeper_that_was_restored_from_a_backup_gets_again_what_it_lacks() {
+fn a_keeper_that_was_restored_from_a_backup_gets_missing_content_again() {
     let mut world = world_with(5, 1);
     world.run_for(HOUR).unwrap();
     world.kill(1);
@@ -218,7 +218,7 @@ fn a_repair_that_ends_late_is_still_reported() {
 }
 
 #[test]
-fn what_another_device_stored_is_sent_again_if_it_cannot_be_read_back() {
+fn content_that_another_device_stored_is_sent_again_if_it_is_unreadable() {
     let mut world = world_with(14, 1);
     world.run_for(300 * SECOND).unwrap();
     put(&mut world, 1, "film", &content(1, 1_000_000));
@@ -234,7 +234,7 @@ fn what_another_device_stored_is_sent_again_if_it_cannot_be_read_back() {
 }
 
 #[test]
-fn a_stricter_policy_also_holds_for_what_keepers_have_already() {
+fn a_stricter_policy_also_applies_to_content_that_keepers_have_already() {
     let (mut world, film) = world_with_film(15, 4);
     let (name, value) = ("redundancy".into(), "2+2".into());
     world.ask(0, Request::SetPolicy { space: None, name, value, path: None }).unwrap().unwrap();

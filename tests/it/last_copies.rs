@@ -97,7 +97,7 @@ fn nothing_is_safe_while_one_of_two_folders_cannot_be_used() {
 }
 
 #[test]
-fn held_deletions_and_invalid_edits_of_documents_are_only_here() {
+fn held_deletions_and_invalid_edits_of_documents_are_not_safe() {
     let (mut world, space) = world_of(6, &[Access::Write]);
     assert!(world.put_key(0, &space, "list.json", "milk"));
     (0..10).for_each(|n| put(&mut world, 0, &format!("b/{n}"), &[n]));

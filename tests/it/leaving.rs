@@ -86,7 +86,7 @@ fn two_spaces_cannot_have_one_name() {
 }
 
 #[test]
-fn the_only_manager_cannot_leave_the_others_alone() {
+fn the_only_manager_cannot_leave_while_there_are_other_members() {
     let (mut world, _) = world_of(91, &[Access::Write]);
     let problem = world.ask(0, Request::Leave { space: None }).unwrap().unwrap_err();
     assert!(problem.hint.contains("--manage"), "{problem:?}");

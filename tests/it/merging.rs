@@ -328,7 +328,7 @@ fn a_file_is_renamed_if_a_directory_has_the_same_name() {
 }
 
 #[test]
-fn files_without_a_common_version_or_that_are_no_text_stay_a_conflict() {
+fn binary_files_and_files_without_a_common_version_stay_a_conflict() {
     let mut world = world_with(66, 1, "photo.jpg", "\u{0}\n\none\n\ntwo\n");
     world.partition(|node| node == 0);
     change(&mut world, 0, "photo.jpg", "one", "1");

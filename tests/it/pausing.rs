@@ -38,7 +38,7 @@ fn a_pause_ends_by_itself_also_after_a_restart() {
 }
 
 #[test]
-fn a_pause_with_an_end_leaves_one_without_an_end_alone() {
+fn a_timed_pause_does_not_end_an_indefinite_one() {
     let (mut world, _) = world_of(121, &[Access::Write]);
     let pause = |space, seconds| Request::PauseFor { space, seconds };
     world.ask(1, Request::Pause { space: None }).unwrap().unwrap();

@@ -107,7 +107,7 @@ fn a_purged_file_leaves_all_devices_and_keepers_also_those_that_were_away() {
 }
 
 #[test]
-fn a_device_with_an_older_version_is_named_as_unable() {
+fn a_device_with_an_older_version_is_reported_as_unable_to_purge() {
     let mut world = World::new(702, 2, cs_tests::sim::Weather::default());
     world.be_first_version(1);
     crate::stories::join_all(&mut world, &[Access::Write]);

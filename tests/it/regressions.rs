@@ -18,7 +18,7 @@ fn steps(actions: &[(u64, Action)]) -> Vec<Step> {
 
 /// The lower limit of a wait exceeded the upper one if the round trip to a neighbour was very long.
 #[test]
-fn a_neighbour_slower_than_the_longest_wait_is_no_panic() {
+fn a_neighbour_slower_than_the_longest_wait_causes_no_panic() {
     for seed in 0..8 {
         assert_eq!(broken_laws::<GossipMachine>(seed, 120), BTreeSet::new());
     }
@@ -27,7 +27,7 @@ fn a_neighbour_slower_than_the_longest_wait_is_no_panic() {
 /// A new file that a revoked member wrote, and that the revocation did not accept, stayed in
 /// folders that already had it.
 #[test]
-fn files_outside_a_cut_are_removed_from_the_folder() {
+fn files_that_a_revocation_does_not_accept_are_removed_from_the_folder() {
     let (mut world, space) = world_of(30, &[Access::Write, Access::Write]);
     world.partition(|node| node == 0);
     put(&mut world, 1, "late", b"unknown to whoever revokes");
@@ -44,7 +44,7 @@ fn files_outside_a_cut_are_removed_from_the_folder() {
 
 /// A device that stayed connected after it was revoked kept all others in the state `syncing`.
 #[test]
-fn a_connected_device_that_was_revoked_keeps_nobody_syncing() {
+fn a_connected_revoked_device_does_not_keep_others_in_the_state_syncing() {
     let (mut world, space) = world_of(31, &[Access::Write, Access::Write]);
     let request = Request::Revoke { space: None, node: world.id(1).to_string() };
     world.ask(0, request).unwrap().unwrap();
@@ -131,7 +131,7 @@ fn a_device_that_revoked_all_others_reports_that_it_is_alone() {
 /// If several honest peers sent the same network configuration at once, all but the first were
 /// blamed.
 #[test]
-fn the_same_network_configuration_from_several_peers_is_no_fault() {
+fn the_same_network_configuration_from_several_peers_is_not_a_fault() {
     let mut world = World::new(33, 6, Weather::default());
     world.run_for(60 * SECOND).unwrap();
     for node in 1..6 {

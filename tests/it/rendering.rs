@@ -178,7 +178,7 @@ fn an_edit_survives_a_concurrent_deletion_completely() {
 }
 
 #[test]
-fn a_text_that_is_not_json_stays_until_it_is() {
+fn invalid_json_stays_in_the_file_until_it_is_corrected() {
     let (mut world, _) = world_of(204, &[Access::Write]);
     write(&mut world, 0, TODO, json!({"n": 1}));
     settled(&mut world);

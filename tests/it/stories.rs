@@ -139,7 +139,7 @@ fn a_change_is_seen_by_the_other_within_two_seconds() {
 }
 
 #[test]
-fn a_decision_leaves_versions_in_conflict_that_the_user_has_not_seen() {
+fn a_decision_does_not_replace_versions_that_the_user_has_not_seen() {
     let (mut world, _) = world_of(48, &[Access::Write, Access::Write]);
     put(&mut world, 0, "f", b"before");
     world.run_for(Duration::from_secs(5)).unwrap();

@@ -10,7 +10,7 @@ use cs_tests::real::Setup;
 use crate::lab::{Lab, arrives};
 
 #[test]
-fn a_folder_arrives_over_a_far_line_that_loses_packets() {
+fn a_folder_arrives_over_a_line_with_long_delays_and_losses() {
     let Some(internet) = Internet::new() else { return };
     let lab = Lab::new();
     let hosts = ["near", "far"].map(|name| internet.public(name, 1));

@@ -372,7 +372,7 @@ fn each_device_knows_what_kind_of_router_it_is_behind() {
 
 /// With one hub that has one address, the node reports what it can know, and nothing else.
 #[test]
-fn a_hub_with_one_address_shows_whether_ports_matter_and_no_more() {
+fn a_hub_with_one_address_reveals_only_whether_a_nat_depends_on_ports() {
     let Some(internet) = Internet::new() else { return };
     let lab = Lab::new();
     let (_hub, contacts) = matrix::hub(&lab, &internet.public("hub", 1));

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_found_with_its_place() {
+    fn invalid_text_is_reported_with_its_position() {
         assert_eq!(decode(b"one\ntw\xf6\n"), Err(NotText { line: 2, column: 3 }));
         assert_eq!(decode("é\n\u{e9}".as_bytes()).as_deref(), Ok("é\né"));
         assert_eq!(decode(b"\xff\xfea\0\n\0\x00\xd8b\0"), Err(NotText { line: 2, column: 1 }));

@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lookup_tells_whom_it_asked_and_why() {
+    fn a_lookup_shows_which_peers_it_asked_and_why() {
         let known = DhtStep {
             node: "a".repeat(52),
             shared_bits: 1,

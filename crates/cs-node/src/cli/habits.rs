@@ -84,7 +84,7 @@ mod tests {
     use clap::Parser;
 
     #[test]
-    fn habits_lead_to_the_command_to_use_and_shadow_none() {
+    fn commands_of_other_programs_get_advice_and_no_harmful_suggestion() {
         for (habit, advised) in HABITS {
             let error = Args::try_parse_from(["cosync", *habit, "x"]).expect_err(habit);
             assert_eq!(advice(&error).unwrap().hint, *advised);

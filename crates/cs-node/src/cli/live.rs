@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_transfer_begins_at_nothing_again() {
+    fn a_second_transfer_begins_at_zero() {
         let start = Instant::now();
         let mut meter = Meter::new(&space(0, 100), start);
         meter.update(&space(100, 0), start + Duration::from_secs(1));
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gauge_holds_at_its_ends() {
+    fn the_progress_bar_is_right_for_zero_and_for_the_largest_size() {
         assert_eq!(gauge(0, 0), "[....................]   0 %");
         assert_eq!(gauge(u64::MAX, u64::MAX), "[####################] 100 %");
     }

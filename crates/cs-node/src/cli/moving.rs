@@ -228,7 +228,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_directory_whose_files_were_moved_away_is_hollow() {
+    fn a_folder_with_only_its_cosync_directory_is_recognised() {
         let temp = tempfile::tempdir().unwrap();
         assert!(!is_hollow(temp.path()) && !is_hollow(&temp.path().join("missing")));
         std::fs::create_dir(temp.path().join(RESERVED)).unwrap();
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn files_and_old_versions_stay_and_everything_else_goes() {
+    fn cleaning_up_a_folder_keeps_its_files_and_old_versions() {
         let temp = tempfile::tempdir().unwrap();
         let folder = temp.path().join("folder");
         for dir in ["a/b/c", "d", ".cosync/kept"] {

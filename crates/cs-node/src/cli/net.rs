@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_nat_is_told_in_words() {
+    fn a_nat_is_described_in_words() {
         let net = |mapping: &str, filtering: &str, step| Net {
             mapping: mapping.into(),
             filtering: filtering.into(),
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_that_a_router_maps_or_does_not_is_told() {
+    fn the_result_of_port_mapping_is_shown() {
         let mapping = |state: &str, external: Option<&str>| PortMapping {
             state: state.into(),
             method: Some("pcp".into()),

@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_sums_up_what_is_below_it_and_the_whole_everything() {
+    fn each_directory_and_the_whole_space_show_their_totals() {
         let sums = sums(&[entry("a/b/x", 5, true), entry("a/y", 7, false), entry("z", 1, false)]);
         let sum = |here: (u64, u64), elsewhere: (u64, u64)| Sum {
             files_here: here.0,

@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn files_dangling_links_and_what_is_missing_are_no_folders() {
+    fn files_dangling_links_and_missing_paths_are_refused_as_folders() {
         let (_temp, home, root) = places();
         std::fs::write(root.join("file"), "").unwrap();
         symlink(root.join("nowhere"), root.join("dangling")).unwrap();

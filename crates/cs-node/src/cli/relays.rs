@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_a_command_prints_is_read_and_its_failure_is_explained() {
+    async fn the_output_of_the_command_is_read_and_its_failure_is_explained() {
         let answer = r#"{"uris": ["turns:turn.example"], "username": "u", "password": "p", "ttl": 60}"#;
         let offer = run(&format!("echo '{answer}'")).await.expect("it is an answer");
         assert_eq!(offer.servers.len(), 1);

@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn people_read_what_came_back_and_what_did_not() {
+    fn the_output_shows_which_paths_were_restored_and_which_were_not() {
         let film = arrival(r#"{"files": 1, "bytes": 500000000, "modified_unix_ms": 1000000}"#);
         assert_eq!(
             restored("film.mp4", &film, 7_300_000),

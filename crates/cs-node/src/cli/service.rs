@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_path_is_one_word_that_systemd_leaves_as_it_is() {
+    fn a_path_is_quoted_for_systemd() {
         let unit = unit(Path::new("/opt/100% \"me\"/cosync"), Path::new("/srv/a b/$x\\y")).unwrap();
         let line = r#"ExecStart="/opt/100%% \"me\"/cosync" up --home "/srv/a b/$$x\\y""#;
         assert!(unit.lines().any(|other| other == line), "{unit}");

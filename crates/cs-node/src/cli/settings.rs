@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_setting_is_changed_under_the_name_that_it_has() {
+    fn a_changed_setting_keeps_the_spelling_of_its_name() {
         let changed = set("[node]\nport_mapping = true\n", "node.port-mapping", &["no"]);
         assert_eq!(changed.unwrap(), "[node]\nport_mapping = false\n");
     }
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_value_for_a_setting_is_refused() {
+    fn an_invalid_value_for_a_setting_is_refused() {
         assert_eq!(set("[node", "node.lan", &["true"]), Err(Refused::NotToml));
         assert!(matches!(set("", "node.lan", &["maybe"]), Err(Refused::Unfit(_))));
         assert!(matches!(set("", "node.role", &["member", "bootstrap"]), Err(Refused::Unfit(_))));

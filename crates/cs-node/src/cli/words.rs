@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lifetime_keeps_its_second_unit() {
+    fn a_lifetime_is_shown_in_up_to_two_units() {
         let shown = [30, 90, 5400, 7200, 86_400, 90_000, 604_800, 693_000]
             .map(|seconds| exact_span(Duration::from_secs(seconds)));
         let expected = ["30 s", "1 min", "1 h 30 min", "2 h", "24 h", "25 h", "7 days", "8 days 30 min"];

@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_new_file_suggests_is_accepted_when_it_is_taken_up() {
+    fn the_examples_in_a_new_file_are_valid_settings() {
         let taken: Vec<&str> = TEMPLATE.lines().skip(2).map(|l| l.trim_start_matches("# ")).collect();
         let text = taken.join("\n").replace("ID@", &format!("{}@", id()));
         let config = Config::parse(&text).unwrap();

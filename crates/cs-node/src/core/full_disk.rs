@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn what_peers_cause_waits_in_bounded_memory() {
+    fn outputs_that_wait_for_the_disk_are_bounded() {
         let (mut core, disk) = full();
         assert!(ask(&mut core, 1, name("anna")).expect("an answer").is_err());
         let peer = SecretKey::from_bytes([3; 32]).node_id();

@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wall_clock_that_jumped_is_told_once_whichever_way() {
+    fn a_jump_of_the_wall_clock_in_either_direction_is_reported_once() {
         let mut clock = Monotonic { started: Instant::now(), started_unix_ms: 1_000_000 };
         let second = Duration::from_secs(1);
         assert_eq!(clock.jumped_at(second, 1_001_000), None);

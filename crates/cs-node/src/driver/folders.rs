@@ -430,7 +430,7 @@ mod tests {
 
     /// A regression: a thread that waited to send its news kept the node from ending.
     #[test]
-    fn a_folder_whose_news_nobody_takes_can_be_closed() {
+    fn a_folder_with_a_full_queue_of_events_can_be_closed() {
         let temp = tempfile::tempdir().expect("a directory for the test");
         let home = Home::find(Some(temp.path().join("home"))).expect("a path was given");
         home.create().expect("the directory can be written");

@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_a_yes_of_networkmanager_counts() {
+    async fn a_network_is_metered_only_if_networkmanager_reports_that() {
         let dir = tempfile::tempdir().expect("a directory for the test");
         let program = dir.path().join("busctl");
         for (answer, expected) in [

@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn hubs_and_bootstrap_nodes_relay_for_everybody_and_others_for_nobody_yet() {
+    fn only_hubs_and_bootstrap_nodes_relay_from_the_start() {
         let secret = SecretKey::from_bytes([1; 32]);
         let extras = Extras { usual_port: None, over_tcp: false, alternate: None };
         for (is_hub, is_bootstrap) in [(false, false), (false, true), (true, false)] {

@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_device_is_missed_once_when_its_week_is_over() {
+    fn a_device_that_is_away_for_a_week_is_reported_once() {
         let away = space(0, Some(1_000));
         let over = 1_000 + AWAY_MS;
         assert!(
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_look_reports_only_what_needs_a_person() {
+    fn the_first_poll_reports_only_events_that_need_a_person() {
         let mut watcher = Watcher::default();
         let mut look = |conflicts| -> Vec<String> {
             watcher

@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_number_of_readers_is_bounded_and_who_left_makes_room() {
+    async fn the_number_of_readers_is_bounded_and_one_that_leaves_makes_room() {
         let mut run = run();
         let mut all: Vec<_> = (0..READERS).map(|_| arrive(&mut run, None).expect("room")).collect();
         let refused = arrive(&mut run, None).expect_err("there is no room");

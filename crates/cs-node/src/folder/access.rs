@@ -132,7 +132,7 @@ mod tests {
     use crate::folder::Content;
 
     #[test]
-    fn a_version_says_who_may_read_it_and_one_without_says_nothing() {
+    fn a_version_has_an_access_only_if_one_was_set() {
         let plain = FileVersion::new(RelPath::new("x").expect("a path"), Content::Dir);
         assert_eq!(plain.access(), None);
         for access in [Access::Everybody, Access::Group, Access::Owner] {
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn permissions_that_an_access_gives_say_the_same_access() {
+    fn an_access_is_read_back_from_the_permissions_that_it_sets() {
         for mode in [0o600, 0o640, 0o644, 0o700, 0o750, 0o755, 0o664] {
             for access in [Access::Everybody, Access::Group, Access::Owner] {
                 let default = if mode & 0o100 == 0 { 0o644 } else { 0o755 };

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_rests_ten_times_as_long_as_its_reading_took() {
+    fn the_pause_after_a_read_is_ten_times_as_long_as_the_read() {
         let (mut busy, path) = (Busy::default(), RelPath::new("x").expect("a path"));
         busy.was_read(&path, 1_000, 1_500, true);
         assert!(busy.rests(&path, 6_499) && !busy.rests(&path, 6_500));

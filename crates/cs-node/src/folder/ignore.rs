@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn patterns_mean_what_they_mean_to_git() {
+    fn patterns_match_as_in_git() {
         let rules = IgnoreRules::parse(b"# build\n*.o\n/target/\n!keep.o\ndocs/**/tmp\n");
         assert!(rules.ignores(&path(b"src/a.o"), false));
         assert!(!rules.ignores(&path(b"src/keep.o"), false));
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_outer_folder_ignores_is_ignored_inside_too() {
+    fn the_ignore_file_of_an_outer_folder_applies_inside_too() {
         let (mut rules, vfs) = (IgnoreRules::none(), crate::folder::MemVfs::new());
         vfs.put(&path(b".cosyncignore"), b"own\n");
         let outer = [(path(b"photos/2026"), b"*.raw\n/photos/2026/drafts/\n/drafts\n".to_vec())];
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn names_and_lines_that_are_no_text_do_no_harm() {
+    fn names_and_lines_that_are_not_text_do_no_harm() {
         let rules = IgnoreRules::parse(b"*.tmp\n\xff\xfe\n[z-\n");
         assert!(rules.ignores(&path(b"\xff\xfe.tmp"), false));
         assert!(!rules.ignores(&path(b"\xff\xfe"), false));

@@ -238,7 +238,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_line_says_what_was_written_whatever_the_path(
+        fn a_line_reads_back_equal_for_any_path(
             path in prop::collection::vec(any::<u8>(), 1..40).prop_filter_map("a path", |path| RelPath::new(path).ok()),
             versions in prop::collection::vec(any::<[u8; 32]>().prop_map(Version::from_bytes), 0..3),
             source in 0..u64::MAX,
@@ -255,7 +255,7 @@ mod tests {
         }
 
         #[test]
-        fn garbage_is_no_line_and_no_panic(text in prop::collection::vec(any::<u8>(), 0..80)) {
+        fn garbage_is_refused_without_a_panic(text in prop::collection::vec(any::<u8>(), 0..80)) {
             let _ = parse(&text);
         }
     }

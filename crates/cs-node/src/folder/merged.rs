@@ -27,7 +27,7 @@ mod tests {
     use crate::folder::{Access, Content, FileVersion, RelPath};
 
     #[test]
-    fn the_mark_survives_encoding_beside_other_extensions() {
+    fn the_mark_survives_encoding_next_to_other_extensions() {
         let plain = FileVersion::new(RelPath::new("x").expect("a path"), Content::Dir);
         let marked = plain.clone().as_merge().with_access(Access::Owner).as_merge();
         let mut bytes = Vec::new();

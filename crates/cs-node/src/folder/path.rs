@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_holds_itself_and_what_is_below_but_no_namesake() {
+    fn a_path_contains_itself_and_paths_below_but_not_longer_names() {
         assert!(path("a").holds(&path("a")));
         assert!(path("a").holds(&path("a/b")));
         assert!(!path("a").holds(&path("ab")));

@@ -286,7 +286,7 @@ mod tests {
         }
 
         #[test]
-        fn what_decodes_encodes_to_the_same_bytes(value in version(), at: prop::sample::Index, to: u8) {
+        fn a_decoded_version_encodes_to_the_same_bytes(value in version(), at: prop::sample::Index, to: u8) {
             let mut bytes = encoded(&value);
             let at = at.index(bytes.len());
             bytes[at] = to;

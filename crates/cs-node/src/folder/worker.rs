@@ -584,7 +584,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_without_room_is_known_by_its_first_words() {
+    fn the_advice_for_a_full_disk_begins_with_its_fixed_prefix() {
         assert!(advice(Why::Disk(VfsError::Full)).starts_with(DISK_FULL));
     }
 }

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_meant_is_refused_with_its_place_and_cause() {
+    fn invalid_json_is_refused_with_its_position_and_cause() {
         for (text, line, column, why) in [
             ("{“milk”: true}", 1, 2, "typographic quote"),
             ("{\"a\": 1,\n \"a\": 2}", 2, 2, "appears twice"),

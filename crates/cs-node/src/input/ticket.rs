@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_is_one_word_behind_the_code() {
+    fn the_folder_is_the_one_argument_after_the_code() {
         let read = |dir: &str, more: &[&str]| and_folder("K7Q2M-9XH4T", Some(dir.into()), &words(more));
         assert_eq!(read("notes", &[]).unwrap().1, Some("notes".into()));
         assert_eq!(and_folder("K7Q2M-9XH4T", None, &[]).unwrap().1, None);
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_code_is_refused() {
+    fn a_text_that_is_not_a_code_is_refused() {
         for typed in [&["hello"][..], &[""], &[], &["K7Q2M-9XH4"], &["cosync", "join"], &["./notes", "dir"]] {
             assert_eq!(take(&words(typed)).unwrap_err().code, ProblemCode::BadInvitation, "{typed:?}");
         }

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn an_end_is_a_day_that_counts_or_a_time_from_now() {
+    fn access_ends_after_a_whole_date_or_after_a_duration() {
         let now: ZonedDateTime = "2026-12-24T17:30:00[UTC]".parse().unwrap();
         let left = |typed| Ok(end_from(typed, &now)? - now.timestamp().as_millisecond() as u64);
         assert_eq!(left("2026-12-24"), Ok(6 * 3_600_000 + 30 * 60_000));

@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_of_forms_become_what_the_request_has() {
+    fn fields_of_forms_become_fields_of_the_request() {
         let body = r#"{"request":"deletions","space":"","accept":"true"}"#;
         assert_eq!(request(body).unwrap(), Request::Deletions { space: None, accept: true });
         assert_eq!(request("{}").unwrap_err().code, ProblemCode::Usage);
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn what_others_named_stays_text() {
+    fn names_from_other_devices_are_escaped() {
         let done = Reply::Done { message: "<img src=x onerror=alert(1)>".into() };
         assert_eq!(outcome(&done).into_string(), "&lt;img src=x onerror=alert(1)&gt;");
     }

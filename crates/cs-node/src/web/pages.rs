@@ -485,7 +485,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_path_survives_the_address() {
+    fn a_path_reads_back_equal_from_a_url() {
         for path in ["a/b c", "50 %/ä", "#?&<img>", "%41"] {
             assert_eq!(decoded(&encoded(path)), path);
         }

@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn a_speed_is_measured_between_two_looks() {
+    fn a_speed_is_measured_between_two_samples() {
         let (mut rates, start) = (Rates::default(), Instant::now());
         let mut look = |seconds: f64, received, sent| {
             let rate = rates.look(start + Duration::from_secs_f64(seconds), &space(received, sent));

@@ -88,7 +88,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_note_survives_its_bytes_and_no_cut_is_accepted(
+        fn a_note_reads_back_equal_and_every_prefix_is_refused(
             tags in proptest::collection::vec(any::<[u8; 16]>(), 0..5),
             until in any::<u64>(),
             order in any::<Option<[u8; 32]>>(),

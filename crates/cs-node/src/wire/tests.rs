@@ -162,7 +162,7 @@ fn messages() -> impl Strategy<Value = Message> {
 
 proptest! {
     #[test]
-    fn a_message_survives_its_bytes_and_every_cut_or_extra_byte_is_refused(message in messages()) {
+    fn a_message_reads_back_equal_and_every_prefix_or_extra_byte_is_refused(message in messages()) {
         let bytes = message.to_bytes();
         prop_assert_eq!(Message::from_bytes(&bytes), Ok(message));
         for cut in 0..bytes.len() {

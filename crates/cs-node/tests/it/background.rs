@@ -89,7 +89,7 @@ fn a_node_that_was_killed_leaves_nothing_in_the_way() {
 }
 
 #[test]
-fn why_a_node_in_the_background_does_not_start_is_told_at_once() {
+fn a_failed_start_in_the_background_is_explained_at_once() {
     let lab = Lab::new();
     let node = lab.node("home");
     let taken = UdpSocket::bind("127.0.0.1:0").unwrap();
@@ -101,7 +101,7 @@ fn why_a_node_in_the_background_does_not_start_is_told_at_once() {
 }
 
 #[test]
-fn a_wrong_level_for_the_log_is_told() {
+fn a_wrong_level_for_the_log_is_reported() {
     let lab = Lab::new();
     let mut command = lab.node("home").command(&["up", LOCAL[0]]);
     let output = command.env("COSYNC_LOG", "cosync=loud").output().unwrap();
@@ -209,7 +209,7 @@ fn a_service_is_written_started_and_removed_by_systemd_itself() {
 }
 
 #[test]
-fn systemd_is_told_when_the_node_answers() {
+fn systemd_is_notified_when_the_node_answers() {
     let lab = Lab::new();
     let node = lab.node("state");
     let socket = UnixDatagram::bind(lab.path("notify")).unwrap();

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use crate::harness::{Done, Lab, bare};
 
 #[test]
-fn a_fault_fails_the_step_that_looks_for_it_and_nothing_is_left_behind() {
+fn a_planted_fault_fails_its_step_and_nothing_is_left_behind() {
     let lab = Lab::new();
     let tmp = lab.folder("tmp", &[]);
     let done = Done::of(bare(&["demo", "--plant", "2"]).env("TMPDIR", &tmp).output().unwrap());

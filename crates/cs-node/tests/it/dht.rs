@@ -32,7 +32,7 @@ fn finds(node: &Node, args: &[&str]) -> Value {
 }
 
 #[test]
-fn a_device_is_found_by_its_id_and_the_lookup_told() {
+fn a_device_is_found_by_its_id_and_the_lookup_is_shown() {
     let lab = Lab::new();
     let [_, a, b] = network(&lab);
     let status = b.json(&["status"]);
@@ -80,7 +80,7 @@ fn the_dht_finds_a_value_and_the_provider_of_a_code() {
 }
 
 #[test]
-fn what_cannot_be_asked_or_is_not_there_is_told_by_its_exit_code() {
+fn failed_lookups_end_with_the_exit_code_of_their_cause() {
     let lab = Lab::new();
     let [_, a, b] = network(&lab);
     finds(&a, &["dht", "find", text(&b.json(&["status"])["node"])]);
@@ -107,7 +107,7 @@ fn what_cannot_be_asked_or_is_not_there_is_told_by_its_exit_code() {
 }
 
 #[test]
-fn a_node_that_is_stopped_hands_what_it_holds_to_those_that_stay() {
+fn a_node_that_is_stopped_hands_its_records_to_other_nodes() {
     let lab = Lab::new();
     let nodes = ["holder", "publisher", "a", "b"].map(|name| lab.node(name));
     let [holder, publisher, a, b] = &nodes;

@@ -61,7 +61,7 @@ impl Stream {
 }
 
 #[test]
-fn a_program_reads_events_resumes_and_learns_what_a_restart_cost() {
+fn a_program_reads_events_resumes_and_learns_of_a_gap_after_a_restart() {
     let lab = Lab::new();
     let a = lab.node("a");
     let notes = lab.folder("notes", &[("old.txt", "old")]);

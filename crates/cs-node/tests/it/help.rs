@@ -67,7 +67,7 @@ fn every_command_is_listed_and_explains_itself() {
 }
 
 #[test]
-fn the_long_help_tells_exit_codes_and_environment() {
+fn the_long_help_lists_exit_codes_and_environment() {
     let help = run(&["--help"]).out;
     for part in ["Exit codes:", "10  state on disk is damaged", "COSYNC_HOME", "COSYNC_LOG"] {
         assert!(help.contains(part), "{part} is missing");
@@ -86,7 +86,7 @@ fn the_manual_lists_every_command_and_exit_code() {
 }
 
 #[test]
-fn what_is_no_command_ends_with_code_2_in_words_and_as_an_object() {
+fn an_unknown_command_ends_with_code_2_as_text_and_as_json() {
     let words = run(&["frobnicate"]);
     assert_eq!(words.code, 2);
     assert!(words.err.starts_with("error: "), "{}", words.err);
@@ -107,7 +107,7 @@ fn completions_come_for_every_shell() {
 }
 
 #[test]
-fn a_shell_is_given_the_spaces_paths_devices_and_settings_that_there_are() {
+fn completions_offer_existing_spaces_paths_devices_and_settings() {
     let lab = Lab::new();
     let node = lab.node("home");
     node.share(&lab.folder("notes", &[("ideas.md", "x")]), &[]);
@@ -135,7 +135,7 @@ fn a_shell_is_given_the_spaces_paths_devices_and_settings_that_there_are() {
 }
 
 #[test]
-fn the_command_alone_shows_what_there_is_on_one_screen() {
+fn cosync_alone_lists_its_commands_on_one_screen() {
     let done = run(&[]);
     assert_eq!((done.code, done.out.as_str()), (2, ""));
     assert!(done.err.lines().count() < 24 && done.err.trim_end().ends_with("~/notes"), "{}", done.err);
@@ -153,7 +153,7 @@ fn manual_pages_are_written_for_every_command() {
 }
 
 #[test]
-fn a_reader_that_goes_away_is_no_error() {
+fn a_closed_output_pipe_is_not_an_error() {
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
     let done =

@@ -50,7 +50,7 @@ fn every_command_that_needs_a_node_says_that_none_runs() {
 }
 
 #[test]
-fn a_text_that_is_no_invitation_and_one_with_a_wrong_character_are_refused_before_anything_happens() {
+fn an_invalid_or_mistyped_invitation_is_refused_before_anything_happens() {
     let lab = Lab::new();
     let (a, b) = (lab.node("a"), lab.node("b"));
     let invited = a.share(&lab.folder("notes", &[]), &[]);
@@ -70,7 +70,7 @@ fn a_text_that_is_no_invitation_and_one_with_a_wrong_character_are_refused_befor
 }
 
 #[test]
-fn a_folder_that_cannot_be_used_leaves_the_invitation_good() {
+fn an_unusable_folder_does_not_use_up_the_invitation() {
     let lab = Lab::new();
     let (a, b) = (lab.node("a"), lab.node("b"));
     let invited = a.share(&lab.folder("notes", &[("x", "x")]), &[]);
@@ -90,7 +90,7 @@ fn a_folder_that_cannot_be_used_leaves_the_invitation_good() {
 }
 
 #[test]
-fn what_cannot_be_shared_is_refused_before_a_node_starts() {
+fn a_path_that_cannot_be_shared_is_refused_before_a_node_starts() {
     let lab = Lab::new();
     let node = lab.node("home");
     lab.folder("notes", &[("file", "")]);
@@ -108,7 +108,7 @@ fn what_cannot_be_shared_is_refused_before_a_node_starts() {
 
 /// A script with an unset variable runs this command.
 #[test]
-fn a_version_to_restore_that_is_empty_is_refused_and_the_hint_says_what_to_give() {
+fn an_empty_version_for_restore_is_refused_with_a_hint() {
     let lab = Lab::new();
     let node = lab.node("home");
     node.share(&lab.folder("notes", &[("x", "x")]), &[]);
@@ -123,7 +123,7 @@ fn a_version_to_restore_that_is_empty_is_refused_and_the_hint_says_what_to_give(
 }
 
 #[test]
-fn an_invitation_is_good_once() {
+fn an_invitation_works_only_once() {
     let lab = Lab::new();
     let (a, b, c) = (lab.node("a"), lab.node("b"), lab.node("c"));
     let invited = a.share(&lab.folder("notes", &[("x", "x")]), &[]);
@@ -156,7 +156,7 @@ fn an_invitation_expires() {
 }
 
 #[test]
-fn a_code_finds_its_device_through_a_bootstrap_node_and_a_wrong_guess_burns_it() {
+fn a_code_finds_its_device_through_a_bootstrap_node_and_a_wrong_guess_voids_it() {
     let lab = Lab::new();
     let (bootstrap, a, b, c) = (lab.node("bootstrap"), lab.node("a"), lab.node("b"), lab.node("c"));
     let started = bootstrap.up(&["--role", "bootstrap"]);
@@ -206,7 +206,7 @@ fn an_inviter_that_is_away_is_named_with_its_addresses() {
 }
 
 #[test]
-fn a_state_directory_that_cannot_be_is_named() {
+fn an_unusable_state_directory_is_named_in_the_error() {
     let lab = Lab::new();
     lab.folder("other", &[("file", "")]);
     for place in [lab.path("other/file"), lab.path("other/file/below"), "/proc/nowhere".into()] {
@@ -224,7 +224,7 @@ fn a_state_directory_that_cannot_be_is_named() {
 }
 
 #[test]
-fn a_state_directory_whose_path_no_socket_can_have_is_refused() {
+fn a_state_directory_with_a_path_too_long_for_a_socket_is_refused() {
     let lab = Lab::new();
     // The first path is one byte too long.
     let just = 108 - "/api.sock".len() - lab.path("").as_os_str().len();
@@ -240,7 +240,7 @@ fn a_state_directory_whose_path_no_socket_can_have_is_refused() {
 }
 
 #[test]
-fn a_damaged_key_is_no_reason_to_make_another() {
+fn a_damaged_key_is_not_replaced_by_a_new_one() {
     let lab = Lab::new();
     let node = lab.node("home");
     node.json(&["id"]);
@@ -281,7 +281,7 @@ fn a_changed_or_missing_key_is_named_with_the_device_that_it_belongs_to() {
 
 /// Changes one byte of each file at a time, at places that a seed decides.
 #[test]
-fn a_flipped_byte_anywhere_in_the_state_heals_or_is_named_with_a_way_out() {
+fn a_flipped_byte_anywhere_in_the_state_is_repaired_or_reported_with_advice() {
     let lab = Lab::new();
     let node = lab.node("home");
     let files: Vec<String> = (0..400).map(|number| format!("{number}.txt")).collect();
@@ -324,7 +324,7 @@ fn a_flipped_byte_anywhere_in_the_state_heals_or_is_named_with_a_way_out() {
 }
 
 #[test]
-fn a_damaged_log_is_told_and_salvaged_only_when_asked() {
+fn a_damaged_log_is_reported_and_salvaged_only_when_asked() {
     let lab = Lab::new();
     let node = lab.node("home");
     node.share(&lab.folder("notes", &[]), &[]);
@@ -351,7 +351,7 @@ fn a_damaged_log_is_told_and_salvaged_only_when_asked() {
 }
 
 #[test]
-fn a_bootstrap_node_must_be_one() {
+fn an_invalid_bootstrap_address_is_refused() {
     let lab = Lab::new();
     let node = lab.node("home");
     let id = node.json(&["id"])["node"].as_str().unwrap().to_owned();

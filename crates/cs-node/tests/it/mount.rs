@@ -91,7 +91,7 @@ fn names(dir: &Path) -> Vec<String> {
 }
 
 #[test]
-fn a_film_of_which_nothing_is_here_plays_seeks_and_is_copied() {
+fn a_large_file_on_another_device_can_be_read_at_any_offset_and_copied() {
     let lab = Lab::new();
     let Pair { b, listed, .. } = pair(&lab, &film());
     let Some((serving, mnt)) = mount(&lab, &b) else { return };
@@ -181,7 +181,7 @@ fn no_dead_mount_is_left_whatever_ends_first() {
 }
 
 #[test]
-fn a_read_of_what_no_connected_device_has_fails_in_time() {
+fn a_read_of_content_that_no_connected_device_has_fails_in_time() {
     let lab = Lab::new();
     let Pair { a, b, listed, .. } = pair(&lab, b"a film");
     let Some((_serving, mnt)) = mount(&lab, &b) else { return };

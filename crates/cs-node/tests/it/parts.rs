@@ -91,7 +91,7 @@ fn content_is_freed_here_and_fetched_again_and_the_last_copy_stays() {
 }
 
 #[test]
-fn what_is_only_listed_here_is_deleted_everywhere_and_restored_where_it_was() {
+fn a_file_that_is_only_listed_here_is_deleted_everywhere_and_restored() {
     let lab = Lab::new();
     let (_a, b) = pair(&lab);
     b.json(&["free", "films"]);
@@ -104,7 +104,7 @@ fn what_is_only_listed_here_is_deleted_everywhere_and_restored_where_it_was() {
 }
 
 #[test]
-fn a_device_that_joins_for_the_list_fetches_what_it_wants() {
+fn a_device_that_joins_with_listed_fetches_only_wanted_files() {
     let lab = Lab::new();
     let (a, b) = (lab.node("a"), lab.node("b"));
     let invited = a.share(&lab.folder("all", &[("x", "ex"), ("y", "why")]), &[]);
@@ -126,7 +126,7 @@ fn a_device_that_joins_for_the_list_fetches_what_it_wants() {
 }
 
 #[test]
-fn a_folder_is_deleted_with_what_is_safe_and_keeps_what_is_not() {
+fn leaving_deletes_files_with_other_copies_and_keeps_the_rest() {
     let lab = Lab::new();
     let (a, b) = pair(&lab);
     let copy = lab.path("copy");

@@ -50,7 +50,7 @@ fn a_folder_shared_by_one_process_is_joined_by_another_and_edits_go_both_ways() 
 }
 
 #[test]
-fn every_question_about_a_space_has_an_answer_in_words_and_as_an_object() {
+fn every_question_about_a_space_has_an_answer_as_text_and_as_json() {
     let lab = Lab::new();
     let (a, b) = pair(&lab, &[]);
     in_sync(&b);
@@ -161,7 +161,7 @@ fn concurrent_edits_of_a_file_are_shown_as_a_conflict_and_settled_by_its_user() 
 }
 
 #[test]
-fn a_device_that_may_only_read_is_told_so_when_it_writes() {
+fn a_read_only_device_gets_an_error_when_it_writes() {
     let lab = Lab::new();
     let (_a, b) = pair(&lab, &["--read-only"]);
     let problem = b.problem(&["put", "todo", "1"]);
@@ -187,7 +187,7 @@ fn changes_that_a_device_may_not_share_are_unsafe_until_they_are_undone() {
 }
 
 #[test]
-fn a_directory_that_joins_stays_beside_the_file_of_its_name() {
+fn a_directory_that_joins_and_a_file_of_the_same_name_both_stay() {
     let lab = Lab::new();
     let (a, b) = (lab.node("a"), lab.node("b"));
     let invited = a.share(&lab.folder("notes", &[("x", "of the space")]), &[]);
@@ -212,7 +212,7 @@ fn a_directory_that_joins_stays_beside_the_file_of_its_name() {
 }
 
 #[test]
-fn a_revoked_device_is_no_member_any_more() {
+fn a_revoked_device_is_no_longer_a_member() {
     let lab = Lab::new();
     let (a, b) = pair(&lab, &[]);
     let id = b.json(&["id"])["node"].as_str().unwrap().to_owned();
@@ -288,7 +288,7 @@ fn status_calls_this_device_by_the_name_that_the_user_gave_it() {
 }
 
 #[test]
-fn what_a_node_counts_is_there_for_prometheus_with_names_as_text() {
+fn metrics_are_served_for_prometheus_with_escaped_names() {
     let lab = Lab::new();
     let a = lab.node("a");
     let invited = a.share(&lab.folder("notes", &[("hello.txt", "hello")]), &["--name", "a \"b\" \\"]);
@@ -307,7 +307,7 @@ fn what_a_node_counts_is_there_for_prometheus_with_names_as_text() {
 }
 
 #[test]
-fn a_watcher_hears_of_changes_and_has_a_program_run_when_the_node_ends() {
+fn watch_prints_changes_and_runs_a_program_when_the_node_ends() {
     let lab = Lab::new();
     let a = lab.node("a");
     let notes = lab.folder("notes", &[("old.txt", "old")]);

@@ -25,7 +25,7 @@ fn settings_are_kept_and_comments_with_them() {
 }
 
 #[test]
-fn a_setting_that_cannot_be_is_refused_and_the_file_stays() {
+fn an_invalid_setting_is_refused_and_the_file_stays() {
     let lab = Lab::new();
     let node = lab.node("home");
     node.json(&["config", "set", "node.role", "bootstrap"]);
@@ -46,7 +46,7 @@ fn a_setting_that_cannot_be_is_refused_and_the_file_stays() {
 }
 
 #[test]
-fn a_mistake_in_the_file_is_told_with_its_line_before_anything_starts() {
+fn a_mistake_in_the_file_is_reported_with_its_line_before_anything_starts() {
     let lab = Lab::new();
     let node = lab.node("home");
     fs::create_dir(&node.home).unwrap();

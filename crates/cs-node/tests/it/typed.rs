@@ -73,7 +73,7 @@ fn documents_are_put_as_editors_save_them_and_refused_with_line_and_cause() {
 }
 
 #[test]
-fn the_space_of_the_current_directory_is_meant_and_places_on_disk_are_found_in_it() {
+fn commands_use_the_space_of_the_current_directory_and_paths_on_disk() {
     let lab = Lab::new();
     let a = lab.node("a");
     let music = lab.folder("music", &[("song", "la")]);
@@ -116,7 +116,7 @@ fn a_space_that_was_joined_without_a_folder_gets_one_later() {
 }
 
 #[test]
-fn a_node_in_the_background_keeps_no_file_of_its_caller() {
+fn a_node_in_the_background_keeps_no_file_of_its_caller_open() {
     let lab = Lab::new();
     let a = lab.node("a");
     let held = lab.path("held");

@@ -218,7 +218,7 @@ mod tests {
     use crate::cli::args::{Args, Command};
 
     #[test]
-    fn options_of_a_node_survive_being_passed_on() {
+    fn options_of_a_node_are_passed_unchanged_to_a_background_process() {
         let given = [
             "cosync",
             "up",

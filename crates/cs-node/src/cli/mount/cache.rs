@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_read_for_longest_makes_room() {
+    fn the_least_recently_read_chunk_is_removed_first() {
         let dir = tempfile::tempdir().unwrap();
         let mut cache = Cache::new(dir.path(), 300_000).unwrap();
         assert_eq!(dir.path().read_dir().unwrap().count(), 0, "its file has no name");

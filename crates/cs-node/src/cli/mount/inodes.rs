@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_below_a_directory_moves_with_it() {
+    fn files_keep_their_numbers_when_their_directory_is_renamed() {
         let mut inodes = Inodes::new();
         let [dir, below, beside] = ["a", "a/b/c", "a-b"].map(Path::new);
         let numbers = [dir, below, beside].map(|path| inodes.look_up(path, Identity::Here(1)));

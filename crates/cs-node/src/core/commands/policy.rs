@@ -170,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_redundancy_names_shards_for_the_data_and_more() {
+    fn a_redundancy_is_read_as_data_and_parity_shards() {
         assert_eq!(redundancy("4+2").unwrap(), Redundancy { data: 4, parity: 2 });
         assert_eq!(redundancy(" 1 + 1 ").unwrap(), Redundancy { data: 1, parity: 1 });
         for wrong in ["", "4", "4+0", "0+2", "60+5", "-1+2", "4+2+1", "70000+1"] {

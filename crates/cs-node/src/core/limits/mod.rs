@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn a_device_asks_for_what_arrives_within_half_a_second() {
+    fn a_device_with_a_limit_asks_for_half_a_second_of_content() {
         let (store, _) = Store::open(MemDisk::new(), OpenOptions::default()).expect("an empty disk");
         let store = crate::core::archive::Archive::new(store);
         let secret = SecretKey::from_bytes([1; 32]);

@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn the_next_change_is_always_ahead() {
+    fn the_next_change_of_limits_is_always_in_the_future() {
         let mut rules = Rules::default();
         assert_eq!(rules.changes_in(0), None);
         assert!(rules.set(up(Some(1), "8:00-18:00")));

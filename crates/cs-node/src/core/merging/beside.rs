@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_beside_another_keeps_its_ending() {
+    fn the_file_for_another_side_keeps_its_extension() {
         let version = OpId::from_bytes([7; 32]);
         let name = |path: &str| {
             let beside = beside(&RelPath::new(path).expect("a path"), &version).expect("it is short");

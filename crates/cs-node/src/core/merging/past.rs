@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn edits_apart_have_the_version_before_them_in_common() {
+    fn concurrent_edits_have_the_version_before_them_in_common() {
         assert_eq!(
             shared_by(&[(1, &[]), (2, &[1]), (3, &[2]), (4, &[3]), (5, &[2])], 4, 5),
             Shared::Base(id(2))
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_merge_is_in_whatever_has_seen_its_sides() {
+    fn a_version_that_has_seen_both_sides_includes_their_merge() {
         let resolved: &[(i8, &[u8])] = &[(1, &[]), (2, &[1]), (3, &[1]), (4, &[2, 3]), (-5, &[2, 3])];
         assert_eq!(shared_by(resolved, 4, 5), Shared::All(id(4)), "a person decided");
         let three: &[(i8, &[u8])] =
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn edits_of_two_merges_of_the_same_have_a_merge_in_common() {
+    fn edits_of_two_merges_of_the_same_sides_have_a_merge_in_common() {
         let both: &[(i8, &[u8])] =
             &[(1, &[]), (2, &[1]), (3, &[1]), (-4, &[2, 3]), (-5, &[2, 3]), (6, &[4]), (7, &[5])];
         assert_eq!(shared_by(both, 6, 7), Shared::Base(id(5)));

@@ -332,7 +332,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_person_asked_for_is_not_displaced_by_what_the_node_does() {
+    fn traces_of_commands_are_not_displaced_by_background_lookups() {
         let mut asked = Asked::default();
         let trace = |lookup| Trace {
             lookup: LookupId(lookup),

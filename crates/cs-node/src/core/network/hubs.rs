@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_hidden_node_keeps_hubs_and_names_those_that_are_connected() {
+    fn only_an_unreachable_node_keeps_hubs_and_names_the_connected_ones() {
         let contacts = [1, 2, 3, 4].map(hub);
         let mut hubs = Hubs::new(&contacts, Vec::new(), true);
         let connected = BTreeSet::from([id(2), id(3), id(4)]);
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_serves_its_own_comes_first_while_it_does() {
+    fn a_member_that_is_a_hub_comes_first_until_it_stops_serving() {
         let mut hubs = Hubs::new(&[1, 2, 3].map(hub), Vec::new(), true);
         let place = vec![([62, 0, 0, 5], 4040).into()];
         assert!(hubs.serves(id(5), place.clone()));
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hub_and_a_relay_that_a_name_leads_to_are_sought_where_it_leads_now() {
+    fn hubs_and_relays_follow_the_address_of_their_host_name() {
         let relay = |host, password: &str| Relay {
             addr: ([62, 0, 0, host], 3478).into(),
             transport: RelayTransport::Udp,
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_connected_passes_signals_on_first_and_nobody_twice() {
+    fn signals_go_through_connected_nodes_first_and_through_none_twice() {
         let hubs = Hubs::new(&[hub(1), hub(2)], Vec::new(), false);
         let connected = BTreeSet::from([id(2), id(5)]);
         let via = hubs.via(&id(9), &[hub(1), hub(9)], [id(5)].into_iter(), &connected);

@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_start_decides_and_the_way_to_what_is_kept_is_kept() {
+    fn the_longest_prefix_decides_and_parents_of_kept_paths_are_kept() {
         let mut parts = Parts::only(&[path("a/b")]);
         assert_eq!(kept(&parts), ["a", "a/b", "a/b/c"]);
         parts.set(&path("d"), true);
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_part_that_is_not_kept_follows_its_directory_and_nothing_that_was_wanted() {
+    fn a_skipped_part_follows_the_rename_of_its_directory() {
         let mut parts = Parts::default();
         parts.set(&path("a/b"), false);
         assert_eq!(parts.renamed(&path("x/y/c/d"), &path("a/b/c/d")), Some((path("a/b"), path("x/y"))));
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn what_says_nothing_new_is_not_kept_in_mind() {
+    fn redundant_prefixes_are_not_stored() {
         let mut parts = Parts::default();
         parts.set(&path("a"), true);
         parts.set(&path("a/b"), false);

@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pass_takes_every_byte_once_and_in_order_also_of_a_file_whose_list_has_chunks() {
+    fn a_pass_reads_every_byte_once_and_in_order_also_of_a_large_file() {
         for size in [0, 1, 300_000, 40_000_000] {
             let (pass, bytes) = pass(size);
             let mut whole = Holding::new(&[2; 32]);

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_missing_is_added() {
+    fn only_missing_values_are_added() {
         let mut now = value(r#"{"a": 1, "b": {"c": [1]}}"#);
         let text = value(r#"{"b": {"d": {"e": 2}}, "f": {}}"#);
         let mut found = Vec::new();

@@ -153,7 +153,7 @@ mod tests {
 
     /// NODE-27.
     #[test]
-    fn only_what_differs_is_written_again() {
+    fn only_changed_values_are_written_again() {
         let value = json!({"n": 1.0, "z": {"new": [1]}, "a": 2});
         let cases = [
             ("", "{\n  \"a\": 2,\n  \"n\": 1.0,\n  \"z\": {\n    \"new\": [\n      1\n    ]\n  }\n}\n"),
@@ -176,7 +176,7 @@ mod tests {
 
     /// NODE-27.
     #[test]
-    fn what_is_wrong_with_a_text_is_told_with_its_place() {
+    fn an_error_in_a_text_is_reported_with_its_position() {
         let wrong = |text: &[u8]| read(text).expect_err("it is wrong");
         assert_eq!(wrong(b"{\n  \"a\": 1,\n}"), "it is not valid JSON at line 3, column 1");
         assert_eq!(wrong("{\"ä\": tru}".as_bytes()), "it is not valid JSON at line 1, column 7");
@@ -203,7 +203,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_text_says_its_value_whatever_was_there(old in value(), new in value(), indent in 0..4usize) {
+        fn a_rewritten_text_parses_to_the_new_value(old in value(), new in value(), indent in 0..4usize) {
             let style = match indent {
                 0 => Style::Line { has_spaces: true },
                 1 => Style::Line { has_spaces: false },

@@ -547,7 +547,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn who_alone_changed_something_gets_exactly_that(base in object(), changed in object()) {
+        fn a_change_by_only_one_side_merges_to_exactly_that_change(base in object(), changed in object()) {
             prop_assert_eq!(merged(&base, &base, &changed), Ok(changed.clone()));
             prop_assert_eq!(merged(&base, &changed, &base), Ok(changed));
         }

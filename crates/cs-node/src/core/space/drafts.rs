@@ -506,7 +506,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_side_of_a_conflict_is_protected_under_the_name_of_its_draft_too() {
+    fn a_side_of_a_conflict_is_also_protected_by_the_id_of_its_draft() {
         let [draft, other, operation] = [1, 2, 3].map(|n| OpId::from_bytes([n; 32]));
         let mut drafts = Drafts::default();
         drafts.became(draft, vec![operation]);

@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_is_released_once_by_what_it_waited_for() {
+    fn a_waiting_operation_is_released_once_when_its_dependency_arrives() {
         let mut waiting = Waiting::default();
         assert!(waiting.hold(id(1), vec![1], id(9)));
         assert!(waiting.hold(id(2), vec![2], id(9)));
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_than_the_bounds_is_held() {
+    fn waiting_operations_are_bounded() {
         let mut waiting = Waiting::default();
         assert!(waiting.hold(id(1), vec![0; MAX_BYTES], id(9)));
         assert!(!waiting.hold(id(2), vec![0], id(9)));

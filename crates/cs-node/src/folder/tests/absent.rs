@@ -110,7 +110,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn what_is_ignored_unseen_or_missing_in_a_copy_is_deleted_nowhere(actions in prop::collection::vec(action(), 1..12)) {
+    fn paths_that_are_ignored_unseen_or_missing_in_a_copy_are_not_deleted(actions in prop::collection::vec(action(), 1..12)) {
         let (mut a, mut b) = pair();
         for action in &actions {
             run(&mut a, &mut b, action);
@@ -120,7 +120,7 @@ proptest! {
 }
 
 #[test]
-fn an_ignored_directory_that_is_removed_is_no_deletion_and_comes_back_with_the_rule() {
+fn a_removed_ignored_directory_comes_back_when_it_is_no_longer_ignored() {
     let (mut a, mut b) = pair();
     b.vfs.put(&path(IGNORE_FILE), b"d/\n");
     settle(&mut a, &mut b);
@@ -134,7 +134,7 @@ fn an_ignored_directory_that_is_removed_is_no_deletion_and_comes_back_with_the_r
 }
 
 #[test]
-fn a_rule_that_was_dropped_while_no_node_ran_makes_no_deletion_of_what_it_ignored() {
+fn dropping_an_ignore_rule_while_no_node_runs_deletes_nothing() {
     let (mut a, mut b) = pair();
     b.vfs.put(&path(IGNORE_FILE), b"d/\n");
     settle(&mut a, &mut b);
@@ -147,7 +147,7 @@ fn a_rule_that_was_dropped_while_no_node_ran_makes_no_deletion_of_what_it_ignore
 }
 
 #[test]
-fn a_folder_that_lost_its_marker_is_taken_up_again_if_its_files_are_there() {
+fn a_folder_that_lost_its_marker_is_recognised_by_its_files() {
     let (mut a, mut b) = pair();
     replace(&mut a, &["f"], false);
     settle(&mut a, &mut b);
@@ -173,7 +173,7 @@ fn an_empty_directory_is_taken_for_the_folder_only_if_its_user_says_so() {
 }
 
 #[test]
-fn a_directory_that_gives_way_to_a_link_out_of_the_folder_stays_with_the_others() {
+fn a_directory_replaced_by_a_link_out_of_the_folder_stays_on_other_devices() {
     let (mut a, mut b) = pair();
     a.vfs.remove_all(&path("d"));
     a.vfs.make_link(&path("d"), b"/mnt/larger").expect("free");
@@ -226,7 +226,7 @@ fn settle_but(a: &mut Peer, b: &mut Peer, private: &str) {
 }
 
 #[test]
-fn a_change_that_was_not_taken_gives_way_to_the_next_version() {
+fn a_withdrawn_change_is_replaced_by_the_next_version() {
     let (mut a, mut b) = pair();
     b.tick();
     b.vfs.put(&path("a"), b"slip");

@@ -47,7 +47,7 @@ fn a_text_can_still_be_read_after_an_edit_in_place() {
 }
 
 #[test]
-fn what_never_merges_has_no_copy() {
+fn a_file_that_never_merges_has_no_copy() {
     for (name, bytes) in
         [("photo", &b"\x00\x01"[..]), ("latin", &b"\xe9t\xe9\n"[..]), (".git/config", &b"[core]\n"[..])]
     {
@@ -59,7 +59,7 @@ fn what_never_merges_has_no_copy() {
 }
 
 #[test]
-fn a_copy_ages_only_from_its_edit_on() {
+fn a_copy_begins_to_age_when_its_file_is_edited() {
     let month = Duration::from_secs(31 * 24 * 3600).as_millis() as u64;
     let mut peer = with_text("plan.md", b"one\n");
     for limit in [KeptLimit::Retention, KeptLimit::Share] {
@@ -78,7 +78,7 @@ fn a_copy_ages_only_from_its_edit_on() {
 }
 
 #[test]
-fn copies_take_half_of_the_room_and_give_way() {
+fn copies_take_at_most_half_of_the_room_and_make_room_for_old_versions() {
     let mut peer = Peer::new(0);
     let folder = peer.folder().expect("no fuse");
     folder.set_kept_limit(KeptLimit::Bytes(1000));

@@ -43,7 +43,7 @@ fn a_freed_file_makes_room_and_can_come_back() {
 /// If freeing counted as a deletion, other devices would delete their copies, which are the last
 /// ones.
 #[test]
-fn no_crash_makes_a_deletion_of_what_was_freed() {
+fn a_freed_file_does_not_count_as_deleted_after_any_crash() {
     let deletes = |seed: u64, finishes_after_flush: Option<bool>| {
         let mut peer = with_file();
         free(&mut peer);
@@ -65,7 +65,7 @@ fn no_crash_makes_a_deletion_of_what_was_freed() {
 }
 
 #[test]
-fn what_is_written_while_it_is_freed_stays() {
+fn a_file_that_is_written_while_it_is_freed_stays() {
     let mut peer = with_file();
     peer.vfs.put(&path("x"), b"edited before");
     assert_eq!(free(&mut peer), Placed::Edited);

@@ -43,7 +43,7 @@ proptest! {
 
     /// The other disk may fold names too.
     #[test]
-    fn a_file_keeps_its_content_whatever_its_name_is_spelled(
+    fn a_file_keeps_its_content_however_its_name_is_spelled(
         actions in prop::collection::vec(action(), 1..20),
         by_form in any::<bool>(),
         both in any::<bool>(),
@@ -83,7 +83,7 @@ fn a_directory_renamed_in_case_alone_keeps_its_files_where_case_does_not_count()
 }
 
 #[test]
-fn a_name_that_the_disk_spells_otherwise_stays_the_name_that_all_know() {
+fn a_name_that_the_disk_spells_differently_is_not_a_rename() {
     let (mut a, mut b) = (Peer::new(0), Peer::on(1, MemVfs::folding_form()));
     a.vfs.put(&path("caf\u{e9}/men\u{fc}"), b"data");
     for _ in 0..3 {

@@ -77,7 +77,7 @@ fn downloads_together_ask_for_no_more_room_than_there_is() {
 }
 
 #[test]
-fn old_versions_give_way_to_what_arrives_the_least_valuable_first() {
+fn the_least_valuable_old_versions_make_room_for_new_files() {
     let mut a = on_disk_of(8 << 20);
     let versions = [1, 2, 3, 4].map(|n| noise(n, 1 << 20));
     a.folder().expect("no fuse").set_kept_limit(KeptLimit::Bytes(1 << 30));
@@ -117,7 +117,7 @@ fn the_last_copy_of_a_deleted_file_goes_only_after_a_warning() {
 }
 
 #[test]
-fn what_a_file_had_before_its_last_change_goes_only_after_a_warning() {
+fn the_previous_version_of_a_file_goes_only_after_a_warning() {
     const MINUTE_MS: u64 = 60 * 1000;
     let mut a = on_disk_of(8 << 20);
     for n in 0..4u8 {
@@ -177,7 +177,7 @@ fn old_versions_outlive_the_index() {
 
 /// The folder and the index were put back to two different times.
 #[test]
-fn an_index_that_takes_old_versions_for_others_loses_none_of_them() {
+fn no_old_version_is_lost_if_the_index_confuses_two_of_them() {
     let mut a = Peer::new(0);
     for (n, text) in (1..).zip(["one", "another", "new"]) {
         replace(&mut a, "x", text.as_bytes(), n);

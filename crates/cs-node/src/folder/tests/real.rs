@@ -159,7 +159,7 @@ fn chmod(real: &Real, at: &str, mode: u32) {
 }
 
 #[test]
-fn what_is_private_on_one_device_is_private_on_the_other_and_no_longer_than_there() {
+fn a_file_is_private_on_the_other_device_while_it_is_private_here() {
     let (mut a, mut b) = (Real::new(), Real::new());
     fs::create_dir(a.root().join("keys")).expect("a disk");
     fs::write(a.root().join("keys/key"), b"secret").expect("a disk");
@@ -295,7 +295,7 @@ fn a_folder_that_was_moved_away_or_replaced_is_an_error() {
 /// A regression: an open directory prevented ejecting the disk while the node ran.
 #[cfg(target_os = "linux")]
 #[test]
-fn a_folder_at_rest_holds_nothing_open_and_goes_on_afterwards() {
+fn an_idle_folder_keeps_no_file_open_and_still_works() {
     let mut a = Real::new();
     fs::write(a.root().join("x"), b"data").expect("a disk");
     assert_eq!(a.scan().len(), 1);
@@ -363,7 +363,7 @@ fn assert_edit_of_outside_is_found(real: Real) {
 }
 
 #[test]
-fn an_index_in_use_is_locked_and_one_that_is_garbage_says_so() {
+fn an_index_in_use_is_locked_and_a_damaged_one_is_reported() {
     let a = Real::new();
     assert_eq!(Index::open(&a.dir.path().join("index")).map(drop), Err(IndexError::Locked));
     fs::write(a.dir.path().join("garbage"), noise(1, 10_000)).expect("a disk");
@@ -371,7 +371,7 @@ fn an_index_in_use_is_locked_and_one_that_is_garbage_says_so() {
 }
 
 #[test]
-fn the_watcher_tells_what_was_touched_and_the_scan_finds_it() {
+fn the_watcher_reports_changed_paths_and_the_scan_finds_them() {
     let mut a = Real::new();
     let (sender, receiver) = mpsc::channel();
     let tell = move |dirty| drop(sender.send(dirty));
@@ -397,7 +397,7 @@ fn the_watcher_tells_what_was_touched_and_the_scan_finds_it() {
 /// The end of writing is the only event for changes through a memory map.
 #[cfg(target_os = "linux")]
 #[test]
-fn the_watcher_tells_of_a_file_that_is_closed_after_writing() {
+fn the_watcher_reports_a_file_that_is_closed_after_writing() {
     let a = Real::new();
     fs::write(a.root().join("map"), b"data").expect("a disk");
     let file = fs::OpenOptions::new().write(true).open(a.root().join("map")).expect("there");
@@ -410,7 +410,7 @@ fn the_watcher_tells_of_a_file_that_is_closed_after_writing() {
 }
 
 #[test]
-fn a_watcher_of_nothing_says_so() {
+fn watching_a_missing_directory_is_an_error() {
     let told = Watcher::start(Path::new("/nonexistent/folder"), Debounce::default(), |_| {});
     assert_eq!(told.map(drop), Err(WatchError::RootMissing));
 }

@@ -20,7 +20,7 @@ fn a_download_goes_on_after_a_restart_and_serves_what_it_has() {
 }
 
 #[test]
-fn what_was_not_confirmed_is_told_again_after_a_restart() {
+fn an_unconfirmed_change_is_reported_again_after_a_restart() {
     let mut a = Peer::new(0);
     a.vfs.put(&path("d/x"), b"one");
     a.vfs.put(&path("y"), b"one");
@@ -80,7 +80,7 @@ fn an_index_that_is_lost_costs_a_rehash_and_no_conflict() {
 }
 
 #[test]
-fn what_was_replaced_or_removed_just_before_a_crash_is_kept_and_no_ones_edit() {
+fn a_file_replaced_or_removed_just_before_a_crash_is_kept_and_not_an_edit() {
     let mut a = Peer::new(0);
     a.vfs.put(&path("removed"), b"one");
     a.vfs.put(&path("replaced"), b"two");
@@ -150,7 +150,7 @@ fn a_kept_file_that_was_placed_just_before_a_crash_and_removed_after_it_stays_re
 /// A regression: a directory took over the version of the removed file. All devices then searched
 /// for content that no device had.
 #[test]
-fn no_directory_takes_the_place_of_a_removed_file_before_the_removal_is_told() {
+fn no_directory_replaces_a_removed_file_before_the_removal_is_reported() {
     let mut a = Peer::new(0);
     a.vfs.put(&path("x"), b"data");
     a.scan().expect("no fuse");
@@ -168,7 +168,7 @@ fn no_directory_takes_the_place_of_a_removed_file_before_the_removal_is_told() {
 }
 
 #[test]
-fn an_edit_that_was_told_survives_a_power_cut_and_one_that_was_not_may_be_lost() {
+fn a_reported_edit_survives_a_power_cut_and_an_unreported_one_may_not() {
     let survives = |is_told: bool| {
         (0..16).all(|seed| {
             let mut a = Peer::new(0);

@@ -71,7 +71,7 @@ fn an_edit_of_a_large_file_moves_the_chunks_around_it_and_a_part_of_the_list() {
 }
 
 #[test]
-fn a_rescan_reads_nothing_and_a_touch_is_told_once() {
+fn a_rescan_reads_nothing_and_a_touch_is_reported_once() {
     let mut a = Peer::new(0);
     a.vfs.put(&path("x/y"), b"data");
     a.scan().expect("no fuse");
@@ -92,7 +92,7 @@ fn a_rescan_reads_nothing_and_a_touch_is_told_once() {
 }
 
 #[test]
-fn an_edit_too_fresh_for_its_time_to_tell_is_read_once_more() {
+fn a_file_with_a_very_recent_time_is_read_once_more() {
     let mut a = Peer::new(0);
     a.tick();
     a.vfs.put(&path("x"), b"data");
@@ -151,7 +151,7 @@ fn an_edit_survives_a_user_who_renames_its_file_while_it_is_put_back() {
 }
 
 #[test]
-fn an_edit_does_not_hide_behind_the_time_that_is_set_for_another_version() {
+fn an_edit_made_while_the_time_of_its_file_is_set_is_found() {
     let mut a = Peer::new(0);
     a.vfs.put(&path("x"), b"data");
     a.scan().expect("no fuse");
@@ -197,7 +197,7 @@ fn where_names_cannot_be_exchanged_files_are_replaced_all_the_same() {
 }
 
 #[test]
-fn a_root_that_is_gone_or_another_one_is_an_error_and_no_deletion() {
+fn a_missing_or_replaced_root_is_an_error_and_not_a_deletion() {
     let mut a = Peer::new(0);
     a.vfs.put(&path("x"), b"data");
     a.scan().expect("no fuse");
@@ -273,7 +273,7 @@ fn a_file_that_changes_while_it_is_read_is_read_again_later() {
 }
 
 #[test]
-fn what_cannot_be_read_is_a_problem_and_not_a_deletion() {
+fn an_unreadable_path_is_a_problem_and_not_a_deletion() {
     let mut a = Peer::new(0);
     a.vfs.put(&path("d/x"), b"data");
     a.vfs.put(&path("e"), b"data");
@@ -309,7 +309,7 @@ fn a_directory_that_cannot_be_written_is_a_problem_of_its_path_and_tried_again()
 }
 
 #[test]
-fn what_is_applied_again_after_a_refusal_is_due_for_a_flush_again() {
+fn a_version_that_is_applied_again_after_a_refusal_needs_another_flush() {
     let mut a = Peer::new(0);
     let (content, chunks) = file(b"data");
     a.vfs.make_dir(&path("d")).expect("memory");
@@ -343,7 +343,7 @@ fn a_full_disk_stops_a_download_and_loses_nothing_of_it() {
 }
 
 #[test]
-fn a_newer_version_takes_over_what_a_download_has() {
+fn a_newer_version_reuses_the_chunks_of_a_partial_download() {
     let mut a = Peer::new(0);
     let mut bytes = noise(1, 1_000_000);
     let (old, old_chunks) = file(&bytes);
@@ -360,7 +360,7 @@ fn a_newer_version_takes_over_what_a_download_has() {
 }
 
 #[test]
-fn bytes_and_lists_that_lie_are_refused() {
+fn wrong_chunks_and_chunk_lists_are_refused() {
     let mut a = Peer::new(0);
     let (content, chunks) = file(&noise(1, 100));
     assert!(matches!(apply(&mut a, "x", &content, 1), Applied::Needs(_)));
@@ -393,7 +393,7 @@ fn names_that_collide_are_refused_where_the_disk_cannot_tell_them_apart() {
 }
 
 #[test]
-fn ignored_paths_stay_where_they_are_and_travel_nowhere() {
+fn ignored_paths_stay_in_place_and_are_not_synced() {
     let (mut a, mut b) = (Peer::new(0), Peer::new(1));
     a.vfs.put(&path("keep"), b"1");
     a.vfs.put(&path("later.o"), b"2");
@@ -415,7 +415,7 @@ fn ignored_paths_stay_where_they_are_and_travel_nowhere() {
 /// A regression: a file that was taken from the old versions for another path, and not used there,
 /// was deleted. It may have been the last copy of a version in conflict.
 #[test]
-fn a_kept_file_that_was_to_become_another_and_did_not_is_kept_still() {
+fn an_old_version_stays_if_its_reuse_for_another_path_is_given_up() {
     for edited in [true, false] {
         let mut a = keeper();
         let (content, chunks) = file(b"data");
@@ -435,7 +435,7 @@ fn a_kept_file_that_was_to_become_another_and_did_not_is_kept_still() {
 
 /// A regression: the file was reported to all devices as a new file of the folder.
 #[test]
-fn a_temporary_file_in_which_a_chunk_is_missed_is_no_file_of_the_folder() {
+fn a_damaged_temporary_file_is_not_reported_as_a_new_file() {
     let mut a = keeper();
     let (content, chunks) = file(b"data");
     assert_eq!(apply(&mut a, "y", &content, 9), Applied::Staged);
@@ -447,7 +447,7 @@ fn a_temporary_file_in_which_a_chunk_is_missed_is_no_file_of_the_folder() {
 }
 
 #[test]
-fn kept_versions_go_by_bytes_and_by_age_the_oldest_first() {
+fn old_versions_are_limited_by_size_and_age_and_the_oldest_goes_first() {
     let mut a = Peer::new(0);
     for n in 0..4 {
         a.vfs.put(&path(&format!("f{n}")), &noise(n, 1000));
@@ -471,7 +471,7 @@ fn kept_versions_go_by_bytes_and_by_age_the_oldest_first() {
 /// A regression: the losing side of a conflict was removed with the old versions, though no other
 /// copy existed.
 #[test]
-fn what_people_may_still_choose_is_kept_whatever_its_age() {
+fn the_sides_of_a_conflict_are_kept_whatever_their_age() {
     let mut a = Peer::new(0);
     a.vfs.put(&path("x"), b"ours");
     a.scan().expect("no fuse");
@@ -492,7 +492,7 @@ fn what_people_may_still_choose_is_kept_whatever_its_age() {
 /// A regression: a device that deletes a directory may not know the files of others in it. The
 /// directory then had a problem that nobody could solve.
 #[test]
-fn a_directory_goes_with_the_last_of_what_others_have_there() {
+fn a_deleted_directory_is_removed_with_the_last_file_of_others_in_it() {
     for restarted in [false, true] {
         let mut a = Peer::new(0);
         a.vfs.put(&path("d/x"), b"data");
@@ -511,7 +511,7 @@ fn a_directory_goes_with_the_last_of_what_others_have_there() {
 }
 
 #[test]
-fn a_deleted_directory_that_holds_what_nobody_else_has_is_a_problem_until_it_is_empty() {
+fn a_deleted_directory_with_unsynced_files_is_a_problem_until_it_is_empty() {
     let mut a = Peer::new(0);
     a.vfs.make_dir(&path("d")).expect("memory");
     a.scan().expect("no fuse");
@@ -542,7 +542,7 @@ fn an_edit_made_before_the_last_was_confirmed_is_based_on_it() {
 }
 
 #[test]
-fn an_edit_that_is_not_allowed_can_be_set_aside_and_what_was_there_restored() {
+fn a_forbidden_edit_can_be_set_aside_and_the_previous_version_restored() {
     let (mut a, mut b) = (Peer::new(0), Peer::new(1));
     a.vfs.put(&path("x"), b"theirs");
     sync(&mut a, &mut b);

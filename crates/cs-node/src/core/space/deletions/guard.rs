@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_whole_folder_counts_however_small_and_one_file_never_does() {
+    fn a_whole_small_folder_is_a_mass_deletion_and_one_file_is_not() {
         let at_once = || std::iter::repeat(Duration::ZERO);
         assert_eq!(sum(&empty(&mut Guard::default(), 3, at_once())), 0);
         assert_eq!(sum(&empty(&mut Guard::default(), 1, at_once())), 1);
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn accounts_survive_a_restart_and_end_with_an_agreement() {
+    fn held_deletions_survive_a_restart_until_the_user_accepts_them() {
         let mut guard = Guard::default();
         let (present, now) = (Amount { files: 70, bytes: 0 }, Duration::from_secs(9));
         let batch = Batch::of(Duration::ZERO, Amount { files: 30, bytes: 0 });
@@ -310,7 +310,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_pace_lets_a_mass_of_files_through(
+        fn a_mass_deletion_is_held_back_at_any_pace(
             files in 2..300u64,
             spans in proptest::collection::vec(0..4_000u64, 300),
         ) {

@@ -142,7 +142,7 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     #[test]
-    fn a_slow_device_refuses_only_what_others_have() {
+    fn a_slow_device_refuses_only_chunks_that_others_have() {
         let mut desk = Desk::default();
         assert!(desk.admit(SECOND, true));
         desk.finish(2 * SECOND);

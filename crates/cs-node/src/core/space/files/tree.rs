@@ -489,7 +489,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_edit_made_twice_is_no_conflict() {
+    fn the_same_edit_made_twice_is_not_a_conflict() {
         let (mut tree, at) = (Tree::default(), path("a"));
         tree.add(&at, &[], head(1, 1, file(5)));
         tree.add(&at, &[], head(2, 2, file(5)));
@@ -518,7 +518,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_below_a_directory_is_passed_over_at_once() {
+    fn all_paths_below_a_directory_are_skipped_in_one_step() {
         let (mut tree, longest) = (Tree::default(), "l".repeat(RelPath::MAX_COMPONENT));
         let all = ["a", "a/b", "a/b/c", "a\x01", "a-b", &longest, &format!("{longest}/x"), "m"];
         for (at, text) in (1..).zip(all) {
@@ -531,7 +531,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_edit_is_no_deletion() {
+    fn a_deletion_does_not_count_as_the_last_edit() {
         let (mut tree, at) = (Tree::default(), path("a"));
         tree.add(&at, &[], head(1, 1, file(1)));
         tree.add(&at, &[], head(2, 9 << 16, Content::Deleted));
@@ -553,7 +553,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_that_does_not_say_who_may_read_it_is_as_private_as_the_one_before() {
+    fn a_version_without_permissions_keeps_those_of_the_one_before() {
         let mut tree = Tree::default();
         tree.set_access(id(1), &[], Some(Access::Owner));
         tree.set_access(id(2), &[id(1)], None);

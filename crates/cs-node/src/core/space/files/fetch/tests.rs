@@ -76,7 +76,7 @@ fn a_peer_with_a_small_window_does_not_hold_up_the_others() {
 }
 
 #[test]
-fn a_version_that_is_given_up_leaves_what_others_need() {
+fn giving_up_a_version_keeps_the_chunks_that_other_versions_need() {
     let (mut fetch, other) = (Fetch::default(), OpId::from_bytes([8; 32]));
     fetch.want(version(), &[chunk(1, 10), chunk(2, 10)]);
     fetch.want(other, &[chunk(2, 10), chunk(3, 10)]);
@@ -101,7 +101,7 @@ fn nothing_is_asked_for_twice_and_nothing_unasked_is_taken() {
 }
 
 #[test]
-fn a_refusal_a_silence_and_a_departure_each_ask_somebody_else() {
+fn another_peer_is_asked_if_one_refuses_is_silent_or_disconnects() {
     let mut fetch = Fetch::default();
     fetch.want(version(), &[chunk(1, 10)]);
     let both = [peer(1), peer(2)];
@@ -117,7 +117,7 @@ fn a_refusal_a_silence_and_a_departure_each_ask_somebody_else() {
 }
 
 #[test]
-fn a_slow_peer_keeps_what_it_owes_and_a_silent_one_is_asked_last() {
+fn a_slow_peer_keeps_its_requests_and_a_silent_one_is_asked_last() {
     let mut fetch = Fetch::default();
     fetch.want(version(), &[chunk(1, 10), chunk(2, 10), chunk(3, 10)]);
     fetch.assign(NOW, &[peer(1)]);
@@ -131,7 +131,7 @@ fn a_slow_peer_keeps_what_it_owes_and_a_silent_one_is_asked_last() {
 }
 
 #[test]
-fn what_nobody_has_is_parked_until_something_changes() {
+fn a_chunk_that_no_peer_has_is_parked_until_something_changes() {
     let mut fetch = Fetch::default();
     fetch.want(version(), &[chunk(1, 10)]);
     for _ in 0..ROUNDS {
@@ -149,7 +149,7 @@ fn what_nobody_has_is_parked_until_something_changes() {
 }
 
 #[test]
-fn what_nobody_has_is_forgotten_with_the_last_version_that_needs_it() {
+fn a_parked_chunk_is_forgotten_with_the_last_version_that_needs_it() {
     let mut fetch = Fetch::default();
     let [old, other] = [1, 2].map(|n| OpId::from_bytes([n; 32]));
     fetch.want(old, &[chunk(1, 10)]);
@@ -171,7 +171,7 @@ fn what_nobody_has_is_forgotten_with_the_last_version_that_needs_it() {
 }
 
 #[test]
-fn what_nobody_has_is_asked_for_again_with_a_new_version_that_needs_it() {
+fn a_parked_chunk_is_asked_for_again_if_a_new_version_needs_it() {
     let mut fetch = Fetch::default();
     let [old, new] = [1, 2].map(|n| OpId::from_bytes([n; 32]));
     fetch.want(old, &[chunk(1, 10)]);
