@@ -325,7 +325,7 @@ fn a_copied_disk_is_reported_and_stays_reported() {
     assert!(cloned_by_doctor(&mut world, 0), "it is not forgotten");
 }
 
-/// Returns whether `who` and `doctor` of a node warn of another node's key.
+/// Returns whether `who` and `doctor` of a node warn that two machines use another node's key.
 pub(crate) fn warned(world: &mut World, node: usize, of: usize) -> bool {
     let id = world.id(of).to_string();
     let Some(Ok(Reply::Members { members })) = world.ask_now(node, Request::Who { space: None }) else {

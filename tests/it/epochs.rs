@@ -101,8 +101,8 @@ fn an_epoch_is_replaced_after_a_month() {
     }
 }
 
-/// NODE-15: the clocks of two managers are far apart, so each takes the other's epoch for old or
-/// future.
+/// NODE-15: the clocks of two managers are far apart, so to each of them the other's epoch looks
+/// too old or dated in the future.
 #[test]
 fn managers_whose_clocks_are_years_apart_do_not_replace_epochs_in_turn() {
     let (mut world, space) = world_of(33, &[Access::Manage]);

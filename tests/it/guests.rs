@@ -318,7 +318,7 @@ fn access_ends_by_itself_while_no_manager_is_connected() {
     let guest = world.spaces(2).remove(0);
     assert_eq!((guest.access.as_str(), guest.state), ("none", SpaceState::Stopped));
     assert!(guest.problems[0].why.contains("has ended"), "{:?}", guest.problems);
-    // The manager that comes back gives new keys to the others alone.
+    // The manager comes back, and gives new keys to all members except the guest.
     world.start_after(0, SECOND);
     world.run_for(30 * SECOND).unwrap();
     for node in 0..2 {

@@ -1,4 +1,5 @@
-//! Nodes that strangers cannot reach find public hubs, and others when these fail (NODE-36).
+//! Nodes that strangers cannot reach (*leaves*) find public hubs, and find other hubs when these
+//! fail (NODE-36).
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -18,14 +18,12 @@ mod interests;
 mod keeper_faults;
 mod keeper_swarms;
 mod keeping;
-
 mod last_copies;
 mod laws;
 mod leaving;
 mod logs;
 mod machines;
 mod merging;
-
 mod neighbours;
 mod parts;
 mod pausing;

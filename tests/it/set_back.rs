@@ -530,7 +530,7 @@ fn old_version_outlives_its_operation(set_back: impl Fn(&mut World, usize, &Back
         set_back(&mut world, node, backup, store);
         world.start_after(node, SECOND);
     }
-    // No other device knows that version any more, so the check of `converge` does not fit.
+    // No other device knows that version any more, so this test cannot use `converge`.
     world.run_for(60 * SECOND).unwrap();
     assert!(log(&mut world).contains(&first), "only the folder still has it");
     let restore = Request::Restore { space: None, path: "f".into(), version: Some(first) };

@@ -1,4 +1,4 @@
-//! Scripts with a few nodes, written out.
+//! Fixed scenarios with a few nodes.
 
 use cs_node::api::{Access, DhtAsk, Invited, PathProblem, ProblemCode, Reply, Request};
 use cs_node::core::Event;

@@ -381,7 +381,7 @@ fn a_hub_with_one_address_reveals_only_whether_a_nat_depends_on_ports() {
         (Kind::Full, (same, same)),
         (Kind::Addr, (same, same)),
         (Kind::Port, (same, strict)),
-        // The mapping for the hub's own port says nothing about the port that would be let in.
+        // These NATs use another port for each destination, so their filtering is unknown.
         (Kind::Sym, (strict, "unknown")),
         (Kind::Seq, (strict, "unknown")),
     ] {

@@ -39,7 +39,6 @@ pub(crate) struct Dependency {
     pub(crate) kind: DependencyKind,
 }
 
-/// The kind of a dependency.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DependencyKind {
     Normal,

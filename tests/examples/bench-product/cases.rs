@@ -14,7 +14,6 @@ use crate::rows::{Failure, Metric};
 use crate::syncthing::Syncthing;
 use crate::{documents, sources};
 
-/// A case.
 type Case = fn(&Bench) -> Result<(), Failure>;
 
 /// All cases by name.

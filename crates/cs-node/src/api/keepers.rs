@@ -37,7 +37,6 @@ pub struct Safety {
     /// [`Safety::EXAMPLES`]. Empty if another device has some of the files, since devices do not
     /// report which files they have.
     pub examples: Vec<String>,
-
     /// Why the folder could not be checked. It may then have files that are not counted here.
     #[serde(default)]
     pub unchecked: Option<String>,

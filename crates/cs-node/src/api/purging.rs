@@ -29,7 +29,7 @@ pub struct PurgeMember {
     pub name: Option<String>,
     /// Whether it stores the space and cannot read it.
     pub is_keeper: bool,
-    /// Whether it is connected.
+    /// Whether this device has a session with it now.
     pub connected: bool,
     /// `confirmed`, `waiting`, or `unable` for a version of cosync that cannot purge.
     pub state: String,

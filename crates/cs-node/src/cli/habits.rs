@@ -1,4 +1,4 @@
-//! Commands that people know from other programs, with the cosync command to use instead.
+//! *Habits*: commands that people know from other programs, with the cosync command to use instead.
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use cs_node::api::{Problem, ProblemCode};

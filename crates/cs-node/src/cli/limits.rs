@@ -7,7 +7,6 @@ use crate::cli::show::called;
 use crate::cli::words::{size, table};
 use crate::input::values::rate;
 
-/// Returns the request of `limit`.
 pub(crate) fn request(command: Option<LimitCommand>) -> Result<Request, Problem> {
     let (direction, LimitTo { words, device }) = match command {
         None => return Ok(Request::Limits),

@@ -11,7 +11,6 @@ use crate::cli::limits::WAITS;
 use crate::cli::words::{now_ms, safe};
 use crate::input::values::time;
 
-/// Returns the request of `pause`.
 pub(crate) fn pause(space: Option<String>, typed: &[String]) -> Result<Request, Problem> {
     let text = typed.join(" ");
     if text.is_empty() {

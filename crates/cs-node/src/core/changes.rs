@@ -1,7 +1,7 @@
 //! Records the changes that this device applies, in that order, for [events](crate::events).
 //!
-//! `log` sorts by the time of the edits. So it does not show what is new here: a device that was
-//! away brings edits of last week.
+//! `cosync log` cannot serve for that, since it sorts by the time of the edits. An edit that
+//! arrives now may be a week old.
 //!
 //! Changes are recorded only while a client asks for them.
 

@@ -1,9 +1,9 @@
-//! Gives each input to the module that handles it, and then does whatever the change made due.
+//! Gives each input to the module that handles it, and then does the work that follows from it.
 //!
 //! [`Node`] holds the state of all modules of the core. Most of them add methods to it or to
-//! [`Space`]. Every call from outside ends in `after`: it updates which peers are wanted, and takes
-//! the results of the DHT. Outputs wait in [`Context`] until the store has written the changes that
-//! they depend on.
+//! [`Space`]. Every input and timeout ends with a call of `after`. It updates the *wanted* peers,
+//! which this node dials, and takes the results of the DHT. Outputs wait in [`Context`] until the
+//! store has written the changes that they depend on.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -67,25 +67,23 @@ pub(crate) struct Node {
     pub(crate) serving: Serving,
     pub(crate) health: Health,
     pub(crate) together: Together,
-
     /// When neighbours are next chosen. `None` without a large space.
     pub(crate) neighbours_at: Option<Duration>,
-
-    /// How many sessions the transport has parked.
+    /// How many idle sessions the transport has parked (see cs-transport).
     pub(crate) parked: usize,
     pub(crate) limits: Limits,
-    /// The number of statements when the list of wanted peers was last made.
+    /// The number of control statements and spaces when the list of wanted peers was last made.
     pub(crate) statements_seen: usize,
     pub(crate) lost_statements: bool,
     pub(crate) commit_retry_at: Option<Duration>,
     /// Whether the last commit failed.
     pub(crate) is_disk_full: bool,
-    /// Open commands that change nothing. Their answers need no write.
+    /// Unanswered commands that change nothing. They can be answered while the disk is full.
     pub(crate) questions: BTreeSet<CommandId>,
     pub(crate) deferred: Vec<Deferred>,
     pub(crate) gatherings: Vec<Gathering>,
     pub(crate) copying: Copying,
-    /// The latest time at which this node stops, after it was asked to stop.
+    /// The deadline for the shutdown, once this node was asked to stop.
     pub(crate) leave_until: Option<Duration>,
     /// Whether the node has stopped.
     pub(crate) stopped: bool,
@@ -226,7 +224,7 @@ impl Node {
             Input::RpcResponse { rpc, from, bytes } if public_hubs::is_ours(rpc) => {
                 self.discovery.on_hub_answer(&mut self.cx, from, bytes);
             }
-            // The machines of `public_hubs` have their own time limits.
+            // Requests to public hubs have their own time limits, so a failure needs no handling.
             Input::RpcFailed { rpc } if public_hubs::is_ours(rpc) => {}
             Input::RpcResponse { rpc, from, bytes } => {
                 let input = cs_dht::Input::Response { rpc: cs_dht::RpcId(rpc), from, bytes };
@@ -416,7 +414,7 @@ impl Node {
         self.stop_if_broken();
         self.run_deferred();
 
-        // A device that leaves waits for keepers, and for the files of documents.
+        // Continues `leave --delete-files`, which may wait for keepers or for files of documents.
         for space in self.spaces.values_mut().filter(|space| space.freeing.jobs.is_leaving()) {
             space.free_on(&mut self.cx);
         }
@@ -455,8 +453,8 @@ impl Node {
         self.discovery.dht.handle_input(self.cx.now, input)
     }
 
-    /// Considers a peer for all joins that look for it. It is asked at once if it is connected, and
-    /// dialled if not.
+    /// Tries a peer as the inviter, for each join for which `offers` is true. A connected peer is
+    /// asked at once, and any other is dialled.
     pub(crate) fn candidate(
         &mut self,
         peer: NodeId,

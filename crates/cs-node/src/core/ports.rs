@@ -198,7 +198,7 @@ pub enum Output {
     Folder {
         /// The space it belongs to.
         space: SpaceId,
-        /// The command.
+        /// What the folder must do.
         command: FolderCommand,
     },
     /// Close the folder of a space. Its files stay.

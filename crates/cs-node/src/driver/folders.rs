@@ -329,7 +329,6 @@ struct Reporter<'a> {
     space: SpaceId,
     news: &'a NewsSender,
     held: Vec<FolderEvent>,
-
     /// The clients that wait for the end of a scan.
     clients: Vec<Answer>,
     has_told_kept: bool,

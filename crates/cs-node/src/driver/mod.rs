@@ -20,7 +20,6 @@ mod lan;
 mod lookout;
 mod metered;
 mod options;
-
 mod requests;
 mod router;
 mod serving;
@@ -114,7 +113,7 @@ pub struct Handle {
 }
 
 impl Handle {
-    /// Returns the ID of this node.
+    /// Returns the public key of this device, which `cosync id` prints.
     #[must_use]
     pub fn id(&self) -> NodeId {
         self.id

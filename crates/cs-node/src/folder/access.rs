@@ -18,7 +18,7 @@ pub enum Access {
     Everybody,
     /// Its owner and its group.
     Group,
-    /// Its owner.
+    /// Only the owner of the file.
     Owner,
 }
 

@@ -41,7 +41,7 @@ pub enum FolderCommand {
     },
 }
 
-/// An event of a folder.
+/// A report of a folder to the core.
 #[derive(Debug)]
 pub enum FolderEvent {
     /// The paths and versions that its index has. Sent before `Opened`.

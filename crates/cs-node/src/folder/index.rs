@@ -101,7 +101,7 @@ impl Index {
         )
     }
 
-    /// Creates an index in memory.
+    /// Creates an empty index that is lost when it is dropped.
     pub fn in_memory() -> Result<Self, IndexError> {
         Self::with_backend(redb::backends::InMemoryBackend::new())
     }

@@ -172,7 +172,6 @@ const MAX_LIST: usize = 64 << 20;
 /// When a file was kept, its versions and its path.
 type Line = (u64, Vec<Version>, RelPath);
 
-/// Returns the path of the list.
 pub(crate) fn kept_list() -> RelPath {
     own(&[KEPT, b"list"])
 }

@@ -21,7 +21,7 @@ impl<F: Vfs> Folder<F> {
         let mut begun = (length > 0).then_some(tmp);
         let original = (begun.is_none() && size >= CLONE_FROM).then(|| self.vfs.stat(path));
         if original.is_some() && self.vfs.share_blocks(path, tmp).is_ok() {
-            // The original is checked in place of the clone, since the system may have it in memory.
+            // Checks the original instead of the clone, since the system may have it in memory.
             (begun, length) = (Some(path), u64::MAX);
         }
         if length > size && self.vfs.open_or_create(tmp).and_then(|file| file.set_len(size)).is_err() {

@@ -126,7 +126,7 @@ pub trait Vfs {
     /// Opens the root again by its name. Later calls use the directory that has this name now,
     /// since a disk may have been unmounted.
     fn reopen(&mut self) -> Result<(), VfsError>;
-    /// Returns the stat of a path.
+    /// Returns the kind, size, times and inode of a path, without following a link.
     fn stat(&self, path: &RelPath) -> Result<Stat, VfsError>;
     /// Returns the entries of a directory (`None` is the root) in no particular order, without `.`
     /// and `..`. Names are bytes. Entries that vanish meanwhile are left out.

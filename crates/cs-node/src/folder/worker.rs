@@ -36,7 +36,6 @@ pub struct Agent<F: Vfs> {
     unanswered: usize,
     /// Paths with a reported problem.
     troubled: BTreeSet<RelPath>,
-
     /// The number of warnings about old versions when problems were last reported.
     warnings: usize,
     /// Paths whose content is removed from this device only, each with the Unix time in

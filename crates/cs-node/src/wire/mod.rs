@@ -18,7 +18,6 @@ use minicbor::{Decode, Encode};
 
 pub use freeing::{Freeing, Promise};
 pub use keeping::{FoundChunk, Keeping, MAX_NAMES, MAX_PART, Outcome, RETENTION_DAYS};
-
 pub use purging::{MAX_NOTES, PurgeNote, PurgeSays};
 
 /// Version of the messages. A node ends its session with a peer whose `Hello` names a lower one.
@@ -140,7 +139,6 @@ pub enum Message {
         /// (NODE-23).
         #[n(8)]
         serves: Option<bool>,
-
         /// Whether the sender does not need this session (NODE-39).
         #[n(9)]
         is_spare: Option<bool>,

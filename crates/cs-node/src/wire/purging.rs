@@ -33,7 +33,7 @@ pub enum PurgeSays {
     },
     /// The signer has carried out an order.
     Done {
-        /// The ID of the order.
+        /// The ID of the signed note that has the order.
         order: OpId,
     },
 }

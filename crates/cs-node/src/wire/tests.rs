@@ -1,4 +1,4 @@
-//! NODE-1, NODE-2, NODE-4.
+//! The encoding of messages, and its limits (NODE-1, NODE-2, NODE-4).
 
 use super::*;
 use proptest::prelude::*;

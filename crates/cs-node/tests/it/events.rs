@@ -16,7 +16,7 @@ struct Stream {
 }
 
 impl Stream {
-    /// Connects, as after the event with this ID.
+    /// Connects, and resumes after the event with this ID.
     fn open(node: &Node, last: &str) -> Self {
         let mut socket = UnixStream::connect(node.home.join("api.sock")).unwrap();
         socket.set_read_timeout(Some(Duration::from_secs(50))).unwrap();
@@ -36,7 +36,7 @@ impl Stream {
         line.trim_end().to_owned()
     }
 
-    /// Returns the next event, as the standard reads it.
+    /// Returns the next event, parsed by the standard for server-sent events.
     fn next(&mut self) -> Value {
         let mut kind = String::new();
         loop {

@@ -16,7 +16,7 @@ use data_encoding::BASE64;
 
 use crate::harness::{Foreground, LOCAL, Lab, Node, until, until_file};
 
-/// Larger than files whose chunks fit into their operation.
+/// So large that the list of its chunks does not fit into its operation.
 const FILM: u32 = 40_000_000;
 
 fn film() -> Vec<u8> {
@@ -68,7 +68,7 @@ fn mount(lab: &Lab, node: &Node) -> Option<(Foreground, PathBuf)> {
     let dir = lab.folder("mnt", &[]);
     let name = dir.to_str().unwrap();
     if let Some(why) = obstacle() {
-        // Past the capture of the test harness, so that it does not look like a success.
+        // Bypasses the output capture of the tests, so that a skip does not look like a success.
         let _ = writeln!(std::io::stdout(), "\nskipped: what needs a mount, since {why}");
         let problem = node.problem(&["mount", name]);
         assert_eq!(problem["exit_code"], 1, "{problem}");
@@ -132,7 +132,7 @@ fn changes_in_the_mount_are_edits_on_all_devices() {
     OpenOptions::new().append(true).open(mnt.join("note.txt")).unwrap().write_all(b"two\n").unwrap();
     until_file(&all.join("note.txt"), "one\ntwo\n");
     until_file(&listed.join("note.txt"), "one\ntwo\n");
-    // As editors save.
+    // Saves a file in the way that editors do.
     fs::write(mnt.join("hello.new"), "hello again").unwrap();
     fs::rename(mnt.join("hello.new"), mnt.join("hello.txt")).unwrap();
     until_file(&all.join("hello.txt"), "hello again");

@@ -1,5 +1,5 @@
-//! The files in the folder of the space. No path leads out of it, not even by a link that takes the
-//! place of a directory meanwhile.
+//! The files in the folder of the space. No path can lead out of the folder, even if somebody
+//! replaces a directory by a link during a call.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{File, Metadata};

@@ -84,7 +84,7 @@ impl Node {
         Ok(Reply::Invitations { invitations: open.filter_map(shown).collect() })
     }
 
-    /// Withdraws an invitation, for `invitations withdraw`.
+    /// Withdraws an invitation, for `invitations --withdraw`.
     pub(crate) fn withdraw_invitation(&mut self, code: &str) -> Answer {
         let is_done =
             code.trim().parse::<Code>().is_ok_and(|code| self.invitations.withdraw(&mut self.cx, &code));

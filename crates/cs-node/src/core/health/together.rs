@@ -43,7 +43,6 @@ pub(crate) struct Together {
     /// The ID of this device's person, and the number of that person's devices if there are
     /// several.
     person: Option<(SpaceId, u64)>,
-
     /// The devices of that person.
     pub(crate) own_devices: BTreeSet<NodeId>,
     /// When the trees are next adapted to the connected devices.

@@ -1,7 +1,7 @@
 //! Improvements that a device makes by itself, with the value before and after each, for `doctor`.
 //!
-//! Another neighbour in a large space is tried, and dropped again if it is not nearer. The other
-//! improvements are measured before they take effect. A hub replaces another only after it has
+//! In a large space, a device tries another neighbour, and drops it again if it is not nearer. It
+//! measures the other improvements before it makes them. A hub replaces another only after it has
 //! answered faster. Segments and the store are rewritten only if more than half of them is unused.
 
 use std::collections::BTreeMap;

@@ -5,8 +5,8 @@
 //!
 //! - All records are **forgotten** when a keeper may have lost something: it reports a loss, was
 //!   restored from a backup, was revoked, or stays away.
-//! - Records are **doubted** when keepers may have more shards than before, and for a renewal. They
-//!   count until the keepers have answered again.
+//! - Records are **doubted** when keepers may have more shards than before, and for the weekly
+//!   `renewal`. The keepers are then asked again. A doubted record counts until they have answered.
 //!
 //! A keeper *stays away* if it is absent for twice its usual absence, while this device reaches
 //! other keepers. That time is at least an hour, and at most a week.

@@ -1,10 +1,10 @@
 //! Goes through all files, to find the segments in use and to repack some of them. This is called a
 //! *sweep*.
 //!
-//! A renewal repacks segments of which less than half is in use, and those with less redundancy
-//! than a policy asks for. A purge repacks all segments that have chunks of the purged path. To
-//! repack a segment, this module marks its chunks as missing. So `storing` sends the chunks in use
-//! in new segments, and the old segment is not renewed.
+//! The weekly `renewal` repacks segments of which less than half is in use, and those with less
+//! redundancy than a policy asks for. A purge repacks all segments that have chunks of the purged
+//! path. To repack a segment, this module marks its chunks as missing. So `storing` sends the
+//! chunks in use in new segments, and the old segment is not renewed.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,9 +1,10 @@
 //! Finds the last version that two versions of a file have in common.
 //!
 //! Each version names the versions that its author had seen. So all versions form a graph, and
-//! everything that can be reached from a version is its past. A merge only combines its sides. So
-//! it belongs to the past of every version that has seen all these sides. The author of that
-//! version need not know of the merge.
+//! everything that can be reached from a version is its past. A merge adds no edit of its own to
+//! the versions that it combines, its *sides*. So it counts as part of the past of every version
+//! that has seen all these sides. That holds even if the author of that version did not know of the
+//! merge.
 
 use std::collections::{BTreeMap, BTreeSet};
 

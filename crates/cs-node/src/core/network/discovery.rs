@@ -99,7 +99,6 @@ pub(crate) struct Discovery {
     known: BTreeMap<NodeId, Known>,
     pub(crate) connected: BTreeSet<NodeId>,
     wanted: BTreeSet<NodeId>,
-
     /// The members of large spaces that are not dialled (NODE-39).
     pub(crate) distant: BTreeSet<NodeId>,
     /// The members of each space. Only members of a common space may learn of each other.
@@ -108,7 +107,6 @@ pub(crate) struct Discovery {
     pub(crate) public: PublicHubs,
     /// Whether this node is a hub for strangers.
     pub(crate) serves: bool,
-
     /// Whether the driver announces this node in the local network.
     pub(crate) is_on_lan: bool,
     pub(crate) bootstrap: Vec<Contact>,

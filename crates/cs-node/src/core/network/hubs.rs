@@ -4,13 +4,15 @@
 //! name them. Another device that dials it asks one of these hubs to pass on a signal. Both sides
 //! then open a path to each other, or use a relay.
 //!
-//! Connected members that serve as hubs come first. The others are named by the user, by
-//! invitations, or by the network's configuration.
+//! Connected members that serve as hubs come first, but take at most two of the three places. The
+//! others are public hubs. The user, invitations or the network's configuration name them, or
+//! `public_hubs` finds them. With three hubs, any two may fail.
 //!
 //! A global IPv6 address alone does not make a node reachable, since a firewall may be in front of
-//! it. At most two of the three hubs are members. The third is a public hub, so a hub is left if
-//! any two of them fail. If a hub, bootstrap node or relay was given by host name, the node follows
-//! its address (cs-transport, TP-48).
+//! it.
+//!
+//! If a hub, bootstrap node or relay was given by host name, the node follows its address
+//! (cs-transport, TP-48).
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

@@ -21,7 +21,6 @@ pub(crate) mod hubs;
 pub(crate) mod public_hubs;
 pub(crate) mod relays;
 pub(crate) mod serving;
-
 pub(crate) mod sparing;
 
 use std::collections::{BTreeMap, BTreeSet};

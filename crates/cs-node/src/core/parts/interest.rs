@@ -1,4 +1,4 @@
-//! The paths whose operations a device gets and stores (NODE-40).
+//! The *interest* of a device: the paths whose operations it gets and stores (NODE-40).
 
 use cs_identity::BlindPath;
 use cs_identity::control::DocumentId;

@@ -1,5 +1,5 @@
-//! Reads a whole file from the folder, to prove that this device has it, or to check the proofs of
-//! others.
+//! A *pass* reads a whole file from the folder, to prove that this device has it, or to check the
+//! proofs of others.
 
 use std::time::Duration;
 

@@ -8,9 +8,9 @@
 //!
 //! **How.** Until then, each edit is a draft. It is stored, shown in the folder, and later edits
 //! can follow it, all as with an operation. Its ID is known on this device only. Afterwards drafts
-//! are signed in their order. Each follows the device's newest operation by number and backlink,
-//! but names only what the edit had seen. So it never replaces a version that the device had
-//! forgotten.
+//! are signed in their order. Each continues the device's log after its newest operation, but
+//! replaces only the versions that the edit had seen. So it never replaces a version that the
+//! device had forgotten.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

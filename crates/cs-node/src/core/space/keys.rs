@@ -1,9 +1,10 @@
 //! The keys of a space, as far as this device has them.
 //!
 //! An *epoch* is a time in which everybody writes with the same key, which is derived from the
-//! epoch's root. A control statement begins an epoch. For each reader, the statement holds the root
-//! in a *box* that only this reader can open. A new epoch begins after a revocation, and after 30
-//! days (cs-crypto, CRYPTO-20 and CRYPTO-21). Managers take turns to begin it, an hour each.
+//! epoch's secret, its *root*. A control statement begins an epoch. For each reader, the statement
+//! holds the root in a *box* that only this reader can open. A new epoch begins after a revocation,
+//! and after 30 days (cs-crypto, CRYPTO-20 and CRYPTO-21). Managers take turns to begin it, an hour
+//! each.
 //!
 //! Two keys never change: one blinds paths, the other names chunks. So paths and chunks keep their
 //! names in all epochs.

@@ -2,9 +2,9 @@
 //!
 //! A log is all operations of one key in one document. Each operation names the one before it, so a
 //! log should grow in one line. If it does not, two machines use the key, or one was restored to an
-//! older state. Such a log is *odd*. A verdict on one of its operations needs the whole log, since
-//! only the part before the fork counts by itself. For all other logs, each operation is judged
-//! alone, which is much cheaper.
+//! older state. Such a log is *odd*. To decide whether one of its operations counts, the whole log
+//! must be read, since only the part before the fork counts by itself. For all other logs, each
+//! operation is judged alone, which is much cheaper.
 //!
 //! A forked log is frozen in its document: no operation after the fork counts by itself. `doctor`
 //! and `who` name the device.

@@ -1,8 +1,8 @@
 //! Members: grants and revokes rights, and makes sure that each reader has the keys.
 //!
 //! Rights are given by control statements. A grant names the grant by which its author may give it.
-//! The device that created the space needs none. A revocation cuts a device's grants, and states
-//! which of its operations still count.
+//! The device that created the space needs none. A revocation (`Cut`) ends a device's grants, and
+//! states which of its operations still count.
 //!
 //! Everything is encrypted with keys of epochs. After a revocation a new epoch begins, and the
 //! revoked device gets no key of it. A newcomer gets the keys of all epochs, or only of a new one
@@ -10,8 +10,9 @@
 //! and cannot open earlier documents.
 //!
 //! If two managers act at the same time, there may be no epoch to write with, or a reader may lack
-//! its key (NODE-15). A manager then begins an epoch, or adds a box for the reader. If the policy
-//! restricts older content, it always begins an epoch. Until then, the reader writes nothing.
+//! its key (NODE-15). A manager then begins an epoch, or seals the present key for the reader. If
+//! the policy restricts older content, it always begins an epoch. Until then, the reader writes
+//! nothing.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Names a version of a document.
+//! The name of a version of a document, which `get --json` prints and `put --base` takes.
 
 use std::collections::BTreeSet;
 use std::fmt;

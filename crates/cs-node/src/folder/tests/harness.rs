@@ -40,8 +40,8 @@ pub(crate) fn heads(log: &Log, path: &RelPath) -> Vec<Version> {
     here.map(|(id, _)| *id).filter(|id| !replaced.contains(id)).collect()
 }
 
-/// Returns the content that a whole log shows: the greatest head of each path, nothing below a
-/// file, and a directory above each path.
+/// Returns the content that follows from a whole log. Each path has the greatest of its operations
+/// that no other one replaces. Nothing is below a file, and each parent is a directory.
 pub(crate) fn shown(log: &Log) -> BTreeMap<RelPath, (Content, Vec<Version>)> {
     let paths: BTreeSet<_> = log.values().map(|op| op.path.clone()).collect();
     let mut shown: BTreeMap<RelPath, (Content, Vec<Version>)> = BTreeMap::new();
@@ -129,7 +129,6 @@ impl Peer {
         self.open();
     }
 
-    /// Cuts the power.
     pub(crate) fn power_cut(&mut self, seed: u64) {
         self.fuse = None;
         self.folder = None;

@@ -175,7 +175,7 @@ fn old_versions_outlive_the_index() {
     assert_eq!(a.folder().expect("no fuse").expire(a_month_later(before[0].kept_unix_ms)), Ok(1));
 }
 
-/// The folder and the index were put back to two different times.
+/// The folder and the index were restored from backups of different times.
 #[test]
 fn no_old_version_is_lost_if_the_index_confuses_two_of_them() {
     let mut a = Peer::new(0);

@@ -1,4 +1,4 @@
-//! The same tests on a real file system.
+//! Folders on a real file system.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;

@@ -2,9 +2,9 @@
 //! would lose.
 //!
 //! There are three groups. Journals and locks of files that stay must be removed. Old files of a
-//! repository may be removed if the repository's own program deleted them, as `git gc` does.
-//! Everything else is judged by author, and counts as lost if its content has no other copy in the
-//! space.
+//! repository may be removed if the repository's own program deleted them, as `git gc` does. All
+//! other paths are grouped by the device that deleted them. Such a path counts as lost if its
+//! content has no other copy in the space.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

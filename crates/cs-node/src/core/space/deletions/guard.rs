@@ -1,8 +1,8 @@
 //! Decides whether the deletions of another device are applied, or held back for a person.
 //!
-//! Each author has an account of its recent deletions. New deletions are judged together with that
-//! account, so that a slow `rm -rf` counts like a fast one. Only lost content counts: content with
-//! no other copy in the space. [`Amount::is_mass_of`] has the limits.
+//! For each author, the guard keeps a sum of recent deletions, its *account*. New deletions are
+//! judged together with that account, so that a slow `rm -rf` counts like a fast one. Only lost
+//! content counts: content with no other copy in the space. [`Amount::is_mass_of`] has the limits.
 //!
 //! [`Guard`] is plain data. It reads no clock and changes no file.
 

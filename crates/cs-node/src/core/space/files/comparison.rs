@@ -39,7 +39,6 @@ pub(crate) struct Joining {
     pub(crate) ours: Option<Ours>,
     /// The changes that the first scan found. Only used while the user is asked.
     found: Vec<LocalChange>,
-
     /// The files that differ from a document, with their values. Only used while the user is asked.
     pub(crate) documents: Vec<(LocalChange, Option<Value>)>,
     /// The user's choice, while files of documents from the first scan are still being read.

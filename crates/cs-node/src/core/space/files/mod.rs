@@ -60,7 +60,6 @@ pub(crate) const TROUBLE_RETRY: Duration = Duration::from_secs(30);
 /// A folder that failed is opened again after this long.
 const REOPEN_AFTER: Duration = Duration::from_secs(5);
 
-/// The state of the folder.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum FolderState {
     /// This device has the space without a folder.
@@ -101,7 +100,6 @@ pub(crate) struct Files {
     /// Paths that this device changed without the right to do so, and what the folder has there.
     /// The change stays until another version comes, or the user reverts it.
     pub(crate) refused: BTreeMap<RelPath, Totals>,
-
     /// How many files of the space the folder lacks because of these changes.
     altered: u64,
     /// Paths like those in `refused`, for which another version has come. The change is among the

@@ -386,8 +386,8 @@ impl Tree {
         resolve(&self.transparent, deps)
     }
 
-    /// Returns all versions of the paths in conflict, and the versions of logs that forked. No other
-    /// device may have their content.
+    /// Returns all versions of the paths in conflict, and the versions of logs that forked. This
+    /// device may have the only copy of their content.
     pub(crate) fn open_sides(&self) -> BTreeSet<OpId> {
         let nodes = self.conflicts.iter().filter_map(|path| self.nodes.get(path));
         nodes

@@ -1,4 +1,4 @@
-//! NODE-5, NODE-35.
+//! Which peer is asked for which chunk (NODE-5, NODE-35).
 
 use super::*;
 use cs_identity::SecretKey;
@@ -261,7 +261,8 @@ fn most_requests_leave_a_peer_that_becomes_slow_and_the_end_does_not_wait_for_it
     assert!(fast > 400 && slow * 10 < fast, "{fast} and {slow}");
     line.run_until(Duration::from_secs(600));
     assert_eq!(line.fetch.bytes(), 0);
-    // The fast peer needs 55 s alone for what was left. The slow one owed chunks for another 60 s.
+    // The fast peer alone needs 55 s for the remaining chunks. The slow one would need another 60 s
+    // for those that it was asked for.
     assert!(line.now < NOW + Duration::from_secs(65), "{:?}", line.now);
 }
 
