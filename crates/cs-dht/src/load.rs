@@ -3,6 +3,9 @@
 //! A peer is slow if its last answer took more than three times a usual round trip, plus 100 ms.
 //! The usual round trip is the lower quartile of the routing table. It stays low if half of the
 //! peers become slow. After 30 s, gets ask a slow peer again.
+//!
+//! A get needs seven answers for a signed record. So it cannot avoid any holder if there are only
+//! seven. A store always goes to all holders.
 
 use crate::routing::RoutingTable;
 use crate::wire::Node;

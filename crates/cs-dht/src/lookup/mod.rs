@@ -31,6 +31,31 @@
 //! closest, and asks late peers a second time if they are among the K closest. If a peer does not
 //! answer, the lookup tries a second address that another peer named. A hostile peer may have named
 //! a false one.
+//!
+//! # Speed
+//!
+//! `cargo xtask bench dht -- 100000` simulates 100,000 nodes with a mean round trip of 100 ms and
+//! 1 % loss. It makes 500 lookups of each kind, and 2,000 in the hostile network. Time is virtual,
+//! so the figures do not depend on the machine:
+//!
+//! | network | lookup | requests | p50 ms | p95 ms | p99 ms | found |
+//! |---|---|---|---|---|---|---|
+//! | healthy | peer | 19.1 | 237 | 365 | 438 | 100 % |
+//! | | value | 21.4 | 315 | 429 | 506 | 100 % |
+//! | | closest | 73.5 | 316 | 412 | 451 | 100 % |
+//! | 20 % hostile | peer | 26.9 | 267 | 492 | 623 | 100 % |
+//! | | value | 29.8 | 332 | 554 | 695 | 100 % |
+//! | | closest | 92.6 | 339 | 463 | 539 | 99.75 % |
+//! | 25 % gone | peer | 20.7 | 263 | 415 | 488 | 100 % |
+//! | | value | 27.1 | 393 | 540 | 633 | 100 % |
+//! | | closest | 99.8 | 446 | 606 | 672 | 100 % |
+//! | 50 % gone | peer | 23.8 | 305 | 508 | 596 | 100 % |
+//! | | value | 40.2 | 472 | 706 | 819 | 100 % |
+//! | | closest | 157.0 | 633 | 945 | 1056 | 100 % |
+//!
+//! *Closest* is `find_node`. *Gone* peers all stopped just before the lookups, so routing tables
+//! still list them. *Hostile* peers name only each other, and return outdated records. No
+//! `find_peer` or `get` ended with such a record.
 
 mod path;
 #[cfg(test)]

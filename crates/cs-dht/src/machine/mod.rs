@@ -311,7 +311,8 @@ impl Dht {
     ///
     /// The swap succeeded if `replicas` is greater than `conflicts`. Otherwise another device wrote
     /// first, and this value is not stored again. Call `get` to read the newer value before you
-    /// write again.
+    /// write again. If two devices swap within the same second, both can fail. The network still
+    /// keeps the value with the higher sequence number.
     ///
     /// # Errors
     /// The same as [`announce`](Self::announce).

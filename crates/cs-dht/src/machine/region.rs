@@ -1,8 +1,9 @@
 //! Stores and gets for a key with too many peers around it (DHT-21).
 //!
-//! An attacker can create node IDs close to a key until no honest peer is among its K closest. It
-//! can then hide or withhold the records of this key. A node suspects this if the closest peers are
-//! three times closer together than usual ([`SizeEstimate`](crate::estimate::SizeEstimate)).
+//! An attacker can create node IDs close to a key until no honest peer is among its K closest. In a
+//! network of 100,000 nodes, a hundred such IDs are enough. The attacker can then hide or withhold
+//! the records of this key. A node suspects this if the closest peers are three times closer
+//! together than usual ([`SizeEstimate`](crate::estimate::SizeEstimate)).
 //!
 //! Then the node covers a whole region around the key. It is large enough for K honest peers, by
 //! the estimated size of the network. The region has five parts: its outer half, the next quarter,
