@@ -93,7 +93,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn both_sides_compute_the_same_intersection_of_their_interests(a in vec(path(), 0..6), b in vec(path(), 0..6), path in path()) {
+        fn both_sides_compute_the_same_intersection(a in vec(path(), 0..6), b in vec(path(), 0..6), path in path()) {
             let is_in_both = [&a, &b].iter().all(|all| all.iter().any(|one| one.is_prefix_of(&path)));
             let (a, b) = (Interest::of(a), Interest::of(b));
             prop_assert_eq!(a.and(&b), b.and(&a));

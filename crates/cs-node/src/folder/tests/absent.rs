@@ -110,7 +110,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn paths_that_are_ignored_unseen_or_missing_in_a_copy_are_not_deleted(actions in prop::collection::vec(action(), 1..12)) {
+    fn ignored_unseen_and_uncopied_paths_are_not_deleted(actions in prop::collection::vec(action(), 1..12)) {
         let (mut a, mut b) = pair();
         for action in &actions {
             run(&mut a, &mut b, action);
