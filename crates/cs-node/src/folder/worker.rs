@@ -36,7 +36,6 @@ pub struct Agent<F: Vfs> {
     unanswered: usize,
     /// Paths with a reported problem.
     troubled: BTreeSet<RelPath>,
-
     /// The number of warnings about old versions when problems were last reported.
     warnings: usize,
     /// Paths whose content is removed from this device only, each with the Unix time in
@@ -584,7 +583,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_without_room_is_known_by_its_first_words() {
+    fn the_advice_for_a_full_disk_begins_with_its_fixed_prefix() {
         assert!(advice(Why::Disk(VfsError::Full)).starts_with(DISK_FULL));
     }
 }

@@ -1,4 +1,4 @@
-//! The paths whose operations a device gets and stores (NODE-40).
+//! The *interest* of a device: the paths whose operations it gets and stores (NODE-40).
 
 use cs_identity::BlindPath;
 use cs_identity::control::DocumentId;
@@ -93,7 +93,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn both_sides_compute_exactly_what_both_hold(a in vec(path(), 0..6), b in vec(path(), 0..6), path in path()) {
+        fn both_sides_compute_the_same_intersection(a in vec(path(), 0..6), b in vec(path(), 0..6), path in path()) {
             let is_in_both = [&a, &b].iter().all(|all| all.iter().any(|one| one.is_prefix_of(&path)));
             let (a, b) = (Interest::of(a), Interest::of(b));
             prop_assert_eq!(a.and(&b), b.and(&a));

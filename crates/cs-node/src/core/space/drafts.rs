@@ -8,9 +8,9 @@
 //!
 //! **How.** Until then, each edit is a draft. It is stored, shown in the folder, and later edits
 //! can follow it, all as with an operation. Its ID is known on this device only. Afterwards drafts
-//! are signed in their order. Each follows the device's newest operation by number and backlink,
-//! but names only what the edit had seen. So it never replaces a version that the device had
-//! forgotten.
+//! are signed in their order. Each continues the device's log after its newest operation, but
+//! replaces only the versions that the edit had seen. So it never replaces a version that the
+//! device had forgotten.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -506,7 +506,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_side_of_a_conflict_is_protected_under_the_name_of_its_draft_too() {
+    fn a_side_of_a_conflict_is_also_protected_by_the_id_of_its_draft() {
         let [draft, other, operation] = [1, 2, 3].map(|n| OpId::from_bytes([n; 32]));
         let mut drafts = Drafts::default();
         drafts.became(draft, vec![operation]);
