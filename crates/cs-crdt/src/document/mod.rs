@@ -15,6 +15,7 @@ pub(crate) mod pending;
 pub(crate) mod plain;
 pub(crate) mod plain_edit;
 pub(crate) mod recall;
+mod remnants;
 pub(crate) mod since;
 pub(crate) mod transaction;
 pub(crate) mod transaction_mark;

@@ -15,8 +15,8 @@ use super::{
 /// item.
 ///
 /// Records of a list are matched by `id`, `key` or `name`, the first of these that all of them
-/// have. Items that both sides added at one place both stay. A list of numbers that keeps its
-/// length merges number by number, since it may be a point or a size. Numbers compare by value: 1
+/// have. Items that both sides added at one place both stay. A list of numbers, booleans and
+/// nulls that keeps its length merges place by place, since it may be a point or a size. Numbers compare by value: 1
 /// equals 1.0. A conflict is a value that both sides changed differently, or that one changed and
 /// the other removed. A list that both reordered differently is also a conflict.
 ///

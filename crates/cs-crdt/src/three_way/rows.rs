@@ -57,11 +57,10 @@ pub(crate) fn by_record(versions: [&Entries<'_>; 3]) -> Option<Names> {
 /// different places: both may have moved the same one.
 pub(crate) fn by_place(versions: [&Entries<'_>; 3], search: &mut Search) -> Option<Names> {
     let [base, left, right] = versions.map(|entries| &entries.all);
-    let is_number =
-        |entry: &Entry<'_>| entry.value.text.starts_with(|c: char| c == '-' || c.is_ascii_digit());
+    let is_plain = |entry: &Entry<'_>| !entry.value.text.starts_with(['"', '[', '{']);
     let all = || base.iter().chain(left).chain(right);
-    if base.len() == left.len() && base.len() == right.len() && all().all(is_number) {
-        // This may be a point, a size or a colour, in which each number has its own meaning.
+    if base.len() == left.len() && base.len() == right.len() && all().all(is_plain) {
+        // This may be a point, a colour or the days of a week, in which each place has its own meaning.
         let places: Vec<u32> = (0..base.len() as u32).collect();
         return Some([places.clone(), places.clone(), places]);
     }

@@ -10,14 +10,37 @@ const CASES: usize = 100;
 
 #[test]
 fn texts_merge_as_in_git_with_no_more_conflicts() {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("merge-file-{}", std::process::id()));
-    fs::create_dir_all(&dir).unwrap();
     let mut random = Random(1);
+    let cases = (0..CASES).map(|_| [BASE.to_owned(), edited(&mut random), edited(&mut random)]);
+    let conflicts = compare("random", cases);
+    assert!((CASES / 10..CASES / 2).contains(&conflicts), "{conflicts} conflicts: one outcome is too rare");
+}
+
+/// One side takes a commit back, and the other one makes the next commit.
+#[test]
+fn the_history_of_a_real_text_merges_as_in_git() {
+    const FILE: &str = "../cs-node/README.md";
+    let git = |arguments: &[&str]| {
+        String::from_utf8(Command::new("git").args(arguments).output().unwrap().stdout).unwrap()
+    };
+    if git(&["rev-parse", "--is-shallow-repository"]).trim() != "false" {
+        return eprintln!("not compared: this copy of the project has no history");
+    }
+    let commits = git(&["log", "--reverse", "--format=%H", "--", FILE]);
+    let texts: Vec<String> =
+        commits.lines().take(60).map(|commit| git(&["show", &format!("{commit}:{FILE}")])).collect();
+    let conflicts = compare("history", texts.windows(3).map(|three| [1, 0, 2].map(|at| three[at].clone())));
+    assert!((5..50).contains(&conflicts), "{conflicts} conflicts: one outcome is too rare");
+}
+
+/// Merges each base with its two sides, here and in git. Returns the number of conflicts.
+fn compare(name: &str, cases: impl Iterator<Item = [String; 3]>) -> usize {
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("merge-{name}-{}", std::process::id()));
+    fs::create_dir_all(&dir).unwrap();
     let (mut conflicts, mut conflicts_of_git) = (0, 0);
-    for case in 0..CASES {
-        let (left, right) = (edited(&mut random), edited(&mut random));
-        let ours = three_way::text(BASE.as_bytes(), left.as_bytes(), right.as_bytes()).unwrap().bytes();
-        let of_git = merged_by_git(&dir, &left, &right);
+    for (case, [base, left, right]) in cases.enumerate() {
+        let ours = three_way::text(base.as_bytes(), left.as_bytes(), right.as_bytes()).unwrap().bytes();
+        let of_git = merged_by_git(&dir, [&base, &left, &right]);
         conflicts += usize::from(ours.is_none());
         conflicts_of_git += usize::from(of_git.is_none());
         if let (Some(ours), Some(of_git)) = (ours, of_git) {
@@ -26,7 +49,7 @@ fn texts_merge_as_in_git_with_no_more_conflicts() {
     }
     fs::remove_dir_all(dir).unwrap();
     assert!(conflicts <= conflicts_of_git, "{conflicts} conflicts, and {conflicts_of_git} in git");
-    assert!((CASES / 10..CASES / 2).contains(&conflicts), "{conflicts} conflicts: one outcome is too rare");
+    conflicts
 }
 
 /// Returns the text after up to five edits, which change, insert, remove, move or copy lines.
@@ -54,8 +77,8 @@ fn edited(random: &mut Random) -> String {
 }
 
 /// Returns the result of git, or `None` for a conflict.
-fn merged_by_git(dir: &Path, left: &str, right: &str) -> Option<Vec<u8>> {
-    for (name, text) in [("left", left), ("base", BASE), ("right", right)] {
+fn merged_by_git(dir: &Path, [base, left, right]: [&str; 3]) -> Option<Vec<u8>> {
+    for (name, text) in [("left", left), ("base", base), ("right", right)] {
         fs::write(dir.join(name), text).unwrap();
     }
     let arguments = ["merge-file", "--stdout", "left", "base", "right"];
