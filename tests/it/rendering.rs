@@ -178,6 +178,25 @@ fn an_edit_survives_a_concurrent_deletion_completely() {
 }
 
 #[test]
+fn a_record_that_is_edited_and_removed_at_the_same_time_stays_whole() {
+    let (mut world, _) = world_of(213, &[Access::Write]);
+    let record = |k: u64| json!({"k": k, "kept": true});
+    let value = |k, tags| json!({"o": record(k), "tags": tags, "list": [{"id": 1}, {"id": 2, "in": record(k)}], "x": {"y": 1}});
+    write(&mut world, 0, TODO, value(1, vec!["a"]));
+    settled(&mut world);
+    world.partition(|node| node == 0);
+    write(&mut world, 0, TODO, json!({"list": [{"id": 2}], "new": 1}));
+    write(&mut world, 1, TODO, value(5, vec!["a", "b"]));
+    settled(&mut world);
+    world.run_for(40 * SECOND).unwrap();
+    let whole = json!({"o": record(5), "tags": ["a", "b"], "list": [{"id": 2, "in": record(5)}], "new": 1});
+    for node in 0..2 {
+        assert_eq!(get(&mut world, node, TODO).as_ref(), Ok(&whole));
+        assert_eq!(world.spaces(node)[0].conflicts, 0);
+    }
+}
+
+#[test]
 fn invalid_json_stays_in_the_file_until_it_is_corrected() {
     let (mut world, _) = world_of(204, &[Access::Write]);
     write(&mut world, 0, TODO, json!({"n": 1}));
@@ -420,4 +439,23 @@ fn the_rule_to_keep_both_gives_each_side_of_a_document_its_own_name() {
         entries.iter().map(|it| get(&mut world, 1, &it.path).unwrap()["a"].as_u64()).collect();
     values.sort_unstable();
     assert_eq!((values, world.spaces(1)[0].conflicts), (vec![Some(1), Some(2)], 0));
+}
+
+#[test]
+fn settings_with_comments_are_read_changed_and_merged() {
+    const NAME: &str = "settings.json";
+    let settings =
+        |size, theme| format!("{{\n  \"size\": {size}, // in points\n  \"theme\": \"{theme}\",\n}}\n");
+    let (mut world, _) = world_of(214, &[Access::Write]);
+    put(&mut world, 0, NAME, settings(12, "dark").as_bytes());
+    settled(&mut world);
+    world.run_for(40 * SECOND).unwrap();
+    assert_eq!(get(&mut world, 1, NAME), Ok(json!({"size": 12, "theme": "dark"})));
+    world.partition(|node| node == 0);
+    set(&mut world, 0, NAME, "size", json!(14));
+    put(&mut world, 1, NAME, settings(12, "light").as_bytes());
+    settled(&mut world);
+    for node in 0..2 {
+        assert_eq!(text(&world, node, NAME), Some(settings(14, "light")));
+    }
 }

@@ -108,6 +108,16 @@ fn a_click_restores_an_earlier_version() {
     let Some(mut page) = open(&lab, &pair.setups[0]) else { return };
     go(&mut page, "//main//a[.='folder-a']", "folder-a");
     go(&mut page, "//a[.='letter.txt']", "folder-a / letter.txt");
+    page.shows("Also on");
+    go(&mut page, "//a[.='What changed']", "Changes of letter.txt");
+    page.wait(
+        "[...document.querySelectorAll('mark')].map((mark) => mark.innerText).join() === 'first,second'",
+    );
+    go(&mut page, "//h1/a", "folder-a / letter.txt");
+    let downloads = lab.folder("downloads", &[]);
+    page.call("Page.setDownloadBehavior", json!({ "behavior": "allow", "downloadPath": downloads }));
+    page.click("//section[2]//button[.='Download']");
+    arrives(&downloads.join("letter.txt"), "first");
     page.click("//button[.='Restore this version']");
     for folder in &pair.folders {
         arrives(&folder.join("letter.txt"), "first");

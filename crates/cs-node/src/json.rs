@@ -5,6 +5,8 @@ use jsonc_parser::tokens::Token;
 use jsonc_parser::{Scanner, ScannerOptions};
 use serde_json::{Map, Number};
 
+use crate::commented::Commented;
+
 /// Converts the value of a document to JSON.
 pub(crate) fn from_document(value: &Value) -> serde_json::Value {
     match value {
@@ -52,9 +54,9 @@ pub(crate) fn pointer(conflict: &cs_crdt::Conflict) -> String {
 /// Returns the places in which two JSON texts differ: each as a JSON pointer, with both values as
 /// text. A value that is missing is empty. Returns nothing if a text is not JSON.
 pub(crate) fn differences(from: &[u8], to: &[u8]) -> Vec<(String, String, String)> {
-    let read = |text: &[u8]| serde_json::from_slice(text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text));
+    let read = |text: &[u8]| serde_json::from_str(&Commented::read(text)?.plain).ok();
     let mut places = Vec::new();
-    if let (Ok(from), Ok(to)) = (read(from), read(to)) {
+    if let (Some(from), Some(to)) = (read(from), read(to)) {
         note_differences("", Some(&from), Some(&to), &mut places);
     }
     places

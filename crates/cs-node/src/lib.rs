@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 pub mod api;
+mod commented;
 pub mod core;
 mod driver;
 pub mod events;

@@ -27,6 +27,9 @@ pub struct Safety {
     /// What each other device has, as it last reported.
     #[serde(default)]
     pub holdings: Vec<DeviceHolding>,
+    /// The IDs of the devices in `holdings` that had all of these files when they were last seen.
+    #[serde(default)]
+    pub whole_on: Vec<String>,
     /// Keepers of the space.
     pub keepers: Vec<Keeper>,
     /// An upper bound for the number of files that are only on this device, and would be lost with

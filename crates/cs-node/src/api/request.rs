@@ -123,6 +123,11 @@ pub enum Request {
         /// The space, by its name or ID.
         space: Option<String>,
     },
+    /// Returns the largest few of the files whose content this device is fetching.
+    Arriving {
+        /// The space, by its name or ID.
+        space: Option<String>,
+    },
     /// Returns how a folder compares with its space, after a join with [`Ours::Ask`].
     Comparison {
         /// The space, by its name or ID.

@@ -126,6 +126,9 @@ pub struct DeviceHolding {
     /// Why it does not have the rest, in a few words.
     #[serde(default)]
     pub trouble: Option<String>,
+    /// Whether that trouble lasts until a person ends it, as a full disk does.
+    #[serde(default)]
+    pub needs_help: bool,
     /// Unix time in milliseconds at which it was last connected; `None` if it never was.
     #[serde(default)]
     pub seen_unix_ms: Option<u64>,

@@ -45,7 +45,7 @@ pub(crate) mod sides;
 mod start;
 mod text;
 mod trace;
-mod versions;
+pub(crate) mod versions;
 mod watch;
 mod web;
 pub(crate) mod words;

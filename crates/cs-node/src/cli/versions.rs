@@ -27,14 +27,17 @@ pub(crate) async fn cat(client: &Client, space: Option<String>, path: String) ->
     }
 }
 
-fn bytes(content: &FileContent) -> Result<Vec<u8>, Problem> {
-    content.bytes().ok_or_else(|| {
-        Problem::new(
-            ProblemCode::Failed,
-            "The running cosync has another version than this command.",
-            "Restart it: `cosync down`, then `cosync up`.",
-        )
-    })
+pub(crate) fn bytes(content: &FileContent) -> Result<Vec<u8>, Problem> {
+    content.bytes().ok_or_else(other_version)
+}
+
+/// Returns the problem of a reply that this program does not understand.
+pub(crate) fn other_version() -> Problem {
+    Problem::new(
+        ProblemCode::Failed,
+        "The running cosync has another version than this command.",
+        "Restart it: `cosync down`, then `cosync up`.",
+    )
 }
 
 /// `cosync conflicts show PATH`: the versions, and how each differs from the one in the folder.
@@ -99,5 +102,5 @@ pub(crate) fn difference(difference: &Difference) -> String {
 
 /// Escapes control characters, but keeps line ends.
 fn lines(text: &str) -> String {
-    text.split('\n').map(safe).collect::<Vec<_>>().join("\n")
+    text.replace("\r\n", "\n").split('\n').map(safe).collect::<Vec<_>>().join("\n")
 }

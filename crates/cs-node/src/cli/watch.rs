@@ -1,6 +1,10 @@
 //! `cosync watch`: prints what happens, and runs a program when the user has to act.
 
+use std::env;
 use std::ffi::{OsStr, OsString};
+use std::fmt::Display;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -31,6 +35,7 @@ pub(crate) struct Watch {
 
 /// Prints events until it is interrupted.
 pub(crate) async fn run(client: &Client, watch: Watch) -> Result<(), Problem> {
+    watch.notify.as_deref().map_or(Ok(()), find)?;
     let (mut events, socket) = (Reader::default(), client.home.socket());
     events.open(&socket).await?;
     client.out.note("Watching. Ctrl-C ends it.");
@@ -79,21 +84,34 @@ pub(crate) fn shown(event: &Event) -> String {
 async fn notify(program: &OsStr, event: &Event) -> Result<(), Problem> {
     let mut command = Command::new(program);
     command.stdin(Stdio::piped()).stdout(Stdio::null()).kill_on_drop(true);
-    let mut child = command.spawn().map_err(|error| {
-        Problem::new(
-            ProblemCode::Usage,
-            format!("{} cannot be run: {error}.", program.display()),
-            "Name an executable program. `--notify` cannot pass arguments to it.",
-        )
-    })?;
-    let text = serde_json::to_vec(event).expect("it has text and numbers alone");
+    let mut child = command.spawn().map_err(|error| cannot_run(program, &error))?;
+    let text = serde_json::to_string(event).expect("it has text and numbers alone") + "\n";
     let told = async {
         if let Some(mut input) = child.stdin.take() {
             // The program may end without reading.
-            let _ = input.write_all(&text).await;
+            let _ = input.write_all(text.as_bytes()).await;
         }
         let _ = child.wait().await;
     };
     let _ = timeout(NOTIFY_LIMIT, told).await;
     Ok(())
+}
+
+/// Checks that the program exists, so that a mistake shows now, and not with the first conflict.
+fn find(program: &OsStr) -> Result<(), Problem> {
+    let is_executable = |file: &Path| file.metadata().is_ok_and(|it| it.is_file() && it.mode() & 0o111 != 0);
+    let is_found = match program.as_encoded_bytes().contains(&b'/') {
+        true => is_executable(Path::new(program)),
+        false => env::split_paths(&env::var_os("PATH").unwrap_or_default())
+            .any(|dir| is_executable(&dir.join(program))),
+    };
+    if is_found { Ok(()) } else { Err(cannot_run(program, &"there is no such program")) }
+}
+
+fn cannot_run(program: &OsStr, why: &dyn Display) -> Problem {
+    Problem::new(
+        ProblemCode::Usage,
+        format!("{} cannot be run: {why}.", program.display()),
+        "Name an executable program. `--notify` cannot pass arguments to it.",
+    )
 }

@@ -21,6 +21,7 @@ pub(crate) fn is_question(request: &Request) -> bool {
         | Request::Conflicts { .. }
         | Request::Content { .. }
         | Request::Difference { .. }
+        | Request::Arriving { .. }
         | Request::Absent { .. }
         | Request::Layout { .. }
         | Request::Chunk { .. }

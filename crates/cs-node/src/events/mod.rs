@@ -10,6 +10,7 @@
 //! | `up-to-date` | this device has everything that it knows of |
 //! | `device-connected`, `device-gone` | another device is connected, or is not any more |
 //! | `device-away` | a device has not been seen for a week |
+//! | `device-trouble` | another device stopped syncing: its disk is full, or its folder is gone |
 //! | `conflict`, `held-deletions` | more conflicts or deletions wait for a decision |
 //! | `problem`, `stopped` | a path cannot be synced, or a whole folder |
 //! | `missed` | there were more events than these: ask for the present state |
@@ -109,6 +110,12 @@ fn compare(before: Option<&Space>, now: &Space, time: Range<u64>) -> Vec<Event> 
             (true, false) => report("device-gone", false, format!("{name} is not connected any more.")),
             _ => {}
         }
+        if let Some(trouble) = &device.trouble
+            && device.needs_help
+            && !was.is_some_and(|was| was.needs_help)
+        {
+            report("device-trouble", true, format!("{name} does not sync: {trouble}."));
+        }
         let is_missed_now = |seen| !device.connected && time.contains(&(seen + AWAY_MS));
         if device.seen_unix_ms.is_some_and(is_missed_now) {
             report("device-away", true, format!("{name} has not been seen for a week."));
@@ -171,6 +178,14 @@ mod tests {
         assert!(kinds(Some(&away), &away, over - 9..over).is_empty());
         assert_eq!(kinds(Some(&away), &away, over..over + 9), ["device-away"]);
         assert!(kinds(Some(&away), &away, over + 9..over + 20).is_empty());
+    }
+
+    #[test]
+    fn a_full_disk_of_another_device_is_reported_once() {
+        let (well, mut full) = (space(0, None), space(0, None));
+        (full.devices[0].trouble, full.devices[0].needs_help) = (Some("disk full".to_owned()), true);
+        assert_eq!(kinds(Some(&well), &full, 5..6), ["device-trouble"]);
+        assert!(kinds(Some(&full), &full, 6..7).is_empty());
     }
 
     #[test]

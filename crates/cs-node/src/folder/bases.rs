@@ -143,8 +143,7 @@ impl<F: Vfs> Folder<F> {
         Ok(stat.size)
     }
 
-    /// Returns whether a file is UTF-8 without zero bytes. Most others are recognised by their
-    /// first block.
+    /// Returns whether a file is text. Most others are recognised by their first block.
     fn is_text(&self, path: &RelPath, size: u64) -> bool {
         const BLOCK: u64 = 4096;
         let Ok(file) = self.vfs.open(path) else { return false };
@@ -153,11 +152,15 @@ impl<F: Vfs> Folder<F> {
             let begin = bytes.len();
             bytes.resize(end as usize, 0);
             let Some(new) = bytes.get_mut(begin..) else { return false };
-            if file.read_at(begin as u64, new) != Ok(new.len()) || new.contains(&0) {
+            if file.read_at(begin as u64, new) != Ok(new.len()) {
                 return false;
             }
+            if bytes.contains(&0) {
+                return is_utf16(&bytes);
+            }
         }
-        std::str::from_utf8(&bytes).is_ok()
+        let is_plain = |byte: &u8| !byte.is_ascii_control() || byte.is_ascii_whitespace();
+        std::str::from_utf8(&bytes).is_ok() || is_utf16(&bytes) || bytes.iter().all(is_plain)
     }
 
     /// Returns whether a kept file is the copy of what its path still holds.
@@ -201,6 +204,11 @@ pub(crate) fn version_of_document(mut hash: [u8; 32]) -> Version {
 /// Returns whether a file with these versions shows a document.
 pub(crate) fn shows_document(versions: &[Version]) -> bool {
     versions.iter().any(|version| version.as_bytes().starts_with(&OF_DOCUMENT))
+}
+
+/// Returns whether a text begins with the byte order mark of UTF-16.
+fn is_utf16(bytes: &[u8]) -> bool {
+    matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..])
 }
 
 /// Returns whether a file may be merged later.

@@ -43,6 +43,7 @@ impl<F: Vfs> Folder<F> {
     /// this every few minutes. It checks each kept file.
     pub fn expire(&mut self, unix_ms: u64) -> Result<usize, FolderError> {
         self.keeping.unix_ms = unix_ms;
+        self.rescue_late_writes()?;
         let age_max = u64::try_from(self.options.retention.age_max.as_millis()).unwrap_or(u64::MAX);
         let mut removed = match self.keeping.limit {
             KeptLimit::Retention => self.drop_oldest(unix_ms, age_max)?,
@@ -56,6 +57,45 @@ impl<F: Vfs> Folder<F> {
         }
         self.shorten_list()?;
         Ok(removed)
+    }
+
+    /// Moves old versions that were written to back into the folder, beside their former path. A
+    /// program that had a file open while it was replaced goes on writing to the old version.
+    fn rescue_late_writes(&mut self) -> Result<(), FolderError> {
+        for (source, kept) in self.index.all_kept()? {
+            let file = kept_path(source);
+            let Ok(now) = self.vfs.stat(&file) else { continue };
+            let is_written =
+                now.inode != 0 && now.inode == kept.stat.inode && now.mtime_ns != kept.stat.mtime_ns;
+            // A file with other names has its new content there.
+            if !is_written
+                || self.vfs.has_other_names(&now)
+                || self.has_content(&file, &now, &kept.content)?
+            {
+                continue;
+            }
+            let Ok(near) = kept.path.labelled(&format!("still open {source}")) else { continue };
+            // Its directory may be gone.
+            let mut places = [Ok(near.clone()), RelPath::under(None, near.name())].into_iter().flatten();
+            if let Some(place) = places.find(|to| self.vfs.rename(&file, to, Rename::NoReplace).is_ok()) {
+                self.unsynced = true;
+                self.forget_row(source, &kept)?;
+                self.dirty.insert(place);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether a file has exactly this content. Reads all of it.
+    fn has_content(&mut self, file: &RelPath, stat: &Stat, content: &Content) -> Result<bool, FolderError> {
+        let mut offset = 0;
+        for chunk in self.full_list(content)?.unwrap_or_default().list {
+            if self.read_verified(file, offset, chunk.len, &chunk.id).is_none() {
+                return Ok(false);
+            }
+            offset += u64::from(chunk.len);
+        }
+        Ok(offset == stat.size)
     }
 
     fn drop_oldest(&mut self, unix_ms: u64, age_max: u64) -> Result<usize, FolderError> {

@@ -52,7 +52,7 @@
 //! ([`Access`]) are synced. Owners, groups, access lists and extended attributes are not, but stay
 //! when a file is replaced. Hard links become separate files. Other file systems that are mounted
 //! inside the folder are not synced. A program that keeps a replaced file open continues to write
-//! to the old version.
+//! to the old version, which [`Folder::expire`] then moves back into the folder under another name.
 
 mod access;
 mod apply;

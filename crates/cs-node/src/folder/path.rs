@@ -65,6 +65,14 @@ impl RelPath {
         self.components().next_back().unwrap_or_default()
     }
 
+    /// Returns the path with a label before its extension: `notes/plan (label).md`.
+    pub(crate) fn labelled(&self, label: &str) -> Result<Self, DecodeError> {
+        let name = self.name();
+        let dot = name.iter().rposition(|byte| *byte == b'.').filter(|at| *at > 0).unwrap_or(name.len());
+        let (stem, ending) = name.split_at(dot);
+        Self::under(self.parent().as_ref(), &[stem, format!(" ({label})").as_bytes(), ending].concat())
+    }
+
     /// Returns all directories above the path, the outermost first. The root is left out.
     pub fn ancestors(&self) -> impl Iterator<Item = Self> + '_ {
         let slashes = self.0.iter().enumerate().filter(|(_, byte)| **byte == b'/');

@@ -9,8 +9,9 @@ let isLost = false;
 async function post(path, body) {
   try {
     const response = await fetch(path, { method: "POST", headers: { "x-cosync-key": key ?? "" }, body });
-    const isHtml = response.headers.get("content-type").startsWith("text/html");
-    return { ok: response.ok, isHtml, text: await response.text() };
+    const type = response.headers.get("content-type");
+    if (type === "application/octet-stream") return { ok: true, text: "", file: await response.blob() };
+    return { ok: response.ok, isHtml: type.startsWith("text/html"), text: await response.text() };
   } catch {
     return { ok: false, isHtml: false, text: "The page cannot reach cosync. Run `cosync web` again." };
   }
@@ -50,9 +51,26 @@ function update(old, now) {
   for (const { name, value } of now.attributes) {
     if (old.getAttribute(name) !== value) old.setAttribute(name, value);
   }
-  const [before, after] = [[...old.childNodes], [...now.childNodes]];
-  after.forEach((child, at) => at < before.length ? update(before[at], child) : old.append(child));
-  before.slice(after.length).forEach((child) => child.remove());
+  updateChildren(old, [...now.childNodes]);
+}
+
+// A child with a key keeps its element when others come or go before it.
+function updateChildren(old, children) {
+  const keyOf = (node) => node?.dataset?.key;
+  const [had, has] = [old.childNodes, children].map((nodes) => new Set([...nodes].map(keyOf)));
+  [...old.childNodes].filter((child) => keyOf(child) && !has.has(keyOf(child))).forEach((child) => child.remove());
+  let place = old.firstChild;
+  for (const child of children) {
+    if (!place || (keyOf(child) ? !had.has(keyOf(child)) : keyOf(place))) {
+      old.insertBefore(child, place);
+    } else {
+      const next = place.nextSibling;
+      update(place, child);
+      place = next;
+    }
+  }
+  while (place?.nextSibling) place.nextSibling.remove();
+  place?.remove();
 }
 
 async function show() {
@@ -72,7 +90,7 @@ async function show() {
   if (path === shown) update(main, now);
   else main.replaceChildren(...now.childNodes);
   shown = path;
-  document.title = `${main.querySelector("h1").textContent} – cosync`;
+  document.title = `${main.querySelector("h1")?.textContent ?? ""} – cosync`;
   for (const link of document.querySelectorAll("nav a")) {
     const to = link.hash.slice(1);
     const isHere = to === path || (to !== "/" && path.startsWith(to));
@@ -88,6 +106,12 @@ function say({ ok, isHtml, text }) {
   said.scrollIntoView({ block: "nearest" });
 }
 
+function save(file, name) {
+  const link = Object.assign(document.createElement("a"), { href: URL.createObjectURL(file), download: name });
+  link.click();
+  URL.revokeObjectURL(link.href);
+}
+
 // A form names a request, and its fields are part of it.
 main.addEventListener("submit", async (event) => {
   event.preventDefault();
@@ -99,6 +123,7 @@ main.addEventListener("submit", async (event) => {
   const answer = await post("/do", JSON.stringify({ ...JSON.parse(form.dataset.request), ...fields }));
   form.isSent = false;
   if (answer.ok) form.reset();
+  if (answer.file) save(answer.file, form.dataset.save);
   say(answer);
   await show();
 });
@@ -109,6 +134,14 @@ addEventListener("hashchange", async () => {
   main.focus();
 });
 
-setInterval(() => { if (!document.hidden) show(); }, 2000);
+// The address names the page, so this link must not change it.
+document.querySelector(".skip").addEventListener("click", (event) => {
+  event.preventDefault();
+  main.focus();
+});
 
-begin();
+await begin();
+for (;;) {
+  await new Promise((resolve) => setTimeout(resolve, 2000));
+  if (!document.hidden) await show();
+}

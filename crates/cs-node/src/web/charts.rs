@@ -2,12 +2,13 @@
 
 use maud::{Markup, html};
 
-/// Draws a line through the values, the oldest first. Missing values leave a gap. `most` is the
-/// value at the top of the chart.
-pub(crate) fn line(title: &str, values: &[Option<u64>], most: u64) -> Markup {
-    let (width, most) = (values.len().max(2) - 1, most.max(1));
-    let at =
-        |(x, value): (usize, u64)| format!("{x},{:.1}", 100.0 - 100.0 * value.min(most) as f64 / most as f64);
+/// Draws a line through the values, the oldest first. Missing values leave a gap. A dashed line
+/// marks the target.
+pub(crate) fn line(title: &str, values: &[Option<u64>], target: u64) -> Markup {
+    let (width, most) =
+        (values.len().max(2) - 1, values.iter().flatten().fold(target.max(1), |a, b| a.max(*b)));
+    let height = |value: u64| format!("{:.1}", 100.0 - 100.0 * value as f64 / most as f64);
+    let at = |(x, value): (usize, u64)| format!("{x},{}", height(value));
     let known: Vec<(usize, Option<u64>)> = values.iter().copied().enumerate().collect();
     let runs = known.split(|(_, value)| value.is_none()).filter(|run| !run.is_empty());
     let runs = runs.map(|run| {
@@ -20,7 +21,7 @@ pub(crate) fn line(title: &str, values: &[Option<u64>], most: u64) -> Markup {
     });
     html! {
         svg.chart viewBox=(format!("0 -4 {width} 108")) preserveAspectRatio="none" role="img" aria-label=(title) {
-            line x1="0" y1="100" x2=(width) y2="100" {}
+            line x1="0" y1=(height(target)) x2=(width) y2=(height(target)) {}
             @for points in runs { polyline points=(points) {} }
         }
     }

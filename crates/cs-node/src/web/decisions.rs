@@ -3,19 +3,25 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
-use cs_node::api::{Conflict, Difference, HeldDeletion, Problem, Reply, Request, Space};
+use cs_node::api::{Conflict, Difference, HeldDeletion, Problem, Reply, Request, Space, Version};
 use maud::{Markup, html};
 use serde_json::json;
+use tokio::time::timeout;
 
 use crate::cli::show;
 use crate::cli::sides::author;
+use crate::cli::versions::other_version;
 use crate::cli::words::{brief, count, now_ms, safe, size, when};
 use crate::web::pages::{button, careful, status};
 use crate::web::{Shared, lock, merging};
 
 /// Most conflicts whose contents are compared. The others only have a list of their versions.
 pub(crate) const COMPARED: usize = 20;
+
+/// How long the page waits for the contents of the conflicts of a space.
+const PATIENCE: Duration = Duration::from_millis(500);
 
 /// Most lines of a version.
 pub(crate) const LINES: usize = 200;
@@ -24,7 +30,7 @@ pub(crate) const LINES: usize = 200;
 /// only once.
 pub(crate) type Differences = BTreeMap<(String, String), Arc<Difference>>;
 
-pub(crate) async fn page(node: &Shared) -> Result<Markup, Problem> {
+pub(crate) async fn page(node: &Arc<Shared>) -> Result<Markup, Problem> {
     let status = status(node).await?;
     let mut parts = Vec::new();
     for space in &status.spaces {
@@ -32,13 +38,10 @@ pub(crate) async fn page(node: &Shared) -> Result<Markup, Problem> {
         if let Ok(Reply::Conflicts { conflicts }) =
             node.ask(Request::Conflicts { space: named(), path: None }).await
         {
-            for (at, conflict) in conflicts.iter().enumerate() {
-                let differences =
-                    if at < COMPARED { differences(node, space, conflict).await } else { Vec::new() };
-                let is_read = matches!(differences[..], [Some(_)]);
-                let form = if is_read { merging::form(node, space, conflict).await } else { None };
-                parts.push(self::conflict(space, conflict, &differences, form));
-            }
+            let first = conflicts.iter().take(COMPARED).cloned().collect();
+            // The task goes on after this time, and a later view shows its results.
+            let _ = timeout(PATIENCE, tokio::spawn(compare(Arc::clone(node), space.id.clone(), first))).await;
+            parts.extend(conflicts.iter().map(|one| conflict(node, space, one)));
         }
         if let Ok(Reply::Deletions { deletions }) = node.ask(Request::HeldDeletions { space: named() }).await
             && !deletions.is_empty()
@@ -55,43 +58,54 @@ pub(crate) async fn page(node: &Shared) -> Result<Markup, Problem> {
     })
 }
 
-/// Compares the first version of a conflict with each of the others. `None` if that is not
-/// possible, for example since a content is on no connected device.
-async fn differences(node: &Shared, space: &Space, conflict: &Conflict) -> Vec<Option<Arc<Difference>>> {
-    let Some((here, others)) = conflict.versions.split_first() else { return Vec::new() };
-    let mut found = Vec::new();
-    for other in others {
-        let ids = (here.id.clone(), other.id.clone());
-        let known = lock(&node.differences).get(&ids).cloned();
-        if known.is_some() {
-            found.push(known);
-            continue;
-        }
-        let (from, to) = (Some(ids.0.clone()), Some(ids.1.clone()));
-        let request =
-            Request::Difference { space: Some(space.id.clone()), path: conflict.path.clone(), from, to };
-        let answer = match node.ask(request).await {
-            Ok(Reply::Difference(difference)) => Some(Arc::new(*difference)),
-            _ => None,
-        };
-        if let Some(difference) = &answer {
-            let mut differences = lock(&node.differences);
-            if differences.len() >= 10 * COMPARED {
-                differences.clear();
-            }
-            differences.insert(ids, Arc::clone(difference));
-        }
-        found.push(answer);
+/// Reads the contents of conflicts, and remembers how they differ. A content may come slowly or not
+/// at all, so the page does not wait for it.
+async fn compare(node: Arc<Shared>, space: String, conflicts: Vec<Conflict>) {
+    if !lock(&node.comparing).insert(space.clone()) {
+        return;
     }
-    found
+    for conflict in &conflicts {
+        let mut is_read = true;
+        for ids in pairs(conflict) {
+            is_read &= difference(&node, &space, &conflict.path, ids).await.is_ok();
+        }
+        if is_read {
+            merging::prepare(&node, &space, conflict).await;
+        }
+    }
+    lock(&node.comparing).remove(&space);
 }
 
-fn conflict(
-    space: &Space,
-    conflict: &Conflict,
-    differences: &[Option<Arc<Difference>>],
-    form: Option<Markup>,
-) -> Markup {
+/// Returns the ID of the first version of a conflict with that of each other one.
+fn pairs(conflict: &Conflict) -> Vec<(String, String)> {
+    let Some((here, others)) = conflict.versions.split_first() else { return Vec::new() };
+    others.iter().map(|other| (here.id.clone(), other.id.clone())).collect()
+}
+
+/// Returns the difference of two versions, given by their IDs.
+pub(crate) async fn difference(
+    node: &Shared,
+    space: &str,
+    path: &str,
+    ids: (String, String),
+) -> Result<Arc<Difference>, Problem> {
+    if let Some(known) = lock(&node.differences).get(&ids) {
+        return Ok(Arc::clone(known));
+    }
+    let (from, to) = (Some(ids.0.clone()), Some(ids.1.clone()));
+    let request = Request::Difference { space: Some(space.to_owned()), path: path.to_owned(), from, to };
+    let Reply::Difference(difference) = node.ask(request).await? else { return Err(other_version()) };
+    let (difference, mut known) = (Arc::new(*difference), lock(&node.differences));
+    if known.len() >= 10 * COMPARED {
+        known.clear();
+    }
+    known.insert(ids, Arc::clone(&difference));
+    Ok(difference)
+}
+
+fn conflict(node: &Shared, space: &Space, conflict: &Conflict) -> Markup {
+    let differences: Vec<_> =
+        pairs(conflict).iter().map(|ids| lock(&node.differences).get(ids).cloned()).collect();
     let seen: Vec<&str> = conflict.versions.iter().map(|version| version.id.as_str()).collect();
     let keep = |keep: &str| json!({ "request": "decide", "space": space.id, "path": conflict.path, "keep": keep, "seen": seen });
 
@@ -99,24 +113,29 @@ fn conflict(
     let sides = differences.first().map(|first| (first, '-')).into_iter();
     let mut sides = sides.chain(differences.iter().map(|difference| (difference, '+')));
     html! {
-        section.card {
+        section.card data-key=(seen.join(" ")) {
             h2 { (safe(&space.name)) ": " (safe(&conflict.path)) }
             p { "Changed on two devices at the same time. The first version is in the folder; the others are kept." }
             div.versions { @for version in &conflict.versions {
                 div {
-                    p { (author(version)) ", " (when(version.unix_ms, now_ms())) br; span.faint { (brief(&version.what)) } }
+                    (caption(version))
                     @if let Some((Some(difference), own)) = sides.next() { (side(difference, own)) }
                     (button("Keep this one", &keep(&version.id)))
                 }
             } }
             (button("Keep both", &keep("both")))
-            @if let Some(form) = form { (form) }
+            @if let Some(form) = merging::form(node, conflict) { (form) }
         }
     }
 }
 
+/// Says who wrote a version, when, and what it is.
+pub(crate) fn caption(version: &Version) -> Markup {
+    html! { p { (author(version)) ", " (when(version.unix_ms, now_ms())) br; span.faint { (brief(&version.what)) } } }
+}
+
 /// Shows one side of a difference. `own` marks its lines in the unified diff.
-fn side(difference: &Difference, own: char) -> Markup {
+pub(crate) fn side(difference: &Difference, own: char) -> Markup {
     let text = difference.text.as_deref().filter(|_| difference.places.is_empty()).unwrap_or_default();
     let lines = text.lines().filter_map(|line| {
         let kind = line.chars().next()?;

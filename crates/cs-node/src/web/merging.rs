@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cs_crdt::three_way::{Keep, Merged, Place};
-use cs_node::api::{Conflict, Problem, ProblemCode, Request, Space};
+use cs_node::api::{Conflict, Problem, ProblemCode, Request};
 use maud::{Markup, html};
 use serde_json::json;
 
@@ -21,19 +21,31 @@ const PARTS: usize = 100;
 /// The conflicts that have a form, by the IDs of their versions. `None` if they are not text.
 pub(crate) type Merges = BTreeMap<String, Option<(Sides, Merged)>>;
 
-/// Returns the form for a conflict of two texts. `None` for other conflicts.
-pub(crate) async fn form(node: &Shared, space: &Space, conflict: &Conflict) -> Option<Markup> {
-    let [here, other] = conflict.versions.as_slice() else { return None };
-    let ids = format!("{} {}", here.id, other.id);
-    if !lock(&node.merges).contains_key(&ids) {
-        let sides =
-            Sides::read(&node.socket, Some(space.id.clone()), &conflict.path, [here, other]).await.ok()?;
+/// Reads the sides of a conflict for its form.
+pub(crate) async fn prepare(node: &Shared, space: &str, conflict: &Conflict) {
+    let [here, other] = conflict.versions.as_slice() else { return };
+    if lock(&node.merges).contains_key(&ids(conflict)) {
+        return;
+    }
+    if let Ok(sides) = Sides::read(&node.socket, Some(space.to_owned()), &conflict.path, [here, other]).await
+    {
         let mut merges = lock(&node.merges);
         if merges.len() >= 2 * COMPARED {
             merges.clear();
         }
-        merges.insert(ids.clone(), sides.merged().map(|merged| (sides, merged)));
+        merges.insert(ids(conflict), sides.merged().map(|merged| (sides, merged)));
     }
+}
+
+fn ids(conflict: &Conflict) -> String {
+    conflict.versions.iter().map(|version| version.id.as_str()).collect::<Vec<_>>().join(" ")
+}
+
+/// Returns the form for a conflict of two texts. `None` for other conflicts, and before
+/// [`prepare`] has read them.
+pub(crate) fn form(node: &Shared, conflict: &Conflict) -> Option<Markup> {
+    let [here, other] = conflict.versions.as_slice() else { return None };
+    let ids = ids(conflict);
     let merges = lock(&node.merges);
     let (_, merged) = merges.get(&ids)?.as_ref().filter(|(_, merged)| merged.conflicts().count() <= PARTS)?;
     Some(html! {

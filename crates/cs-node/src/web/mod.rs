@@ -14,10 +14,14 @@
 mod actions;
 mod charts;
 mod decisions;
+mod files;
+mod health;
 mod merging;
+mod overview;
 mod pages;
 mod rates;
 
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -33,6 +37,7 @@ use cs_node::http;
 use subtle::ConstantTimeEq;
 use tokio::net::TcpListener;
 
+use crate::cli::versions;
 use crate::web::decisions::Differences;
 use crate::web::rates::Rates;
 
@@ -75,6 +80,8 @@ struct Shared {
     rates: Mutex<Rates>,
     differences: Mutex<Differences>,
     merges: Mutex<merging::Merges>,
+    /// The spaces whose conflicts are being read.
+    comparing: Mutex<BTreeSet<String>>,
 }
 
 impl Server {
@@ -94,6 +101,7 @@ impl Server {
             rates: Mutex::default(),
             differences: Mutex::default(),
             merges: Mutex::default(),
+            comparing: Mutex::default(),
         };
         Ok(Self { listener, shared: Arc::new(shared) })
     }
@@ -129,6 +137,7 @@ fn router(shared: Arc<Shared>) -> Router {
         .route("/session", post(session))
         .route("/view", post(view))
         .route("/do", post(carry_out))
+        .fallback(async || refuse(StatusCode::NOT_FOUND, "There is nothing at this address."))
         .layer(DefaultBodyLimit::max(MAX_BODY))
         .with_state(shared)
 }
@@ -208,6 +217,11 @@ async fn carry_out(State(shared): State<Arc<Shared>>, headers: HeaderMap, body: 
                     let is_found = !matches!(device, Ok(Reply::ThisDevice { is_found_by_code: false, .. }));
                     (StatusCode::OK, actions::invitation(&invited, is_for_keeper, is_found))
                 }
+                Ok(Reply::Content(content)) => match versions::bytes(&content) {
+                    // With this type and `nosniff`, no browser shows a user's file as a page.
+                    Ok(bytes) => return answer(StatusCode::OK, "application/octet-stream", bytes),
+                    Err(problem) => (StatusCode::CONFLICT, actions::problem(&problem)),
+                },
                 Ok(reply) => (StatusCode::OK, actions::outcome(&reply)),
                 Err(problem) => (StatusCode::CONFLICT, actions::problem(&problem)),
             }
@@ -225,7 +239,7 @@ fn refuse(status: StatusCode, why: &str) -> Response {
     answer(status, "text/plain; charset=utf-8", why.to_owned())
 }
 
-fn answer(status: StatusCode, kind: &'static str, body: String) -> Response {
+fn answer(status: StatusCode, kind: &'static str, body: impl IntoResponse) -> Response {
     let headers: [(HeaderName, &'static str); 6] = [
         (header::CONTENT_TYPE, kind),
         (header::CONTENT_SECURITY_POLICY, POLICY),

@@ -129,6 +129,10 @@ impl Node {
                 let id = self.find(space.as_deref())?;
                 Ok(Reply::Entries { entries: self.space(id).entries(&prefix) })
             }
+            Request::Arriving { space } => {
+                let id = self.find(space.as_deref())?;
+                Ok(Reply::Entries { entries: self.space(id).arriving() })
+            }
             Request::Absent { space, path } => self.absent(space.as_deref(), path),
             Request::Layout { space, path } => self.layout(space.as_deref(), path),
             Request::Log { space, path, limit } => {

@@ -9,7 +9,7 @@ use crate::core::node::Node;
 use crate::core::parts::jobs::Goal;
 use crate::core::ports::CommandId;
 use crate::core::space::{FolderState, Space};
-use crate::folder::{FolderCommand, RelPath};
+use crate::folder::{FolderCommand, RelPath, is_reserved};
 
 impl Node {
     /// Sets whether paths are kept on this device, for `want` and `skip`.
@@ -141,7 +141,8 @@ impl Node {
         let paths: Vec<RelPath> = paths.iter().cloned().map(rel_path).collect::<Result<_, _>>()?;
         for path in &paths {
             let has_file = space.tree.below(path).any(|(_, node)| !node.is_gone());
-            if has_file || space.documents.within(path).any(|(_, entry)| !entry.is_gone()) {
+            let has_document = || space.documents.within(path).any(|(_, entry)| !entry.is_gone());
+            if has_file || !is_reserved(path) && has_document() {
                 continue;
             }
             let what = format!("There is nothing at `{}`.", show(path));

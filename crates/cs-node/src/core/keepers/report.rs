@@ -1,6 +1,7 @@
 //! Finds the files that would be lost with this device, for `cosync safe`.
 //!
-//! A file is safe if another device has everything, or if keepers have confirmed all its chunks.
+//! A file is safe if another device had everything at some time after the file last changed, or if
+//! keepers have confirmed all its chunks.
 //! Documents and empty files are complete in their operations. They are safe if another member has
 //! all operations.
 
@@ -31,10 +32,21 @@ pub(crate) struct Risk {
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) struct State {
     summary: Summary,
-    others: (bool, Option<u64>),
+    others: (bool, Option<u64>, Option<u64>),
     own_changes: usize,
     answers: u64,
     hour: u64,
+}
+
+/// A file or document.
+struct Item<'a> {
+    path: &'a RelPath,
+    /// The bytes in its chunks.
+    size: u64,
+    /// The hybrid clock of its last change.
+    clock: u64,
+    /// What keepers have confirmed.
+    record: Option<Record>,
 }
 
 impl Space {
@@ -48,14 +60,17 @@ impl Space {
         let (keepers_are_level, lacking) = (self.has_level_keeper(), self.least_lacking());
         let (mut alone, mut unkept): (Vec<&RelPath>, Vec<&RelPath>) =
             (own.keys().copied().collect(), Vec::new());
-        for (path, size, record) in
-            self.contents().filter(|(path, ..)| is_asked(path) && !own.contains_key(path))
+        let (held_until, mut newest) = (self.held_until().map(|(_, clock)| clock).max(), 0);
+        for Item { path, size, clock, record } in
+            self.contents().filter(|item| is_asked(item.path) && !own.contains_key(item.path))
         {
+            newest = newest.max(clock);
             safety.files += 1;
             safety.bytes += size;
             match record {
                 Some(record) => safety.add_kept(size, record.spare.into(), record.unix_ms()),
                 None if size == 0 && keepers_are_level => safety.files_kept += 1,
+                None if Some(clock) <= held_until => {}
                 None if lacking.is_none() => alone.push(path),
                 None if size > 0 => unkept.push(path),
                 None => {}
@@ -63,6 +78,8 @@ impl Space {
         }
         // If another device has a part of the files, this device does not know which ones.
         safety.only_here = alone.len() as u64 + lacking.unwrap_or(0).min(unkept.len() as u64);
+        let has_all = |(_, until): &(NodeId, u64)| own.is_empty() && *until >= newest;
+        safety.whole_on = self.held_until().filter(has_all).map(|(device, _)| device.to_string()).collect();
         safety.unchecked =
             self.folder_is_ready().err().filter(|_| self.files.dir.is_some()).map(|problem| problem.message);
         safety.ignores = RelPath::new(IGNORE_FILE).is_ok_and(|path| self.tree.has(&path));
@@ -71,14 +88,20 @@ impl Space {
         safety
     }
 
-    /// Returns all files and documents, with the bytes in their chunks and the keepers' answer.
-    fn contents(&self) -> impl Iterator<Item = (&RelPath, u64, Option<Record>)> {
-        let files = self.tree.iter().filter_map(|(path, node)| match node.winner()?.content {
-            Content::File { size, .. } => Some((path, size, self.confirmation(node))),
-            _ => None,
+    /// Returns all files and documents.
+    fn contents(&self) -> impl Iterator<Item = Item<'_>> {
+        let files = self.tree.iter().filter_map(|(path, node)| {
+            let Content::File { size, .. } = node.winner()?.content else { return None };
+            let clock = node.heads().iter().map(|head| head.clock).max()?;
+            Some(Item { path, size, clock, record: self.confirmation(node) })
         });
         let documents = self.documents.iter().filter(|(path, _)| !is_reserved(path));
-        files.chain(documents.map(|(path, _)| (path, 0, None)))
+        files.chain(documents.map(|(path, entry)| Item { path, size: 0, clock: entry.clock, record: None }))
+    }
+
+    /// Returns for each other device the hybrid clock up to which it has everything.
+    fn held_until(&self) -> impl Iterator<Item = (NodeId, u64)> {
+        self.devices_in_sight().filter_map(|device| Some((device, self.seen.of(&device)?.has_until?)))
     }
 
     /// Whether a keeper had all operations when it was last seen.
@@ -92,7 +115,11 @@ impl Space {
     pub(crate) fn risk(&self, cx: &Context) -> Risk {
         let state = State {
             summary: self.summary(),
-            others: (self.has_level_keeper(), self.least_lacking()),
+            others: (
+                self.has_level_keeper(),
+                self.least_lacking(),
+                self.held_until().map(|(_, clock)| clock).max(),
+            ),
             own_changes: self.own_changes().len(),
             answers: self.keepers.confirmed.changes,
             hour: cx.unix_ms() / HOUR_MS,

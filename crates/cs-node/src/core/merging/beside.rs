@@ -57,11 +57,7 @@ impl Space {
 /// Returns the path of the file for one side: `notes/plan.md` gives
 /// `notes/plan (version 1a2b3c4d5e).md`.
 pub(crate) fn beside(path: &RelPath, version: &OpId) -> Result<RelPath, Fault> {
-    let name = path.name();
-    let dot = name.iter().rposition(|byte| *byte == b'.').filter(|at| *at > 0).unwrap_or(name.len());
-    let (stem, ending) = name.split_at(dot);
-    let name = [stem, format!(" (version {})", version.short()).as_bytes(), ending].concat();
-    RelPath::under(path.parent().as_ref(), &name).map_err(|_| Fault::TooLarge)
+    path.labelled(&format!("version {}", version.short())).map_err(|_| Fault::TooLarge)
 }
 
 #[cfg(test)]

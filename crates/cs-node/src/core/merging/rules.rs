@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::core::context::Context;
 use crate::core::space::{Fault, Space};
 use crate::folder::{IgnoreRules, RelPath};
-use crate::json;
+use crate::{commented, json};
 
 /// The document with the rules of a space.
 const DOCUMENT: &str = ".cosync/rules";
@@ -70,7 +70,8 @@ impl Rule {
 
     /// Returns the rule of a path for which nobody set one.
     fn default_for(path: &RelPath) -> Self {
-        let is_json = || path.name().to_ascii_lowercase().ends_with(b".json");
+        let name = path.name().to_ascii_lowercase();
+        let is_json = || name.ends_with(b".json") || name.ends_with(b".jsonc");
         match path.components().any(|name| name == b".git") {
             true => Self::Ask,
             false if is_json() => Self::Json,
@@ -90,10 +91,11 @@ impl Rule {
         if !self.merges() || self == Self::Utf8 && ![base, left, right].iter().all(is_utf8) {
             return None;
         }
-        if self == Self::Json
-            && let Ok(merged) = three_way::json(base, left, right)
-        {
-            return merged.bytes();
+        if self == Self::Json {
+            let plain = three_way::json(base, left, right).ok().map(|merged| merged.bytes());
+            if let Some(merged) = plain.or_else(|| commented::merge(base, left, right)) {
+                return merged;
+            }
         }
         three_way::text(base, left, right).ok()?.bytes()
     }

@@ -5,7 +5,6 @@
 //! that is deleted deletes its document. If a new file has the same content, the document was
 //! renamed.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cs_crdt::{Path, Value};
@@ -15,7 +14,6 @@ use crate::core::context::Context;
 use crate::core::merging::Reading;
 use crate::core::rendering::shown::Shown;
 use crate::core::rendering::{Job, Left, text};
-use crate::core::space::version::Version;
 use crate::core::space::{Fault, Space};
 use crate::folder::{Content, FolderCommand, LocalChange, RelPath};
 
@@ -273,27 +271,6 @@ impl Space {
             Some(value) => self.put_since(cx, path, &since.iter().copied().collect(), (base, value)),
             None if self.document(cx, path)?.to_json() == *base => self.delete_document(cx, path),
             None => Ok(false),
-        }
-    }
-
-    /// Restores a document that was edited and deleted at the same time. The author of the newest
-    /// edit writes the value again.
-    pub(crate) fn outlive_deletion(&mut self, cx: &mut Context, path: &RelPath) {
-        let Some(entry) = self.documents.entry(path) else { return };
-        let edits: BTreeSet<OpId> = entry.edits().collect();
-        if edits.len() == entry.heads.len() {
-            return;
-        }
-        if !self.may_sign(cx) {
-            return self.documents.note_changed(path);
-        }
-        let newest = edits.iter().filter_map(|id| self.stored_operation(cx, id));
-        let newest = newest.max_by_key(|edit| (edit.clock, edit.id()));
-        if newest.is_some_and(|edit| self.is_own(&edit.author))
-            && let Ok(value) = self.value_at(cx, path, &Version { heads: edits, hidden: BTreeSet::new() })
-        {
-            // If that fails, the edits are still in the log.
-            let _ = self.put(cx, path, &value);
         }
     }
 }

@@ -8,6 +8,7 @@ use cs_identity::{OpId, Rights};
 use serde_json::Value;
 
 use crate::api::{Problem, ProblemCode, Reply};
+use crate::commented::{self, Commented};
 use crate::core::commands::{Answer, written};
 use crate::core::context::Context;
 use crate::core::ports::{CommandId, Output};
@@ -111,7 +112,7 @@ impl Space {
             return written(&path, false).map(Some);
         }
         let exec = matches!(asked.content, Content::File { exec: true, .. });
-        let text = text::rewrite(text, &new);
+        let text = rewrite(&path, text, &new)?;
         self.write_text(cx, command, asked.path, asked.deps, (&text, exec))?;
         Ok(None)
     }
@@ -177,6 +178,20 @@ fn read(path: &str, text: &[u8]) -> Result<Value, Problem> {
             ProblemCode::Usage,
             format!("`{path}` is a file that cannot be used as JSON: {why}."),
             "`cosync cat` prints it. Correct it in the folder, or choose another name.",
+        )
+    })
+}
+
+/// Returns the text of a file with a new value. Its comments stay.
+fn rewrite(path: &str, old: &[u8], value: &Value) -> Result<Vec<u8>, Problem> {
+    let Some(old) = Commented::read(old).filter(|old| !old.is_plain()) else {
+        return Ok(text::rewrite(old, value));
+    };
+    old.rewrite(&text::rewrite(old.plain.as_bytes(), value)).ok_or_else(|| {
+        Problem::new(
+            ProblemCode::Usage,
+            format!("`{path}` has comments, and would be larger than {} KiB.", commented::MAX_BYTES >> 10),
+            "Nothing was changed. Change it in an editor.",
         )
     })
 }

@@ -34,6 +34,7 @@ mod places;
 mod readers;
 mod shown;
 mod sides;
+mod survival;
 mod text;
 
 pub(crate) use files::{Ask, Asked, Change, document};
@@ -177,7 +178,8 @@ impl Space {
     pub(crate) fn render_documents(&mut self, cx: &mut Context) {
         self.decide_by_rules(cx);
         for path in self.documents.take_changed() {
-            self.outlive_deletion(cx, &path);
+            // If that fails, the edits are still in the log.
+            let _ = self.outlive_removals(cx, &path);
             self.note_conflict(cx, &path);
             if path == readers::document() {
                 self.heed_readers(cx);

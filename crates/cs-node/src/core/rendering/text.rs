@@ -7,6 +7,7 @@ use serde::Serialize;
 use serde_json::Value;
 use serde_json::ser::{CompactFormatter, Formatter, PrettyFormatter, Serializer};
 
+use crate::commented::Commented;
 use crate::json;
 use crate::text::place;
 
@@ -36,13 +37,14 @@ fn utf8(text: &[u8]) -> Result<&str, String> {
         .map_err(|error| mistake("it is not UTF-8", &String::from_utf8_lossy(text), error.valid_up_to()))
 }
 
-/// Returns the value of a JSON file. Unlike a document, a file may have whole numbers up to 64 bits
-/// without sign.
+/// Returns the value of a JSON file. Unlike a document, a file may have comments, trailing commas,
+/// and whole numbers up to 64 bits without sign.
 ///
 /// # Errors
 /// A description of the mistake.
 pub(crate) fn read_as_is(text: &[u8]) -> Result<Value, String> {
-    let text = utf8(text)?;
+    let commented = Commented::read(text);
+    let text = utf8(commented.as_ref().map_or(text, |text| text.plain.as_bytes()))?;
     match cs_crdt::Value::from_json(text) {
         Ok(_) | Err(JsonError::Number(_)) => {}
         Err(error) => return Err(describe(text, &error)),

@@ -290,6 +290,16 @@ impl Space {
 
     /// Returns the value of a document at a version.
     pub(crate) fn value_at(&self, cx: &Context, path: &RelPath, version: &Version) -> Result<Value, Fault> {
+        Ok(self.document_at(cx, path, version)?.to_json())
+    }
+
+    /// Returns a document as it was at a version, for reading.
+    pub(crate) fn document_at(
+        &self,
+        cx: &Context,
+        path: &RelPath,
+        version: &Version,
+    ) -> Result<Document, Fault> {
         let changes = self.document_changes(cx, path)?;
         let mut hidden = &version.hidden | &self.hidden_changes(path)?;
         // A change may depend on one that was hidden from its author, so all of them are applied.
@@ -299,7 +309,7 @@ impl Space {
         for change in changes {
             self.replay(&hidden, &mut document, &change);
         }
-        Ok(document.to_json())
+        Ok(document)
     }
 
     /// Returns the document with only the changes that an edit is based on, and the newest of

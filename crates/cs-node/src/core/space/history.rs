@@ -30,6 +30,11 @@ impl Recent {
             self.0.pop_first();
         }
     }
+
+    /// Returns the highest clock of all operations.
+    pub(crate) fn newest(&self) -> u64 {
+        self.0.last().map_or(0, |(clock, _)| *clock)
+    }
 }
 
 impl Space {

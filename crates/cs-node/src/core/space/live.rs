@@ -168,7 +168,10 @@ impl Space {
             };
             // This fails only for a payload that does not wait for a verdict.
             let _ = self.gossip.validate(cx.now, id, verdict);
-            fault = fault.and(taken);
+            // A forwarder that lacks what the operation names cannot find these two faults.
+            if !matches!(taken, Err(Fault::Forbidden | Fault::Inconsistent)) {
+                fault = fault.and(taken);
+            }
         }
         self.pump_gossip(cx);
         self.settle(cx);

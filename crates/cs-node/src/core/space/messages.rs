@@ -32,7 +32,8 @@ impl Space {
                 self.tell_purges(cx, peer);
             }
             Message::Summary { control, operations, pending, scanning, holding, names, .. } => {
-                self.hear_names(cx, names.unwrap_or_default());
+                let is_member = self.links.get(&peer).is_some_and(|link| !link.rights.is_empty());
+                self.hear_names(cx, names.filter(|_| is_member).unwrap_or_default());
                 self.on_summary(cx, peer, Summary { control, operations, pending, scanning, holding });
             }
             Message::Reconcile { set, session, initiator, body, .. } => {

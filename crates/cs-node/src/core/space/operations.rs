@@ -141,10 +141,12 @@ impl Space {
             Verdict::Quarantined(reason) if reason.is_final() => return Err(Fault::Forbidden),
             Verdict::Quarantined(_) | Verdict::Valid => {}
         }
+        self.seen.doubt_from(operation.clock, &self.id, cx);
         cx.store.stage_operation(operation)?;
         self.note_stored(cx, operation);
         if self.logs.note(&self.graph, previous, &facts) {
             // Operations after the fork may have been applied already.
+            self.seen.doubt_from(0, &self.id, cx);
             self.rebuild_soon(cx);
         }
         self.note_early(cx, operation);

@@ -180,7 +180,10 @@ impl Space {
         let mut fault = Ok(());
         let mut brought = false;
         let wanted: Vec<OpId> = self.graph.wanted().collect();
+        let may_relay = self.links.get(&peer).is_some_and(|link| link.rights.contains(Rights::RELAY));
         let results: Vec<Result<bool, Fault>> = match set {
+            // A former member could date its operations back (NODE-41).
+            Set::Operations if !may_relay => Vec::new(),
             Set::Control => items.iter().map(|item| self.take_statement(cx, item)).collect(),
             Set::Operations => {
                 let taken = self.take_operations(cx, items.iter().map(|item| item.as_slice()));

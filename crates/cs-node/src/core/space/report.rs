@@ -10,11 +10,11 @@ use cs_identity::{NodeId, Rights};
 use crate::api::{self, SpaceState};
 use crate::core::commands::counted;
 use crate::core::context::Context;
-use crate::core::space::files::tree::Head;
+use crate::core::space::files::tree::{Head, Node};
 use crate::core::space::link::Link;
 use crate::core::space::{FolderState, Space, Summary, access_name};
 use crate::folder::worker::DISK_FULL;
-use crate::folder::{Content, RelPath, is_within};
+use crate::folder::{Content, RelPath, is_reserved, is_within};
 use crate::wire::Holding;
 
 /// Shown for a device whose log forked.
@@ -83,7 +83,7 @@ impl Space {
             state: self.state_now(cx),
             files: totals.files,
             bytes: totals.bytes,
-            documents: self.documents.iter().count() as u64,
+            documents: self.documents.iter().filter(|(path, _)| !is_reserved(path)).count() as u64,
             conflicts: self.count_conflicts(),
             held_deletions: self.held_deletions().count() as u64,
             files_wanted: self.files_wanted(),
@@ -170,6 +170,7 @@ impl Space {
                 .then_some("syncs through other devices")
                 .or_else(|| trouble(holding?.trouble))
                 .map(str::to_owned),
+            needs_help: holding.is_some_and(|holding| matches!(holding.trouble, FULL_DISK | FOLDER_FAILED)),
             seen_unix_ms: if link.is_some() { Some(cx.unix_ms()) } else { seen.map(|seen| seen.unix_ms) },
         }
     }
@@ -263,17 +264,26 @@ impl Space {
         (self.files.joining.is_asking() && self.files.state == FolderState::Ready).then(|| text.to_owned())
     }
 
-    /// Names the files whose content no connected device has. `None` if there are none.
+    /// Names the files whose content no connected device has, or no member at all. `None` if there
+    /// are none.
     pub(crate) fn stranded_notice(&self) -> Option<String> {
-        let stranded = &self.files.stranded;
-        let named: Vec<String> = stranded.iter().take(NAMED).map(show).collect();
+        let is_last = self.files_wanted() > 0
+            && self.links.is_empty()
+            && self.other_devices().next().is_none()
+            && self.all_keepers().is_empty();
+        let lacks_content = |path: &&RelPath| self.files.is_unavailable(path, false);
+        let (stranded, place): (Vec<&RelPath>, _) = match is_last {
+            true => (self.tree.unsettled().iter().filter(lacks_content).collect(), "device that is left"),
+            false => (self.files.stranded.iter().collect(), "connected device"),
+        };
+        let named: Vec<String> = stranded.iter().copied().take(NAMED).map(show).collect();
         let more = match stranded.len().saturating_sub(NAMED) as u64 {
             0 => String::new(),
             more => format!(" and {}", counted(more, "other", "others")),
         };
         (!stranded.is_empty()).then(|| {
             let named = named.join(", ");
-            format!("The newest version of these files is on no connected device: {named}{more}.")
+            format!("The newest version of these files is on no {place}: {named}{more}.")
         })
     }
 
@@ -295,30 +305,10 @@ impl Space {
     pub(crate) fn entries(&self, prefix: &str) -> Vec<api::Entry> {
         let prefix = prefix.trim_matches('/').as_bytes();
         let below = |path: &RelPath| is_within(path.as_bytes(), prefix);
-        let files = self.tree.iter().filter(|(path, node)| below(path) && !node.is_gone()).filter_map(
-            |(path, node)| {
-                let winner = node.winner()?;
-                let (kind, size) = match &winner.content {
-                    Content::File { size, .. } => ("file", *size),
-                    Content::Dir => ("directory", 0),
-                    Content::Symlink { .. } => ("link", 0),
-                    Content::Deleted => return None,
-                };
-                Some(api::Entry {
-                    path: show(path),
-                    kind: kind.to_owned(),
-                    size,
-                    changed_unix_ms: winner.unix_ms(),
-                    author: winner.author.to_string(),
-                    by: None,
-                    conflict: node.in_conflict(),
-                    pending: self.files.state != FolderState::None && self.tree.unsettled().contains(path),
-                    elsewhere: self.tree.is_elsewhere(path),
-                })
-            },
-        );
-        let documents =
-            self.documents.iter().filter(|(path, _)| below(path)).map(|(path, entry)| api::Entry {
+        let files = self.tree.iter().filter(|(path, node)| below(path) && !node.is_gone());
+        let files = files.filter_map(|(path, node)| self.entry(path, node));
+        let documents = self.documents.iter().filter(|(path, _)| below(path) && !is_reserved(path)).map(
+            |(path, entry)| api::Entry {
                 path: show(path),
                 kind: "document".to_owned(),
                 size: 0,
@@ -328,10 +318,42 @@ impl Space {
                 conflict: self.documents.in_conflict.contains(path),
                 pending: false,
                 elsewhere: false,
-            });
+            },
+        );
         let mut entries: Vec<api::Entry> = files.chain(documents).collect();
         entries.sort_by(|a, b| a.path.cmp(&b.path));
         entries
+    }
+
+    /// Returns the largest files whose content is being fetched.
+    pub(crate) fn arriving(&self) -> Vec<api::Entry> {
+        let paths = self.files.applying.keys().filter(|path| !self.files.stranded.contains(*path));
+        let entries = paths.filter_map(|path| self.entry(path, self.tree.node(path)?));
+        let mut entries: Vec<api::Entry> = entries.filter(|entry| entry.size > 0).collect();
+        entries.sort_by_key(|entry| std::cmp::Reverse(entry.size));
+        entries.truncate(NAMED);
+        entries
+    }
+
+    fn entry(&self, path: &RelPath, node: &Node) -> Option<api::Entry> {
+        let winner = node.winner()?;
+        let (kind, size) = match &winner.content {
+            Content::File { size, .. } => ("file", *size),
+            Content::Dir => ("directory", 0),
+            Content::Symlink { .. } => ("link", 0),
+            Content::Deleted => return None,
+        };
+        Some(api::Entry {
+            path: show(path),
+            kind: kind.to_owned(),
+            size,
+            changed_unix_ms: winner.unix_ms(),
+            author: winner.author.to_string(),
+            by: None,
+            conflict: node.in_conflict(),
+            pending: self.files.state != FolderState::None && self.tree.unsettled().contains(path),
+            elsewhere: self.tree.is_elsewhere(path),
+        })
     }
 
     /// Returns the conflicts, or the one of a path, for `conflicts`.

@@ -40,6 +40,10 @@ pub(crate) struct Sighting {
     /// How long the member is usually away. `None` if it never was.
     #[n(6)]
     usual_absence_ms: Option<u64>,
+    /// The member has all operations here up to this hybrid clock, and their content. That stays
+    /// known when this device writes more while the member is away.
+    #[n(7)]
+    pub(crate) has_until: Option<u64>,
 }
 
 /// A member that sends a summary again within this time was not away.
@@ -53,6 +57,11 @@ impl Sighting {
     pub(crate) fn summary(&self) -> Summary {
         let Self { control, operations, pending, scanning, holding, .. } = *self;
         Summary { control, operations, pending, scanning, holding }
+    }
+
+    fn store(&self, space: &SpaceId, member: &NodeId, cx: &mut Context) {
+        let bytes = minicbor::to_vec(self).expect("writing to a vector cannot fail");
+        cx.store.put_local(&[SEEN, space.as_bytes(), member.as_bytes()].concat(), &bytes);
     }
 }
 
@@ -84,11 +93,38 @@ impl Seen {
         } else {
             Some(away.max(usual.map_or(0, |usual| usual - usual / 4)))
         };
-        let sighting =
-            Sighting { unix_ms, control, operations, pending, scanning, holding, usual_absence_ms };
+        let has_until = before.filter(|before| before.summary() == summary).and_then(|it| it.has_until);
+        let sighting = Sighting {
+            unix_ms,
+            control,
+            operations,
+            pending,
+            scanning,
+            holding,
+            usual_absence_ms,
+            has_until,
+        };
         self.members.insert(member, sighting);
         self.unwritten.insert(member);
         self.keep_at.get_or_insert(cx.now + KEEP_AFTER);
+    }
+
+    /// Notes that a member has everything that is here. `newest` is the highest clock of that.
+    pub(crate) fn note_complete(&mut self, now: Duration, member: &NodeId, newest: u64) {
+        if let Some(sighting) = self.members.get_mut(member).filter(|it| it.has_until != Some(newest)) {
+            sighting.has_until = Some(newest);
+            self.unwritten.insert(*member);
+            self.keep_at.get_or_insert(now + KEEP_AFTER);
+        }
+    }
+
+    /// Notes that other members may lack what has this clock or a later one. That is stored at
+    /// once, so that no crash makes a file look safer than it is.
+    pub(crate) fn doubt_from(&mut self, clock: u64, space: &SpaceId, cx: &mut Context) {
+        for (member, sighting) in self.members.iter_mut().filter(|(_, it)| it.has_until >= Some(clock)) {
+            sighting.has_until = clock.checked_sub(1);
+            sighting.store(space, member, cx);
+        }
     }
 
     /// Notes that a member has disconnected.
@@ -112,8 +148,7 @@ impl Seen {
         self.keep_at = None;
         for member in std::mem::take(&mut self.unwritten) {
             if let Some(sighting) = self.members.get(&member) {
-                let bytes = minicbor::to_vec(sighting).expect("writing to a vector cannot fail");
-                cx.store.put_local(&[SEEN, space.as_bytes(), member.as_bytes()].concat(), &bytes);
+                sighting.store(space, &member, cx);
             }
         }
     }

@@ -98,10 +98,15 @@ impl Space {
             })
         };
         let opens = self.is_unjudged || opens_more && !self.sealed.is_empty();
-        if opens || !new.iter().all(|id| plain(id) || endorses(id)) {
+        let (is_plain, only_adds) = (new.iter().all(plain), new.iter().all(|id| plain(id) || endorses(id)));
+        if opens || !is_plain {
+            // Other versions may count now.
+            self.seen.doubt_from(0, &self.id, cx);
+        }
+        if opens || !only_adds {
             self.heed_revoked_keepers(cx);
             self.rebuild(cx);
-        } else if new.iter().any(endorses) {
+        } else if !is_plain {
             // An endorsement only adds content, so a short delay does no harm.
             self.rebuild_soon(cx);
         }

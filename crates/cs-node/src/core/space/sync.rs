@@ -193,6 +193,9 @@ impl Space {
         let is_pulling_elsewhere = self.has_other_source(cx, &peer);
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(theirs) = link.theirs else { return };
+        if theirs.is_complete(&mine) && theirs.lacking() == 0 {
+            self.seen.note_complete(cx.now, &peer, self.recent.newest());
+        }
         if link.is_level(&for_link(mine, link)) {
             (link.differs_since, link.is_urgent) = (None, false);
             cx.healed(Trouble::Answers, Of::Member(self.id, peer));

@@ -49,12 +49,21 @@ fn a_text_can_still_be_read_after_an_edit_in_place() {
 #[test]
 fn a_file_that_never_merges_has_no_copy() {
     for (name, bytes) in
-        [("photo", &b"\x00\x01"[..]), ("latin", &b"\xe9t\xe9\n"[..]), (".git/config", &b"[core]\n"[..])]
+        [("photo", &b"\x00\x01"[..]), ("packed", &b"\x1f\x8b\x08"[..]), (".git/config", &b"[core]\n"[..])]
     {
         let mut peer = with_text(name, bytes);
         assert_eq!(peer.folder().expect("no fuse").kept_bytes(), 0, "{name}");
         edit(&mut peer, name, b"\xff");
         assert!(!holds(&mut peer, bytes), "{name}");
+    }
+}
+
+#[test]
+fn text_in_other_encodings_has_a_copy() {
+    for bytes in [&b"\xe9t\xe9\r\n"[..], b"\xff\xfea\0\n\0"] {
+        let mut peer = with_text("notes.txt", bytes);
+        edit(&mut peer, "notes.txt", b"new");
+        assert!(holds(&mut peer, bytes), "{bytes:?}");
     }
 }
 

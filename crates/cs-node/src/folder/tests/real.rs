@@ -444,3 +444,27 @@ fn a_flipped_byte_of_an_index_is_noticed_when_it_opens_or_harmless() {
     }
     assert!(noticed > 0, "no byte mattered");
 }
+
+#[test]
+fn what_is_written_to_a_replaced_file_comes_back_into_the_folder() {
+    let (mut here, mut there) = (Real::new(), Real::new());
+    for text in ["one\n", "two\n"] {
+        fs::write(there.root().join("touched.log"), text).expect("a disk");
+        fs::write(there.root().join("open.log"), text).expect("a disk");
+        let files = ["open.log", "touched.log"]
+            .map(|name| fs::File::options().append(true).open(here.root().join(name)));
+        let changes = there.scan();
+        here.take(&changes, &mut there);
+        if let [Ok(mut open), Ok(touched)] = files {
+            std::io::Write::write_all(&mut open, b"late\n").expect("it is open");
+            let later = SystemTime::now() + Duration::from_secs(5);
+            [open, touched].iter().for_each(|file| file.set_modified(later).expect("it is open"));
+        }
+    }
+    here.folder.expire(unix_ms()).expect("a disk");
+    let found: Vec<_> = here.scan().into_iter().map(|change| change.path).collect();
+    let [rescued] = &found[..] else { panic!("{found:?}") };
+    assert!(rescued.as_bytes().starts_with(b"open (still open "));
+    let text = fs::read(here.root().join(OsStr::from_bytes(rescued.as_bytes())));
+    assert_eq!(text.expect("it is there"), b"one\nlate\n");
+}

@@ -1,0 +1,228 @@
+//! JSON with comments and trailing commas, as in the settings of many editors and tools.
+//!
+//! Values are read and merged without the comments. The result is then written into a text that has
+//! them, place by place.
+
+use std::collections::BTreeMap;
+
+use cs_crdt::three_way;
+use jsonc_parser::ast::Value;
+use jsonc_parser::cst::{
+    CstArray, CstContainerNode, CstInputValue, CstLeafNode, CstNode, CstObject, CstRootNode,
+};
+use jsonc_parser::tokens::Token;
+use jsonc_parser::{CollectOptions, ParseOptions, Scanner, ScannerOptions, ast, parse_to_ast};
+
+/// The longest text that is changed, in bytes. Each new member or item costs time in proportion to
+/// the text.
+pub(crate) const MAX_BYTES: usize = 256 << 10;
+
+const MARK: char = '\u{feff}';
+
+/// A text, taken apart.
+pub(crate) struct Commented<'a> {
+    text: &'a str,
+    comments: Vec<&'a str>,
+    /// The text with spaces in place of comments and trailing commas. Lines and columns stay.
+    pub(crate) plain: String,
+}
+
+impl<'a> Commented<'a> {
+    /// Returns `None` if the text has something that is no part of JSON and no comment.
+    pub(crate) fn read(text: &'a [u8]) -> Option<Self> {
+        let text = std::str::from_utf8(text).ok()?;
+        let body = text.strip_prefix(MARK).unwrap_or(text);
+        let mut scanner = Scanner::new(body, &ScannerOptions::default());
+        let (mut comments, mut plain) = (Vec::new(), body.as_bytes().to_vec());
+        let (mut comma, mut follows_value) = (None, false);
+        while let Some(token) = scanner.scan().ok()? {
+            let range = scanner.token_start()..scanner.token_end();
+            if matches!(token, Token::CommentLine(_) | Token::CommentBlock(_)) {
+                comments.push(body.get(range.clone())?.trim_end());
+                plain
+                    .get_mut(range)?
+                    .iter_mut()
+                    .filter(|byte| !b"\r\n".contains(byte))
+                    .for_each(|byte| *byte = b' ');
+                continue;
+            }
+            if let (Token::CloseBrace | Token::CloseBracket, Some(at)) = (&token, comma) {
+                *plain.get_mut::<usize>(at)? = b' ';
+            }
+            comma = (token == Token::Comma && follows_value).then_some(range.start);
+            follows_value =
+                !matches!(token, Token::OpenBrace | Token::OpenBracket | Token::Comma | Token::Colon);
+        }
+        Some(Self { text, comments, plain: String::from_utf8(plain).ok()? })
+    }
+
+    /// Whether the text is ordinary JSON, or no JSON at all.
+    pub(crate) fn is_plain(&self) -> bool {
+        self.text.trim_start_matches(MARK) == self.plain
+    }
+
+    fn value(&self) -> Option<serde_json::Value> {
+        serde_json::from_str(&self.plain).ok()
+    }
+
+    /// Returns the text with the value of the JSON text `new`. The comments of places that stay are
+    /// kept. `None` if the text is no JSON, or longer than [`MAX_BYTES`].
+    pub(crate) fn rewrite(&self, new: &[u8]) -> Option<Vec<u8>> {
+        // This also bounds the depth of both texts.
+        let wanted: serde_json::Value = self.value().and(serde_json::from_slice(new).ok())?;
+        if self.text.len().max(new.len()) > MAX_BYTES {
+            return None;
+        }
+        let (new, body) = (std::str::from_utf8(new).ok()?, self.text.trim_start_matches(MARK));
+        let new = parse_to_ast(new, &CollectOptions::default(), &ParseOptions::default()).ok()?.value?;
+        let root = CstRootNode::parse(body, &ParseOptions::default()).ok()?;
+        patch(root.value()?, &new);
+        let text = format!("{}{root}", &self.text[..self.text.len() - body.len()]).into_bytes();
+        (Commented::read(&text)?.value()? == wanted).then_some(text)
+    }
+}
+
+/// Merges texts of which some have comments. Returns `None` if they are not such texts, and
+/// `Some(None)` for a conflict. Swapping the sides gives the same bytes.
+pub(crate) fn merge(base: &[u8], left: &[u8], right: &[u8]) -> Option<Option<Vec<u8>>> {
+    let by_lines = || three_way::text(base, left, right).ok()?.bytes();
+    let (left, right) = (left.min(right), left.max(right));
+    let [base, left, right] = [Commented::read(base)?, Commented::read(left)?, Commented::read(right)?];
+    let merged =
+        three_way::json(base.plain.as_bytes(), left.plain.as_bytes(), right.plain.as_bytes()).ok()?;
+    let with_comments = |plain: Vec<u8>| {
+        let value: serde_json::Value = serde_json::from_slice(&plain).ok()?;
+        let is_right =
+            |text: &Vec<u8>| Commented::read(text).and_then(|text| text.value()).as_ref() == Some(&value);
+        by_lines().filter(is_right).or_else(|| {
+            let side = if right.comments == base.comments { &left } else { &right };
+            let text = side.rewrite(&plain)?;
+            let kept = Commented::read(&text)?.comments;
+            let is_lost = |comment: &&str| !base.comments.contains(comment) && !kept.contains(comment);
+            let is_agreed = left.comments == base.comments || left.comments == side.comments;
+            (is_agreed && !side.comments.iter().any(is_lost)).then(|| text.clone())
+        })
+    };
+    Some(merged.bytes().and_then(with_comments))
+}
+
+/// Gives a place of a text a new value, and leaves alone what is equal.
+fn patch(old: CstNode, new: &Value<'_>) {
+    match (old, new) {
+        (CstNode::Container(CstContainerNode::Object(old)), Value::Object(new)) => patch_object(&old, new),
+        (CstNode::Container(CstContainerNode::Array(old)), Value::Array(new)) => {
+            patch_array(&old, &new.elements)
+        }
+        (old, new) if is_equal(&old, new) => {}
+        (CstNode::Container(CstContainerNode::Object(old)), new) => _ = old.replace_with(input(new)),
+        (CstNode::Container(CstContainerNode::Array(old)), new) => _ = old.replace_with(input(new)),
+        (CstNode::Leaf(CstLeafNode::StringLit(old)), new) => _ = old.replace_with(input(new)),
+        (CstNode::Leaf(CstLeafNode::NumberLit(old)), new) => _ = old.replace_with(input(new)),
+        (CstNode::Leaf(CstLeafNode::BooleanLit(old)), new) => _ = old.replace_with(input(new)),
+        (CstNode::Leaf(CstLeafNode::NullKeyword(old)), new) => _ = old.replace_with(input(new)),
+        _ => {}
+    }
+}
+
+fn patch_object(old: &CstObject, new: &ast::Object<'_>) {
+    let mut members: BTreeMap<_, _> =
+        old.properties().into_iter().filter_map(|member| Some((member.decoded_name()?, member))).collect();
+    let mut added = Vec::new();
+    for (at, member) in new.properties.iter().enumerate() {
+        match members.remove(member.name.as_str()).and_then(|member| member.value()) {
+            Some(value) => patch(value, &member.value),
+            None => added.push((at, member)),
+        }
+    }
+    members.into_values().for_each(|member| member.remove());
+    for (at, member) in added {
+        old.insert(at, member.name.as_str(), input(&member.value));
+    }
+}
+
+/// Equal items at both ends stay. Those between them are changed one by one.
+fn patch_array(old: &CstArray, new: &[Value<'_>]) {
+    let mut items = old.elements();
+    let head = items.iter().zip(new).take_while(|(old, new)| is_equal(old, new)).count();
+    let ends = items[head..].iter().rev().zip(new[head..].iter().rev());
+    let tail = ends.take_while(|(old, new)| is_equal(old, new)).count();
+    items.truncate(items.len() - tail);
+    let mut items = items.drain(head..);
+    for (at, value) in new[..new.len() - tail].iter().enumerate().skip(head) {
+        match items.next() {
+            Some(item) => patch(item, value),
+            None => _ = old.insert(at, input(value)),
+        }
+    }
+    items.for_each(CstNode::remove);
+}
+
+fn is_equal(old: &CstNode, new: &Value<'_>) -> bool {
+    old.to_serde_value() == Some(new.clone().into())
+}
+
+/// Numbers stay as they are written.
+fn input(value: &Value<'_>) -> CstInputValue {
+    match value {
+        Value::StringLit(text) => CstInputValue::String(text.value.to_string()),
+        Value::NumberLit(number) => CstInputValue::Number(number.value.to_owned()),
+        Value::BooleanLit(flag) => CstInputValue::Bool(flag.value),
+        Value::NullKeyword(_) => CstInputValue::Null,
+        Value::Array(list) => CstInputValue::Array(list.elements.iter().map(input).collect()),
+        Value::Object(object) => CstInputValue::Object(
+            object
+                .properties
+                .iter()
+                .map(|member| (member.name.as_str().to_owned(), input(&member.value)))
+                .collect(),
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BASE: &str =
+        "{\n\t// Size\n\t\"size\": 12,\n\t\"theme\": \"dark\", // for now\n\t\"url\": \"a//b\",\n}\n";
+
+    /// Merges two edits of `BASE`, each given as a replacement.
+    fn merged(left: (&str, &str), right: (&str, &str)) -> Option<String> {
+        let [left, right] = [left, right].map(|(from, to)| BASE.replace(from, to).into_bytes());
+        let result = merge(BASE.as_bytes(), &left, &right).expect("JSON with comments");
+        assert_eq!(merge(BASE.as_bytes(), &right, &left).as_ref(), Some(&result), "in both orders");
+        result.map(|text| String::from_utf8(text).expect("UTF-8"))
+    }
+
+    #[test]
+    fn edits_of_neighbouring_lines_merge_and_comments_stay() {
+        let both = BASE.replace("12", "1.50").replace("dark", "light");
+        assert_eq!(merged(("12", "1.50"), ("dark", "light")), Some(both));
+        let both = BASE.replace("12", "14").replace("for now", "for good");
+        assert_eq!(merged(("12", "14"), ("for now", "for good")), Some(both));
+        let both = BASE.replace("\n}", "\n\t\"a\": 1,\n\t\"b\": [2],\n}");
+        assert_eq!(merged(("\n}", "\n\t\"a\": 1,\n}"), ("\n}", "\n\t\"b\": [2],\n}")), Some(both));
+    }
+
+    #[test]
+    fn no_value_and_no_new_comment_is_lost_in_a_merge() {
+        assert_eq!(merged(("12", "13"), ("12", "14")), None);
+        assert_eq!(merged(("for now", "one"), ("for now", "two")), None);
+        assert_eq!(merged(("for now", "keep this"), ("\t\"theme\": \"dark\", // for now\n", "")), None);
+        assert_eq!(merged(("{\n", "{\n\t\"a\": 1,\n"), ("\n}", "\n\t\"a\": 2,\n}")), None, "one key twice");
+    }
+
+    #[test]
+    fn a_new_value_keeps_the_comments_the_mark_and_the_line_ends() {
+        let old = "\u{feff}[\r\n  1, // one\r\n  3 /* three */\r\n]";
+        let new = Commented::read(old.as_bytes()).and_then(|old| old.rewrite(b"[1, 2, 3]"));
+        assert_eq!(new, Some(old.replace("  3", "  2,\r\n  3").into_bytes()));
+    }
+
+    #[test]
+    fn only_a_comma_after_a_value_is_trailing() {
+        let value = |text: &str| Commented::read(text.as_bytes())?.value();
+        assert_eq!(value("[1, /* x */ ]"), Some(serde_json::json!([1])));
+        assert_eq!([value("[,]"), value("[1,,]"), value("[1] /* open")], [None, None, None]);
+    }
+}
