@@ -123,3 +123,17 @@ fn content_that_left_with_the_last_other_device_is_named() {
     let problems = world.spaces(0).remove(0).problems;
     assert!(problems.iter().any(|it| it.why.contains("no device that is left: film")), "{problems:?}");
 }
+
+#[test]
+fn files_behind_a_link_out_of_the_folder_are_no_copy() {
+    let (mut world, _) = world_of(56, &[Access::Write]);
+    put(&mut world, 0, "photos/x", b"the only one");
+    world.run_for(60 * SECOND).unwrap();
+    assert!(safety(&mut world, None).is_safe());
+    world.edit(1, "/d", &["photos"], |vfs| {
+        vfs.remove_all(&path("photos"));
+        cs_node::folder::Vfs::make_link(vfs, &path("photos"), b"/another/disk").unwrap();
+    });
+    world.run_for(60 * SECOND).unwrap();
+    assert!(!safety(&mut world, None).is_safe() && !other(&mut world).in_sync);
+}

@@ -104,7 +104,7 @@ fn missing(path: &str, arrival: &Arrival) -> Problem {
     if arrival.files_unavailable > 0 {
         let message =
             format!("{path} is restored, but no connected device has the content of {files} ({bytes}).");
-        let hint = "Connect a device that may still have it. The content is then fetched.";
+        let hint = "Connect a device that may still have it. If none has it, `cosync restore PATH` once more takes this back.";
         return Problem::new(ProblemCode::Unreachable, message, hint);
     }
     let message = format!("{path} is restored, but {files} ({bytes}) did not arrive yet.");

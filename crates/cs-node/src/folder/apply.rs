@@ -482,6 +482,7 @@ impl<F: Vfs> Folder<F> {
         self.expected.remove(path);
         if entry.is_present() {
             self.keeping.is_back(path);
+            self.placed += 1;
         }
         self.index.put_entry(path, &entry)?;
         self.want_copy(path, &entry)?;

@@ -216,6 +216,8 @@ pub struct Folder<F: Vfs> {
     lost: BTreeSet<RelPath>,
     /// Whether the disk also finds a name by another spelling: in another case or Unicode form.
     folds_names: bool,
+    /// How many versions of others were placed since the folder was opened.
+    placed: u64,
     /// Files with several names, by their inode.
     linked: BTreeMap<u64, BTreeSet<RelPath>>,
     busy: Busy,
@@ -284,6 +286,7 @@ impl<F: Vfs> Folder<F> {
         let emptying = emptying.into_iter().map(|(path, entry)| (path, entry.versions.into())).collect();
         let mut folder = Self {
             folds_names: folds_names(&vfs),
+            placed: 0,
             vfs,
             index,
             options,

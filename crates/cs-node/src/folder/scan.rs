@@ -76,6 +76,8 @@ pub struct Scan<F: Vfs> {
     unix_ms: u64,
     /// How often paths were added since it began.
     widened: usize,
+    /// [`Folder::placed`] when it began.
+    placed: u64,
 }
 
 impl<F: Vfs> Scan<F> {
@@ -145,6 +147,7 @@ impl<F: Vfs> Folder<F> {
             summary: Summary::default(),
             unix_ms: 0,
             widened: 0,
+            placed: self.placed,
         })
     }
 
@@ -258,6 +261,11 @@ impl<F: Vfs> Folder<F> {
     fn probe(&mut self, scan: &mut Scan<F>, path: RelPath) -> Result<(), FolderError> {
         scan.summary.paths += 1;
         match self.vfs.stat(&path) {
+            // The disk may have found another file. Only the list of names can tell.
+            Ok(_) if self.folds_names && !self.is_spelled(&path) => {
+                let unlisted = path.ancestors().find(|above| !self.vfs.is_listed(above));
+                scan.work.push(Work::Dir(unlisted.unwrap_or(path).parent()));
+            }
             Ok(stat) if self.rules.ignores_at_any_depth(&path, stat.kind == Kind::Dir) => {}
             Ok(stat) => self.compare(scan, path, stat)?,
             Err(VfsError::NotFound | VfsError::NotDirectory) => {
@@ -471,6 +479,11 @@ impl<F: Vfs> Folder<F> {
         full: FullList,
         sink: Sink<'_>,
     ) -> Result<(), FolderError> {
+        if self.folds_names && self.placed != scan.placed && !self.is_spelled(path) {
+            // Since its name was listed, another spelling may have taken its place.
+            self.dirty.insert(path.clone());
+            return Ok(());
+        }
         self.unsynced = true;
         self.vfs.must_last(path);
         let racy = is_racy(&stat, scan.unix_ms);

@@ -540,6 +540,17 @@ pub(crate) fn may_hide_content(trouble: &str) -> bool {
     !harmless.into_iter().any(|why| advice(why) == trouble)
 }
 
+/// Returns whether the folder cannot read the files at and below a path with this trouble.
+pub(crate) fn is_out_of_reach(trouble: &str) -> bool {
+    let hiding = [Why::LinkedAway, Why::OtherFileSystem, Why::Disk(VfsError::Denied)];
+    hiding.into_iter().any(|why| advice(why) == trouble)
+}
+
+/// Returns whether a trouble is about an old version. Its path goes on to sync.
+pub(crate) fn is_warning(trouble: &str) -> bool {
+    [Why::LastCopy, Why::OldVersion].into_iter().any(|why| advice(why) == trouble)
+}
+
 /// Returns why a path cannot be synced, with advice for the user.
 fn advice(why: Why) -> String {
     let text = match why {

@@ -231,7 +231,7 @@ impl Space {
         let hold_until = before.and_then(|case| case.hold_until).unwrap_or(cx.now + HOLD);
         let plans = self.merge_plans(cx, &path);
         self.merging.left.remove(&path);
-        if plans.is_empty() && !self.settles_itself(&path) {
+        if plans.is_empty() && !self.settles_itself(cx, &path) {
             self.merging.cases.remove(&path);
             self.merging.left.insert(path, heads);
             return;

@@ -118,6 +118,22 @@ impl Space {
         pairs.filter_map(plan).collect()
     }
 
+    /// Returns the content of one side of a conflict, if all other sides still have the data of the
+    /// last version that they share with it.
+    pub(crate) fn only_change(&self, cx: &Context, path: &RelPath) -> Option<Content> {
+        let (heads, past) = (self.tree.node(path)?.heads(), self.past_of_file(cx, path)?);
+        let sides = || heads.iter().filter(|head| head.content != Content::Deleted);
+        let gives_way = |side: &Head, to: &Head| match past.shared_by(side.id, to.id) {
+            _ if side.content.same_data(&to.content) => true,
+            Shared::Base(id) => self.content_of(cx, &id).is_some_and(|base| base.same_data(&side.content)),
+            _ => false,
+        };
+        let is_file = |head: &&Head| matches!(head.content, Content::File { .. });
+        let changed =
+            sides().filter(is_file).take(MAX_SIDES).find(|one| sides().all(|side| gives_way(side, one)))?;
+        Some(changed.content.clone())
+    }
+
     /// Returns the version graph of a file.
     fn past_of_file(&self, cx: &Context, path: &RelPath) -> Option<Past> {
         let blind = self.keys.blind(path)?.ok()?;

@@ -1,7 +1,8 @@
 //! Ends conflicts that do not merge, where no person has to choose.
 //!
 //! People can set a rule for that: `newest` or `keep-both`. A directory and a file of one name need
-//! no rule. The directory keeps the name, and the file is renamed.
+//! no rule. The directory keeps the name, and the file is renamed. Neither does a side that only got
+//! a new time or mode: it gives way to the side that has new data.
 
 use crate::core::context::Context;
 use crate::core::merging::rules::Rule;
@@ -18,12 +19,15 @@ struct Settled {
 
 impl Space {
     /// Whether a conflict that does not merge can end without a person.
-    pub(crate) fn settles_itself(&self, path: &RelPath) -> bool {
-        self.settled(path).is_some()
+    pub(crate) fn settles_itself(&self, cx: &Context, path: &RelPath) -> bool {
+        self.settled(cx, path).is_some()
     }
 
-    fn settled(&self, path: &RelPath) -> Option<Settled> {
+    fn settled(&self, cx: &Context, path: &RelPath) -> Option<Settled> {
         let node = self.tree.node(path)?;
+        if let Some(content) = self.only_change(cx, path) {
+            return Some(Settled { content, keeps_others: false });
+        }
         let (content, keeps_others) = match self.merge_rule(path) {
             _ if node.heads().iter().any(|head| head.content == Content::Dir) => (Content::Dir, true),
             Rule::Newest => (node.edited_last()?.content.clone(), false),
@@ -35,7 +39,7 @@ impl Space {
 
     /// Ends a conflict after all attempts to merge it. It stays if people have to choose.
     pub(crate) fn settle_or_leave(&mut self, cx: &mut Context, path: &RelPath) {
-        let Some(Settled { content, keeps_others }) = self.settled(path) else {
+        let Some(Settled { content, keeps_others }) = self.settled(cx, path) else {
             return self.leave_conflict(cx.now, path);
         };
         if self.merging.cases.get_mut(path).is_some_and(|case| case.waits_for_turn(cx.now)) {

@@ -133,7 +133,8 @@ impl Space {
         }
         let Body::File(file) = self.open_body(&*self.stored_operation(cx, version)?)? else { return None };
         let node = self.tree.node(&file.path)?;
-        let is_here = !node.on_disk.is_empty() && node.is_settled() && !self.files.is_stuck(&file.path);
+        let is_readable = !self.files.is_stuck(&file.path) && !self.files.cannot_reach(&file.path);
+        let is_here = !node.on_disk.is_empty() && node.is_settled() && is_readable;
         let is_same = node.winner().is_some_and(|winner| winner.content.same_bytes(&file.content));
         (is_here && is_same).then_some((file.path, file.content))
     }

@@ -377,8 +377,11 @@ impl Space {
     fn sign_draft(&mut self, cx: &mut Context, draft: &Draft) -> Result<Vec<OpId>, Fault> {
         match &draft.edit {
             Edit::File(file) => {
-                let deps =
+                let deps: Vec<OpId> =
                     self.drafts.resolve(&draft.deps).into_iter().filter(|dep| cx.store.has(dep)).collect();
+                if self.only_touches_old(cx, &file.path, &file.content, &deps) {
+                    return Ok(deps);
+                }
                 self.sign_file(cx, file.clone(), deps, draft.clock).map(|id| vec![id])
             }
             Edit::Document { path, base, value } => {

@@ -113,6 +113,9 @@ impl Space {
                 ),
             );
         }
+        for notice in [self.fork_notice(), self.rollback_notice(cx)].into_iter().flatten() {
+            findings.say(Level::Waiting, notice, None);
+        }
         if self.drafts.len() > 0 {
             let (why, advice) = if cx.is_ahead {
                 (WAITS_FOR_CLOCK, "They are safe here, and shared once the wrong clock is corrected.")
@@ -186,7 +189,14 @@ impl Space {
             } else {
                 String::new()
             };
-            findings.say(Level::Fine, format!("{} {state}{files}.", cx.called(peer)), None);
+            let finding = format!("{} {state}{files}", cx.called(peer));
+            match self.device(cx, peer) {
+                api::DeviceHolding { needs_help: true, trouble: Some(trouble), .. } => {
+                    let advice = "`cosync doctor` on that device says what to do.";
+                    findings.say(Level::Waiting, format!("{finding}: {trouble}."), Some(advice));
+                }
+                _ => findings.say(Level::Fine, format!("{finding}."), None),
+            }
         }
     }
 }

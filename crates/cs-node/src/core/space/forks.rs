@@ -15,9 +15,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_identity::control::{Action, Reason, Verdict};
+use cs_identity::control::{Action, MAX_STATEMENTS, Reason, Verdict};
 use cs_identity::{NodeId, OpId, Rights, SecretKey};
 
+use crate::core::commands::counted;
 use crate::core::context::Context;
 use crate::core::space::{Body, Space};
 use crate::folder::Content;
@@ -28,18 +29,23 @@ const TURN: Duration = Duration::from_secs(2);
 /// The wait before this node checks again, if it may not sign yet.
 const LOOK_AGAIN_AFTER: Duration = Duration::from_secs(20);
 
-/// The most endorsements by this node in one run. Statements stay for ever, so this bounds how far
-/// somebody can fill a space by forking a log on purpose.
-const MOST: usize = 1_000;
+/// Nothing is endorsed in a space with this many statements. They stay for ever, so this bounds how
+/// far somebody can fill a space by forking a log on purpose.
+const MOST: usize = MAX_STATEMENTS / 4;
+
+/// The most endorsements at once, and the pause after them.
+const BATCH: usize = 250;
+const PAUSE: Duration = Duration::from_millis(1500);
 
 /// The longest wait for an endorsement after another writer has connected.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// When this node next looks at forked logs, and how many endorsements it has made.
+/// When this node next looks at forked logs.
 #[derive(Debug, Default)]
 pub(crate) struct Vouching {
     pub(crate) at: Option<Duration>,
-    count: usize,
+    /// How many operations it could not endorse, since the space has [`MOST`] statements.
+    left_out: u64,
     /// Until when an endorsement by a connected writer is awaited.
     awaited_until: Duration,
 }
@@ -78,21 +84,43 @@ impl Space {
             self.vouching.at = Some(cx.now + LOOK_AGAIN_AFTER);
             return;
         }
-        let left = MOST.saturating_sub(self.vouching.count);
         let keys = self.stating_keys(cx);
-        for (author, operation) in self.last_frozen(cx).into_iter().take(left) {
+        let with_key = |(author, operation): (NodeId, OpId)| {
             let is_own = self.is_own(&author);
-            let may_endorse = |key: &&SecretKey| {
-                let id = key.node_id();
-                id != author && !(is_own && id == cx.me)
-            };
+            let may_endorse =
+                |key: &&SecretKey| key.node_id() != author && !(is_own && key.node_id() == cx.me);
             // Without a spare key, this is tried again once a manager has admitted one.
-            let Some(key) = keys.iter().find(may_endorse).cloned() else { continue };
-            self.vouching.count += 1;
-            // If the disk refuses the statement, another writer endorses the operation. This node
-            // also tries again when the next operation arrives.
-            let _ = self.state_by(cx, &key, Action::Endorse { operation });
+            Some((keys.iter().find(may_endorse)?, operation))
+        };
+        let frozen: Vec<(&SecretKey, OpId)> = self.last_frozen(cx).into_iter().filter_map(with_key).collect();
+        let room = MOST.saturating_sub(self.graph.len());
+        self.vouching.left_out = frozen.len().saturating_sub(room) as u64;
+        for (key, operation) in frozen.iter().take(room.min(BATCH)) {
+            if self.state_by(cx, key, Action::Endorse { operation: *operation }).is_err() {
+                // Another writer endorses the operation, or this one when the next operation arrives.
+                return;
+            }
         }
+        self.vouching.at = (frozen.len().min(room) > BATCH).then_some(cx.now + PAUSE);
+    }
+
+    /// Notes that a writer is endorsing operations. This node waits until it has ended.
+    pub(crate) fn let_others_vouch(&mut self, cx: &Context) {
+        if self.vouching.at.take().is_some() {
+            self.vouch_soon(cx);
+        }
+        self.await_endorsements(cx);
+    }
+
+    /// Returns the notice that some edits of a forked log will never count. `None` if all will.
+    pub(crate) fn fork_notice(&self) -> Option<String> {
+        let edits = counted(self.vouching.left_out, "edit", "edits");
+        (self.vouching.left_out > 0).then(|| {
+            format!(
+                "A device was copied or set back, and too much was changed on it: other devices do not get {edits}. \
+                 `cosync log PATH` lists the versions of a file, and `cosync restore` shares one."
+            )
+        })
     }
 
     /// Returns the frozen operations to endorse, with their authors. These are all changes of JSON

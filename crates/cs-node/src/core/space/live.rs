@@ -24,7 +24,7 @@ use crate::wire::Message;
 /// larger ones arrive by reconciliation.
 const MAX_LIVE: usize = 8 << 10;
 
-/// Operations are gossiped up to one in this time, after a burst of [`MAX_BURST`]. For more,
+/// Changes are gossiped up to one in this time, after a burst of [`MAX_BURST`]. For more,
 /// reconciliation is cheaper: it sends each once, and their signatures are checked together.
 const PACE: Duration = Duration::from_millis(10);
 const MAX_BURST: u32 = 32;
@@ -68,7 +68,7 @@ impl Space {
         // A flood is over once the writer has paused for the time of a burst.
         self.paced_until = (self.paced_until + PACE).clamp(cx.now + PACE, cx.now + 2 * MAX_BURST * PACE);
         self.changed(cx.now);
-        let is_bulk = bytes.len() > MAX_LIVE || lane == GossipLane::Normal && self.is_flooding(cx.now);
+        let is_bulk = bytes.len() > MAX_LIVE || self.is_flooding(cx.now);
         if is_bulk || self.gossip.publish(cx.now, lane, payload()).is_err() {
             // A reconciliation transfers the change after the next summary.
             self.links.values_mut().for_each(Link::hurry);

@@ -141,7 +141,7 @@ impl Space {
         devices
     }
 
-    fn device(&self, cx: &Context, node: &NodeId) -> api::DeviceHolding {
+    pub(crate) fn device(&self, cx: &Context, node: &NodeId) -> api::DeviceHolding {
         let mine = self.summary();
         let link = self.links.get(node);
         let seen = self.seen.of(node);
@@ -247,6 +247,8 @@ impl Space {
             self.early_notice(),
             self.question(),
             self.stranded_notice(),
+            self.fork_notice(),
+            self.rollback_notice(cx),
         ];
         let notices = notices.into_iter().flatten().map(|why| api::PathProblem { path: String::new(), why });
         let paths = self.files.troubles.iter().map(|(path, why)| (path, why.as_str()));
@@ -276,15 +278,8 @@ impl Space {
             true => (self.tree.unsettled().iter().filter(lacks_content).collect(), "device that is left"),
             false => (self.files.stranded.iter().collect(), "connected device"),
         };
-        let named: Vec<String> = stranded.iter().copied().take(NAMED).map(show).collect();
-        let more = match stranded.len().saturating_sub(NAMED) as u64 {
-            0 => String::new(),
-            more => format!(" and {}", counted(more, "other", "others")),
-        };
-        (!stranded.is_empty()).then(|| {
-            let named = named.join(", ");
-            format!("The newest version of these files is on no {place}: {named}{more}.")
-        })
+        (!stranded.is_empty())
+            .then(|| format!("The newest version of these files is on no {place}: {}.", named(&stranded)))
     }
 
     /// Returns the notice that some changes are dated in the future. `None` if there are none.
@@ -422,6 +417,15 @@ pub(crate) fn version(cx: &Context, head: &Head) -> api::Version {
         mine: head.author == cx.me,
         unix_ms: head.unix_ms(),
         what,
+    }
+}
+
+/// Names the first few of some files.
+pub(crate) fn named(paths: &[&RelPath]) -> String {
+    let first = paths.iter().copied().take(NAMED).map(show).collect::<Vec<_>>().join(", ");
+    match paths.len().saturating_sub(NAMED) as u64 {
+        0 => first,
+        more => format!("{first} and {}", counted(more, "other", "others")),
     }
 }
 

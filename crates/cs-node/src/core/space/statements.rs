@@ -109,6 +109,7 @@ impl Space {
         } else if !is_plain {
             // An endorsement only adds content, so a short delay does no harm.
             self.rebuild_soon(cx);
+            self.let_others_vouch(cx);
         }
         // Operations that waited for these statements are tried again. Each may then wait for
         // another one.

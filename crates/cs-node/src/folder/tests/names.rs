@@ -109,3 +109,35 @@ fn an_edit_through_one_name_of_a_file_is_found_under_the_others() {
     let told = changes(&mut a, Scope::Paths(BTreeSet::from([path("x")])));
     assert_eq!(told.iter().map(|change| change.path.clone()).collect::<Vec<_>>(), [path("x"), path("d/y")]);
 }
+
+#[test]
+fn a_directory_that_takes_the_place_of_another_spelling_is_not_taken_for_it() {
+    // The number of steps of the scan before the user removes `D` and `d` arrives.
+    for steps in 0..4 {
+        let mut peer = Peer::on(0, MemVfs::folding_case());
+        peer.vfs.put(&path("D/x"), b"upper");
+        peer.scan().expect("no fuse");
+        let (now, mut found) = (peer.now_ms, Vec::new());
+        let folder = peer.folder().expect("no fuse");
+        folder.dirty.insert(path("D/x"));
+        let mut scan = folder.begin_scan(Scope::All).expect("memory");
+        let mut step = |peer: &mut Peer| {
+            let (folder, budget) = (peer.folder().expect("no fuse"), Budget { paths: 1, bytes: 1 });
+            let step = folder.scan_step(&mut scan, now, budget, &mut |change| found.push(change));
+            matches!(step, Ok(Step::More(_)))
+        };
+        (0..steps).for_each(|_| _ = step(&mut peer));
+        peer.vfs.remove_all(&path("D"));
+        let (content, chunks) = file(b"lower");
+        for name in ["d/x", "d/y"] {
+            apply(&mut peer, name, &content, 1);
+        }
+        give(&mut peer, &chunks);
+        peer.flush().expect("no fuse");
+        assert!(peer.vfs.is_listed(&path("d")));
+        while step(&mut peer) {}
+        found.extend(changes(&mut peer, Scope::All));
+        let found: Vec<_> = found.into_iter().map(|change| (change.path, change.content)).collect();
+        assert_eq!(found, [(path("D/x"), Content::Deleted), (path("D"), Content::Deleted)], "{steps}");
+    }
+}

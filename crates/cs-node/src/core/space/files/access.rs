@@ -1,8 +1,12 @@
 //! Notes which users of a machine may read a file. Each version carries this, so that other folders
-//! can set it too.
+//! can set it too. Also decides when a new time or mode alone is an edit.
 
+use cs_identity::OpId;
+
+use crate::core::context::Context;
 use crate::core::space::Space;
-use crate::folder::{Access, LocalChange, RelPath};
+use crate::core::space::files::tree::Node;
+use crate::folder::{Access, Content, LocalChange, RelPath};
 
 impl Space {
     /// Notes who may read these paths, as the user of this device decided. The folder's report of
@@ -33,5 +37,28 @@ impl Space {
         let is_newest = !change.base.is_empty() && node.winning().iter().all(|id| change.base.contains(id));
         let is_other = chosen.is_some_and(|access| *access != self.tree.access(&winner.id));
         is_newest && (is_other || winner.content != change.content)
+    }
+
+    /// Whether a file has the data of the versions `base`, and others have replaced or deleted
+    /// those. Only its time or its readers have changed then. That is no edit: it would bring back
+    /// the old data.
+    pub(crate) fn only_touches_old(
+        &self,
+        cx: &Context,
+        path: &RelPath,
+        content: &Content,
+        base: &[OpId],
+    ) -> bool {
+        let heads = self.tree.node(path).map(Node::heads).unwrap_or_default();
+        let is_old_and_equal = |id: &OpId| {
+            heads.iter().all(|head| head.id != *id)
+                && self.content_of(cx, id).is_some_and(|old| old.same_data(content))
+        };
+        let is_replaced = heads.iter().all(|head| !head.content.same_data(content));
+        matches!(content, Content::File { .. })
+            && is_replaced
+            && !heads.is_empty()
+            && !base.is_empty()
+            && base.iter().all(is_old_and_equal)
     }
 }

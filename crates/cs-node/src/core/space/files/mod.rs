@@ -17,6 +17,7 @@ pub(crate) mod fetch;
 pub(crate) mod ignoring;
 pub(crate) mod made;
 pub(crate) mod reader;
+mod rollbacks;
 mod serving;
 pub(crate) mod tree;
 mod troubles;
@@ -100,7 +101,7 @@ pub(crate) struct Files {
     /// Paths that this device changed without the right to do so, and what the folder has there.
     /// The change stays until another version comes, or the user reverts it.
     pub(crate) refused: BTreeMap<RelPath, Totals>,
-    /// How many files of the space the folder lacks because of these changes.
+    /// How many files of the space the folder lacks because of these changes, or cannot reach.
     altered: u64,
     /// Paths like those in `refused`, for which another version has come. The change is among the
     /// old versions.
@@ -113,6 +114,7 @@ pub(crate) struct Files {
     pub(crate) chosen: BTreeMap<RelPath, Access>,
     pub(crate) deletions: Deletions,
     pub(crate) joining: Joining,
+    rollbacks: rollbacks::Rollbacks,
     pub(crate) retry_at: Option<Duration>,
     /// When a folder that failed is opened again.
     reopen_at: Option<Duration>,
@@ -145,6 +147,7 @@ impl Files {
             chosen: BTreeMap::new(),
             deletions: Deletions::default(),
             joining: Joining::default(),
+            rollbacks: rollbacks::Rollbacks::default(),
             retry_at: None,
             reopen_at: None,
             bytes_received: 0,
@@ -398,6 +401,7 @@ impl Space {
             self.files.take_back(&change.path);
             self.files.refused.remove(&change.path);
             self.files.unwritten.remove(&change.path);
+            self.note_rollback(cx, &change);
             let versions = match self.known_as(cx, &change) {
                 Some(versions) => versions,
                 None => match self.write_edit(cx, &change) {
@@ -462,6 +466,10 @@ impl Space {
             // A device that may only read keeps its own modification time.
             let is_edit = self.is_new_meta(change) && self.rights_of(cx, &cx.me).contains(Rights::WRITE);
             return (!is_edit).then(|| node.winning());
+        }
+        let base = self.drafts.resolve(&change.base);
+        if self.only_touches_old(cx, &change.path, &change.content, &base) {
+            return Some(base);
         }
         // Only a folder that was just opened can have forgotten a version.
         let placed = self.files.is_scanning().then(|| self.placed_before_a_crash(cx, change)).flatten();

@@ -12,7 +12,7 @@ use crate::core::context::Context;
 use crate::core::space::files::tree::{Node, Totals};
 use crate::core::space::files::{Files, FolderState, TROUBLE_RETRY};
 use crate::core::space::{Fault, Space};
-use crate::folder::worker::may_hide_content;
+use crate::folder::worker::{is_out_of_reach, is_warning, may_hide_content};
 use crate::folder::{Content, FolderCommand, RelPath};
 
 impl Files {
@@ -20,6 +20,12 @@ impl Files {
     /// any device is connected.
     pub(crate) fn is_unavailable(&self, path: &RelPath, has_source: bool) -> bool {
         self.stranded.contains(path) || !has_source && self.applying.contains_key(path)
+    }
+
+    /// Whether the folder cannot read a path, or a directory above it.
+    pub(crate) fn cannot_reach(&self, path: &RelPath) -> bool {
+        let is_hidden = |at: RelPath| self.troubles.get(&at).is_some_and(|why| is_out_of_reach(why));
+        path.ancestors().chain([path.clone()]).any(is_hidden)
     }
 
     /// Notes that a path is no longer in trouble.
@@ -39,14 +45,14 @@ impl Space {
         }
     }
 
-    /// Counts the files that were changed or removed here without the right to do so.
+    /// Counts the files that were placed here and are not there to read: they were changed or removed
+    /// without the right to do so, or the folder cannot reach them.
     pub(crate) fn count_altered(&mut self, now: Duration) {
-        let settled = self
-            .files
-            .refused
-            .keys()
-            .filter_map(|path| self.tree.node(path))
-            .filter(|node| node.is_settled());
+        let hidden = self.files.troubles.iter().filter(|(_, why)| is_out_of_reach(why));
+        let hidden = hidden.flat_map(|(dir, _)| self.tree.below(dir).map(|(path, _)| path));
+        let paths: BTreeSet<&RelPath> = hidden.chain(self.files.refused.keys()).collect();
+        let settled =
+            paths.into_iter().filter_map(|path| self.tree.node(path)).filter(|node| node.is_settled());
         let altered = settled.filter_map(Node::winner).map(|winner| Totals::of(&winner.content).files).sum();
         if std::mem::replace(&mut self.files.altered, altered) != altered {
             self.changed(now);
@@ -65,6 +71,10 @@ impl Space {
 
     /// Handles a path that the folder cannot read or update. It is tried again later.
     pub(crate) fn on_trouble(&mut self, cx: &mut Context, path: RelPath, why: String) {
+        if is_warning(&why) {
+            self.files.troubles.insert(path, why);
+            return;
+        }
         let has_nothing_left = self.tree.node(&path).is_some_and(Node::has_nothing_left);
         if has_nothing_left && self.files.applying.contains_key(&path) {
             // The path is deleted, and the folder has nothing there. So there is no problem to
