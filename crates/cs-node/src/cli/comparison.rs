@@ -19,9 +19,9 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 /// The values of `--ours`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Choice {
-    /// Replace the files here that differ; they stay among the old versions for a while
+    /// Take the space's version of each file. Yours stays among the old versions for a while
     Theirs,
-    /// Replace the space's files that differ, on all devices
+    /// Take this device's version of each file, on all devices
     Mine,
 }
 

@@ -183,7 +183,7 @@ impl FromStr for ShellCommand {
 /// The role of this device: how it helps others to connect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Role {
-    /// Help the devices of its own spaces to connect, while any network reaches this one
+    /// Help the devices of its own spaces to connect, if this device is publicly reachable
     Auto,
     /// Help no other device
     Member,

@@ -14,7 +14,7 @@ pub(crate) enum ConflictsCommand {
     },
     /// Show the versions of a file, and how they differ
     Show {
-        /// The path
+        /// Path of a file in conflict, as `cosync conflicts` prints it
         #[arg(add = complete::paths())]
         path: String,
     },
@@ -62,13 +62,13 @@ pub(crate) enum DeletionsCommand {
     List,
     /// Delete the files here too
     Accept {
-        /// Only what is at or below these paths
+        /// Only these files and directories
         #[arg(value_name = "PATH", add = complete::paths())]
         paths: Vec<String>,
     },
     /// Bring the files back on all devices
     Restore {
-        /// Only what is at or below these paths
+        /// Only these files and directories
         #[arg(value_name = "PATH", add = complete::paths())]
         paths: Vec<String>,
     },
@@ -97,14 +97,14 @@ pub(crate) enum PolicyCommand {
     ///
     /// `merge` sets how edits of two devices merge, for a pattern such as `*.md`. `text` merges
     /// line by line, and `json` value by value. With `ask`, a person decides. `newest` keeps the
-    /// last edit. `keep-both` writes versions that cannot be merged to separate files. `default`
-    /// selects the default behaviour.
+    /// last edit. `keep-both` merges as usual, and gives each version its own file if that fails.
+    /// `default` removes the rule for the pattern.
     Set {
         /// `redundancy`, `history` or `merge`
         name: String,
-        /// Its value
+        /// Such as `4+2` for `redundancy`, `no` for `history`, or `text` for `merge`
         value: String,
-        /// Only for this path and what is below it, or for files that match this pattern
+        /// The file or directory that the policy applies to. For `merge`, a pattern such as `*.md`
         path: Option<String>,
     },
 }

@@ -9,7 +9,7 @@ use crate::input::values::yes_or_no;
 pub(crate) enum LimitCommand {
     /// Limit what this device sends: `up 2MB/s`, `up 500kB/s 8:00-18:00`, `up none`
     Up(LimitTo),
-    /// Limit what this device receives, in the same way
+    /// Limit what this device receives: `down 2MB/s`, `down 500kB/s 8:00-18:00`, `down none`
     Down(LimitTo),
     /// Choose whether transfers of content pause on metered networks: `on` (the default) or `off`
     ///

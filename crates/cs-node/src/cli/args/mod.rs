@@ -27,7 +27,8 @@ pub(crate) use start::{Join, Keep, Mount, Node, Recover, Share, Up};
 ///
 /// `cosync share DIR` shares a folder and prints a code. `cosync join CODE DIR` joins it on the
 /// other device. These commands and `up` run cosync until Ctrl-C, or in the background with
-/// `--detach`. Most other commands work only while cosync runs.
+/// `--detach`. Most other commands work only while cosync runs. A shared folder with its documents,
+/// devices and history is called a space.
 #[derive(Debug, Parser)]
 #[command(name = "cosync", version = env!("COSYNC_VERSION"), max_term_width = 100)]
 #[command(after_long_help = AFTER_HELP, infer_subcommands = false)]
@@ -89,7 +90,7 @@ pub(crate) enum Command {
     Safe {
         #[command(flatten)]
         space: InSpace,
-        /// Only what is at or below this path
+        /// Only this file or directory
         #[arg(add = complete::paths())]
         path: Option<String>,
     },
@@ -111,7 +112,7 @@ pub(crate) enum Command {
         /// Show for each directory how much is here and how much is elsewhere
         #[arg(long)]
         tree: bool,
-        /// Only what is at or below this path
+        /// Only this file or directory
         #[arg(add = complete::paths())]
         path: Option<String>,
     },
@@ -119,7 +120,7 @@ pub(crate) enum Command {
     Get {
         #[command(flatten)]
         space: InSpace,
-        /// Its path in the space
+        /// Path of the document or file in the space
         #[arg(add = complete::paths())]
         path: String,
     },
@@ -127,7 +128,7 @@ pub(crate) enum Command {
     Put {
         #[command(flatten)]
         space: InSpace,
-        /// Its path in the space
+        /// Path of the document or file in the space
         #[arg(add = complete::paths())]
         path: String,
         /// The value, or `-` to read it from standard input
@@ -142,7 +143,7 @@ pub(crate) enum Command {
     Set {
         #[command(flatten)]
         space: InSpace,
-        /// Its path in the space
+        /// Path of the document or file in the space
         #[arg(add = complete::paths())]
         path: String,
         /// Which value: keys joined by dots (`todo.0.done`), or a JSON pointer (`/todo/0/done`)
@@ -156,7 +157,7 @@ pub(crate) enum Command {
     Log {
         #[command(flatten)]
         space: InSpace,
-        /// Only what is at or below this path
+        /// Only this file or directory
         #[arg(add = complete::paths())]
         path: Option<String>,
         /// At most this many entries
@@ -187,7 +188,7 @@ pub(crate) enum Command {
     Cat {
         #[command(flatten)]
         space: InSpace,
-        /// Its path; after an `@`, the beginning of an ID that `log` prints
+        /// Path of the file. For an earlier version, add `@` and the beginning of its ID from `log`
         #[arg(value_name = "PATH[@VERSION]", add = complete::paths())]
         path: String,
     },
@@ -195,13 +196,13 @@ pub(crate) enum Command {
     Diff {
         #[command(flatten)]
         space: InSpace,
-        /// Its path
+        /// Path of the file in the space
         #[arg(add = complete::paths())]
         path: String,
-        /// The beginning of an ID that `log` prints
+        /// The version to compare from: the beginning of an ID that `log` prints
         /// [default: the other side of a conflict, or the version before the last change]
         from: Option<String>,
-        /// The same for the other version [default: the present one]
+        /// The version to compare with [default: the present one]
         to: Option<String>,
     },
     /// List and decide conflicts: changes of two devices that could not be merged
@@ -211,7 +212,7 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: Option<ConflictsCommand>,
     },
-    /// List, accept or undo mass deletions by other devices, which wait for your decision
+    /// List, accept or undo large deletions by other devices, which wait for your decision
     Deletions {
         #[command(flatten)]
         space: InSpace,
@@ -232,7 +233,7 @@ pub(crate) enum Command {
     Want {
         #[command(flatten)]
         space: InSpace,
-        /// Paths from the top of the space
+        /// Paths as `cosync ls` prints them
         #[arg(required_unless_present = "listed", add = complete::paths())]
         paths: Vec<String>,
         /// After `join --only`: get the names of all other files, without their content
@@ -243,7 +244,7 @@ pub(crate) enum Command {
     Skip {
         #[command(flatten)]
         space: InSpace,
-        /// Keep them in the list, which is the default
+        /// Has no effect: `ls` always lists skipped files
         #[arg(long)]
         listed: bool,
         /// Paths as `cosync ls` prints them
@@ -289,9 +290,9 @@ pub(crate) enum Command {
     },
     /// Remove a path with its history from all devices and keepers, permanently
     ///
-    /// Only managers of the space can do this. Devices that are offline remove the path when they
-    /// connect again. Without a path, this lists earlier purges, and the devices that have
-    /// confirmed them.
+    /// Only devices with the right to manage the space can do this. Devices that are offline remove
+    /// the path when they connect again. Without a path, this lists earlier purges, and the devices
+    /// that have confirmed them.
     ///
     /// The signed history still has the path's encrypted name and its size. It also shows which
     /// device changed the path, and when. Devices can still read the name. Copies outside of
@@ -299,7 +300,7 @@ pub(crate) enum Command {
     Purge {
         #[command(flatten)]
         space: InSpace,
-        /// Do not ask
+        /// Do not ask for confirmation
         #[arg(long, short)]
         yes: bool,
         /// A file or directory, which may be deleted already
@@ -343,7 +344,7 @@ pub(crate) enum Command {
         #[arg(long, conflicts_with = "delete_files")]
         keep_files: bool,
     },
-    /// List the devices of a space, their rights and contents, and when they were last seen
+    /// List the devices of a space: their rights, what they store, and when each was last seen
     #[command(aliases = ["members", "peers"])]
     Who {
         #[command(flatten)]
@@ -351,26 +352,26 @@ pub(crate) enum Command {
     },
     /// Give a device a name that only you see
     Name {
-        /// Its name, or the beginning of its ID
+        /// Name of the device, or the beginning of its ID
         #[arg(value_name = "DEVICE", add = complete::devices())]
         node: String,
-        /// The name; without it, your name for the device is removed
+        /// The new name. Without it, the name that you gave earlier is removed
         name: Option<String>,
     },
     /// Confirm to the other devices of a space that a device belongs to a person you know
     Trust {
         #[command(flatten)]
         space: InSpace,
-        /// Its name, or the beginning of its ID
+        /// Name of the device, or the beginning of its ID
         #[arg(value_name = "DEVICE", add = complete::devices())]
         node: String,
-        /// Confirm it less firmly: others need more than one such confirmation
+        /// Give a weaker confirmation: others trust the device only after several of these
         #[arg(long, conflicts_with = "withdraw")]
         marginal: bool,
         /// Take the confirmation back
         #[arg(long)]
         withdraw: bool,
-        /// A name for the device that others may use
+        /// Suggest a name for the device to the other members
         #[arg(long, value_name = "NAME")]
         suggest: Option<String>,
     },
@@ -390,7 +391,7 @@ pub(crate) enum Command {
     Revoke {
         #[command(flatten)]
         space: InSpace,
-        /// Its name, or the beginning of its ID
+        /// Name of the device, or the beginning of its ID
         #[arg(value_name = "DEVICE", add = complete::devices())]
         node: String,
     },
@@ -418,7 +419,8 @@ pub(crate) enum Command {
     },
     /// Explain problems, and what to do about them
     Doctor {
-        /// A space, a device, `dht`, `net`, `folder` or `healing` [default: everything]
+        /// A space, a device, `dht`, `net` or `folder`. `healing` lists what cosync repairs by
+        /// itself [default: everything]
         #[arg(add = complete::subjects())]
         subject: Option<String>,
     },
@@ -431,7 +433,7 @@ pub(crate) enum Command {
         #[arg(long)]
         exit_code: bool,
     },
-    /// Show the log of this device: connections, faults, full disks
+    /// Show diagnostic messages of this device: connections, faults, full disks
     Logs {
         /// Add the logs of your other devices, and of devices in spaces that you manage
         #[arg(long)]
@@ -457,7 +459,7 @@ pub(crate) enum Command {
     Web(Web),
     /// Show the network: NAT, router port, relays, hubs, and the path to each device
     Net,
-    /// Send requests to the DHT, for debugging
+    /// Query the DHT, the directory in which devices find each other; for debugging
     Dht {
         #[command(subcommand)]
         command: DhtCommand,
@@ -480,7 +482,7 @@ pub(crate) enum Command {
     },
     /// Print a completion script for a shell: `source <(cosync completions bash)`
     Completions {
-        /// The shell
+        /// The shell that will run the script
         shell: clap_complete::Shell,
     },
 }

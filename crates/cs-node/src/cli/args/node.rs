@@ -11,26 +11,26 @@ use crate::input::values::path;
 pub(crate) enum ConfigCommand {
     /// Print one setting, or all
     Get {
-        /// Its name, such as `node.listen`
+        /// Name of the setting, such as `node.listen`
         #[arg(add = complete::settings())]
         key: Option<String>,
     },
     /// Change a setting; everything else in the file stays, comments too
     Set {
-        /// Its name, such as `node.listen`
+        /// Name of the setting, such as `node.listen`
         #[arg(add = complete::settings())]
         key: String,
-        /// Its value, or several for a list
+        /// The new value. For a list, give several values
         #[arg(required = true, add = complete::values())]
         values: Vec<String>,
     },
     /// Remove a setting from the file, so that its default applies
     Unset {
-        /// Its name, such as `node.listen`
+        /// Name of the setting, such as `node.listen`
         #[arg(add = complete::settings())]
         key: String,
     },
-    /// Print the path of the file
+    /// Print the path of the configuration file
     Path,
 }
 
@@ -44,7 +44,7 @@ pub(crate) struct Web {
 
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Demo {
-    /// Keep the folders, states and logs
+    /// Keep the folders, state directories and logs after the demo
     #[arg(long)]
     pub(crate) keep: bool,
     /// Cause a fault in this step, to test that the demo notices it
@@ -54,19 +54,19 @@ pub(crate) struct Demo {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DhtCommand {
-    /// Find the addresses of a device, by its own signed record
+    /// Find the addresses that a device has published
     Find {
         /// ID of the device, in full
         node: String,
     },
-    /// Find the devices that offer something
+    /// Find the devices that have announced that they provide a key
     Providers {
-        /// Its key: 64 hexadecimal digits
+        /// The key in the DHT: 64 hexadecimal digits
         key: String,
     },
-    /// Get the value that hashes to a key
+    /// Get a published value by its hash
     Get {
-        /// The key: 64 hexadecimal digits
+        /// Hash of the value: 64 hexadecimal digits
         key: String,
     },
     /// Publish a value under its hash, as long as cosync runs here

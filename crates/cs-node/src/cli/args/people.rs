@@ -62,19 +62,19 @@ impl Invitation {
 pub(crate) enum DeviceCommand {
     /// List your devices
     List,
-    /// Print this device's consent to belong to a person. `device add` on the person's first device
-    /// needs it
+    /// Run this on a new device of yours. It prints the text that `device add` needs on your first
+    /// device
     Consent {
-        /// ID of the person's first device, in full
+        /// Full ID of your first device, as `cosync id` prints it there
         person: String,
     },
-    /// Add a device to your own devices; the first time, this prints a recovery key
+    /// Add a device to your own devices; the first time, this prints a key for `device recover`
     Add {
         /// ID of the device, in full
         node: String,
         /// The text that `device consent` printed on that device
         consent: String,
-        /// A name for it
+        /// A name for the new device
         #[arg(long, default_value = "device")]
         label: String,
     },
@@ -89,11 +89,11 @@ pub(crate) enum DeviceCommand {
     /// Anybody who has the key can read and manage the spaces. Keep it on paper or in a safe.
     /// `cosync revoke` makes the key invalid.
     RecoveryKey,
-    /// Replace a person's lost or stolen first device with this device
+    /// Replace your lost or stolen first device with this device
     Recover {
-        /// ID of the person
+        /// Your ID as a person, which `cosync device` shows
         person: String,
-        /// The recovery key, or `-` to read it from standard input
+        /// The key that the first `device add` printed, or `-` to read it from standard input
         key: String,
     },
 }

@@ -14,7 +14,7 @@ use crate::input::values::{path, time};
 
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Share {
-    /// The folder
+    /// The folder to share
     #[arg(value_parser = path())]
     pub(crate) dir: PathBuf,
     /// Name of the space [default: the folder's name]
@@ -35,7 +35,7 @@ pub(crate) struct Share {
 pub(crate) struct Mount {
     #[command(flatten)]
     pub(crate) space: InSpace,
-    /// An empty directory
+    /// An empty directory, in which the files will appear
     #[arg(value_parser = path())]
     pub(crate) dir: PathBuf,
     /// Disk space for caching content that is not in the folder
@@ -89,10 +89,10 @@ pub(crate) struct Keep {
     /// How much of this disk the space may use, such as 200GB
     #[arg(long, value_name = "SIZE")]
     pub(crate) room: Size,
-    /// Where to store it [default: in the state directory]
+    /// Where to store the space [default: in the state directory]
     #[arg(long, value_name = "DIR", value_parser = path())]
     pub(crate) dir: Option<PathBuf>,
-    /// Place of this machine, such as `office`: data is spread over several places
+    /// Location of this machine, such as `office`. Data is spread over keepers in different places
     #[arg(long, value_name = "NAME")]
     pub(crate) place: Option<String>,
     #[command(flatten)]
@@ -179,7 +179,8 @@ pub(crate) struct Node {
     /// How this device helps others to connect
     #[arg(long, ignore_case = true)]
     pub(crate) role: Option<Role>,
-    /// Open a damaged log: set the damaged part aside and continue with the rest
+    /// Start even if the store (the history in the state directory) is damaged. This sets the
+    /// damaged part aside. Missing changes come back from other devices
     #[arg(long)]
     pub(crate) salvage: bool,
 }
