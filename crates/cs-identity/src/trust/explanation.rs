@@ -135,7 +135,7 @@ impl fmt::Display for NotTrusted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Blocked => f.write_str("you blocked it"),
-            Self::SpeaksForNobody => f.write_str("its owner uses another key now, or two claim it"),
+            Self::SpeaksForNobody => f.write_str("its owner uses another key now, or two people claim it"),
             Self::Unattested => f.write_str("nobody you know of attests it"),
             Self::OutOfReach { attested_by } => {
                 write!(f, "attested only by keys that are not trusted ({attested_by})")

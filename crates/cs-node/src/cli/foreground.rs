@@ -235,12 +235,12 @@ fn tell_recovery(client: &Client, recovery: &Recovery) {
         if damage.is_absent() {
             warn(
                 client,
-                &format!("A part of this device's log, store/log-{:08}, was missing.", damage.segment),
+                &format!("The file store/log-{:08} of the state directory was missing.", damage.segment),
             );
             continue;
         }
         let what = format!(
-            "The log of this device was damaged in segment {}, bytes {} to {}. {} there could be saved.",
+            "The store of this device was damaged in segment {}, bytes {} to {}. {} there could be saved.",
             damage.segment,
             damage.from,
             damage.until,

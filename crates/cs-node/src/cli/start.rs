@@ -19,7 +19,7 @@ use crate::cli::{background, comparison, invited, place, proposal, text, words};
 use crate::config::{Config, Over, RelayPlace, RelayUser, Role};
 use crate::input;
 
-/// Advice for a damaged log.
+/// Advice for a damaged store.
 const SALVAGE: &str = "`cosync up --salvage` puts the damaged part aside and continues with the rest. Missing changes \
                        come back from other devices. Check the disk.";
 
@@ -422,7 +422,7 @@ pub(crate) fn broken(client: &Client, error: &StoreError) -> Problem {
     let home = client.home.path().display();
     let what = match error {
         StoreError::Corrupt { segment, offset } => {
-            format!("The log in {home} is damaged: segment {segment}, at byte {offset}.")
+            format!("The store in {home} is damaged: segment {segment}, at byte {offset}.")
         }
         other => format!("The store in {home} cannot be read: {other}."),
     };
@@ -444,7 +444,7 @@ fn store_problem(client: &Client, error: &cs_store::OpenError) -> Problem {
         cs_store::OpenError::Corrupt(damage) => Problem::new(
             ProblemCode::Corrupt,
             format!(
-                "The log in {home} is damaged: segment {}, bytes {} to {}. {} in there can be saved. Nothing was changed.",
+                "The store in {home} is damaged: segment {}, bytes {} to {}. {} in there can be saved. Nothing was changed.",
                 damage.segment,
                 damage.from,
                 damage.until,

@@ -81,8 +81,8 @@ impl Node {
             Output::Answer { id, result } if !self.questions.remove(&id) => {
                 let problem = Problem::new(
                     ProblemCode::Disk,
-                    "The disk of the state directory takes no writes, so this change is not saved yet.",
-                    "Make room on that disk. The change is then saved by itself.",
+                    "cosync cannot write to the state directory, so this change is not saved yet.",
+                    "Make room on its disk. The change is then saved by itself.",
                 );
                 Some(Output::Answer { id, result: result.and(Err(problem)) })
             }

@@ -364,9 +364,7 @@ impl fmt::Display for Event {
             Self::SpaceUnreadable { space } => {
                 write!(f, "the space {space} is left out: a newer cosync wrote its settings; update this one")
             }
-            Self::StoreFull => {
-                f.write_str("the disk of the state directory takes no writes: make room on it")
-            }
+            Self::StoreFull => f.write_str("cannot write to the state directory: make room on its disk"),
             Self::DeletionsHeld { count, .. } => write!(f, "{count} deletions by others are held back"),
             Self::FolderFailed { why, .. } => write!(f, "the folder cannot be used: {why}"),
         }

@@ -24,7 +24,7 @@ pub struct Options {
     pub no_port_mapping: bool,
     /// Whether to look for devices on the local network, and to be found there.
     pub lan: bool,
-    /// Whether to open a damaged log. The damaged part is kept aside, and the node continues with
+    /// Whether to open a damaged store. The damaged part is kept aside, and the node continues with
     /// the rest.
     pub salvage: bool,
 }

@@ -88,14 +88,15 @@ impl Root {
         let base = std::env::temp_dir();
         let refused = |why: String| {
             let what = format!("The demo cannot use {}: {why}.", base.display());
-            Problem::new(ProblemCode::Disk, what, "Name another directory by the variable TMPDIR.")
+            Problem::new(ProblemCode::Disk, what, "Set the variable TMPDIR to another directory.")
         };
         let free = statvfs(&base).map_err(|error| refused(error.to_string()))?;
         let free = free.f_bavail.saturating_mul(free.f_frsize);
         if free < ROOM {
             return Err(refused(format!("{} are free, it needs {}", words::size(free), words::size(ROOM))));
         }
-        // Nodes name the path without links, and `/tmp` is a link on some systems.
+        // Nodes report paths with symbolic links resolved, and `/tmp` is such a link on some
+        // systems.
         let base = base.canonicalize().map_err(|error| refused(error.to_string()))?;
         let path = base.join(format!("cosync-demo-{}", std::process::id()));
         DirBuilder::new().mode(0o700).create(&path).map_err(|error| refused(error.to_string()))?;
@@ -106,7 +107,7 @@ impl Root {
 impl Drop for Root {
     fn drop(&mut self) {
         if !self.keep {
-            // The system removes temporary files later.
+            // If this fails, the system removes the temporary files later.
             let _ = std::fs::remove_dir_all(&self.path);
         }
     }

@@ -2,9 +2,9 @@
 //! occurred.
 //!
 //! [`LIST`] describes how each trouble is found, what is done about it, how the result is checked,
-//! and how often that happens. The code that finds a trouble calls [`Context::trouble`]. The code
-//! that checks the remedy calls [`Context::healed`]. Both may report the same state again. `doctor`
-//! shows what was healed in the last day, and `doctor healing` the whole list.
+//! and how often the remedy may run. The code that finds a trouble calls [`Context::trouble`]. The
+//! code that checks the remedy calls [`Context::healed`]. Repeated calls of either are harmless.
+//! `doctor` shows what was healed in the last day, and `doctor healing` the whole list.
 
 #[cfg(test)]
 mod tests;
@@ -54,10 +54,10 @@ const LIST: [Healing; 12] = [
     Healing {
         trouble: Trouble::Watcher,
         found: "The system did not report changes in the folder",
-        detector: "it refuses to watch a directory",
+        detector: "the system refuses to watch a directory",
         remedy: "the folder is scanned, and watched again",
         check: "the system watches it",
-        limit: "every 20 s, and for a tenth of the time",
+        limit: "every 20 s, and scans take a tenth of the time",
     },
     // core/space/files/mod.rs, driver/folders.rs
     Healing {
@@ -73,14 +73,14 @@ const LIST: [Healing; 12] = [
         trouble: Trouble::Index,
         found: "The index of the store could not be used",
         detector: "the start or a read finds damage",
-        remedy: "the index is made again from the log",
+        remedy: "the index is rebuilt from the records of the store",
         check: "the store can be read",
         limit: "3 times until the next start",
     },
     // core/full_disk.rs
     Healing {
         trouble: Trouble::Disk,
-        found: "The disk of the state directory took no writes",
+        found: "cosync could not write to the state directory",
         detector: "a write fails",
         remedy: "changes wait in memory",
         check: "they are written",
@@ -117,7 +117,7 @@ const LIST: [Healing; 12] = [
     Healing {
         trouble: Trouble::Table,
         found: "No device answered a search for addresses",
-        detector: "8 questions in a row have no answer",
+        detector: "8 requests in a row get no answer",
         remedy: "the network is joined again",
         check: "the nearest devices answer",
         limit: "after 2 s, and later every minute",
@@ -153,9 +153,9 @@ const LIST: [Healing; 12] = [
     Healing {
         trouble: Trouble::Garbage,
         found: "Most of the store was outdated",
-        detector: "its log is read when it has doubled, and no folder is busy",
-        remedy: "the log is written again with what still counts",
-        check: "the index is made from the new log",
+        detector: "the store is read when its size has doubled and no folder is busy",
+        remedy: "the store is written again without the outdated records",
+        check: "the index is rebuilt from the new store",
         limit: "once for each doubling",
     },
 ];
@@ -179,7 +179,8 @@ struct Case {
     times: u32,
 }
 
-/// The troubles since the start. Only spaces and their members are in it, so it stays small.
+/// The troubles since the start. Its subjects are only this device, its spaces and their members,
+/// so it stays small.
 #[derive(Debug, Default)]
 pub(crate) struct Troubles(BTreeMap<(Trouble, Of), Case>);
 
@@ -238,7 +239,7 @@ impl Node {
             };
             text.push('.');
             if case.times > 1 {
-                text += &format!(" This came {} times since the start.", case.times);
+                text += &format!(" This happened {} times since the start.", case.times);
             }
             Some(Finding { level, subject, finding: text, advice: None })
         };

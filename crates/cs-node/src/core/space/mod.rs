@@ -122,7 +122,7 @@ pub(crate) enum Fault {
     NoKey,
     #[error("it is too large: a text in a document has at most 248 KiB, and a path 255 names")]
     TooLarge,
-    #[error("the disk takes no writes")]
+    #[error("cosync cannot write to the disk")]
     Disk,
     #[error("the document has no such place")]
     NoPlace,

@@ -80,7 +80,7 @@ impl Lab {
 fn a_full_disk_is_reported_until_it_takes_writes() {
     let disk = MemDisk::new();
     let mut lab = Lab::on(&disk);
-    let found = "The disk of the state directory took no writes";
+    let found = "cosync could not write to the state directory";
     assert_eq!(lab.doctor(found), None);
     disk.set_capacity(Some(0));
     let node = SecretKey::from_bytes([2; 32]).node_id().to_string();
@@ -140,7 +140,7 @@ fn a_relay_that_comes_and_goes_is_counted_and_forgotten_after_a_day() {
     lab.input(network(RelayState::Allocated { relayed }));
     lab.is_healed(found, "after 1 s");
     lab.input(network(RelayState::Unreachable));
-    assert!(lab.doctor(found).expect("it was found").1.ends_with("This came 2 times since the start."));
+    assert!(lab.doctor(found).expect("it was found").1.ends_with("This happened 2 times since the start."));
     lab.input(network(RelayState::Allocated { relayed }));
     lab.wait(SHOWN_AFTER);
     assert_eq!(lab.doctor(found), None);
