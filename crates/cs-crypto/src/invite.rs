@@ -285,8 +285,8 @@ struct Schedule {
 }
 
 impl Schedule {
-    /// `secret` is SPAKE2's, which covers password, IDs and both messages. This adds the channel's
-    /// binding.
+    /// Derives the keys from the shared `secret` of SPAKE2 and the channel's binding. That secret
+    /// already covers the password, the IDs and both messages.
     fn new(secret: &[u8], meeting: &Meeting) -> Self {
         let prk = kdf::extract(b"cosmic-sync 2026 invitation 1", secret);
         let key = |use_of: &[u8]| {

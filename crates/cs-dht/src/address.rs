@@ -1,4 +1,5 @@
-//! Classifies addresses: from where each can be reached, and which subnet the limits count it for.
+//! Classifies addresses: from where each can be reached, and to which subnet it belongs. Limits
+//! count requests and peers for each subnet.
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -65,8 +66,8 @@ impl Subnet {
         }
     }
 
-    /// The source that limits count: the subnet, and for addresses that are not global also the
-    /// port. A home or a single machine can have many honest nodes in one subnet.
+    /// Returns the key under which limits count an address: its subnet, and also its port if the
+    /// address is not global. A home or a single machine can have many honest nodes in one subnet.
     pub(crate) fn source(addr: &SocketAddr) -> ([u8; 8], u16) {
         let port = if Scope::of(addr) == Scope::Global { 0 } else { addr.port() };
         (Self::of(addr).0, port)

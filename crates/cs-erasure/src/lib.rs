@@ -35,6 +35,7 @@ pub use plans::Plans;
 pub use repair::Repair;
 pub use stripe::{Stripe, StripeReader, StripeWriter};
 
-/// Maximum number of shards in a code. It is half of the points of GF(2^16). So there are enough
-/// points to round the smaller of `k` and `m` up to a power of two, and to rebuild shards.
+/// Maximum number of shards in a code. Each shard needs one of the 65,536 elements of GF(2^16). The
+/// limit is half of them, because the code rounds the smaller of `k` and `m` up to a power of two,
+/// and also needs elements to rebuild shards.
 pub const MAX_SHARDS: usize = 32_768;

@@ -7,7 +7,7 @@ use crate::code::{Code, count, same_length};
 use crate::fault::{ConfigError, Refused};
 use crate::plans::Plans;
 
-/// Number of plans that a reader keeps.
+/// Number of repair plans that a reader keeps.
 const PLANS: usize = 8;
 
 /// One coded part of an object, with all of its shards.
@@ -39,8 +39,9 @@ pub struct StripeWriter<'c> {
 }
 
 impl<'c> StripeWriter<'c> {
-    /// Creates a writer. `shard_bytes` is the length of each shard of a stripe. It is at least 1,
-    /// and even with more than 256 shards. 4 KiB to 64 KiB are good values.
+    /// Creates a writer. `shard_bytes` is the length of each shard of a stripe. It must be at least
+    /// 1. For a code of more than 256 shards, it must be an even number. 4 KiB to 64 KiB are good
+    /// values.
     pub fn new(code: &'c Code, shard_bytes: usize) -> Result<Self, ConfigError> {
         let len = stripe_len(code, shard_bytes)?;
         Ok(Self { code, shard_bytes, stripe: vec![0; len], filled: 0, number: 0, written: 0 })

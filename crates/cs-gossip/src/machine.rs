@@ -34,8 +34,8 @@ pub enum Input<'a> {
         /// One complete message.
         bytes: &'a [u8],
     },
-    /// The number of bytes that the transport holds for a peer. This is optional. Without it, the
-    /// peer gets all messages at once.
+    /// The number of bytes that the transport holds for a peer. This input is optional. Without it,
+    /// the machine outputs all messages for the peer at once.
     ///
     /// After the first report, messages wait here if the transport has no room for them. So urgent
     /// ones can overtake others (GOS-15). Report again when the transport has sent them.
@@ -61,7 +61,7 @@ pub enum Output {
     Send {
         /// A connected peer.
         to: NodeId,
-        /// Its priority.
+        /// The priority of the message. Messages of one lane must stay in order.
         lane: Lane,
         /// One complete message.
         bytes: Vec<u8>,
@@ -71,8 +71,8 @@ pub enum Output {
         /// The ID of the peer. The caller must find its address.
         peer: NodeId,
     },
-    /// This topic no longer needs the connection, but others may. Send the messages of earlier
-    /// outputs before you close it.
+    /// This topic no longer needs the connection, but other topics may. Send the messages of
+    /// earlier outputs before you close it.
     Disconnect {
         /// The peer at the other end of the connection.
         peer: NodeId,
@@ -87,11 +87,12 @@ pub enum Output {
 pub enum Event {
     /// A payload arrived for the first time.
     Deliver {
-        /// The publisher that the bytes claim. Sign the payload if it must not be forged.
+        /// The publisher that the message names. Nobody verifies it, so sign the payload if it must
+        /// not be forged.
         origin: NodeId,
         /// The ID of the broadcast.
         id: MessageId,
-        /// Its priority.
+        /// The priority with which it was published.
         lane: Lane,
         /// The published bytes.
         payload: Vec<u8>,
@@ -157,17 +158,18 @@ pub struct Counters {
     pub announced: u64,
     /// Requests for payloads.
     pub grafts: u64,
-    /// Times that this node told a neighbour to stop pushing payloads to it.
+    /// Times that this node asked a neighbour to stop pushing payloads to it.
     pub prunes: u64,
     /// Announced broadcasts that no peer sent. Reconciliation finds them.
     pub lost: u64,
     /// Announcements and parts of transfers that were ignored because a memory limit was reached.
     pub ignored: u64,
-    /// Neighbours with a full queue, which got announcements instead of payloads.
+    /// Times that a neighbour's queue became full, so that it got announcements instead of
+    /// payloads.
     pub demoted: u64,
     /// Messages that did not fit into a neighbour's queue.
     pub dropped: u64,
-    /// Peers shunned for misbehaviour.
+    /// Peers that were banned for misbehaviour.
     pub shunned: u64,
 }
 
@@ -292,7 +294,7 @@ impl Gossip {
         done
     }
 
-    /// Leaves the topic, and sends the neighbours the IDs of other peers.
+    /// Leaves the topic. Each neighbour gets the IDs of other peers, to replace this node.
     pub fn leave(&mut self, now: Duration) {
         self.advance(now);
         self.members.leave(&mut self.core);

@@ -42,7 +42,8 @@ pub struct Store<D: Disk> {
     catalog: Catalog,
     batch: Batch,
     options: OpenOptions,
-    /// The size of the pending layer at which the next checkpoint is due.
+    /// The next checkpoint is due when the index entries that are only in memory (the *pending
+    /// layer*) reach this size.
     checkpoint_at: usize,
     _lock: D::Lock,
 }
@@ -222,8 +223,8 @@ impl<D: Disk> Store<D> {
     }
 
     /// Commits, and rewrites the log without the local facts that were replaced or removed. Signed
-    /// records stay. Takes about as long as [`Store::rebuild_index`], and needs free room of
-    /// [`Store::live_bytes`]. A crash at any point loses nothing.
+    /// records stay. Takes about as long as [`Store::rebuild_index`], and needs as much free disk
+    /// space as [`Store::live_bytes`] returns. A crash at any point loses nothing.
     ///
     /// # Errors
     /// After [`StoreError::Failed`], open the store again. After other errors it can be used.
@@ -327,7 +328,7 @@ impl<D: Disk> Store<D> {
 
     /// Returns the operations of a document with their signed bytes, by clock, then ID. An
     /// operation comes after those that its author had seen, unless an author used a false clock
-    /// (STORE-21). Takes 56 bytes of memory for each.
+    /// (STORE-21). The iterator takes 56 bytes of memory for each operation.
     ///
     /// # Errors
     /// [`StoreError::IndexDamaged`]. The iterator returns the errors of [`Store::operation`].

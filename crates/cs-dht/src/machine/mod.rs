@@ -1,8 +1,8 @@
 //! [`Dht`], the state machine of a node. Its methods pass the work to the modules below.
 //!
 //! `serve` answers requests, and `answer` checks the replies to this node's requests. `query` runs
-//! lookups, `region` widens them around crowded keys, and `sweep` sends the records at their end.
-//! `join` enters the network, and `maintain` does the periodic work.
+//! lookups, `region` widens them around crowded keys, and `sweep` stores records at the peers that
+//! a lookup found. `join` enters the network, and `maintain` does the periodic work.
 
 mod answer;
 mod join;
@@ -78,7 +78,7 @@ pub struct Dht {
     /// The caller's time at the start. Internal time starts at zero.
     epoch: Duration,
     now: Duration,
-    /// The wall clock at a point of internal time.
+    /// A point of internal time, and the Unix time in milliseconds at that point.
     wall_clock: (Duration, u64),
     rng: ChaCha8Rng,
     table: RoutingTable,
@@ -199,17 +199,17 @@ impl Dht {
         self.timers.next().map(|at| self.epoch.saturating_add(at))
     }
 
-    /// Joins the network through these peers. The node remembers 64, to join again after an outage.
-    /// More can be added at any time. [`Event::Bootstrapped`] reports success. Until then, the node
-    /// keeps trying, and lookups wait.
+    /// Joins the network through these peers. The node remembers up to 64 of them, to join again
+    /// after an outage. More can be added at any time. [`Event::Bootstrapped`] reports success.
+    /// Until then, the node keeps trying, and lookups wait.
     pub fn bootstrap(&mut self, now: Duration, contacts: Vec<Contact>) {
         self.advance_clock(now);
         self.join_through(contacts);
     }
 
     /// Adds a peer that may be in the network, such as the other end of a session. A node without
-    /// peers joins through it. A node that has peers probes it, if the routing table
-    /// has room for it. This connects networks that had no common node.
+    /// peers joins through it. A node that has peers probes the new one, if the routing table has
+    /// room for it. This connects networks that had no common node.
     pub fn introduce(&mut self, now: Duration, contact: &Contact) {
         self.advance_clock(now);
         if self.contacts().is_empty() {
@@ -277,7 +277,7 @@ impl Dht {
     /// one replaces it. Each time, [`Event::Stored`] reports the result.
     ///
     /// A node that knows no peer yet stores the record after it has joined. If that takes longer
-    /// than ten seconds, a first [`Event::Stored`] reports no replica.
+    /// than ten seconds, a first [`Event::Stored`] reports zero replicas.
     ///
     /// # Errors
     /// [`Refused::BadRecord`] if the record belongs to another node or is too large.
@@ -309,10 +309,10 @@ impl Dht {
     /// closest peers hold. If one has a newer value, nothing is stored. Otherwise peers that missed
     /// the expected value take the new one as well.
     ///
-    /// The swap succeeded if `replicas` is greater than `conflicts`. Otherwise another device wrote
-    /// first, and this value is not stored again. Call `get` to read the newer value before you
-    /// write again. If two devices swap within the same second, both can fail. The network still
-    /// keeps the value with the higher sequence number.
+    /// The swap succeeded if the event reports more `replicas` than `conflicts`. Otherwise another
+    /// device wrote first, and this value is not stored again. Call `get` to read the newer value
+    /// before you write again. If two devices swap within the same second, both can fail. The
+    /// network still keeps the value with the higher sequence number.
     ///
     /// # Errors
     /// The same as [`announce`](Self::announce).
@@ -366,8 +366,8 @@ impl Dht {
     /// node serves the newest one that it knows.
     ///
     /// # Errors
-    /// [`Refused::UntrustedConfig`] if no known authority signed it, or a newer one is known.
-    /// [`Refused::BadRecord`] if it has expired.
+    /// [`Refused::UntrustedConfig`] if no known authority signed it, or it is not newer than the
+    /// known one. [`Refused::BadRecord`] if it has expired.
     pub fn set_network_config(
         &mut self,
         now: Duration,

@@ -90,8 +90,8 @@ pub(crate) fn span(first: u64, last: u64, width: u8) -> RangeInclusive<u64> {
 /// Estimates the number of differences between two sets (REC-5).
 ///
 /// It has 24 words of sixteen bits. Each element changes one bit in one word, and each word gets
-/// half as many elements as the one before. The number of different bits follows from the number of
-/// different elements ("odd sketch": Mitzenmacher, Pagh, Pham, WWW 2014).
+/// half as many elements as the one before. So the number of bits in which two sets differ shows in
+/// how many elements they differ ("odd sketch": Mitzenmacher, Pagh, Pham, WWW 2014).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Estimator(pub(crate) [u16; ESTIMATOR_WORDS]);
 
@@ -115,7 +115,7 @@ impl Estimator {
     }
 
     /// The most likely number of elements that are in only one of the two sets. The standard
-    /// deviation is about a third.
+    /// deviation is about a third of that number.
     pub(crate) fn difference(&self, theirs: &[u16]) -> f64 {
         let ours = self.folded(theirs.len().min(self.0.len()));
         let ones: Vec<f64> =
@@ -131,7 +131,7 @@ impl Estimator {
                 })
                 .sum()
         };
-        // Tries 1 to 4 billion, in steps of an eighth of an octave.
+        // Tries numbers from one up to 4 billion, with eight steps for each doubling.
         let sizes = (0..256).map(|step| 2f64.powf(f64::from(step) / 8.0));
         sizes
             .map(|size| (size, likelihood(size)))

@@ -25,9 +25,8 @@ pub const MAX_STATEMENTS: usize = 65_536;
 /// Maximum total memory for recording the past of each statement, in units of 8 bytes. Only authors
 /// that fork their logs thousands of times can reach it.
 const MAX_PAST_ENTRIES: usize = 4 << 20;
-/// Both limits are divided into this many parts, and the last part is reserved for managers.
-/// Otherwise a member could fill the space, and leave no room for the statement that revokes its
-/// grant.
+/// One part in this many of both limits is reserved for managers. Otherwise a member could fill the
+/// space, and leave no room for the statement that revokes its grant.
 const RESERVED: usize = 4;
 
 /// The control statements of one space, and the rights that follow from them.
@@ -231,8 +230,9 @@ impl ControlGraph {
 
     /// The rights of `holder` at `path` and `unix_ms`: the union of its valid grants.
     ///
-    /// This decides about reads. A grant that a known cut revokes, directly or by cascade, gives no
-    /// rights here, regardless of the cut's frontier (rule ID-17).
+    /// Use this to decide whether `holder` may read. A grant gives no rights here once a known cut
+    /// (revocation) revokes it, directly or by cascade. The cut's frontier does not matter (rule
+    /// ID-17).
     pub fn rights(&self, holder: &NodeId, path: &BlindPath, unix_ms: u64) -> Rights {
         if self.root() == Some(*holder) {
             return Rights::ALL;
@@ -289,7 +289,7 @@ impl ControlGraph {
         members.into_iter().collect()
     }
 
-    /// The chains of `holder` from the genesis down, for [`super::check_credentials`]. Each
+    /// The chains of grants from the genesis to `holder`, for [`super::check_credentials`]. Each
     /// statement comes once, after those that it builds on. Chains from a recovery are omitted,
     /// since a stranger does not know the guardians.
     pub fn credentials(&self, holder: &NodeId) -> Vec<Signed<Statement>> {
@@ -354,14 +354,14 @@ impl ControlGraph {
         }
     }
 
-    /// A frontier that keeps all control statements of `author` that are known here, and the given
-    /// operations.
+    /// Returns a frontier for a cut: the part of the work of `author` that stays valid. It has all
+    /// control statements of `author` that are known here, and the given operations.
     pub fn frontier_of(&self, author: &NodeId, data: DataFrontier) -> Frontier {
         let last = self.standing.history.last_of(author).map(|at| self.standing.history.statement(at));
         Frontier { control: last.map(|last| Mark { seq: last.seq, id: last.id() }), data }
     }
 
-    /// The epoch statements that count, by number and then ID.
+    /// The valid epoch statements, by number and then ID.
     pub fn epochs(&self) -> impl Iterator<Item = (OpId, &Signed<Statement>)> {
         let mut epochs: Vec<_> = self
             .standing_statements(|action| match action {
@@ -374,8 +374,8 @@ impl ControlGraph {
         epochs.into_iter().map(|(_, id, statement)| (id, statement))
     }
 
-    /// The policies that count: by prefix, then in causal order, concurrent ones by ID. For each
-    /// prefix, the last policy applies.
+    /// The valid policies: by prefix, then in causal order, concurrent ones by ID. For each prefix,
+    /// the last policy applies.
     pub fn policies(&self) -> impl Iterator<Item = (OpId, &Signed<Statement>)> {
         let mut policies: Vec<_> = self
             .standing_statements(|action| match action {

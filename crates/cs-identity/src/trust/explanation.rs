@@ -13,7 +13,7 @@ use crate::node_id::NodeId;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Explanation {
-    /// The user trusts it directly.
+    /// The user trusts it directly. Such a key is a *root* of the web of trust.
     Root,
     /// A path of attestations leads from a root to the key.
     Flow {
@@ -37,7 +37,7 @@ pub enum Explanation {
 pub enum NotTrusted {
     /// The user blocked it.
     Blocked,
-    /// Another key replaced it, or two people have it.
+    /// Another key replaced it, or two people claim it.
     SpeaksForNobody,
     /// No known key attests it.
     Unattested,
@@ -95,7 +95,8 @@ impl Told<'_> {
         self.names.name(key).map_or_else(|| key.short().to_string(), ToString::to_string)
     }
 
-    /// Shows a suggested name as such, next to the petname or the key itself.
+    /// Returns the subject's petname or key. Adds the issuer's name for the subject if that
+    /// differs.
     fn subject(&self, step: &Step) -> String {
         let own = self.name(&step.subject);
         match &step.name {

@@ -75,7 +75,7 @@ fn action() -> impl Strategy<Value = Action> {
     ]
 }
 
-/// A statement after the first: any signer, number and heads.
+/// Generates statements other than the genesis, with any signer, sequence number and heads.
 fn statement() -> impl Strategy<Value = Signed<Statement>> {
     let world = World::new(1);
     let template =
@@ -163,7 +163,8 @@ fn counts_are_compared_with_the_remaining_bytes() {
     assert_eq!(Unverified::<Statement>::from_bytes(&huge), Err(DecodeError::TooLong));
 }
 
-/// ID-10: the backlink is not named again as a head. A first statement names at least one head.
+/// ID-10: the backlink is not named again as a head. An author's first statement has no backlink,
+/// so it must name a head.
 #[test]
 fn heads_with_the_backlink_and_statements_without_heads_are_refused() {
     let world = World::new(2);

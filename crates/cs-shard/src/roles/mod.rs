@@ -85,7 +85,7 @@ pub enum RolesEvent {
     Place {
         /// The level: 0 leaf, 1 hub, 2 lead of a region, 3 root.
         level: u8,
-        /// The home hub, the lead or the root.
+        /// The node that this one reports to: the home of a leaf, the lead of a hub, or the root.
         parent: Option<NodeId>,
     },
     /// Another node has chosen this one as its parent. Pass it to
@@ -122,11 +122,11 @@ pub struct RolesCounters {
 /// A state machine that decides whether this node is a hub, and which hubs it uses. Each node
 /// decides from its own measurements and those of its neighbours.
 ///
-/// A leaf is attached to two or three hubs in distinct zones. The nearest one is its home. If a hub
-/// does not answer, the leaf probes the others at once. A hub with too many leaves invites one of
-/// them to become a hub too. It chooses among leaves that have a high score, are reachable, and
+/// A leaf is attached to two or three hubs in distinct zones. The nearest one is its *home*. If a
+/// hub does not answer, the leaf probes the others at once. A hub with too many leaves invites one
+/// of them to become a hub too. It chooses among leaves that have a high score, are reachable, and
 /// have been attached for 20 min. Hubs near each other form a region, and report to one of them,
-/// the *lead*.
+/// the *lead*. The leads report to one *root*.
 ///
 /// The caller passes messages and the time in, and carries out what
 /// [`poll_output`](Self::poll_output) returns.
@@ -148,17 +148,17 @@ pub struct Roles {
     home: Option<NodeId>,
     pending: BTreeMap<u32, Pending>,
     leaves: BTreeMap<NodeId, Leaf>,
-    /// The number of attached nodes on level 0. It is needed for each answer.
+    /// The number of attached nodes that are leaves. It is cached, because each reply contains it.
     leaf_count: usize,
-    /// The level and the parent of the last event.
+    /// The level and the parent that the last `RolesEvent::Place` reported.
     place: (u8, Option<NodeId>),
     /// Whether this hub is the lead of its region.
     is_lead: bool,
     /// The root that this node knows. A lead without one is the root itself.
     root: Option<NodeId>,
-    /// When this hub may ask its leaves again to dial a candidate, and when this leaf may dial
-    /// again.
+    /// When this hub may next ask its leaves to dial a candidate, to test that it is reachable.
     dial_at: Duration,
+    /// When this leaf may next dial such a candidate.
     vouch_at: Duration,
     invite_at: Duration,
     explore_at: Duration,
@@ -254,7 +254,8 @@ impl Roles {
         self.standing.facts = facts;
     }
 
-    /// The device goes to sleep or the program ends. A hub asks its leaves to use others.
+    /// Call this before the device goes to sleep or the program ends. A hub asks its leaves to use
+    /// others.
     pub fn suspend(&mut self, now: Duration) {
         self.advance_clock(now);
         self.standing.is_asleep = true;
@@ -264,7 +265,8 @@ impl Roles {
         self.detach_all();
     }
 
-    /// The device woke up, or its network changed. The node measures everything again.
+    /// Call this after the device woke up, or its network changed. The node measures everything
+    /// again.
     pub fn resume(&mut self, now: Duration) {
         self.advance_clock(now);
         self.standing.wake();
@@ -310,8 +312,8 @@ impl Roles {
         }
         if self.explore_at <= self.now {
             self.explore();
-            // A hub that was named but not reached yet may be new and have room, so it is probed
-            // sooner.
+            // Probe sooner while a known hub has not answered yet, since it may be new and have
+            // room.
             let haste = if self.hubs.are_measured() { 1 } else { 4 };
             let span = self.config.explore_interval / self.pace().max(haste);
             self.explore_at = self.now + span.mul_f64(self.rng.random_range(0.8..1.2));

@@ -26,8 +26,8 @@ fn the_name_of_a_place_decides_its_zone() {
     assert_ne!(Zone::named("office"), Zone::named("home"));
 }
 
-/// SHARD-30: the map has six replicas and the object two copies. The first two holders can share a
-/// zone.
+/// SHARD-30: the map has six replicas and the object two copies. The first two holders in the map
+/// can share a zone, but the copies must not.
 #[test]
 fn copies_are_in_two_zones_though_the_map_has_more_replicas() {
     let members: Vec<Member> = (0..12).map(|number| member(number, number as u64 / 6)).collect();

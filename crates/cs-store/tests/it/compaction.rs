@@ -1,4 +1,4 @@
-//! Compaction frees room and changes no content, whatever interrupts it (STORE-13).
+//! Compaction frees room and changes no content, even if it is interrupted (STORE-13).
 
 use cs_store::{Disk, LocalFact, MemDisk, OpenOptions, Store, StoreError};
 use proptest::prelude::*;
