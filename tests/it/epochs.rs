@@ -1,4 +1,4 @@
-//! The keys that members get, and epochs that are replaced because of their age.
+//! Tests which keys of a space a new member gets, and that an old key (an *epoch*) is replaced.
 
 use crate::byzantine::opened_by;
 use crate::stories::{file, put, world_of};
@@ -47,7 +47,8 @@ fn epochs(world: &mut World, node: usize, space: &str) -> BTreeSet<u64> {
     found
 }
 
-/// NODE-15: the founder sets the policy, another manager invites, and the keys show the result.
+/// NODE-15: the founder hides the history, and another manager invites. The new member gets no key
+/// for earlier content.
 #[test]
 fn a_new_member_without_history_reads_only_later_content() {
     let mut world = World::new(31, 3, Weather::default());
@@ -65,7 +66,7 @@ fn a_new_member_without_history_reads_only_later_content() {
     assert!(before.len() >= 2);
     world.run_for(10 * SECOND).unwrap();
     let_in(&mut world, 1, 2, Access::Write, None);
-    // The writing device knows the new epoch.
+    // Wait until the writing device knows the new epoch.
     world.run_for(5 * SECOND).unwrap();
     put(&mut world, 0, "new", b"after it came");
     comes(&mut world, 2, "new", b"after it came");

@@ -1,4 +1,4 @@
-//! A new device fetches a file that a slow and a fast device have.
+//! Measures how long a new device takes to fetch a file from a slow and a fast device together.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -9,7 +9,7 @@ use cs_tests::real::{Node, Setup, fill, until_every};
 use crate::cases::Bench;
 use crate::rows::{Failure, Metric};
 
-/// The slow device alone would need two minutes.
+/// The upload limit of the slow device. Alone, it would need two minutes for 256 MiB.
 const SLOW: &str = "2MB/s";
 
 pub(crate) fn slow_and_fast(bench: &Bench) -> Result<(), Failure> {

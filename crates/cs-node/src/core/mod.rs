@@ -96,17 +96,18 @@ pub struct Config {
     pub bootstrap: Vec<Contact>,
     /// Whether others join the DHT through this node.
     pub is_bootstrap: bool,
-    /// Whether this node passes on signals and relays for strangers. A bootstrap node always does.
+    /// Whether this node helps devices outside of its spaces to connect, and relays their traffic.
+    /// A bootstrap node always does.
     pub is_hub: bool,
     /// Relays that this node prefers to those of its hubs.
     pub relays: Vec<Relay>,
-    /// Whether strangers probably cannot reach this node. [`Input::Network`] later replaces this
+    /// Whether this node is probably not publicly reachable. [`Input::Network`] later replaces this
     /// guess by what the transport found.
     pub is_hidden: bool,
     /// Whether damaged parts were removed from the store. Statements about members may have been
     /// lost with them. The node then looks for members among all peers whose addresses it stored.
     pub lost_statements: bool,
-    /// Unix time in milliseconds at `now`.
+    /// Unix time in milliseconds at the `now` that is passed to `NodeCore::new`.
     pub unix_ms: u64,
 }
 
@@ -154,7 +155,7 @@ impl<D: Disk> NodeCore<D> {
         self.node.handle_input(now, input)
     }
 
-    /// Takes the new addresses of a host name.
+    /// Handles a host name that now resolves to other addresses.
     pub(crate) fn handle_moved(&mut self, now: Duration, moved: Moved) {
         self.node.handle_moved(now, moved);
     }
@@ -188,7 +189,7 @@ impl<D: Disk> NodeCore<D> {
         self.node.poll_timeout()
     }
 
-    /// Returns why the store cannot be read, if it cannot. The node then stops.
+    /// Returns the error if the store cannot be read. The node then stops.
     #[must_use]
     pub fn broken(&self) -> Option<StoreError> {
         self.node.broken()
@@ -201,8 +202,8 @@ impl<D: Disk> NodeCore<D> {
 
     /// Sets a notice about a space's folder, for a problem that does not stop the sync, such as
     /// late detection of changes. The notice should include advice. `status` and `doctor` show it
-    /// until it is set to `None`. `is_watched` is false while the system does not report changes
-    /// there.
+    /// until it is set to `None`. Pass `is_watched` as false while the operating system does not
+    /// report changes in the folder.
     pub fn set_folder_notice(&mut self, space: &SpaceId, notice: Option<String>, is_watched: bool) {
         self.node.set_folder_notice(space, notice, is_watched);
     }
@@ -227,15 +228,16 @@ impl<D: Disk> NodeCore<D> {
         self.node.access_of(space, command)
     }
 
-    /// Returns the paths that a command removes from this device alone, and until when the folder
-    /// may remove them. Pass them to [`Agent::expect_freed`](crate::Agent::expect_freed). Otherwise
-    /// the folder moves the content to its old versions, which frees no room.
+    /// Returns the paths that a command removes only from this device. Each comes with the Unix
+    /// time in milliseconds until which other devices have promised to keep its content. Pass them
+    /// to [`Agent::expect_freed`](crate::Agent::expect_freed). Otherwise the folder moves the
+    /// content to its old versions, which frees no room.
     pub fn freed_by(&self, space: &SpaceId, command: &FolderCommand) -> Vec<(RelPath, u64)> {
         self.node.freed_by(space, command)
     }
 
-    /// Returns the paths whose old versions the folder must remove with a command. Pass them to
-    /// [`Agent::purge`](crate::Agent::purge). Otherwise this device never confirms a purge.
+    /// Returns the paths whose old versions the folder must remove when it executes a command. Pass
+    /// them to [`Agent::purge`](crate::Agent::purge). Otherwise this device never confirms a purge.
     pub fn purged_by(&self, space: &SpaceId, command: &FolderCommand) -> Vec<RelPath> {
         self.node.spaces.get(space).map(|space| space.purged_by(command)).unwrap_or_default()
     }
@@ -247,8 +249,8 @@ impl<D: Disk> NodeCore<D> {
     }
 
     /// Returns the version that a peer is fetching, if the command reads a chunk for a peer. A
-    /// driver that delays such commands lets versions take turns, so that a small edit does not
-    /// wait for a large file.
+    /// driver that delays such commands can use it to alternate between versions. Then a small edit
+    /// does not wait for a large file.
     pub fn version_read(&self, space: &SpaceId, command: &FolderCommand) -> Option<OpId> {
         self.node.spaces.get(space)?.version_read(command)
     }
@@ -275,7 +277,7 @@ impl<D: Disk> NodeCore<D> {
         self.node.take_served()
     }
 
-    /// Sets how to open a vault, in which this node stores contents of a space for others. `open`
+    /// Sets how to open a vault, the storage that this node uses as a keeper of a space. `open`
     /// gets the space, a directory or `None` for the default one, and the room in bytes. Without
     /// this call the node stores nothing for others.
     pub fn set_vaults(

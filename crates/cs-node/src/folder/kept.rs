@@ -59,8 +59,8 @@ impl<F: Vfs> Folder<F> {
         Ok(removed)
     }
 
-    /// Moves old versions that were written to back into the folder, beside their former path. A
-    /// program that had a file open while it was replaced goes on writing to the old version.
+    /// Moves an old version back into the folder, next to its former path, if a program changed it.
+    /// A program that had a file open while it was replaced goes on writing to the old version.
     fn rescue_late_writes(&mut self) -> Result<(), FolderError> {
         for (source, kept) in self.index.all_kept()? {
             let file = kept_path(source);

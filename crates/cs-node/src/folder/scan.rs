@@ -261,7 +261,8 @@ impl<F: Vfs> Folder<F> {
     fn probe(&mut self, scan: &mut Scan<F>, path: RelPath) -> Result<(), FolderError> {
         scan.summary.paths += 1;
         match self.vfs.stat(&path) {
-            // The disk may have found another file. Only the list of names can tell.
+            // A disk that ignores case may have found a file with another spelling. Only the
+            // listing of the directory shows that.
             Ok(_) if self.folds_names && !self.is_spelled(&path) => {
                 let unlisted = path.ancestors().find(|above| !self.vfs.is_listed(above));
                 scan.work.push(Work::Dir(unlisted.unwrap_or(path).parent()));

@@ -1,4 +1,5 @@
-//! `cosync demo` when a step fails or a signal ends it. The whole demo is a test by itself.
+//! Tests `cosync demo` when a step fails or a signal ends it. A complete run checks its own
+//! steps.
 
 use std::fs;
 use std::io::{BufRead, BufReader};

@@ -105,8 +105,8 @@ pub fn all() -> Vec<Trace> {
     traces
 }
 
-/// Returns the file with the recorded writing of a paper. The package of loro's engine contains it
-/// for its own benchmarks.
+/// Returns the trace that was recorded while somebody wrote a paper. It comes from the source
+/// package of loro, which has it for its own benchmarks.
 fn carried() -> Option<PathBuf> {
     let home = std::env::var_os("CARGO_HOME")
         .map(PathBuf::from)

@@ -28,10 +28,11 @@ use crate::core::space::holders::Need;
 use crate::folder::ChunkId;
 use crate::wire::{FoundChunk, MAX_NAMES};
 
-/// The most infos that are remembered. Neighbouring chunks are mostly in the same segment.
+/// Maximum number of cached `SegmentInfo` values. Neighbouring chunks are mostly in the same
+/// segment.
 const INFOS: usize = 64;
 
-/// The most segments that are tried for a chunk. A keeper could name thousands.
+/// Maximum number of segments that are tried for a chunk. A keeper could name thousands.
 const PLACES: usize = 64;
 
 /// If reading a shard takes this many times longer than reading other shards, its bytes are
@@ -49,7 +50,7 @@ pub(crate) static KEEPERS: LazyLock<NodeId> =
 #[derive(Default)]
 pub(crate) struct Reading {
     chunks: BTreeMap<ChunkId, Sought>,
-    /// The chunk behind each sealed name.
+    /// Maps the name under which keepers store a sealed chunk to the ID of that chunk.
     names: BTreeMap<[u8; 32], ChunkId>,
     infos: BTreeMap<[u8; 32], Arc<SegmentInfo>>,
     /// Which keeper has which shards of a segment, one bit each.
@@ -61,8 +62,8 @@ struct Sought {
     /// The secrets that may have sealed the chunk, by the name that it has under each of them.
     secrets: BTreeMap<[u8; 32], StorageSecret>,
     unanswered: usize,
-    /// The segments that hold the chunk, with its sealed name and the number of shards that
-    /// suffices.
+    /// The segments that hold the chunk, each with the sealed name of the chunk and the number of
+    /// shards needed to rebuild the segment.
     places: BTreeMap<Segment, ([u8; 32], u8)>,
     /// The sealed name and the segment that the chunk is read from.
     place: Option<([u8; 32], Segment)>,
@@ -71,7 +72,7 @@ struct Sought {
     checked_by: Option<Arc<SegmentInfo>>,
     /// Whether a read has given wrong bytes.
     is_suspect: bool,
-    /// The segment that is being checked, if the chunk is its sample.
+    /// Set if the chunk is read as a sample, to check this segment.
     sample_of: Option<Segment>,
     /// Whether the folder waits for the chunk.
     is_fetched: bool,
@@ -154,7 +155,7 @@ impl Space {
             let secrets = self.keys.storage_secrets(epoch);
             let secrets = secrets.into_iter().map(|secret| (secret.name(chunk), secret)).collect();
             let reading = &mut self.keepers.reading;
-            // A chunk that is asked for again was given up before.
+            // A second request for a chunk means that the first one was given up, so start again.
             let sample_of = reading.forget(chunk).sample_of;
             let sought = Sought { secrets, sample_of, is_fetched: true, ..Sought::default() };
             reading.names.extend(sought.secrets.keys().map(|name| (*name, *chunk)));

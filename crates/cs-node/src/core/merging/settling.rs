@@ -1,8 +1,8 @@
-//! Ends conflicts that do not merge, where no person has to choose.
+//! Ends conflicts whose versions cannot be merged, if no person has to choose.
 //!
-//! People can set a rule for that: `newest` or `keep-both`. A directory and a file of one name need
-//! no rule. The directory keeps the name, and the file is renamed. Neither does a side that only got
-//! a new time or mode: it gives way to the side that has new data.
+//! People can set a rule for that: `newest` or `keep-both`. Two cases need no rule. If a directory
+//! and a file have the same name, the file is renamed. If one version changed only the time or
+//! mode, the version with new data wins.
 
 use crate::core::context::Context;
 use crate::core::merging::rules::Rule;

@@ -97,7 +97,8 @@ impl Space {
         self.vouching.left_out = frozen.len().saturating_sub(room) as u64;
         for (key, operation) in frozen.iter().take(room.min(BATCH)) {
             if self.state_by(cx, key, Action::Endorse { operation: *operation }).is_err() {
-                // Another writer endorses the operation, or this one when the next operation arrives.
+                // Another writer may endorse the operation. This device tries again when the next
+                // operation arrives.
                 return;
             }
         }

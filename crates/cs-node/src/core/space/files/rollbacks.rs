@@ -1,7 +1,8 @@
 //! Notices that a backup was copied over the folder without its `.cosync` directory.
 //!
 //! A user may bring back one file on purpose in that way, so each such file is an edit. But a whole
-//! backup undoes the work of others, too. So if several files go back together, `status` names them.
+//! backup undoes the work of others, too. So if several files return to earlier versions together,
+//! `status` names them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -43,7 +44,8 @@ impl Space {
         rollbacks.files.insert(change.path.clone(), change.content.clone());
     }
 
-    /// Names the files that went back together and were not changed since. `None` if there are none.
+    /// Names the files that returned to earlier versions together, and were not changed since.
+    /// `None` if there are no such files.
     pub(crate) fn rollback_notice(&self, cx: &Context) -> Option<String> {
         let Rollbacks { files, last_at } = &self.files.rollbacks;
         let stands =

@@ -45,8 +45,8 @@ impl Space {
         }
     }
 
-    /// Counts the files that were placed here and are not there to read: they were changed or removed
-    /// without the right to do so, or the folder cannot reach them.
+    /// Counts the files that were written to this folder and can no longer be read from it. They
+    /// were changed or removed without the right to do so, or the folder cannot reach them.
     pub(crate) fn count_altered(&mut self, now: Duration) {
         let hidden = self.files.troubles.iter().filter(|(_, why)| is_out_of_reach(why));
         let hidden = hidden.flat_map(|(dir, _)| self.tree.below(dir).map(|(path, _)| path));
