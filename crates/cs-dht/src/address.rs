@@ -1,5 +1,5 @@
 //! Classifies addresses: from where each can be reached, and to which subnet it belongs. Limits
-//! count requests and peers for each subnet.
+//! count requests, records and peers for each subnet.
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 

@@ -1,5 +1,4 @@
-//! Tests `cosync demo` when a step fails or a signal ends it. A complete run checks its own
-//! steps.
+//! Tests `cosync demo` when a step fails or a signal ends it. A complete run checks itself.
 
 use std::fs;
 use std::io::{BufRead, BufReader};

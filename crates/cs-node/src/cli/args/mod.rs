@@ -459,7 +459,7 @@ pub(crate) enum Command {
     Web(Web),
     /// Show the network: NAT, router port, relays, hubs, and the path to each device
     Net,
-    /// Query the DHT, the directory in which devices find each other; for debugging
+    /// Query the DHT, the shared table in which devices find each other; for debugging
     Dht {
         #[command(subcommand)]
         command: DhtCommand,

@@ -91,9 +91,10 @@ pub(crate) enum DeviceCommand {
     RecoveryKey,
     /// Replace your lost or stolen first device with this device
     Recover {
-        /// Your ID as a person, which `cosync device` shows
+        /// Full ID of the device on which you first ran `device add`
         person: String,
-        /// The key that the first `device add` printed, or `-` to read it from standard input
+        /// The key that `device add` or the last `device recover` printed, or `-` to read it from
+        /// standard input
         key: String,
     },
 }
