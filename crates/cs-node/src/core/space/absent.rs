@@ -7,9 +7,8 @@ use crate::core::space::{Fault, Space};
 use crate::folder::{Content, FileVersion, RelPath};
 
 impl Space {
-    /// Returns the entries directly below a directory that the folder does not have. `None` is the
-    /// top of the space. The cost grows with the entries of the directory, not with what is below
-    /// them.
+    /// Returns the direct children of a directory that are missing from this device's folder. `dir`
+    /// is `None` for the top of the space. The cost grows with the number of direct children only.
     pub(crate) fn absent(&self, dir: Option<&RelPath>) -> Vec<AbsentEntry> {
         let depth = dir.map_or(0, |dir| dir.components().count());
         let mut entries = Vec::new();
@@ -80,7 +79,8 @@ impl Space {
         })
     }
 
-    /// Returns a directory that has no version of its own, if something below it is absent.
+    /// Returns an entry for a directory that has no version of its own, if something below it is
+    /// absent.
     fn implied(&self, dir: &RelPath) -> Option<AbsentEntry> {
         let is_absent = |node: &Node| node.on_disk.is_empty() && !node.is_gone();
         let has_any = self.tree.below(dir).any(|(path, node)| path != dir && is_absent(node));

@@ -28,12 +28,12 @@ pub(crate) fn deletes(change: &[u8]) -> bool {
 }
 
 /// The position of a change among those of its author. An edit that is too large for one operation
-/// is several changes.
+/// is split into several changes.
 #[derive(Clone, Debug)]
 pub(crate) struct Span {
     author: Actor,
     unix_ms: u64,
-    /// Counters of the first step and of the last.
+    /// The CRDT counters of the first and the last step of the change.
     steps: (u64, u64),
 }
 
@@ -66,8 +66,8 @@ impl Body {
         }
     }
 
-    /// Encodes the kind (1 byte) and the content. A file version follows as it is. A change follows
-    /// the length of its path (2 bytes, little-endian) and the path.
+    /// Encodes the kind (1 byte) and the content. For a file, the content is its version. For a
+    /// document, it is the length of the path (2 bytes, little-endian), the path and the change.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = vec![self.kind()];
         match self {

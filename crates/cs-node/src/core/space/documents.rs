@@ -31,12 +31,13 @@ use crate::folder::RelPath;
 /// edit becomes several changes.
 const MAX_CHANGE: usize = MAX_SEALED - (8 << 10);
 
-/// The counter in the hybrid clock of a change whose edit continues in another change (NODE-27).
-/// Older nodes refuse any new field in an operation, but accept this value as an ordinary time.
+/// Marks a change whose edit continues in another change (NODE-27). The mark is this value in the
+/// counter of the hybrid clock. Older nodes refuse any new field in an operation, but accept this
+/// value as an ordinary time.
 const GOES_ON: u64 = 0xffff;
 
-/// An older node can reach that counter by chance. So it counts only for changes of at least this
-/// many bytes.
+/// An older node can reach that counter by chance. So the mark is recognised only on changes of at
+/// least this many bytes.
 const LEAST_PART: usize = 1 << 10;
 
 /// The most documents that are kept open. At this limit, the document that was opened first is
@@ -52,8 +53,8 @@ pub(crate) struct Entry {
     deletions: BTreeSet<OpId>,
     /// Whether the newest draft deletes the document. `None` if there is no draft.
     is_draft_gone: Option<bool>,
-    /// Whether two devices have ever changed it at the same time. Only then can places be in
-    /// conflict.
+    /// Whether two devices have ever changed it at the same time. Only then can a *place*, a
+    /// position in the JSON value, be in conflict.
     pub(crate) was_forked: bool,
     pub(crate) author: Option<NodeId>,
     /// The highest hybrid clock of its changes.
@@ -87,8 +88,8 @@ pub(crate) struct Documents {
     changed: BTreeSet<RelPath>,
     /// Documents with places for which two devices have chosen different values.
     pub(crate) in_conflict: BTreeSet<RelPath>,
-    /// Documents of which only the first changes of an edit are here, with the last of these
-    /// changes.
+    /// Documents with an edit that has arrived only in part, each with the last changes that have
+    /// arrived.
     pub(crate) unfinished: BTreeMap<RelPath, BTreeSet<OpId>>,
 }
 
@@ -123,7 +124,7 @@ impl Documents {
         }
     }
 
-    /// Notes an operation that will never count, unless a new statement changes that.
+    /// Notes an operation that does not count. Only a new statement can change that.
     pub(crate) fn pass_over(&mut self, operation: &Signed<Operation>) {
         let behind = resolve(&self.transparent, &operation.deps);
         self.transparent.insert(operation.id(), behind);
@@ -245,8 +246,8 @@ impl Space {
     }
 
     /// Returns all changes of a document, each after those that it names. Changes that are dated
-    /// too far ahead are left out. A change that was made on them would get an earlier time than
-    /// they have.
+    /// too far ahead are left out. Otherwise a new change could depend on them and yet have an
+    /// earlier time.
     pub(crate) fn document_changes(
         &self,
         cx: &Context,
@@ -274,7 +275,8 @@ impl Space {
         Version { heads: heads.unwrap_or_default(), hidden: hidden.unwrap_or_default() }
     }
 
-    /// Whether this is the name of a document's present version, and no draft has changed it since.
+    /// Whether `name` names the present version of a document, and no draft has changed the
+    /// document since.
     pub(crate) fn is_at_version(&self, path: &RelPath, name: &str) -> bool {
         self.documents.entry(path).is_some()
             && self.drafts.of(path).is_empty()
@@ -302,7 +304,8 @@ impl Space {
     ) -> Result<Document, Fault> {
         let changes = self.document_changes(cx, path)?;
         let mut hidden = &version.hidden | &self.hidden_changes(path)?;
-        // A change may depend on one that was hidden from its author, so all of them are applied.
+        // A change may depend on one that its author did not see. So all changes are applied, and
+        // those outside this version are hidden.
         let past = past(&changes, version.heads.clone());
         hidden.extend(changes.iter().map(|change| change.id()).filter(|id| !past.contains(id)));
         let mut document = Document::new([0; 32]);
@@ -312,9 +315,9 @@ impl Space {
         Ok(document)
     }
 
-    /// Returns the document with only the changes that an edit is based on, and the newest of
-    /// these. They are `since`, everything before that, and all of this device's own changes, since
-    /// a device's next change always follows its last one.
+    /// Returns the document as an edit saw it, and the newest changes in that state. It contains
+    /// `since`, this device's own changes, and everything before them. Own changes are included
+    /// because a device's next change always follows its last one.
     fn document_since(
         &self,
         cx: &Context,
@@ -339,7 +342,8 @@ impl Space {
         Ok((document, heads))
     }
 
-    /// Applies a change to a document. It is not shown if it is in `hidden`.
+    /// Applies a change to a document. A change that is in `hidden` does not affect the visible
+    /// value.
     pub(crate) fn replay(
         &self,
         hidden: &BTreeSet<OpId>,
@@ -374,8 +378,8 @@ impl Space {
         self.put_since(cx, path, &base.heads, (&value_then, value))
     }
 
-    /// Applies an edit that turned the value `base` into `value`, and that had seen only the
-    /// changes `since`. Returns `false` if that changes nothing.
+    /// Applies an edit that turned the value `base` into `value`. The author of the edit had seen
+    /// only the changes up to `since`. Returns `false` if that changes nothing.
     ///
     /// Changes that others have made since then are concurrent to it. If both changed the same
     /// place, the document keeps both values, and the place is in conflict.
@@ -456,7 +460,8 @@ impl Space {
         written.map(|()| true)
     }
 
-    /// Writes changes that follow each other, the first of them after `deps`.
+    /// Signs and stores changes as a chain: the first depends on `deps`, and each other on the one
+    /// before it.
     fn sign_changes(
         &mut self,
         cx: &mut Context,
@@ -478,9 +483,9 @@ impl Space {
 
 /// Returns an empty document for edits of this device.
 ///
-/// The device may have edited the document before and have forgotten that, or another machine may
-/// use the same key. A cloned document gets a new actor (CRDT-16), so its edits never reuse the IDs
-/// of earlier edits.
+/// The device may have lost the record of its earlier edits, or another machine may use the same
+/// key. So the document is cloned, which gives it a new actor (CRDT-16). Its edits then never reuse
+/// the IDs of earlier edits.
 fn blank(cx: &Context) -> Document {
     Document::new(*cx.me.as_bytes()).clone()
 }

@@ -6,8 +6,8 @@
 //! has reconciled with another member. That member returns the operations that the device has
 //! forgotten.
 //!
-//! **How.** Until then, each edit is a draft. It is stored, shown in the folder, and later edits
-//! can follow it, all as with an operation. Its ID is known on this device only. Afterwards drafts
+//! **How.** Until then, each edit is a draft. Like an operation, a draft is stored and shown in the
+//! folder, and later edits can follow it. Its ID is known on this device only. Afterwards drafts
 //! are signed in their order. Each continues the device's log after its newest operation, but
 //! replaces only the versions that the edit had seen. So it never replaces a version that the
 //! device had forgotten.
@@ -51,8 +51,8 @@ pub(crate) enum Edit {
     /// A version of a file, directory or link.
     File(FileVersion),
     /// A document's value, and the value before the edit. The change is computed when the draft is
-    /// signed. If it were computed earlier, it would erase edits that the device has forgotten.
-    /// `None` deletes the document.
+    /// signed. If it were computed earlier, it would erase edits that the device has forgotten. A
+    /// `value` of `None` deletes the document.
     Document { path: RelPath, base: Value, value: Option<Value> },
 }
 
@@ -146,7 +146,7 @@ pub(crate) struct Drafts {
     waiting: BTreeMap<OpId, Draft>,
     /// The drafts of each path, with their times.
     by_path: BTreeMap<RelPath, BTreeSet<(u64, OpId)>>,
-    /// The operations that drafts became. The folder may still name the drafts.
+    /// The operations that drafts became. The folder may still use the IDs of the drafts.
     signed: BTreeMap<OpId, Vec<OpId>>,
 }
 
@@ -188,7 +188,7 @@ impl Drafts {
         self.signed.insert(draft, operations);
     }
 
-    /// Adds the drafts that became one of these versions, since the folder may name them.
+    /// Adds the drafts that became one of these versions, since the folder may still use their IDs.
     fn add_drafts_of(&self, versions: &mut BTreeSet<OpId>) {
         let is_one = |(_, became): &(&OpId, &Vec<OpId>)| became.iter().any(|id| versions.contains(id));
         let drafts: Vec<OpId> = self.signed.iter().filter(is_one).map(|(draft, _)| *draft).collect();
@@ -202,8 +202,8 @@ fn key(space: &SpaceId, id: &OpId) -> Vec<u8> {
 
 impl Space {
     /// Returns all versions that the folder must keep. These are the versions of paths in conflict,
-    /// by all names that the folder may have for them. Versions whose operations are lost are
-    /// included, since they may have been in conflict too.
+    /// with the IDs that they had as drafts. Versions whose operations are lost are included, since
+    /// they may have been in conflict too.
     pub(crate) fn open_sides(&self) -> BTreeSet<OpId> {
         let mut sides = self.tree.open_sides();
         if !sides.is_empty() {
@@ -219,8 +219,8 @@ impl Space {
         self.knows_past(cx) && self.drafts.waiting.is_empty() && !cx.is_ahead
     }
 
-    /// Whether this device knows all operations that it has signed here. Another member confirmed
-    /// that since the start, or there is no other member.
+    /// Whether this device knows all operations that it has signed here. That is so if it has
+    /// caught up with another member since the start, or if there is no other member.
     pub(crate) fn knows_past(&mut self, cx: &Context) -> bool {
         if !self.drafts.knows_past {
             let is_alone = self.members_without_spare_keys().all(|(who, _)| who == cx.me);
@@ -250,7 +250,7 @@ impl Space {
         }
     }
 
-    /// Plans to sign the drafts, after a change that they may have waited for.
+    /// Schedules signing the drafts. Call it after an event that they may have waited for.
     pub(crate) fn sign_soon(&mut self, cx: &Context) {
         if !self.drafts.waiting.is_empty() {
             self.sign_at = Some(cx.now);
@@ -277,7 +277,8 @@ impl Space {
         let bytes = draft.to_bytes();
         let id = self.show_draft(draft);
         cx.note_change(self, || Some((self.draft_entry(&id, self.drafts.get(&id)?), None)));
-        // A row for each part; the first has no number.
+        // A large draft is split over several rows. The key of each row but the first ends with its
+        // number.
         for (number, part) in (0u16..).zip(bytes.chunks(MAX_LOCAL_VALUE)) {
             let number = if number == 0 { Vec::new() } else { number.to_be_bytes().to_vec() };
             cx.store.put_local(&[key(&self.id, &id), number].concat(), part);
@@ -325,10 +326,10 @@ impl Space {
 
     /// Signs the drafts in the order of the edits.
     ///
-    /// Some drafts need no new operation. Their content is that of an existing version, and its
-    /// author had seen everything that the draft had seen. Such a draft becomes that version. All
-    /// others name only what they had seen. If somebody else changed the same file, the two
-    /// versions are then in conflict.
+    /// Some drafts need no new operation: an existing version has the same content, and follows
+    /// everything that the draft had seen. Such a draft becomes that version. Every other draft
+    /// becomes an operation that depends only on the versions that the draft had seen. If somebody
+    /// else changed the same file, the two versions are then in conflict.
     pub(crate) fn sign_drafts(&mut self, cx: &mut Context) {
         if self.sign_at.is_none_or(|at| at > cx.now) {
             return;
@@ -372,8 +373,8 @@ impl Space {
         self.settle(cx);
     }
 
-    /// Returns the operations that a draft became. Empty for a document, since no folder names its
-    /// versions.
+    /// Returns the operations that a draft became. Empty for a document, since the folder does not
+    /// use the IDs of a document's versions.
     fn sign_draft(&mut self, cx: &mut Context, draft: &Draft) -> Result<Vec<OpId>, Fault> {
         match &draft.edit {
             Edit::File(file) => {
@@ -410,8 +411,8 @@ impl Space {
         self.sign_at(cx, Body::File(file), deps, clock)
     }
 
-    /// Returns the newest version of a path that has this content and follows all of `seen`.
-    /// Versions that `seen` itself follows do not count.
+    /// Returns the newest version of a path that has this content and follows all of `seen`. The
+    /// versions in `seen`, and those before them, are skipped.
     pub(crate) fn version_with(
         &self,
         cx: &Context,

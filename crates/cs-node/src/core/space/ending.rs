@@ -13,7 +13,8 @@ use cs_identity::{BlindPath, NodeId, OpId, Rights};
 use crate::core::context::Context;
 use crate::core::space::Space;
 
-/// The longest wait before the ends are compared with the wall clock again, which may jump.
+/// The longest wait before the end times are checked again. The wait is limited because the wall
+/// clock may jump.
 const LOOK_AFTER: Duration = Duration::from_secs(60 * 60);
 
 /// For this long, `who` lists a member whose access has ended.
@@ -61,7 +62,8 @@ impl Space {
         self.end_access(cx);
     }
 
-    /// Applies the ends of access to all links. A connected manager then revokes these members.
+    /// Updates the rights of all links after somebody's access has ended. A manager then revokes
+    /// these members.
     pub(crate) fn end_access(&mut self, cx: &mut Context) {
         let before = std::mem::take(&mut self.ending.ended);
         self.look_at_ends(cx);
@@ -80,7 +82,8 @@ impl Space {
         self.ending.ended.iter().copied().filter(|_| !cx.is_ahead)
     }
 
-    /// Whether a device has these rights until `end`, or without an end.
+    /// Whether a device has these rights until `end`. If `end` is `None`, the rights must never
+    /// expire.
     pub(crate) fn has_until(&self, who: &NodeId, rights: Rights, end: Option<u64>) -> bool {
         let last = end.unwrap_or(u64::MAX) - 1;
         self.graph.rights(who, &BlindPath::root(), last).contains(rights)

@@ -1,4 +1,5 @@
-//! Endorses the content of forked logs, so that it is not lost (NODE-19).
+//! Endorses the content of forked logs, so that it is not lost (NODE-19). The code also calls this
+//! *vouching*.
 //!
 //! A log forks when two machines use one key, or when a machine was restored to an older state.
 //! Every node then freezes the log where the two histories diverge (NODE-13), and nothing after
@@ -9,8 +10,8 @@
 //! - **JSON documents**: every change is endorsed, since each adds to the others.
 //!
 //! Writers take turns in the order of their IDs, so that usually only one of them makes the
-//! statements. The device whose log forked is one of them, with a spare key (NODE-28). It may be
-//! the only writer.
+//! statements. The device whose log forked takes part too, with a spare key (NODE-28), since it may
+//! be the only writer.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -29,8 +30,8 @@ const TURN: Duration = Duration::from_secs(2);
 /// The wait before this node checks again, if it may not sign yet.
 const LOOK_AGAIN_AFTER: Duration = Duration::from_secs(20);
 
-/// Nothing is endorsed in a space with this many statements. They stay for ever, so this bounds how
-/// far somebody can fill a space by forking a log on purpose.
+/// Nothing is endorsed in a space with this many statements. Statements are never removed, so an
+/// attacker could otherwise fill a space by forking a log on purpose.
 const MOST: usize = MAX_STATEMENTS / 4;
 
 /// The most endorsements at once, and the pause after them.
@@ -68,7 +69,8 @@ impl Space {
         self.vouching.awaited_until = cx.now + PATIENCE;
     }
 
-    /// Whether a forked edit may still be endorsed soon. Until then, it stays in the folder.
+    /// Whether a forked edit may still be endorsed soon. While that is so, the edit stays in the
+    /// folder.
     pub(crate) fn may_be_endorsed(&self, cx: &Context) -> bool {
         let has_writer = self.links.values().any(|link| link.rights.contains(Rights::WRITE));
         !has_writer || cx.now < self.vouching.awaited_until
@@ -105,7 +107,7 @@ impl Space {
         self.vouching.at = (frozen.len().min(room) > BATCH).then_some(cx.now + PAUSE);
     }
 
-    /// Notes that a writer is endorsing operations. This node waits until it has ended.
+    /// Notes that another writer is endorsing operations, and postpones this node's turn.
     pub(crate) fn let_others_vouch(&mut self, cx: &Context) {
         if self.vouching.at.take().is_some() {
             self.vouch_soon(cx);

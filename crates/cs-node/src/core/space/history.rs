@@ -39,7 +39,7 @@ impl Recent {
 
 impl Space {
     /// Returns the newest edits that can be read here, also those that are not signed yet. `only`
-    /// chooses those at and below a path.
+    /// limits them to a path and everything below it.
     pub(crate) fn history(&self, cx: &Context, only: Option<&RelPath>, limit: usize) -> Vec<api::LogEntry> {
         let is_wanted = |path: &RelPath| only.is_none_or(|only| only.holds(path));
         let signed = self.signed_lines(cx, only, limit).into_iter();
@@ -99,7 +99,7 @@ impl Space {
     }
 }
 
-/// Leaves out all but the last operation of an edit that needed several.
+/// Keeps only the last operation of each edit that was split into several operations.
 fn whole_edits(lines: impl Iterator<Item = Line>) -> impl Iterator<Item = Line> {
     let mut later: BTreeMap<String, Span> = BTreeMap::new();
     lines.filter(move |(_, entry, span)| {

@@ -1,8 +1,8 @@
 //! Chooses the device or keeper from which content is fetched (NODE-35).
 //!
-//! Of two random holders, the one with the lower expected time is asked. If its answer is unusually
-//! late, a second holder is asked too. [`cs_shard::Router`] decides both. This module maps the
-//! router's requests to chunks and shards.
+//! A *holder* is a device or keeper that has the content. Of two random holders, the one with the
+//! lower expected time is asked. If its answer is unusually late, a second holder is asked too.
+//! [`cs_shard::Router`] decides both. This module maps the router's requests to chunks and shards.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +17,8 @@ use crate::folder::ChunkId;
 pub(crate) enum Need {
     /// A chunk of a file. All connected keepers together count as one holder.
     Chunk(ChunkId),
-    /// A part of a shard, from one keeper: a source of a piece of a chunk.
+    /// A part of a shard, from one keeper. A chunk is stored in pieces, and each piece is read from
+    /// one or more such sources.
     Source { chunk: ChunkId, piece: usize, source: usize },
 }
 
@@ -44,8 +45,8 @@ impl Holders {
         self.seed.get_or_insert_with(seed);
     }
 
-    /// Chooses one of `ready` and notes that it is asked. If its answer is late, one of `ready` or
-    /// `others` is asked too. Returns `None` if `ready` is empty.
+    /// Chooses a holder from `ready` and notes that it is asked. If its answer is late, another
+    /// holder from `ready` or `others` is asked too. Returns `None` if `ready` is empty.
     pub(crate) fn choose(
         &mut self,
         now: Duration,
@@ -100,7 +101,8 @@ impl Holders {
         if let Some(open) = self.open.remove(need) {
             self.needs.remove(&open.request);
             if let Some(router) = &mut self.router {
-                // The router ignores an earlier time, and keeps the latest one that it knows.
+                // Passing zero is safe: the router ignores a time that is earlier than the latest
+                // one it knows.
                 router.withdraw(Duration::ZERO, open.request);
             }
             self.take_outputs();
@@ -158,7 +160,7 @@ impl Holders {
                         asks.push((*need, to));
                     }
                 }
-                // A slow holder may still answer, so the caller decides when to give it up.
+                // A slow holder may still answer, so the caller decides when to stop waiting.
                 RouterOutput::GaveUp { request } | RouterOutput::Done { request, .. } => {
                     if let Some(need) = self.needs.remove(&request) {
                         self.open.remove(&need);

@@ -3,11 +3,11 @@
 //! An *epoch* is a time in which everybody writes with the same key, which is derived from the
 //! epoch's secret, its *root*. A control statement begins an epoch. For each reader, the statement
 //! holds the root in a *box* that only this reader can open. A new epoch begins after a revocation,
-//! and after 30 days (cs-crypto, CRYPTO-20 and CRYPTO-21). Managers take turns to begin it, an hour
-//! each.
+//! and after 30 days (cs-crypto, CRYPTO-20 and CRYPTO-21). Each manager in turn gets an hour to
+//! begin it.
 //!
-//! Two keys never change: one blinds paths, the other names chunks. So paths and chunks keep their
-//! names in all epochs.
+//! Two keys never change: one *blinds* paths (hides their names by keyed hashes), and the other
+//! makes the IDs of chunks. So blinded paths and chunk IDs are the same in all epochs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
@@ -27,8 +27,8 @@ const EPOCH_PERIOD_MS: u64 = 30 * 24 * 60 * 60 * 1000;
 /// The time between the turns of two managers: an hour, which is longer than a device in use
 /// usually sleeps.
 const EPOCH_STAGGER_MS: u64 = 60 * 60 * 1000;
-/// The least time between two epochs that are replaced for their age. If the clocks of two managers
-/// are years apart, they could otherwise keep replacing each other's epochs.
+/// The least time between two replacements of an epoch because of its age. If the clocks of two
+/// managers are years apart, they could otherwise keep replacing each other's epochs.
 const EPOCH_REST: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The keys that this device has, and what it knows of all epochs.
@@ -45,7 +45,7 @@ pub(crate) struct Keyring {
     changed_at: Option<Duration>,
     blind: Option<BlindKey>,
     chunk: Option<ChunkKey>,
-    /// The same key with the table that decides where chunks end, made when it is first needed.
+    /// The chunk key, with the table that decides where chunks end. It is made when first needed.
     cutting: OnceLock<folder::ChunkKey>,
 }
 
@@ -134,17 +134,17 @@ impl Keyring {
     /// Returns the keys that seal chunks for keepers: a secret that no revoked device has, and the
     /// key of chunk IDs.
     ///
-    /// All epochs whose authors knew the same revocations use the secret of the first of these
-    /// epochs. So equal chunks are stored once until somebody is revoked. A device that does not
-    /// have the first epoch uses the present one.
+    /// Epochs whose authors knew the same revocations form a *generation*. They all use the secret
+    /// of its first epoch. So equal chunks are stored once until somebody is revoked. A device that
+    /// does not have the first epoch uses the present one.
     pub(crate) fn storage(&self) -> Option<(StorageSecret, ChunkKey)> {
         let first = self.known.generations().into_iter().rev().find_map(|id| self.roots.get(&id));
         let root = first.or_else(|| self.roots.get(&self.writing?))?;
         Some((storage_secret(root), self.chunk.clone()?))
     }
 
-    /// Returns all secrets that may have sealed the chunks of a version of this epoch, the most
-    /// likely one first.
+    /// Returns all secrets that may have sealed the chunks of a version written in `epoch`, the
+    /// most likely one first.
     pub(crate) fn storage_secrets(&self, epoch: Option<u64>) -> Vec<StorageSecret> {
         let is_of_epoch = |id: &&EpochId| epoch == Some(id.number);
         let own = self.roots.keys().filter(is_of_epoch).copied();
@@ -159,9 +159,9 @@ impl Keyring {
         self.known.generations().len() > 1
     }
 
-    /// Returns the present secret for keepers, and those that were in use since an epoch. A name
-    /// under an older secret would let a revoked device guess the content, with the help of a
-    /// keeper.
+    /// Returns the present secret for keepers, and those that were in use since `epoch`. Older
+    /// secrets are left out. With the help of a keeper, a revoked device could guess content from
+    /// chunk names made with them.
     pub(crate) fn storage_secrets_since(&self, epoch: u64) -> Vec<StorageSecret> {
         let generations = self.known.generations();
         let former = generations.windows(2).filter(|pair| epoch < pair[1].number);

@@ -20,7 +20,8 @@ use crate::wire::{Holding, Set};
 pub(crate) struct Summary {
     pub(crate) control: [u8; 16],
     pub(crate) operations: [u8; 16],
-    /// The number of files whose content it waits for, and of changes that do not count there yet.
+    /// The number of files whose content the device waits for, plus its changes that are dated too
+    /// far ahead to count.
     pub(crate) pending: u64,
     pub(crate) scanning: bool,
     /// The state of its folder. `None` from older nodes.
@@ -73,14 +74,15 @@ pub(crate) struct Link {
     pub(crate) named: BTreeSet<NodeId>,
     /// Since when the summaries of both sides differ.
     pub(crate) differs_since: Option<Duration>,
-    /// Whether gossip will not end the difference, so that this node reconciles without a wait.
+    /// Whether this node reconciles without the usual wait, because gossip will not bring the
+    /// missing changes.
     pub(crate) is_urgent: bool,
     /// The peer's fingerprint when this node last began to reconcile. While it is unchanged, a
     /// difference may just mean that the peer's summary is out of date.
     pub(crate) compared_with: Option<[u8; 16]>,
     /// Whether this node has the lower ID, and so begins reconciliations before the peer does.
     pub(crate) begins: bool,
-    /// The reconciliations that run, by set. The flag is true if this node began it.
+    /// The running reconciliations, by set. The flag is true if this node began the reconciliation.
     pub(crate) reconciling: BTreeMap<(Set, bool), Reconciling>,
     /// The number of the peer's last reconciliation that this node answered, by set. A peer's
     /// numbers only rise.
@@ -102,7 +104,7 @@ pub(crate) struct Link {
     pub(crate) serving: BTreeMap<[u8; 32], OpId>,
 }
 
-/// One side of a reconciliation that runs.
+/// This node's side of a running reconciliation.
 #[derive(Debug)]
 pub(crate) struct Reconciling {
     pub(crate) number: u32,
@@ -152,7 +154,8 @@ impl Link {
         self.abilities & ability != 0
     }
 
-    /// Lets the next difference begin a reconciliation at once, since gossip will not end it.
+    /// Makes the next difference start a reconciliation at once. Use it for changes that gossip
+    /// does not carry.
     pub(crate) fn hurry(&mut self) {
         (self.is_urgent, self.compared_with) = (true, None);
     }

@@ -24,8 +24,9 @@ use crate::wire::Message;
 /// larger ones arrive by reconciliation.
 const MAX_LIVE: usize = 8 << 10;
 
-/// Changes are gossiped up to one in this time, after a burst of [`MAX_BURST`]. For more,
-/// reconciliation is cheaper: it sends each once, and their signatures are checked together.
+/// After a burst of [`MAX_BURST`], at most one change per this time is gossiped. Faster changes are
+/// left to reconciliation, which is cheaper: it sends each once, and verifies signatures in
+/// batches.
 const PACE: Duration = Duration::from_millis(10);
 const MAX_BURST: u32 = 32;
 
@@ -65,7 +66,7 @@ impl Space {
             return self.changed(cx.now);
         }
         let payload = || minicbor::to_vec(kind(bytes.to_vec())).expect("writing to a vector cannot fail");
-        // A flood is over once the writer has paused for the time of a burst.
+        // The upper bound ends a flood once the writer has paused for `MAX_BURST * PACE`.
         self.paced_until = (self.paced_until + PACE).clamp(cx.now + PACE, cx.now + 2 * MAX_BURST * PACE);
         self.changed(cx.now);
         let is_bulk = bytes.len() > MAX_LIVE || self.is_flooding(cx.now);
@@ -168,7 +169,8 @@ impl Space {
             };
             // This fails only for a payload that does not wait for a verdict.
             let _ = self.gossip.validate(cx.now, id, verdict);
-            // A forwarder that lacks what the operation names cannot find these two faults.
+            // The forwarder is not blamed for these two faults. It cannot detect them while it
+            // lacks the operation's dependencies.
             if !matches!(taken, Err(Fault::Forbidden | Fault::Inconsistent)) {
                 fault = fault.and(taken);
             }
@@ -187,7 +189,8 @@ impl Space {
                 GossipOutput::Send { to, lane, bytes } => {
                     let message = Message::Gossip { space: self.id.into(), body: bytes };
                     let lane = match lane_of(lane) {
-                        // Operations are not content, so no limit delays them (NODE-30).
+                        // Rate limits apply to the bulk lane, and must not delay operations
+                        // (NODE-30).
                         Lane::Bulk if cx.sending != Rates::default() => Lane::Normal,
                         lane => lane,
                     };

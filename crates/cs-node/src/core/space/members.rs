@@ -269,8 +269,8 @@ impl Space {
         if self.keys_at.is_none_or(|at| at > cx.now) {
             return;
         }
-        // If the disk refuses the statement, the next statement or the next day brings another
-        // attempt.
+        // If the disk refuses the statement, this is tried again after the next statement, or after
+        // a day.
         self.keys_at = Some(cx.now + LOOK_AT_AGE_AFTER);
         // A device that may not sign yet checks again once it may.
         if self.keys.is_empty() || self.may_invite(cx).is_err() || !self.knows_past(cx) {
@@ -304,7 +304,7 @@ impl Space {
     }
 
     /// Returns the grant by which a member may grant and revoke, and how long a chain of delegated
-    /// grants below it may be. `None` for the creator of the space.
+    /// grants below it may be. The grant is `None` for the creator of the space.
     pub(crate) fn managing_grant_of(&self, who: &NodeId) -> Result<(Option<OpId>, u8), Fault> {
         if self.graph.root() == Some(*who) {
             return Ok((None, MANAGER_DEPTH + 1));
@@ -328,7 +328,7 @@ impl Space {
     }
 
     /// Returns which operations of a device still count after its revocation: all that this node
-    /// has now. If their list is too long or incomplete, a time replaces it (NODE-41).
+    /// has now. If their list is too long or incomplete, a cut-off time is given instead (NODE-41).
     fn frontier_of(&self, cx: &Context, who: &NodeId) -> Vec<(NodeId, Frontier)> {
         let ends: Vec<(DocumentId, Mark)> = self.logs.ends_of(who).collect();
         let data = if ends.len() <= MAX_FRONTIER_DOCUMENTS && self.scope.known.is_whole() {
@@ -342,13 +342,13 @@ impl Space {
         vec![(*who, self.graph.frontier_of(who, data))]
     }
 
-    /// Signs a control statement with this device's key, takes it, and sends it to peers.
+    /// Signs a control statement with this device's key, applies it, and sends it to peers.
     pub(crate) fn state(&mut self, cx: &mut Context, action: Action) -> Result<(), Fault> {
         let key = cx.secret.clone();
         self.state_by(cx, &key, action)
     }
 
-    /// Signs a control statement with another key, takes it, and sends it to peers.
+    /// Signs a control statement with another key, applies it, and sends it to peers.
     pub(crate) fn state_by(
         &mut self,
         cx: &mut Context,

@@ -139,7 +139,7 @@ pub(crate) struct Space {
     pub(crate) paused_until: Option<u64>,
     /// When this device removes the space, which it has left.
     pub(crate) ends_at: Option<Duration>,
-    /// The commands that are answered once the space is removed.
+    /// The `leave` commands that are answered once the space is removed.
     pub(crate) leavers: Vec<CommandId>,
     pub(crate) graph: ControlGraph,
     pub(crate) keys: Keyring,
@@ -175,7 +175,7 @@ pub(crate) struct Space {
     waiting: Waiting,
     logs: Logs,
     recent: history::Recent,
-    /// Operations that no key here opens, or that cannot be judged yet.
+    /// Operations that this device has no key for, or cannot judge yet.
     sealed: Vec<OpId>,
     /// Operations that are dated more than a day ahead. They do not count yet.
     early: BTreeSet<OpId>,
@@ -187,9 +187,11 @@ pub(crate) struct Space {
     /// When this device next checks whether an epoch must begin, or a reader lacks its key.
     keys_at: Option<Duration>,
     reconciliations: u32,
-    /// The peer that is sending many operations, and until when it counts as the only source.
+    /// The peer that is sending many operations. Until the given time, no other peer is asked for
+    /// operations.
     source: Option<(NodeId, Duration)>,
-    /// When the last changes of this device would have been sent, at the pace of gossip.
+    /// When gossip would have sent all changes of this device at its fixed pace. If that is far
+    /// ahead, the device writes too fast for gossip.
     paced_until: Duration,
 }
 

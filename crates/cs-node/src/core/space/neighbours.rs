@@ -9,13 +9,13 @@
 //!   one. So one manager sees every member, and adds up their health.
 //!
 //! On the last ring, the nearer of the next two devices is the neighbour. A *trial* connects both
-//! once a day, while no file is under way, and compares their round trips. So at most two devices
-//! choose the same one there, and no device but the anchor has more than eight neighbours.
+//! once a day, while no file is being transferred, and compares their round trips. So at most two
+//! devices choose the same neighbour on that ring. Only the anchor has more than eight neighbours.
 //!
-//! Devices that were skipped because they did not answer are still dialled, so parts of the space
-//! that were cut off join again. So are keepers, and the other devices of the same person. All
-//! other devices are *distant*: they are not dialled. No device is distant while content is missing
-//! that no neighbour has.
+//! Devices that were skipped because they did not answer are still dialled, so that parts of the
+//! space that were cut off join again. Keepers and the other devices of the same person are dialled
+//! too. All other devices are *distant*: they are not dialled. No device is distant while content
+//! is missing that no neighbour has.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -31,7 +31,8 @@ const SMALL: usize = 16;
 
 const RINGS: u8 = 3;
 
-/// How long neighbours have to get content for this device, before it asks all devices.
+/// How long this device waits for its neighbours to get missing content, before it asks all
+/// devices.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// The time until the first trial, and between two trials.
@@ -41,7 +42,8 @@ const TRIAL_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 /// The length of a trial. The transport reports round trips once a minute.
 const TRIAL_FOR: Duration = Duration::from_secs(90);
 
-/// Another neighbour must save this much of the round trip, and a quarter of it.
+/// To replace a neighbour, a device must shorten the round trip by at least this much, and by at
+/// least a quarter.
 const LEAST_GAIN: Duration = Duration::from_millis(5);
 
 /// The choice of neighbours. Empty in a small space.
@@ -61,16 +63,17 @@ pub(crate) struct Neighbours {
     pub(crate) needs_all: bool,
 }
 
-/// A search for the first device in a list that answers.
+/// A search along a list of devices for the first one that answers.
 #[derive(Debug, Default)]
 struct Search {
     order: Vec<NodeId>,
-    /// How many of them are dialled.
+    /// How many devices at the start of `order` are dialled.
     reach: usize,
 }
 
 impl Search {
-    /// Returns the first dialled device that is connected. Without one, twice as many are dialled.
+    /// Returns the first dialled device that is connected. If there is none, doubles the number of
+    /// dialled devices.
     fn step(&mut self, is_connected: impl Fn(&NodeId) -> bool) -> Option<NodeId> {
         let found = self.dialled().position(is_connected);
         self.reach = found.map_or((self.reach * 2).max(1).min(self.order.len()), |at| at + 1);
@@ -151,7 +154,8 @@ impl Space {
         self.find_distant(cx.now);
     }
 
-    /// Ends a trial that has lasted long enough. The other device stays only if it is nearer.
+    /// Ends a trial that has lasted long enough. The other device replaces the neighbour only if it
+    /// is nearer.
     pub(crate) fn judge_trial(&mut self, cx: &mut Context, round_trip: impl Fn(&NodeId) -> Option<Duration>) {
         let neighbours = &mut self.neighbours;
         let Some(at) = neighbours.trial_at.as_mut().filter(|at| **at <= cx.now) else { return };
@@ -181,12 +185,13 @@ impl Space {
         dialled.for_each(|id| _ = distant.remove(id));
     }
 
-    /// Returns the other devices that are connected, or would be if they ran.
+    /// Returns the other devices that are connected, or that this device dials.
     pub(crate) fn devices_in_sight(&self) -> impl Iterator<Item = NodeId> {
         self.other_devices().filter(|id| !self.is_out_of_sight(id))
     }
 
-    /// Whether this device knows nothing recent about another one, since it does not dial it.
+    /// Whether a device is distant and not connected. This device then knows nothing recent about
+    /// it.
     pub(crate) fn is_out_of_sight(&self, device: &NodeId) -> bool {
         self.neighbours.distant.contains(device) && !self.links.contains_key(device)
     }

@@ -2,8 +2,8 @@
 
 use cs_crdt::Document;
 
-/// An open document is trimmed after this many changes. So late changes make the node read it again
-/// at most once in this many.
+/// An open document is trimmed after this many changes. A late change may then force a reload from
+/// the store, but at most once per trim.
 const TRIM_AFTER: usize = 256;
 
 /// A document in memory.

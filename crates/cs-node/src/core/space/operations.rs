@@ -136,7 +136,8 @@ impl Space {
         let facts = operation.facts(operation.id());
         let verdict = self.graph.verdict(&facts);
         match verdict {
-            // Everything that it names is here, so nothing that arrives can settle this verdict.
+            // Everything that it names is here, so a verdict that is still pending can never be
+            // decided.
             Verdict::Pending => return Err(Fault::Inconsistent),
             Verdict::Quarantined(reason) if reason.is_final() => return Err(Fault::Forbidden),
             Verdict::Quarantined(_) | Verdict::Valid => {}
@@ -187,7 +188,7 @@ impl Space {
     }
 
     /// Notes an operation of another device that is dated more than a day ahead. If it counted now,
-    /// it would win every conflict until its time comes.
+    /// it would win every conflict until that date.
     fn note_early(&mut self, cx: &Context, operation: &Signed<Operation>) {
         if cx.is_future(operation.clock) && !self.is_own(&operation.author) {
             self.early.insert(operation.id());
@@ -277,8 +278,8 @@ impl Space {
         fits.then_some(body)
     }
 
-    /// Plans to judge all operations again in a second. One run then serves the hundreds of
-    /// operations that may ask for it after a fork.
+    /// Schedules judging all operations again in a second. After a fork, hundreds of operations may
+    /// call this, and one run is enough for all of them.
     pub(crate) fn rebuild_soon(&mut self, cx: &Context) {
         self.rebuild_at.get_or_insert(cx.now + REBUILD_AFTER);
     }

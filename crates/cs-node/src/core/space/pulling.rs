@@ -1,7 +1,7 @@
 //! Transfers the statements and operations that a reconciliation found missing (NODE-4).
 //!
 //! The side that lacks them asks message by message, with a `Want` without IDs. So the receiver
-//! sets the pace, and bounds what is under way. A device that lacks much takes it from one peer at
+//! sets the pace, and bounds the data in flight. A device that lacks much takes it from one peer at
 //! a time, its *source*. Otherwise all its peers would send the same operations.
 
 use std::collections::{BTreeSet, VecDeque};
@@ -57,8 +57,8 @@ impl Space {
     }
 
     /// Asks a peer for the items that this node lacks, by a request without IDs. The request uses
-    /// the lane of the reconciliation. So it arrives after the last step, and the peer knows what
-    /// to send.
+    /// the lane of the reconciliation. So it arrives after the reconciliation's last message, when
+    /// the peer knows what to send.
     pub(crate) fn pull(&mut self, cx: &mut Context, peer: NodeId, set: Set) {
         if set == Set::Operations && self.has_other_source(cx, &peer) {
             return;
@@ -148,7 +148,7 @@ impl Space {
             };
             size += bytes.as_ref().map_or(0, Vec::len);
             if size > 3 * MAX_BATCH && !batch.is_empty() {
-                // A long statement fits into a message only alone.
+                // This item does not fit any more, and goes into the next message.
                 ids.push_front(id);
                 break;
             }
@@ -182,7 +182,7 @@ impl Space {
         let wanted: Vec<OpId> = self.graph.wanted().collect();
         let may_relay = self.links.get(&peer).is_some_and(|link| link.rights.contains(Rights::RELAY));
         let results: Vec<Result<bool, Fault>> = match set {
-            // A former member could date its operations back (NODE-41).
+            // Operations from a former member are ignored: it could have backdated them (NODE-41).
             Set::Operations if !may_relay => Vec::new(),
             Set::Control => items.iter().map(|item| self.take_statement(cx, item)).collect(),
             Set::Operations => {

@@ -132,8 +132,8 @@ impl Space {
         Holding { files: known - lacking, known, trouble }
     }
 
-    /// Returns what each other member has by its last summary. Those that lack something come
-    /// first.
+    /// Returns what each other device has, according to its last summary. Devices that lack
+    /// something come first.
     pub(crate) fn devices(&self, cx: &Context) -> Vec<api::DeviceHolding> {
         let readers = self.devices_in_sight();
         let mut devices: Vec<api::DeviceHolding> = readers.map(|node| self.device(cx, &node)).collect();

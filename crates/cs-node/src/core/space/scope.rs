@@ -83,8 +83,9 @@ impl Space {
         known.is_whole() || known.holds(&self.prefix_of(path)) || known.is_below(&self.prefix_of(path))
     }
 
-    /// Takes the edits of unknown paths out of a list, and asks for their versions. Until these are
-    /// here, the device cannot know whether a path is a document, or who may read it.
+    /// Removes the edits of paths outside the known interest from `changes`, and asks peers for the
+    /// versions of these paths. Until they arrive, the device cannot know whether a path is a
+    /// document, or who may read it.
     pub(crate) fn hold_unknown(&mut self, cx: &mut Context, changes: &mut Vec<LocalChange>) {
         if self.scope.known.is_whole() || self.files.joining.ours.is_some() {
             return;
@@ -167,8 +168,8 @@ impl Space {
         } else if self.files.joining.ours.is_some()
             || self.linked_members().any(|it| self.scope.is_within(it))
         {
-            // This peer has too little: a joining folder needs all versions, or another connected
-            // member has more.
+            // This peer has only a part of what this device wants. That is not enough while the
+            // folder joins, or while a connected member has all of it.
             return;
         }
         self.learnt_past(cx);

@@ -1,8 +1,8 @@
 //! The last summary of each member, and when it was last connected. The store keeps both over
 //! restarts.
 //!
-//! So `status` and `safe` also cover devices that are away. Keepers use the usual length of a
-//! keeper's absence to decide when it is lost.
+//! So `status` and `safe` also cover devices that are away. The usual length of a keeper's absence
+//! decides when that keeper counts as lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::wire::Holding;
 /// The key prefix in the store, followed by the IDs of the space and of the member.
 const SEEN: &[u8] = b"seen/";
 
-/// The time from a summary to its record in the store, so that a busy member costs few writes.
+/// The delay before a summary is stored, so that a busy member causes few writes.
 const KEEP_AFTER: Duration = Duration::from_secs(10 * 60);
 
 /// The last known state of a member.
@@ -40,8 +40,9 @@ pub(crate) struct Sighting {
     /// How long the member is usually away. `None` if it never was.
     #[n(6)]
     usual_absence_ms: Option<u64>,
-    /// The member has all operations here up to this hybrid clock, and their content. That stays
-    /// known when this device writes more while the member is away.
+    /// The member has all of this device's stored operations up to this hybrid clock, and their
+    /// content. Unlike the fingerprints, this stays useful when this device writes more while the
+    /// member is away.
     #[n(7)]
     pub(crate) has_until: Option<u64>,
 }
@@ -109,7 +110,8 @@ impl Seen {
         self.keep_at.get_or_insert(cx.now + KEEP_AFTER);
     }
 
-    /// Notes that a member has everything that is here. `newest` is the highest clock of that.
+    /// Notes that a member has everything that is here. `newest` is the highest clock among these
+    /// operations.
     pub(crate) fn note_complete(&mut self, now: Duration, member: &NodeId, newest: u64) {
         if let Some(sighting) = self.members.get_mut(member).filter(|it| it.has_until != Some(newest)) {
             sighting.has_until = Some(newest);
@@ -118,8 +120,8 @@ impl Seen {
         }
     }
 
-    /// Notes that other members may lack what has this clock or a later one. That is stored at
-    /// once, so that no crash makes a file look safer than it is.
+    /// Notes that other members may lack operations with this clock or a later one. That is stored
+    /// at once, so that no crash makes a file look safer than it is.
     pub(crate) fn doubt_from(&mut self, clock: u64, space: &SpaceId, cx: &mut Context) {
         for (member, sighting) in self.members.iter_mut().filter(|(_, it)| it.has_until >= Some(clock)) {
             sighting.has_until = clock.checked_sub(1);

@@ -1,4 +1,4 @@
-//! Spare keys: a device signs with another key where its own one does not count any more (NODE-28).
+//! Spare keys: a device signs with another key where the log of its own key has forked (NODE-28).
 //!
 //! After a log forked (NODE-13), no node counts what its author signs in that document from then
 //! on. So the device makes a new key, and a manager admits it. For that, the manager states which
@@ -16,8 +16,8 @@ use crate::core::context::Context;
 use crate::core::space::{Fault, Space};
 use crate::wire::{ABILITY_SPARE_KEYS, Message};
 
-/// The kind of extension that names the device of a spare key. Its body is the ID of the key, then
-/// that of the device.
+/// The kind of extension statement that names the device of a spare key. Its body is the ID of the
+/// key, then that of the device.
 const SPARE_KEY: u8 = 132;
 
 /// The key prefix in the store, followed by the IDs of the space and of the spare key.
@@ -114,8 +114,9 @@ impl Space {
         self.spare_keys.look_at = Some(cx.now);
     }
 
-    /// Reads from the control graph which device each spare key belongs to. Only managers can state
-    /// this, and not for the key of a device: that would hide the device from all others.
+    /// Reads from the control graph which device each spare key belongs to. Only managers can
+    /// declare a spare key. They cannot declare a device's own key to be one, since that would hide
+    /// the device from all others.
     pub(crate) fn review_spare_keys(&mut self) {
         let named = self.graph.statements().filter_map(|statement| {
             let Action::Extension { kind: SPARE_KEY, body } = &statement.action else { return None };

@@ -6,8 +6,8 @@
 //! count.
 //!
 //! If a peer's statement names others that are missing here, this device asks the peer for them,
-//! whatever its rights. Only a damaged log lacks statements, and the missing ones may give the peer
-//! its rights.
+//! whatever rights the peer has. Only a damaged log lacks statements, and the missing ones may give
+//! the peer its rights.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -127,8 +127,8 @@ impl Space {
             opens_more |= self.keys.take(&cx.secret, self.id, &statement.action);
         }
         if !self.keys.is_empty() {
-            // Epochs of a revoked author do not count. But others wrote with them until they knew
-            // of the revocation.
+            // Epochs of a revoked author do not count. Their keys are still needed: other members
+            // wrote with them until they learned of the revocation.
             for statement in self.graph.statements() {
                 opens_more |= self.keys.take(&cx.secret, self.id, &statement.action);
             }

@@ -25,7 +25,8 @@ use crate::wire::{Message, Set};
 /// The time from a change to the summary that shows it. It collects changes that come together.
 const SUMMARY_AFTER: Duration = Duration::from_millis(50);
 
-/// The same while this device writes many operations. Each summary then begins a reconciliation.
+/// Replaces `SUMMARY_AFTER` while this device writes many operations. It is longer, because each
+/// summary then begins a reconciliation.
 const FLOOD_SUMMARY_AFTER: Duration = Duration::from_millis(250);
 
 /// The time between summaries while content arrives.
@@ -34,7 +35,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 /// The longest time between summaries. It bounds how long a peer can have outdated information.
 const SUMMARY_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The side with the lower ID begins when the summaries have differed for this time.
+/// The side with the lower ID begins a reconciliation when the summaries have differed for this
+/// time.
 const BEGIN_AFTER: Duration = Duration::from_secs(1);
 
 /// If the side with the lower ID has not begun after this time, the other side begins.
@@ -43,8 +45,9 @@ const BEGIN_ANYWAY_AFTER: Duration = Duration::from_secs(3);
 /// A reconciliation that has not ended after this time is given up, and begun again.
 const RECONCILE_LIMIT: Duration = Duration::from_secs(30);
 
-/// Few round trips matter more than few bytes, since the operations are much larger. The request
-/// for IDs is off: the other side finds out by itself what this one lacks.
+/// The settings of reconciliations. They save round trips rather than bytes, since the operations
+/// themselves are much larger. `want_ids` is off: the other side finds out by itself what this side
+/// lacks.
 const RECONCILIATION: reconcile::Config =
     reconcile::Config { mode: reconcile::Mode::Quick, want_ids: false, verify: false, since: None };
 
@@ -157,8 +160,8 @@ impl Space {
         self.send(cx, peer, Lane::Control, &message);
     }
 
-    /// Informs a peer that content is still on its way here, unless the peer knows. The peer asks
-    /// again when a later summary shows that less is missing (NODE-5).
+    /// Informs a peer that content is still on its way here, unless the peer already knows that.
+    /// The peer asks again when a later summary shows that less is missing (NODE-5).
     pub(crate) fn tell_what_is_pending(&mut self, cx: &mut Context, peer: NodeId) {
         let pending = self.summary().pending;
         if self.links.get(&peer).is_some_and(|link| link.told.map_or(0, |(told, _)| told.pending) < pending) {
@@ -187,8 +190,8 @@ impl Space {
         self.compare(cx, peer, self.summary());
     }
 
-    /// Begins a reconciliation if a peer has a different set, and the result of an earlier one is
-    /// not being transferred.
+    /// Begins a reconciliation if a peer has a different set. Does not begin while the items that
+    /// an earlier one found are being transferred.
     pub(crate) fn compare(&mut self, cx: &mut Context, peer: NodeId, mine: Summary) {
         let is_pulling_elsewhere = self.has_other_source(cx, &peer);
         let Some(link) = self.links.get_mut(&peer) else { return };
@@ -252,7 +255,7 @@ impl Space {
         body: &[u8],
     ) -> Result<(), Fault> {
         let seed = cx.random();
-        // The clone shares its content with the original.
+        // The clone is cheap: it shares its content with the original.
         let index = &self.compared_with(&peer, set).clone();
         let Some(link) = self.links.get_mut(&peer) else { return Ok(()) };
         if !link.rights.contains(Rights::RELAY) {

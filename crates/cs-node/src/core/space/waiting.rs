@@ -1,4 +1,4 @@
-//! Holds operations that arrived before something that they name, until it arrives.
+//! Holds operations that arrived before something that they name, until the missing item arrives.
 //!
 //! The number and the size of the held operations are bounded. Otherwise a peer could fill the
 //! memory with operations that name IDs which do not exist.
@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use cs_identity::OpId;
 
-/// The most operations held in one space. Others are refused, and the next reconciliation offers
-/// them again.
+/// The most operations held in one space. Further ones are refused, and the next reconciliation
+/// offers them again.
 const MAX_HELD: usize = 16_384;
 
 /// The most bytes held in one space.

@@ -88,7 +88,7 @@ impl Space {
         Ok(signed.id())
     }
 
-    /// Returns the latest time of these operations.
+    /// Returns the highest hybrid clock among these operations.
     pub(crate) fn latest(&self, cx: &Context, operations: &[OpId]) -> Option<u64> {
         operations.iter().filter_map(|id| self.stored_operation(cx, id)).map(|one| one.clock).max()
     }

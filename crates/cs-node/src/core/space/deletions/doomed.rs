@@ -16,8 +16,8 @@ use crate::core::space::deletions::together::{main_file, repository, whole};
 use crate::core::space::files::tree::{Head, Node, Tree};
 use crate::folder::{ChunkList, Content, RelPath};
 
-/// A repository is in use if the device that deletes in it also wrote in it at most this long
-/// before. This is 10 minutes, in units of the hybrid clock.
+/// A repository counts as in use if the deleting device also wrote in it, at most this long before
+/// the deletion. This is 10 minutes, in units of the hybrid clock.
 const AT_WORK: u64 = (10 * 60_000) << 16;
 
 /// A path that another device deleted and that is still in the folder here.
@@ -103,7 +103,7 @@ impl<'a> Sorted<'a> {
         let lost: BTreeSet<RelPath> =
             ordinary.iter().filter(|(.., entry)| is_lost(entry)).map(|(whole, ..)| whole.clone()).collect();
         for (whole, path, entry) in ordinary {
-            // A repository also needs its empty directories.
+            // Empty directories stay with their repository, which needs them.
             let is_lost = lost.contains(&whole);
             let amount = if is_lost && entry.data().is_some() {
                 Amount { files: 1, bytes: entry.size() }

@@ -19,13 +19,15 @@ pub(crate) const QUIET: Duration = Duration::from_secs(2);
 /// If deletions keep coming, they are judged this long after the first one.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
 
-/// A deletion that was applied counts for this long.
+/// A deletion that was applied stays in its author's account for this long.
 const WINDOW: Duration = Duration::from_secs(10 * 60);
 
-/// Deletions that were applied within this time are stored as one sum, which bounds the account.
+/// Deletions that were applied within this time are stored as one sum, which bounds the number of
+/// entries in an account.
 const STEP: Duration = Duration::from_secs(60);
 
-/// Fewer deletions than this are held back only if they are all files of the space, or large.
+/// Fewer deletions than this are held back only if they are all files of the space, or have at
+/// least `LARGE` bytes.
 const FEW: u64 = 8;
 
 /// Deletions of at least this many bytes are judged by their size too.
@@ -50,12 +52,12 @@ impl Amount {
         Self { files: self.files.min(other.files), bytes: self.bytes.min(other.bytes) }
     }
 
-    /// Whether deleting this amount looks like a mistake in a space that held `whole` before. One
-    /// file alone never does. Several files do in three cases:
+    /// Whether deleting this amount looks like a mistake in a space that held `whole` before.
+    /// Deleting one file never does. Deleting several files does in three cases:
     ///
     /// - They are all files of the space.
-    /// - They are at least [`FEW`] files, and more than a quarter of all.
-    /// - They have at least [`LARGE`] bytes, and more than a quarter of all.
+    /// - They are at least [`FEW`] files, and more than a quarter of all files.
+    /// - They have at least [`LARGE`] bytes, and more than a quarter of all bytes.
     pub(crate) fn is_mass_of(self, whole: Self) -> bool {
         let is_quarter = |part: u64, whole: u64| part.saturating_mul(4) > whole;
         self.files > 1
@@ -85,7 +87,7 @@ impl Batch {
         self.lost.add(other.lost);
     }
 
-    /// Returns when they are judged, unless more arrive.
+    /// Returns when these deletions are judged, unless more arrive.
     pub(crate) fn ripe_at(&self, patience: Duration) -> Duration {
         (self.last + QUIET).min(self.first + patience)
     }

@@ -33,11 +33,11 @@ use crate::core::space::report::show;
 use crate::core::space::{Fault, FolderState, Space};
 use crate::folder::{Content, FileVersion, RelPath};
 
-/// The time between a deletion and the first decision. The deletion of a journal may come before
-/// that of its file.
+/// The time between a deletion and the first decision. The wait is needed because the deletion of a
+/// journal may arrive before the deletion of its main file.
 const PAUSE: Duration = Duration::from_millis(300);
 
-/// A repository that keeps changing is judged after this time.
+/// The deletions in a repository that keeps changing are judged after this time.
 const REPOSITORY_PATIENCE: Duration = Duration::from_secs(60);
 
 /// The key prefix of the guard's accounts in the store, followed by the space's ID.
@@ -50,17 +50,18 @@ pub(crate) struct Deletions {
     pub(crate) held: BTreeSet<RelPath>,
     /// Paths that may be deleted here.
     pub(crate) accepted: BTreeSet<RelPath>,
-    /// When the other deletions are decided.
+    /// When the deletions that are neither held nor accepted are next decided.
     pub(crate) decide_at: Option<Duration>,
     /// Since when the decision waits for operations that are still arriving.
     owed_since: Option<Duration>,
     /// The paths that others deleted and whose deletion was not accepted, as of the last decision.
     doomed: BTreeMap<RelPath, Doomed>,
-    /// The smallest size that the space had since the first of these deletions, without their
-    /// paths. So files that are added later do not make the deletions look smaller.
+    /// The smallest size of the space since the first of these deletions, not counting the deleted
+    /// paths. Using the smallest size keeps files that are added later from making the deletions
+    /// look small.
     present: Option<Amount>,
     guard: Guard,
-    /// The accounts as the store has them.
+    /// The guard's accounts as last written to the store, to avoid writing them again unchanged.
     stored: Vec<u8>,
 }
 
@@ -70,7 +71,7 @@ struct Plan<'a> {
     pass: Vec<&'a RelPath>,
     hold: Vec<&'a RelPath>,
     wait: Vec<&'a RelPath>,
-    /// When to decide about those that wait.
+    /// When to decide about the paths in `wait`.
     look_at: Option<Duration>,
 }
 

@@ -8,7 +8,7 @@ use crate::folder::{Content, FileVersion, RelPath};
 
 impl Space {
     /// Deletes paths and everything below them on all devices. Returns the number of files and
-    /// documents, and whether other devices hold back so many deletions.
+    /// documents, and whether these are so many that other devices will hold the deletions back.
     ///
     /// # Errors
     /// The fault that stopped the deletion. Everything that was deleted before stays deleted.

@@ -24,7 +24,8 @@ pub(crate) fn repository(path: &RelPath) -> Option<RelPath> {
     path.ancestors().find(|above| is_one(above.name()))
 }
 
-/// Returns the path that stands for everything that must be kept or deleted with this one.
+/// Returns the repository or main file that this path belongs to, or else the path itself. Paths
+/// with the same result are kept or deleted together.
 pub(crate) fn whole(path: &RelPath) -> RelPath {
     repository(path).or_else(|| main_file(path)).unwrap_or_else(|| path.clone())
 }

@@ -25,9 +25,9 @@ impl Space {
             .or_else(|| Some(self.tree.access(&self.tree.node(path)?.winner()?.id)))
     }
 
-    /// Whether an edit changes only the time or the [`Access`] of the newest version. Such an edit
-    /// counts, although all bytes are the same. It does not count for files that were in the folder
-    /// before it joined, since their times mean nothing.
+    /// Whether an edit changes only the time or the [`Access`] of the newest version. That is an
+    /// edit, although all bytes are the same. Files that were in the folder before it joined are an
+    /// exception, since their times mean nothing.
     pub(crate) fn is_new_meta(&self, change: &LocalChange) -> bool {
         let Some((node, winner)) = self.tree.node(&change.path).and_then(|node| Some((node, node.winner()?)))
         else {
@@ -39,9 +39,9 @@ impl Space {
         is_newest && (is_other || winner.content != change.content)
     }
 
-    /// Whether a file has the data of the versions `base`, and others have replaced or deleted
-    /// those. Only its time or its readers have changed then. That is no edit: it would bring back
-    /// the old data.
+    /// Whether a file still has the data of the versions `base`, which other devices have since
+    /// replaced or deleted. Only its time or its readers have changed then. That is not treated as
+    /// an edit, since it would bring back the old data.
     pub(crate) fn only_touches_old(
         &self,
         cx: &Context,

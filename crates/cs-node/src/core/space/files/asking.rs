@@ -69,7 +69,7 @@ impl Space {
         }
     }
 
-    /// Handles the answer of a peer that has too much to do to send a chunk.
+    /// Handles the answer of a peer that is too busy to send a chunk.
     pub(crate) fn on_busy(&mut self, cx: &mut Context, from: NodeId, id: &[u8; 32]) {
         self.files.fetch.busy(cx.now, from, id);
         self.ask_for_chunks(cx);

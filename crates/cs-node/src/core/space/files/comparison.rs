@@ -41,7 +41,8 @@ pub(crate) struct Joining {
     found: Vec<LocalChange>,
     /// The files that differ from a document, with their values. Only used while the user is asked.
     pub(crate) documents: Vec<(LocalChange, Option<Value>)>,
-    /// The user's choice, while files of documents from the first scan are still being read.
+    /// The user's choice after the folder has joined. It still applies to files of documents that
+    /// the first scan found, and that are still being read.
     pub(crate) ours_before: Option<Ours>,
     /// The deadline for the user's answer.
     pub(crate) decide_at: Option<Duration>,

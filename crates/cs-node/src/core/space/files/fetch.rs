@@ -22,8 +22,9 @@ use crate::core::space::holders::{Holders, Need};
 use crate::folder::ChunkRef;
 use crate::wire::MAX_IDS;
 
-/// The most bytes that one peer owes, together with those that are not written to disk yet. It
-/// suffices for 100 Mbit/s at a round trip of 300 ms, and bounds the memory that a slow disk costs.
+/// The most bytes that one peer may owe, counting also the received bytes that are not on disk yet.
+/// It suffices for 100 Mbit/s at a round trip of 300 ms, and bounds the memory that a slow disk
+/// costs.
 pub(crate) const WINDOW: u64 = 4 << 20;
 
 /// A peer that owes chunks and has sent none for this time is silent. Other peers are asked for
@@ -34,13 +35,13 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
 /// for this time.
 const LATE: Duration = Duration::from_secs(1);
 
-/// The bytes that an idle peer takes over at once.
+/// The most bytes of late chunks that an idle peer is asked for at once.
 const TAKEN_OVER: u64 = 1 << 20;
 
 /// An edit that needs no more bytes than this is small. It does not wait for large files.
 const SMALL: u64 = ChunkRef::MAX_LEN as u64;
 
-/// How often all peers are asked for a chunk before it is parked.
+/// How many times all peers are asked for a chunk before it is parked.
 const ROUNDS: u32 = 3;
 
 #[derive(Debug)]
@@ -195,7 +196,7 @@ impl Fetch {
         self.not_sent(now, by, id);
     }
 
-    /// Notes that a peer has too much to do to send a chunk.
+    /// Notes that a peer is too busy to send a chunk.
     pub(crate) fn busy(&mut self, now: Duration, by: NodeId, id: &[u8; 32]) {
         let Some(wanted) = self.wanted.get_mut(id) else { return };
         wanted.is_urgent = true;
@@ -354,8 +355,8 @@ impl Fetch {
         self.assign_within(now, peers, |_| WINDOW)
     }
 
-    /// Fills the windows of `peers` from the queue. Silent peers come last. `window` returns the
-    /// size of a window, which is above 0.
+    /// Fills the windows of `peers` from the queue. Silent peers come last. `window` returns a
+    /// peer's window in bytes, which must be above 0.
     pub(crate) fn assign_within(
         &mut self,
         now: Duration,
@@ -409,7 +410,7 @@ impl Fetch {
         if self.small.is_empty() && self.queue.is_empty() {
             self.take_over(now, peers, window, &mut asks);
         }
-        // A request must not be too large.
+        // Splits the requests, so that none has more than `MAX_IDS` chunks.
         let requests = asks.into_iter().flat_map(|((of, has_others), all)| {
             all.chunks(MAX_IDS).map(|some| (of, some.to_vec(), has_others)).collect::<Vec<_>>()
         });

@@ -2,7 +2,7 @@
 //! (NODE-17). Otherwise the space would get files that it ignores.
 //!
 //! The folder may have an ignore file of its own, such as an old copy. Then that file is compared
-//! first. All others are compared once the folder has the ignore file of the space.
+//! first. All other files are compared once the folder has the ignore file of the space.
 
 use std::time::Duration;
 
@@ -74,12 +74,13 @@ impl Space {
         }
     }
 
-    /// Notes that the folder has an ignore file of its own, and scans itself now.
+    /// Notes that the folder has an ignore file of its own. The folder then begins a scan by
+    /// itself.
     pub(crate) fn ignore_file_edited(&mut self, path: &RelPath) {
         let is_asking = self.files.joining.is_asking();
         let ignore_file = &mut self.files.joining.ignore_file;
         if is_ignore_file(path) && ignore_file.until.take().is_some() {
-            // While the user is asked, the rules in the folder hold.
+            // While the join waits for the user's answer, the folder's own ignore file applies.
             ignore_file.is_settled = is_asking;
         }
     }
@@ -93,7 +94,7 @@ impl Space {
     }
 
     /// Whether a joining folder must be scanned again, since the first scan did not have the
-    /// space's ignore file. Begins that scan.
+    /// space's ignore file. If so, also begins that scan.
     pub(crate) fn scans_again(&mut self, cx: &mut Context) -> bool {
         if self.files.joining.ignore_file.has_strays {
             // The folder may be an old copy of the whole space. The scan is repeated with all

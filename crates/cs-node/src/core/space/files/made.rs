@@ -7,7 +7,7 @@ use crate::core::context::Context;
 use crate::core::space::Space;
 use crate::folder::{ChunkKey, ChunkRef, Content, FolderCommand, RelPath};
 
-/// A file with its chunks. A chunk that lists others comes before them, as the folder needs it.
+/// A file with its chunks. Chunks that list other chunks come first.
 #[derive(Debug)]
 pub(crate) struct Made {
     pub(crate) content: Content,

@@ -52,7 +52,7 @@ const MAX_APPLYING: usize = 1024;
 const APPLY_BATCH: usize = 256;
 
 /// After this many applied paths, the core looks for more paths to apply. The search goes through
-/// all paths that are being applied, so it is too slow to repeat for each of them.
+/// all paths that are being applied, so it is too slow to repeat after every path.
 const LOOK_EVERY: usize = 128;
 
 /// A path that the folder could not read or update is tried again after this long.
@@ -84,7 +84,8 @@ pub(crate) struct Files {
     /// The paths in `applying` whose content is on no connected device. They do not count towards
     /// [`MAX_APPLYING`].
     pub(crate) stranded: BTreeSet<RelPath>,
-    /// Whether some stranded paths were given up. Their chunks may no longer be needed.
+    /// Whether some stranded paths are no longer being applied. Their chunks may not be needed any
+    /// more.
     has_leftovers: bool,
     /// Peers that sent wrong bytes for a chunk. They are not asked again in this session.
     pub(crate) distrusted: BTreeSet<NodeId>,
@@ -93,7 +94,7 @@ pub(crate) struct Files {
     pub(crate) fetch: Fetch,
     pub(crate) desk: Desk,
     pub(crate) troubles: BTreeMap<RelPath, String>,
-    /// Paths in trouble to which nothing is applied until the next attempt.
+    /// Paths in `troubles` to which nothing is applied until `retry_at`.
     pub(crate) stuck: BTreeSet<RelPath>,
     /// Paths that the folder refused after it may have begun to fetch them. If such a path is
     /// deleted, the folder removes what it fetched.
@@ -101,16 +102,17 @@ pub(crate) struct Files {
     /// Paths that this device changed without the right to do so, and what the folder has there.
     /// The change stays until another version comes, or the user reverts it.
     pub(crate) refused: BTreeMap<RelPath, Totals>,
-    /// How many files of the space the folder lacks because of these changes, or cannot reach.
+    /// How many files of the space the folder lacks because of the changes in `refused`, or cannot
+    /// read.
     altered: u64,
-    /// Paths like those in `refused`, for which another version has come. The change is among the
-    /// old versions.
+    /// Paths that were in `refused` until another version replaced the local change. The change is
+    /// now among the old versions.
     pub(crate) replaced: BTreeSet<RelPath>,
     /// Paths whose edit could not become an operation. Nothing may replace the edit.
     pub(crate) unwritten: BTreeSet<RelPath>,
     /// A notice for people about trouble that does not stop the folder.
     pub(crate) notice: Option<String>,
-    /// The readers of edited paths, where the user chose them.
+    /// Who may read each edited path, if the user changed that.
     pub(crate) chosen: BTreeMap<RelPath, Access>,
     pub(crate) deletions: Deletions,
     pub(crate) joining: Joining,
@@ -182,7 +184,7 @@ impl Files {
         self.deletions.held.remove(path);
     }
 
-    /// Forgets what is being applied to a path.
+    /// Forgets which versions are being applied to a path.
     pub(crate) fn call_off(&mut self, path: &RelPath) {
         self.applying.remove(path);
         self.has_leftovers |= self.stranded.remove(path);
@@ -195,7 +197,7 @@ impl Files {
     }
 
     /// Notes the paths whose content no connected device has, and drops the chunks that no path
-    /// needs. Returns whether there are new such paths.
+    /// needs. Returns whether any chunks were parked since the last call.
     fn note_stranded(&mut self) -> bool {
         let parked = self.fetch.take_parked();
         if std::mem::take(&mut self.has_leftovers) || !parked.is_empty() {
@@ -425,8 +427,8 @@ impl Space {
         Ok(())
     }
 
-    /// Reopens a failed folder, even without the marker of the space. The user has confirmed that
-    /// the directory belongs to this space.
+    /// Reopens a failed folder, even if the directory lacks the marker of the space. The user has
+    /// confirmed that the directory belongs to this space.
     pub(crate) fn take_up_folder(&mut self, cx: &mut Context) {
         if matches!(self.files.state, FolderState::Failed(_)) {
             self.files.reopen_at = None;
@@ -438,14 +440,14 @@ impl Space {
         let base = self.drafts.resolve(&self.merging.named_by_folder(&change.path, &change.base));
         let is_here = |version: &OpId| cx.store.has(version) || self.drafts.get(version).is_some();
         let mut deps: Vec<OpId> = base.into_iter().filter(is_here).collect();
-        // An edit that equals the newest version replaces it. So does new content at a deleted
-        // path.
+        // An edit that equals the newest version replaces that version. New content at a deleted
+        // path replaces the deletion.
         let is_seen = |node: &&Node| node.shows(&change.content) || (deps.is_empty() && node.is_gone());
         if let Some(node) = self.tree.node(&change.path).filter(is_seen) {
             deps.extend(node.winning());
         }
         let version = FileVersion::new(change.path.clone(), change.content.clone());
-        // The readers are left out if the version inherits them.
+        // The version states who may read it only if that differs from what it would inherit.
         let chosen = self.files.chosen.get(&change.path);
         let version = match chosen.filter(|access| **access != self.tree.inherited_access(&deps)) {
             Some(access) => version.with_access(*access),
@@ -476,9 +478,9 @@ impl Space {
         placed.map(|version| vec![version])
     }
 
-    /// Returns the version that the folder had placed, and that its index lost in a crash. It is
-    /// later than the version in the index. Its content is that of the change, with the same
-    /// modification time. If the change counted as an edit, it would undo newer versions.
+    /// Returns a version that the folder had placed, but that its index lost in a crash. That
+    /// version is later than the one in the index, and has the content and modification time of the
+    /// change. If the change counted as an edit, it would undo newer versions.
     fn placed_before_a_crash(&self, cx: &Context, change: &LocalChange) -> Option<OpId> {
         let path = self.keys.blind(&change.path)?.ok()?;
         let versions = cx.store.document(&self.id, &document_id(KIND_FILE, &path));

@@ -11,7 +11,7 @@ use crate::folder::{ChunkId, ChunkList, Content};
 pub(crate) const AHEAD: usize = 8;
 
 /// A folder that has read nothing for this long has lost the command, for example because it was
-/// opened again.
+/// reopened.
 pub(crate) const STALLED: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
@@ -45,8 +45,8 @@ impl Reader {
     }
 
     /// Takes a chunk that the folder read, perhaps for another reader. Returns the next bytes of
-    /// the content, which are empty while the list of chunks is read. `None` if this reader does
-    /// not need the chunk next.
+    /// the content. They are empty while the list of chunks is read. Returns `None` if this is not
+    /// the chunk that this reader needs next.
     pub(crate) fn take<'a>(
         &mut self,
         now: Duration,
@@ -72,7 +72,8 @@ impl Reader {
         Some(&[])
     }
 
-    /// Returns whether the folder has all of the content. `None` while it is being read.
+    /// Returns `Some(true)` if all content was read, `Some(false)` if reading failed, and `None`
+    /// while reading continues.
     pub(crate) fn end(&self) -> Option<bool> {
         if self.is_broken { Some(false) } else { self.chunks.is_empty().then_some(true) }
     }

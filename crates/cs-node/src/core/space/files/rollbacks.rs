@@ -12,13 +12,13 @@ use crate::core::space::Space;
 use crate::core::space::report::named;
 use crate::folder::{Content, LocalChange, RelPath};
 
-/// Files that go back within this time of each other belong together.
+/// Files that return to earlier versions within this time of each other are reported together.
 const TOGETHER: Duration = Duration::from_secs(60);
 
 /// How long the notice stays.
 const SHOWN: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// The files that last went back together, with their contents.
+/// The last group of files that returned to earlier versions, with their contents.
 #[derive(Debug, Default)]
 pub(crate) struct Rollbacks {
     files: BTreeMap<RelPath, Content>,

@@ -12,8 +12,8 @@ use crate::core::space::{Fault, Space};
 use crate::folder::FolderCommand;
 use crate::wire::{MAX_IDS, Message, split_pairs};
 
-/// A chunk that would wait longer than this is refused, if the asker has others to ask. That is
-/// half of the time after which the asker treats this device as silent.
+/// A chunk that would wait longer than this is refused, if the peer can ask other devices. This is
+/// half of the time after which the peer treats this device as silent.
 const WAIT_LIMIT: Duration = Duration::from_secs(5);
 
 /// The chunks that the folder is reading for peers, one after the other (NODE-35).
@@ -111,8 +111,8 @@ impl Space {
         self.graph.rights(who, &operation.path, cx.unix_ms()).contains(Rights::READ)
     }
 
-    /// Refuses a chunk. The refusal uses the lane of summaries: the next summary may show that the
-    /// chunk is here, and must arrive later.
+    /// Refuses a chunk. The refusal uses the lane of summaries, so that a later summary cannot
+    /// overtake it. That summary may show that the chunk is here now.
     fn refuse_chunk(&mut self, cx: &mut Context, to: NodeId, id: [u8; 32], is_busy: bool) {
         self.tell_what_is_pending(cx, to);
         let is_busy = is_busy.then_some(true);

@@ -59,14 +59,14 @@ impl Node {
     }
 
     /// Returns the version that belongs in the folder: the newest one by claimed time. Deletions
-    /// only count if there is nothing else, so that an edit survives a concurrent deletion. Of
-    /// equal times, the higher ID wins. `None` for a path without versions.
+    /// only count if there is nothing else, so that an edit survives a concurrent deletion. If the
+    /// times are equal, the higher ID wins. `None` for a path without versions.
     pub(crate) fn winner(&self) -> Option<&Head> {
         self.heads.iter().max_by_key(|h| (h.content != Content::Deleted, h.clock, h.id))
     }
 
-    /// Returns the version that a user edited last, for `newest`. As with the winner, deletions
-    /// only count if there is nothing else.
+    /// Returns the version that a user edited last, for the choice `newest` in a conflict. As with
+    /// the winner, deletions only count if there is nothing else.
     pub(crate) fn edited_last(&self) -> Option<&Head> {
         self.heads.iter().max_by_key(|h| (h.content != Content::Deleted, h.edited_ms(), h.clock, h.id))
     }
@@ -224,8 +224,8 @@ impl Tree {
         self.private.get(id).copied().unwrap_or_default()
     }
 
-    /// Notes an operation that does not count. A version that names it supersedes what the
-    /// operation names.
+    /// Notes an operation that does not count. A version that names this operation supersedes the
+    /// operation's own dependencies instead.
     pub(crate) fn pass_over(&mut self, id: OpId, deps: &[OpId]) {
         let behind = resolve(&self.transparent, deps);
         self.transparent.insert(id, behind);
@@ -256,8 +256,8 @@ impl Tree {
         nodes.into_iter().filter(|(_, n)| !n.on_disk.is_empty()).map(|(path, n)| (path, n.on_disk)).collect()
     }
 
-    /// Changes a node. Every change must use this method, so that the sets and totals fit the
-    /// nodes.
+    /// Changes a node. Every change must use this method, so that the sets and totals stay
+    /// consistent with the nodes.
     fn change(&mut self, path: &RelPath, edit: impl FnOnce(&mut Node)) {
         let node = self.nodes.entry(path.clone()).or_default();
         let before = (weight(node), unplaced(node));
@@ -340,7 +340,8 @@ impl Tree {
         &self.unsettled
     }
 
-    /// Returns the paths at which the folder need not change any more, each only once.
+    /// Returns the paths that became settled since the last call: the folder need not change there
+    /// any more.
     pub(crate) fn take_settled(&mut self) -> Vec<RelPath> {
         let settled = std::mem::take(&mut self.settled);
         settled.into_iter().filter(|path| !self.unsettled.contains(path)).collect()
@@ -370,7 +371,7 @@ impl Tree {
         &self.conflicts
     }
 
-    /// Returns the paths whose conflict began, changed or ended, each only once.
+    /// Returns the paths whose conflict began, changed or ended since the last call.
     pub(crate) fn take_disputed(&mut self) -> BTreeSet<RelPath> {
         std::mem::take(&mut self.disputed)
     }

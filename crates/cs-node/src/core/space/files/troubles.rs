@@ -59,8 +59,8 @@ impl Space {
         }
     }
 
-    /// Returns the paths that may hold content without an operation. They cannot be read, or
-    /// their edit is not accepted yet.
+    /// Returns the paths that may hold content for which no operation exists. Either the folder
+    /// cannot read them, or their edit has not become an operation yet.
     pub(crate) fn unread_paths(&self) -> impl Iterator<Item = &RelPath> {
         let is_unread = |(path, why): &(&RelPath, &String)| {
             may_hide_content(why) && self.tree.node(path).is_none_or(Node::is_settled)
@@ -90,8 +90,8 @@ impl Space {
         self.files.retry_at = Some(cx.now + TROUBLE_RETRY);
     }
 
-    /// Handles an edit that did not become an operation. The next version replaces it only if this
-    /// device had no right to make it.
+    /// Handles an edit that did not become an operation. If this device had no right to make the
+    /// edit, the next version replaces it. Otherwise the edit stays and is tried again.
     pub(crate) fn withdraw(&mut self, cx: &mut Context, path: RelPath, content: &Content, fault: Fault) {
         if fault == Fault::Forbidden {
             self.tell_folder(cx, FolderCommand::Withdraw { path: path.clone() });
@@ -163,7 +163,7 @@ impl Space {
     }
 
     /// Returns deletions for those settled paths that were deleted before the folder had placed
-    /// them. They let the folder remove what it has fetched.
+    /// them. These deletions let the folder remove the chunks that it has fetched.
     pub(crate) fn called_off(&mut self, settled: Vec<RelPath>) -> Vec<(RelPath, Content, Vec<OpId>)> {
         let mut batch = Vec::new();
         for path in settled {
