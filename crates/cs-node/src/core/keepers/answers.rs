@@ -13,14 +13,14 @@ use crate::core::space::Space;
 use crate::folder::ChunkRef;
 use crate::wire::FoundChunk;
 
-/// The key prefix of segments that this device made or sampled. The space's ID and the segment's
-/// name follow.
+/// The key prefix of *sound* segments: those that this device made, or sampled with success. The
+/// space's ID and the segment's name follow.
 const SOUND: &[u8] = b"kept-sound/";
 
 /// A chunk that keepers are asked for, and the answers so far.
 pub(crate) struct Looked {
     pub(crate) chunk: ChunkRef,
-    /// The positions in the batch of the files that have it.
+    /// The files that contain the chunk, as positions in the batch.
     pub(crate) files: Vec<usize>,
     pub(crate) segments: BTreeMap<Segment, Held>,
 }
@@ -32,7 +32,7 @@ pub(crate) struct Held {
     /// would be lost together.
     shards: BTreeMap<NodeId, u64>,
     enough: u8,
-    /// How many losses the complete segment survives.
+    /// How many shards the complete segment can lose and still be read.
     pub(crate) survives: Option<u8>,
 }
 
@@ -44,14 +44,15 @@ impl Looked {
         held.survives = held.survives.max(found.total.map(|total| total.saturating_sub(found.enough)));
     }
 
-    /// Returns a segment with enough shards, and how many of them may be lost.
+    /// Returns the segment that can lose the most shards, and that number. Considers only segments
+    /// that have enough shards and pass `counts`.
     pub(crate) fn readable(&self, counts: impl Fn(&Segment) -> bool) -> Option<(u8, Segment)> {
         let spare = |(segment, held): (&Segment, &Held)| {
             let shards = held.shards.values().fold(0, |all, shard| all | shard).count_ones() as u8;
             Some((shards.checked_sub(held.enough.max(1))?, *segment))
         };
-        // Every device chooses the same segment. Others with the same chunks are then no longer
-        // renewed, and keepers remove them in time.
+        // Every device chooses the same segment. Other segments with the same chunks are then no
+        // longer renewed, and keepers remove them in time.
         self.segments.iter().filter(|(segment, _)| counts(segment)).filter_map(spare).max()
     }
 }

@@ -1,12 +1,13 @@
 //! Removes the chunks of a purged path from keepers (NODE-34).
 //!
-//! Keepers cannot know which chunks belong to a path. So the device that gave the order asks them
-//! which segments have these chunks. It repacks these segments: it stores the chunks that other
-//! files use in new segments. Then it asks the keepers to remove the old segments at once, and
-//! repeats the first question. A keeper is cleared when it answers that it has none of the chunks.
+//! Keepers cannot know which chunks belong to a path. So the device that ordered the purge asks
+//! them which segments have these chunks. It repacks these segments: it stores the chunks that
+//! other files use in new segments. Then it asks the keepers to remove the old segments at once,
+//! and repeats the first question. A keeper is cleared when it answers that it has none of the
+//! chunks.
 //!
 //! The device needs all content for that. Old versions of other files may be in the same segments.
-//! Keepers then lose these too, and devices keep them.
+//! Keepers then lose those versions too, but devices still have them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -47,8 +48,8 @@ pub(crate) struct Clearing {
     pub(crate) at: Option<Duration>,
 }
 
-/// The chunks of a path that its operations name. For large files, these are only the chunks of
-/// their lists.
+/// The chunks that are named in the operations of a path. For a large file, these are only the
+/// chunks that hold its chunk list.
 #[derive(Debug, Default)]
 pub(crate) struct Chunks {
     ids: BTreeSet<ChunkId>,
@@ -88,8 +89,8 @@ impl Space {
         chunks
     }
 
-    /// Begins to remove the chunks of a purged path from keepers. The folder reads the lists of
-    /// large files before it removes them.
+    /// Begins to remove the chunks of a purged path from keepers. The folder is asked for the chunk
+    /// lists of large files before it removes these files.
     pub(crate) fn clear_keepers(&mut self, cx: &mut Context, order: OpId, chunks: Chunks) {
         self.keep_purged_chunks(cx, &order, chunks.ids);
         let until = cx.now + FOLDER_LIMIT;
@@ -114,8 +115,8 @@ impl Space {
         self.keepers.clearing.lists = rest;
         for list in read {
             let parts = list.chunks.iter().map(|id| list.read.get(id)?.clone());
-            // A version that this folder does not have any more was stored a while ago. Keepers
-            // remove its chunks after their retention time.
+            // The folder no longer has this chunk list, so the version is old. Keepers remove its
+            // chunks when their retention time ends.
             let Some(parts) = parts.collect::<Option<Vec<_>>>() else { continue };
             let chunks = decode_list(&parts.concat(), list.size).unwrap_or_default();
             self.keep_purged_chunks(cx, &list.order, chunks.iter().map(|chunk| chunk.id).collect());
@@ -127,7 +128,7 @@ impl Space {
         rows.iter().flat_map(|(_, ids)| split_ids(ids)).collect()
     }
 
-    /// Stores further chunks of an order.
+    /// Adds chunks to the stored list of those that an order purges.
     fn keep_purged_chunks(&self, cx: &mut Context, order: &OpId, mut ids: BTreeSet<ChunkId>) {
         ids.extend(self.purged_chunks(cx, order));
         self.replace_purged_chunks(cx, order, &ids);
@@ -220,8 +221,8 @@ impl Space {
 
     /// Asks the keepers to remove segments after everything in use was stored again.
     pub(crate) fn remove_emptied(&mut self, cx: &mut Context, order: &OpId, sweep: &Sweep) {
-        // Chunks that other files use too stay at the keepers, so this device does not ask for them
-        // any more.
+        // Chunks that other files also use stay at the keepers, so this device no longer asks about
+        // them.
         let mut ids = self.purged_chunks(cx, order);
         ids.retain(|id| !sweep.shared.contains(id));
         self.replace_purged_chunks(cx, order, &ids);

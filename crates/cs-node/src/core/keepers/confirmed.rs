@@ -32,7 +32,8 @@ const RELIED_ON: &[u8] = b"kept-losses/";
 /// The time that keepers have to spread their shards, after a keeper connected or was lost.
 const DOUBT_AFTER: Duration = Duration::from_secs(10 * 60);
 
-/// The wait doubles this many times, to about two days. After that, only the weekly renewal asks.
+/// How many times the wait doubles, up to about two days. After that, only the weekly renewal asks
+/// the keepers again.
 const DOUBTS: u32 = 8;
 
 const MINUTE_MS: u64 = 60_000;
@@ -45,7 +46,8 @@ pub(crate) struct Confirmed {
     pub(crate) changes: u64,
     /// When records with little redundancy are doubted.
     pub(crate) doubt_at: Option<Duration>,
-    /// How often records were doubted since keepers last changed. Each time doubles the wait.
+    /// How many times records were doubted since the keepers last changed. The wait doubles each
+    /// time.
     doubts: u32,
 }
 
@@ -126,9 +128,9 @@ impl Space {
         [RECORD, self.id.as_bytes(), &version.to_le_bytes()].concat()
     }
 
-    /// Forgets all records if an offer shows a loss or a restored backup. A keeper numbers its
-    /// offers to each member, and makes one after it has stored something. So a keeper that was
-    /// restored from a backup repeats a number.
+    /// Forgets all records if an offer shows a loss or a restored backup. An *offer* is a keeper's
+    /// report of its room and losses. The keeper sends a new offer, with a higher number, after it
+    /// has stored something. So a repeated number shows a restored backup.
     pub(crate) fn heed_offer(&mut self, cx: &mut Context, keeper: &NodeId, losses: u64, number: Option<u64>) {
         let key = [RELIED_ON, self.id.as_bytes(), keeper.as_bytes()].concat();
         let row = cx.store.local(&key).unwrap_or_default();
@@ -183,8 +185,9 @@ impl Space {
         doubted.into_keys().for_each(|version| cx.store.remove_local(&self.record_key(version)));
     }
 
-    /// Asks again about the versions that could have more shards with the present keepers. Keepers
-    /// do not report the end of a repair, so this is repeated while there are such versions.
+    /// Asks the keepers again about versions that have less redundancy than these keepers allow.
+    /// Keepers do not report the end of a repair, so this is repeated while there are such
+    /// versions.
     pub(crate) fn on_confirmed_timeout(&mut self, cx: &Context) {
         if self.keepers.confirmed.doubt_at.take_if(|at| *at <= cx.now).is_none() {
             return;

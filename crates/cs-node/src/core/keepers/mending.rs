@@ -37,7 +37,8 @@ const PAGE: usize = 512;
 /// The most incomplete segments that a comparison notes. The next comparison finds the others.
 const MOST_LOST: usize = 8192;
 
-/// How many shards of its own, and of each other keeper, a keeper checks at a time.
+/// How many of its own segments, and how many shards of each other keeper, a keeper audits at a
+/// time.
 const AUDITS: usize = 8;
 
 /// The most bytes a second that repairs send.
@@ -51,13 +52,12 @@ const PATIENCE: Duration = Duration::from_secs(60);
 pub(crate) struct Mending {
     /// When the next comparison or repair begins.
     at: Option<Duration>,
-    /// How far the segments are compared.
+    /// The position of the comparison in the list of segments.
     walk: Walk,
     unanswered: usize,
     /// Which keeper has which shards of the segments that are being compared, one bit each.
     held: BTreeMap<Segment, BTreeMap<NodeId, u64>>,
-    /// Shards that a keeper could not prove to have. They do not count until a later audit
-    /// succeeds.
+    /// Shards for which a keeper failed an audit. They do not count until a later audit succeeds.
     failed: BTreeSet<(NodeId, [u8; 32])>,
     /// Segments that nobody can rebuild, and that were reported to members.
     hopeless: BTreeSet<Segment>,
@@ -231,7 +231,7 @@ impl Space {
         }
     }
 
-    /// Notes the segments that lack more shards than the absent keepers could hold.
+    /// Notes the segments that would lack shards even if each keeper that is expected back had one.
     fn look_for_losses(&mut self, cx: &mut Context) {
         let expected = self.expected_back(cx).len();
         let held = std::mem::take(&mut self.keepers.mending.held);
@@ -275,8 +275,8 @@ impl Space {
         }
     }
 
-    /// Whether a segment can be computed from these shards. A code with local parities often needs
-    /// fewer shards than in its worst case.
+    /// Whether a segment can be computed from these shards. A code with local parities can often do
+    /// that with fewer shards than `enough`, which is the worst case.
     fn can_rebuild(&self, segment: &Segment, shards: u64) -> bool {
         let Some(code) = self.info_here(segment).and_then(|info| code_of(info.coding)) else { return false };
         let (have, lack): (Vec<usize>, Vec<usize>) =

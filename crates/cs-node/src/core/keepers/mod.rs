@@ -69,7 +69,8 @@ use scrubbing::Scrubbing;
 use sending::Sending;
 use storing::Storing;
 
-/// How long a device that has just reached a keeper waits for the others, before it sends content.
+/// How long a device that has just reached a keeper waits for the other keepers, before it sends
+/// content.
 const OTHERS_LIMIT: Duration = Duration::from_secs(5);
 
 /// A keeper counts as lost after twice its usual absence, but within these limits.
@@ -134,8 +135,8 @@ impl<D: Disk> AnyVault for Vault<D> {
     }
 }
 
-/// Opens the vault of a space with this many bytes of room. `None` is the default directory of the
-/// space.
+/// Opens the vault of a space with this many bytes of room. A path of `None` means the default
+/// directory of the space.
 pub(crate) type OpenVault =
     Box<dyn FnMut(&SpaceId, Option<&Path>, u64) -> Result<Box<dyn AnyVault>, vault::VaultError> + Send>;
 

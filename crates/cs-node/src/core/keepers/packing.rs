@@ -33,7 +33,7 @@ pub(crate) struct Sweep {
     /// The total and the used bytes of each half-empty segment.
     weights: BTreeMap<Segment, (u64, u64)>,
     step: Step,
-    /// The order that a purge follows, and the chunks of the purged path. Chunks that other files
+    /// For a purge: the ID of its order, and the chunks of the purged path. Chunks that other files
     /// also use are noted in `shared`.
     purge: Option<(OpId, BTreeSet<ChunkId>)>,
     pub(crate) shared: BTreeSet<ChunkId>,
@@ -87,7 +87,8 @@ impl Space {
         let is_over = storing.is_search_over();
         let mut sweep = storing.sweep.take_if(|sweep| is_over && sweep.unweighed == 0)?;
         if !self.has_everything() {
-            // Something changed in the meantime. The next attempt begins again.
+            // Something changed in the meantime. The sweep is dropped, and the next one starts from
+            // the beginning.
             return None;
         }
         match sweep.step {

@@ -1,7 +1,8 @@
 //! Questions to keepers that have no answer yet.
 //!
-//! Most steps wait for the answers of all connected keepers. So the session with a keeper ends if
-//! it does not report in time which chunks it has. Its questions then get empty answers.
+//! Most steps wait for the answers of all connected keepers. So this device disconnects a keeper
+//! that does not report in time which chunks it has. The open questions to that keeper then count
+//! as answered with nothing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

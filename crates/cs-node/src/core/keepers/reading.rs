@@ -3,10 +3,10 @@
 //! For [`Fetch`](crate::core::space::files::fetch::Fetch), all connected keepers together are one
 //! peer, [`KEEPERS`]. This module finds the segment that holds a chunk, and the keepers that have
 //! its shards. For that it waits for the answers of all connected keepers, so a slow one delays the
-//! first chunks. [`Holders`](crate::core::space::holders::Holders) chooses among them. A needed
-//! shard may be missing, or only a slow keeper may have it. Then its bytes are computed from the
-//! same range of other shards. The chunk is then checked and decrypted, and goes to the folder like
-//! any other.
+//! first chunks. [`Holders`](crate::core::space::holders::Holders) chooses among the keepers that
+//! have a shard. A needed shard may be missing, or only a slow keeper may have it. Then its bytes
+//! are computed from the same range of other shards. The chunk is then checked and decrypted, and
+//! goes to the folder like any other.
 //!
 //! If a chunk does not decrypt, it is read again in whole blocks. Their signed hashes show which
 //! keeper sent wrong bytes, and the other keepers are read instead.
@@ -35,11 +35,11 @@ const INFOS: usize = 64;
 /// Maximum number of segments that are tried for a chunk. A keeper could name thousands.
 const PLACES: usize = 64;
 
-/// If reading a shard takes this many times longer than reading other shards, its bytes are
-/// computed from those.
+/// If reading a shard directly takes this many times longer than reading other shards, its bytes
+/// are computed from the other shards.
 const SLOWER: u32 = 4;
 
-/// A keeper that answers within this time is never slow.
+/// A keeper that answers within this time never counts as slow.
 const FAST: Duration = Duration::from_millis(200);
 
 /// The ID of a peer that stands for all connected keepers together. Nobody has its key.
@@ -68,7 +68,7 @@ struct Sought {
     /// The sealed name and the segment that the chunk is read from.
     place: Option<([u8; 32], Segment)>,
     pieces: Vec<Part>,
-    /// The info of that segment, once the chunk is read in whole blocks.
+    /// The info of that segment, if the chunk is being read in whole blocks to check their hashes.
     checked_by: Option<Arc<SegmentInfo>>,
     /// Whether a read has given wrong bytes.
     is_suspect: bool,
@@ -78,8 +78,8 @@ struct Sought {
     is_fetched: bool,
 }
 
-/// One piece of a chunk. It is read directly from one source, or computed from several: the same
-/// range of other shards.
+/// One piece of a chunk. It is either read directly from one source, or computed from the same
+/// range of several other shards.
 struct Part {
     /// Where the piece is among the bytes that are read.
     range: Range<usize>,
@@ -87,7 +87,7 @@ struct Part {
     sources: Vec<Source>,
 }
 
-/// The same bytes in one shard, or in several copies.
+/// A range of bytes to read. Any keeper in `places` can supply it.
 struct Source {
     /// The keepers that have these bytes, each with the range in its shard.
     places: Vec<(NodeId, Piece)>,
@@ -125,7 +125,8 @@ impl Reading {
         place
     }
 
-    /// Returns the keepers that have one of these shards, with the range of the piece there.
+    /// Returns the keepers that have one of these shards, each with the range of the piece in its
+    /// shard.
     fn source(&self, segment: &[u8; 32], shards: &[usize], piece: &Piece) -> Option<Source> {
         let place = |(keeper, held): (&NodeId, &u64)| {
             let shard = *shards.iter().find(|shard| held & 1 << **shard != 0)?;
@@ -262,7 +263,7 @@ impl Space {
         let length = piece.length as usize;
         let direct = if info.coding.is_copies() { &available[..] } else { &[piece.shard] };
         let direct = reading.source(segment, direct, piece);
-        // The time until the fastest keeper of each source has answered.
+        // How long the fastest keeper of a source is expected to take.
         let time = |source: &Source| {
             let times =
                 source.places.iter().map(|(keeper, _)| self.files.fetch.holders.expected(now, keeper));

@@ -25,7 +25,8 @@ const INTERVAL_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 const LOOK_EVERY: Duration = Duration::from_secs(60 * 60);
 
 impl Space {
-    /// Plans the next check after a keeper connected. The others get time to connect too.
+    /// Plans the next check after a keeper connected. The delay gives the other keepers time to
+    /// connect too.
     pub(crate) fn renew_later(&mut self, now: Duration) {
         if self.keepers.offers.len() == 1 {
             self.keepers.renew_at = Some(now + LOOK_EVERY / 6);
@@ -35,7 +36,7 @@ impl Space {
     /// Makes a renewal due now, so that stored content gets the redundancy of a new policy.
     pub(crate) fn renew_now(&mut self, cx: &mut Context) {
         cx.store.remove_local(&[RENEWED, self.id.as_bytes()].concat());
-        // The keepers must have the policy first, or they do not count as up to date.
+        // Waits until the keepers have received the policy. Until then, `has_everything` is false.
         self.keepers.renew_at = Some(cx.now + Duration::from_secs(5));
     }
 
@@ -58,7 +59,8 @@ impl Space {
 
     /// Whether this device knows everything that is in use. It needs every operation that its
     /// keepers have, and must be able to read all of them. It also needs the content of every file.
-    /// There may be no conflict, because the content of the other side could be elsewhere.
+    /// There must be no conflict, because the content of the losing version may not be on this
+    /// device.
     pub(crate) fn has_everything(&self) -> bool {
         let mine = self.summary();
         let is_level = self.connected_keepers().iter().all(|keeper| self.links[keeper].is_level(&mine));

@@ -23,8 +23,8 @@ const HOUR_MS: u64 = 60 * 60 * 1000;
 #[derive(Clone, Copy)]
 pub(crate) struct Risk {
     pub(crate) files_only_here: u64,
-    /// The size of the files that are older than an hour, and that keepers lack. With several
-    /// keepers, also of those that would not survive the loss of one.
+    /// The bytes of the files that are older than an hour, and that keepers lack. With several
+    /// keepers, this includes files that would not survive the loss of one keeper.
     pub(crate) bytes_to_repair: u64,
 }
 
@@ -76,7 +76,7 @@ impl Space {
                 None => {}
             }
         }
-        // If another device has a part of the files, this device does not know which ones.
+        // If another device has only some of the files, this device knows how many but not which.
         safety.only_here = alone.len() as u64 + lacking.unwrap_or(0).min(unkept.len() as u64);
         let has_all = |(_, until): &(NodeId, u64)| own.is_empty() && *until >= newest;
         safety.whole_on = self.held_until().filter(has_all).map(|(device, _)| device.to_string()).collect();
@@ -146,8 +146,8 @@ impl Space {
     ///
     /// - Edits that are not signed yet, and edits that this device may not share or could not read.
     /// - Files that others deleted, and whose deletion is held back here.
-    /// - Sides that lost a conflict, if their author is this device or away. Others fetch only the
-    ///   winner.
+    /// - Versions that lost a conflict, if their author is this device or away. Others fetch only
+    ///   the winner.
     fn own_changes(&self) -> BTreeMap<&RelPath, Totals> {
         let refused = self.files.refused.iter().map(|(path, size)| (path, *size));
         let drafts = self.drafts.iter().map(|(_, draft)| (draft.path(), draft.size()));

@@ -17,13 +17,14 @@ const RATE: u64 = 50_000_000;
 /// The shortest time between two checks that the vault is still there.
 const WITNESS_AFTER: Duration = Duration::from_secs(20);
 
-/// How far the segments are read.
+/// The progress of reading all segments.
 #[derive(Debug, Default)]
 pub(crate) struct Scrubbing {
     walk: Walk,
     pub(crate) at: Option<Duration>,
     has_lost: bool,
-    /// A segment whose info was here when it was last read or written.
+    /// A segment whose info was here when it was last read or written. If that info disappears, the
+    /// vault is probably gone.
     pub(crate) witness: Option<Segment>,
     witness_at: Duration,
 }
@@ -36,8 +37,8 @@ impl Space {
         }
     }
 
-    /// Notices a vault that was emptied or unmounted. It reads the same byte each time, which the
-    /// system has in memory, so a sleeping disk stays asleep.
+    /// Notices a vault that was emptied or unmounted. Each check reads the same byte. The operating
+    /// system has that byte cached, so a sleeping disk stays asleep.
     pub(crate) fn check_witness(&mut self, cx: &Context) {
         let scrubbing = &mut self.keepers.scrubbing;
         let Some(segment) = scrubbing.witness.filter(|_| scrubbing.witness_at <= cx.now) else { return };
@@ -47,8 +48,8 @@ impl Space {
         }
     }
 
-    /// Reads the objects of one segment. After the last, the keepers compare what they have, and
-    /// rebuild what is missing here.
+    /// Reads the objects of one segment. After the last segment, the keepers compare what they
+    /// have, and rebuild what is missing here.
     pub(crate) fn on_scrubbing_timeout(&mut self, cx: &mut Context) {
         if self.keepers.scrubbing.at.take_if(|at| *at <= cx.now).is_none() {
             return;

@@ -33,15 +33,15 @@ pub(crate) type Wanted = Option<(u16, u16)>;
 pub(crate) struct Sending {
     /// The segments that are being filled: one for each redundancy that a policy asks for.
     filling: BTreeMap<Wanted, (Packer, Load)>,
-    /// Segments that wait until the one before them is sent. `None` if all chunks of the load are
-    /// in earlier segments.
+    /// Segments that wait until the one before them is sent. The segment is `None` if all chunks of
+    /// its files are in earlier segments.
     full: VecDeque<(Wanted, Option<Segment>, Load)>,
     flight: Option<Flight>,
     /// The files of which all chunks were sent.
     pub(crate) sent: VecDeque<(RelPath, OpId)>,
 }
 
-/// The content of a segment.
+/// How many bytes a segment holds, and which files it completes.
 #[derive(Default)]
 struct Load {
     bytes: u64,
@@ -97,8 +97,8 @@ impl Sending {
 }
 
 impl Space {
-    /// Whether a connected keeper has room for chunks of these lengths, besides those that are
-    /// packed.
+    /// Whether a connected keeper has room for chunks of these lengths, in addition to the segments
+    /// that are being filled.
     pub(crate) fn keepers_have_room(&self, lengths: impl Iterator<Item = u32>) -> bool {
         let packed = self.keepers.sending.filling.values().map(|(_, load)| load.bytes);
         let new = lengths.map(|length| u64::from(length) + CHUNK_OVERHEAD);
@@ -109,7 +109,8 @@ impl Space {
         self.offers().filter(|(_, offer)| offer.free > bytes).count()
     }
 
-    /// Ends the segment that all keepers have answered for, or that took too long. Sends the next.
+    /// Ends the segment that is being sent, if all its keepers have answered or its time is up.
+    /// Then sends the next one.
     pub(crate) fn send_segments(&mut self, cx: &mut Context) {
         loop {
             let sending = &mut self.keepers.sending;
@@ -164,7 +165,7 @@ impl Space {
         }
     }
 
-    /// Returns how many losses a segment must survive under a policy. 0 if too few connected
+    /// Returns how many lost shards a segment must survive under a policy. 0 if too few connected
     /// keepers have room for that.
     pub(crate) fn survival_by_policy(&self, wanted: Wanted) -> u8 {
         let able = self.keepers_with_room(MAX_SEGMENT as u64);

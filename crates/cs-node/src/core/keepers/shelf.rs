@@ -74,8 +74,8 @@ fn today(cx: &Context) -> u32 {
     u32::try_from(cx.unix_ms() / (24 * 60 * 60 * 1000)).unwrap_or(u32::MAX)
 }
 
-/// A place in the list of a keeper's segments, which begins at the first one. A terabyte has up to
-/// a million segments, so the list is never in memory as a whole.
+/// A position in the list of a keeper's segments. The default is the start of the list. A terabyte
+/// has up to a million segments, so the list is never in memory as a whole.
 #[derive(Debug, Default)]
 pub(crate) struct Walk(Vec<u8>);
 
@@ -94,7 +94,7 @@ pub(crate) struct Shelf {
 struct Arriving {
     object: [u8; 32],
     length: usize,
-    /// By offset, since messages in the bulk lane may overtake each other.
+    /// The parts by offset, since messages in the bulk lane may overtake each other.
     parts: BTreeMap<u32, Vec<u8>>,
 }
 
@@ -224,8 +224,8 @@ impl Space {
         }
         match what {
             Keeping::Find { number, names } => {
-                // The member must have an offer that is newer than everything that the answer
-                // confirms.
+                // Sends a pending offer first. The member needs an offer that is newer than
+                // everything in this answer, to detect a restored backup later.
                 if self.shelf.as_ref().is_some_and(|shelf| shelf.offer_at.is_some()) {
                     self.offer_to(cx, peer);
                 }
@@ -355,7 +355,7 @@ impl Space {
         found.ok().flatten()
     }
 
-    /// Checks an object by its name, and stores it.
+    /// Checks that an object matches its name, and stores it.
     pub(crate) fn keep_object(&mut self, cx: &mut Context, object: [u8; 32], bytes: &[u8]) -> Outcome {
         let stored = match parse_name(&object) {
             Some((_, None)) => self.keep_info(cx, object, bytes),

@@ -35,7 +35,8 @@ const OTHERS_AFTER: Duration = Duration::from_secs(60);
 /// The time from a change to the search for contents that no keeper has.
 const SEARCH_AFTER: Duration = Duration::from_millis(200);
 
-/// The longest wait for the folder, and the pause after keepers did not store what they got.
+/// The longest wait for the folder, and the pause after keepers failed to store chunks that were
+/// sent.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The search for contents that keepers lack.
@@ -44,7 +45,7 @@ pub(crate) struct Storing {
     search: Search,
     /// When the next search begins, if the last one is over by then.
     search_at: Option<Duration>,
-    /// Until then, keepers are only asked, and get no chunks.
+    /// Until this time, this device sends no chunks to keepers. It only asks what they have.
     rests_until: Duration,
     batch: Option<Batch>,
     /// Segments of which a sample could not be read back.
@@ -81,7 +82,7 @@ struct Batch {
     unanswered: usize,
     /// The segments of which a sample is being read back.
     samples: BTreeSet<Segment>,
-    /// The chunks that the folder reads.
+    /// The chunks that the folder is reading for this batch.
     reading: BTreeSet<ChunkId>,
     until: Duration,
 }
@@ -90,7 +91,7 @@ struct File {
     path: RelPath,
     version: OpId,
     epoch: u64,
-    /// How many keepers may fail without a loss of a chunk. `None` if they lack one.
+    /// How many keepers may fail without a loss of a chunk. `None` if the keepers lack a chunk.
     spare: Option<u8>,
     /// Whether all missing chunks are being sent.
     is_sent: bool,
@@ -388,7 +389,8 @@ impl Space {
         }
     }
 
-    /// Notes what the keepers have of a page, and reads the other chunks if they can be sent.
+    /// Notes which chunks of a page the keepers have. Reads the missing chunks from the folder, if
+    /// they can be sent.
     fn read_missing(&mut self, cx: &mut Context) {
         let may_write = self.rights_of(cx, &cx.me).contains(Rights::WRITE);
         let Some(mut batch) = self.keepers.storing.batch.take() else { return };
@@ -414,7 +416,8 @@ impl Space {
         let may_send =
             may_write && !is_resting && self.keepers_have_room(missing.iter().map(|it| it.chunk.len));
         for Looked { chunk, files, segments } in missing {
-            // A part of a file is of no use at a keeper.
+            // Sends a chunk only if its whole file is being sent: a part of a file is useless at a
+            // keeper.
             if may_send && files.iter().any(|at| batch.files[*at].is_sent) {
                 batch.reading.insert(chunk.id);
                 continue;

@@ -1,7 +1,8 @@
 //! Merges versions of a file that several devices edited concurrently (NODE-25).
 //!
-//! Versions of a file that nothing supersedes are a conflict (see `space::files::tree`). Two of
-//! them merge if they have a last common version and changed different places of it. The steps are:
+//! A file is in conflict if it has several versions that nothing supersedes (see
+//! `space::files::tree`). These versions are its *sides*. Two sides merge if they have a last
+//! common version and changed different places of it. The steps are:
 //!
 //! 1. `plan` finds the pairs of versions that may merge. If there are none, the conflict stays.
 //! 2. `reading` fetches the contents: of both sides, and of the last common version.
@@ -11,14 +12,14 @@
 //! 5. An operation announces it, and names both versions.
 //!
 //! The device that wrote the newer version does steps 4 and 5 at once. The others do them only if
-//! no merge has come after 10 to 15 s. Until then a folder keeps the version that it has, so that
-//! no edit disappears and comes back.
+//! no merge has arrived after 10 to 15 s. Until then a folder keeps the version that it has, so
+//! that no edit disappears and comes back.
 //!
 //! The file is placed before it is announced. So no crash can leave a version whose content no
 //! device has.
 //!
-//! Two devices may still announce different merges. The one that has seen more versions then stays,
-//! or else the newer one. So merges never form new conflicts without end.
+//! Two devices may still announce different merges. Then the merge that includes more versions
+//! wins. If both include the same, the newer one wins. So merges cannot keep causing new conflicts.
 //!
 //! | Module | What it does |
 //! |---|---|
@@ -54,12 +55,12 @@ use crate::core::space::files::tree::Node;
 use crate::core::space::{FolderState, Space};
 use crate::folder::{ChunkId, Content, FileVersion, RelPath};
 
-/// The time from the last version of a conflict to the first step. Several versions often come
-/// together.
+/// The delay between the arrival of a conflicting version and the first step of the merge. Several
+/// versions often arrive together.
 const QUIET: Duration = Duration::from_millis(50);
 
-/// The time after which other devices merge, if no merge came. Up to 5 s are added at random, so
-/// that they do not all merge at once.
+/// The time after which the other devices merge, if no merge has arrived from the author of the
+/// newer version. Up to 5 s are added at random, so that they do not all merge at once.
 const OTHERS_AFTER: Duration = Duration::from_secs(10);
 
 /// The longest time for which the folder keeps its version of a conflict that may still merge.
@@ -78,9 +79,10 @@ const QUEUE: Duration = Duration::from_millis(50);
 #[derive(Debug, Default)]
 pub(crate) struct Merging {
     cases: BTreeMap<RelPath, Case>,
-    /// Conflicts that stay, with their versions.
+    /// Conflicts that did not merge, with their versions.
     left: BTreeMap<RelPath, Vec<OpId>>,
-    /// The conflicts that stay only because a content was missing. Another device may have it.
+    /// The conflicts that did not merge only because a content was missing. Another device may have
+    /// it.
     lacking: BTreeSet<RelPath>,
     look_at: Option<Duration>,
     /// The last merge that this device made of each path: the merged versions, and the merge
@@ -154,8 +156,8 @@ impl Merging {
         }
     }
 
-    /// Returns the versions that an edit was made on. The folder may still name the sides of a
-    /// merge instead of the merge.
+    /// Returns the versions that an edit was made on. If the folder still reports the sides of a
+    /// merge, returns the merge instead.
     pub(crate) fn named_by_folder(&self, path: &RelPath, base: &[OpId]) -> Vec<OpId> {
         match self.made.get(path) {
             Some((sides, merge)) if sides == base => vec![*merge],
@@ -224,8 +226,8 @@ impl Space {
             return;
         }
         let is_own = node.winner().is_some_and(|winner| winner.author == cx.me);
-        // A conflict that did not merge before is shown at once, and so is one that changes all the
-        // time.
+        // The folder does not hold on to its own version if the conflict failed to merge before, or
+        // has kept changing for `HOLD`.
         let is_held =
             before.is_none_or(|case| case.hold_until.is_some()) && !self.merging.left.contains_key(&path);
         let hold_until = before.and_then(|case| case.hold_until).unwrap_or(cx.now + HOLD);
@@ -331,8 +333,8 @@ impl Space {
         self.give_up_lost(cx);
     }
 
-    /// Gives up the merges that wait for chunks which nobody has, and answers the questions whose
-    /// chunks are here.
+    /// Gives up the merges that wait for chunks which nobody has, and answers the users' questions
+    /// whose chunks are here.
     pub(crate) fn give_up_lost(&mut self, cx: &mut Context) {
         let is_lost = |case: &Case| matches!(&case.stage, Stage::Reading(reading) if self.is_lost(reading));
         let cases = self.merging.cases.iter().filter(|(_, case)| is_lost(case));
@@ -344,7 +346,7 @@ impl Space {
         self.answer_questions(cx);
     }
 
-    /// Asks again for chunks that questions wait for.
+    /// Asks peers again for the chunks that users' questions wait for.
     pub(crate) fn ask_for_answers(&mut self) {
         for (version, chunk) in self.merging.questions.iter().flat_map(|question| question.reading.asked()) {
             self.files.fetch.want(version, &[chunk]);
@@ -386,8 +388,8 @@ impl Space {
         self.place(cx, path, made, deps);
     }
 
-    /// Announces a merge that the folder has placed, by an operation. Returns `false` if these
-    /// versions are not a merge of this device.
+    /// Writes the operation for a merge that the folder has placed. Returns `false` if the folder
+    /// was not placing a merge of these versions.
     pub(crate) fn announce_merge(&mut self, cx: &mut Context, path: &RelPath, versions: &[OpId]) -> bool {
         if self.merging.placing(path) != Some(versions) {
             return false;
@@ -428,7 +430,7 @@ impl Space {
         }
     }
 
-    /// Tries the merges again that lacked a content. Another device may have it now.
+    /// Retries the merges that lacked a content. Another device may have it now.
     pub(crate) fn merge_again(&mut self, now: Duration) {
         for path in std::mem::take(&mut self.merging.lacking) {
             self.merging.left.remove(&path);

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cs_identity::OpId;
 
 /// The most versions that are tried as the last common one. If none of the newest fits, a merge
-/// from an older one would not help people either.
+/// based on an older one would hardly be useful.
 const MAX_TRIED: usize = 16;
 
 /// One version, and the versions that its author had seen.
@@ -28,7 +28,7 @@ pub(crate) struct Seen {
 /// All versions of a file.
 #[derive(Debug)]
 pub(crate) struct Past {
-    /// Each comes after those that it names.
+    /// Each version comes after the versions that it names.
     versions: Vec<(OpId, Seen)>,
 }
 
@@ -39,9 +39,9 @@ pub(crate) enum Shared {
     All(OpId),
     /// The last common version.
     Base(OpId),
-    /// A criss-cross merge: both sides have seen the same two versions, and neither of these two
-    /// has seen the other. The merge of the two then serves as the last common version. The first
-    /// ID is the last common version of the two, and the others are the two themselves.
+    /// A criss-cross merge: both sides have seen the same two versions, X and Y, which are
+    /// concurrent. The merge of X and Y then serves as the last common version. The IDs are the
+    /// last common version of X and Y, then X, then Y.
     Crossed([OpId; 3]),
     /// Nothing from which a merge could begin.
     Nothing,
@@ -91,8 +91,8 @@ impl Past {
         last.map_or_else(|| self.crossed(&shared), Shared::Base)
     }
 
-    /// Handles two sides that have several last common versions. There must be two, which have a
-    /// last common version themselves. Otherwise, there is no base for a merge.
+    /// Handles two sides that have several last common versions. A merge is possible only if there
+    /// are exactly two, and these two have a last common version themselves.
     fn crossed(&self, shared: &BTreeSet<OpId>) -> Shared {
         let mut last: Vec<(OpId, BTreeSet<OpId>)> = Vec::new();
         for (id, _) in self.versions.iter().rev().filter(|(id, _)| shared.contains(id)) {
@@ -121,7 +121,8 @@ mod tests {
         OpId::from_bytes([n; 32])
     }
 
-    /// Versions by number, which is also their time, with what they name. Merges are negative.
+    /// Builds a graph from pairs of a version's number and the versions that it names. The number
+    /// is also its time. A negative number marks a merge.
     fn past(versions: &[(i8, &[u8])]) -> Past {
         let seen = |(n, deps): &(i8, &[u8])| {
             let number = n.unsigned_abs();

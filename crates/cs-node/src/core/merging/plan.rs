@@ -19,15 +19,15 @@ const MAX_SIDES: usize = 4;
 /// The largest file that is merged, in bytes.
 const MAX_BYTES: u64 = cs_crdt::three_way::MAX_SIZE as u64;
 
-/// The time of a merged file is this much after that of the newer side. Programs that have the file
-/// open notice the change by its time.
+/// The modification time of a merged file is this much later than that of the newer side. So
+/// programs that have the file open notice the change.
 const LATER_NS: i64 = 1_000_000;
 
 /// Two versions that may become one.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
-    /// The last common version. Empty if `right` has all edits of `left`. Three versions are those
-    /// of [`Shared::Crossed`]: the merge of the last two serves as the last common version.
+    /// The last common version. Empty if `right` has all edits of `left`. For [`Shared::Crossed`]
+    /// it has three versions, and the merge of the last two serves as the last common version.
     base: Vec<(OpId, Content)>,
     left: Head,
     right: Head,
@@ -43,7 +43,8 @@ impl Plan {
         (!self.base.is_empty()).then(|| self.base.iter().cloned().chain(sides).collect())
     }
 
-    /// Returns the content of the merge if nothing must be read.
+    /// Returns the content of the merge when `right` has all edits of `left`, so that nothing must
+    /// be read.
     pub(crate) fn newer_content(&self) -> Content {
         self.right.content.clone()
     }
@@ -118,8 +119,8 @@ impl Space {
         pairs.filter_map(plan).collect()
     }
 
-    /// Returns the content of one side of a conflict, if all other sides still have the data of the
-    /// last version that they share with it.
+    /// Returns the content of the only side of a conflict that changed the data. Each other side
+    /// must have the same data, or still have the data of the last version that both share.
     pub(crate) fn only_change(&self, cx: &Context, path: &RelPath) -> Option<Content> {
         let (heads, past) = (self.tree.node(path)?.heads(), self.past_of_file(cx, path)?);
         let sides = || heads.iter().filter(|head| head.content != Content::Deleted);

@@ -27,7 +27,8 @@ use crate::json;
 /// The largest file that is shown, in bytes.
 const MAX_BYTES: u64 = three_way::MAX_SIZE as u64;
 
-/// How long a question waits for devices that are receiving content themselves.
+/// How long a question waits for missing content while connected devices are still receiving
+/// content themselves.
 const NEWS: Duration = Duration::from_secs(5);
 
 /// How long a question waits in a large space, in which all devices must be dialled first.
@@ -109,8 +110,8 @@ impl super::Merging {
 }
 
 impl Space {
-    /// Answers a command with the content of a version, once it is read. `None` is the present
-    /// version.
+    /// Answers a command with the content of a version, once it is read. If `named` is `None`, that
+    /// is the present version.
     pub(crate) fn ask_content(
         &mut self,
         cx: &mut Context,
@@ -135,8 +136,8 @@ impl Space {
         Ok(())
     }
 
-    /// Answers a command with the difference of two versions. Without names, these are the sides of
-    /// a conflict, or the present version and the one before it.
+    /// Answers a command with the difference of two versions. If none are named, compares the sides
+    /// of a conflict, or else the present version and the one before it.
     pub(crate) fn ask_difference(
         &mut self,
         cx: &mut Context,

@@ -97,7 +97,8 @@ impl Reading {
         self.chunks.values().all(|chunk| matches!(chunk, Chunk::Here(_)))
     }
 
-    /// Returns a large file with all its chunks, if only its list of chunks was read.
+    /// If the chunk list of a large file was read, returns that file's content with the listed
+    /// chunks. `None` for any other reading.
     pub(crate) fn listed(&self) -> Option<Content> {
         let [(_, Content::File { size, exec, mtime_ns, chunks: ChunkList::Indirect(_) })] = self.versions[..]
         else {
@@ -107,7 +108,7 @@ impl Reading {
         Some(Content::File { size, exec, mtime_ns, chunks })
     }
 
-    /// Whether a chunk that is already here cannot belong to a text.
+    /// Whether a chunk that is already here contains a zero byte, so that the file is not a text.
     pub(crate) fn is_binary(&self) -> bool {
         self.chunks.values().any(|chunk| matches!(chunk, Chunk::Here(bytes) if bytes.contains(&0)))
     }

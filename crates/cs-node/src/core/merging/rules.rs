@@ -1,10 +1,10 @@
 //! The merge rules: how the versions of a file are merged, by its path.
 //!
-//! People set rules for patterns of paths. They are in a document of the space, so all devices have
-//! the same ones.
+//! People set rules for patterns of paths. The rules are stored in a document of the space, so all
+//! devices have the same ones.
 //!
-//! The longest pattern that fits counts. By default, `.json` files merge as JSON, files below
-//! `.git` not at all, and other files as text if they are UTF-8.
+//! The longest pattern that matches a path decides. By default, `.json` files merge as JSON, files
+//! below `.git` not at all, and other files as text if they are UTF-8.
 
 use cs_crdt::three_way;
 use serde::{Deserialize, Serialize};
@@ -136,7 +136,7 @@ impl Space {
         self.merging.rules.of(path)
     }
 
-    /// Returns the rules that were set, for `policy`. The first one that fits a path counts.
+    /// Returns the rules that were set, for `policy`. The first rule that matches a path decides.
     pub(crate) fn merge_rules(&mut self, cx: &Context) -> Vec<(String, Rule)> {
         self.read_rules(cx);
         self.merging.rules.rules.iter().map(|(pattern, rule, _)| (pattern.clone(), *rule)).collect()
@@ -173,7 +173,8 @@ impl Space {
         Ok(changed)
     }
 
-    /// Reads the rules again if they have changed. Conflicts that stayed may merge by the new ones.
+    /// Reads the rules again if they have changed. Conflicts that did not merge are then tried
+    /// again.
     pub(crate) fn read_rules(&mut self, cx: &Context) {
         let path = document();
         let clock = self.documents.entry(&path).map_or(0, |entry| entry.clock);

@@ -37,7 +37,8 @@ impl Space {
         Some(Settled { content, keeps_others })
     }
 
-    /// Ends a conflict after all attempts to merge it. It stays if people have to choose.
+    /// Ends a conflict after all attempts to merge it. The conflict remains if a person has to
+    /// choose.
     pub(crate) fn settle_or_leave(&mut self, cx: &mut Context, path: &RelPath) {
         let Some(Settled { content, keeps_others }) = self.settled(cx, path) else {
             return self.leave_conflict(cx.now, path);

@@ -10,10 +10,10 @@
 //! From the request for a promise until the removal, this device itself gives no promise for the
 //! file. Otherwise two devices with the last copies could rely on each other, and both remove them.
 //!
-//! Keepers cannot read the content, so they give no proofs and no promises. They count only for a
-//! device that leaves the space, which asks the keepers about all files first (NODE-38). For such a
-//! device, a connected older node also counts if it has everything. A connected member must have
-//! all operations of the device that leaves.
+//! Keepers cannot read the content, so they give no proofs and no promises. Their copies count only
+//! when a device leaves the space. That device first asks the keepers about all files (NODE-38). It
+//! also accepts a connected older node that has everything but cannot give proofs. In any case,
+//! some connected member must have all its operations.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -33,11 +33,11 @@ use crate::wire::{ABILITY_FREEING, Freeing as Say, Promise};
 /// promise lasts.
 const REMOVE_WITHIN: Duration = Duration::from_secs(30);
 
-/// A device that sends nothing for this time does not count.
+/// If a device sends nothing for this time, its copy does not count.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A folder that has not answered for this time has lost the command, for example because it was
-/// opened again.
+/// reopened.
 const FOLDER_LIMIT: Duration = Duration::from_secs(60);
 
 /// If two devices free the same file, each of them tries again at most this many times. Before each
@@ -56,7 +56,7 @@ pub(crate) struct Freeing {
     reading: Option<(OpId, Pass)>,
     /// When each device last sent anything about freeing.
     heard: BTreeMap<NodeId, Duration>,
-    /// The number of the last question.
+    /// The number of the last request for a proof or promise.
     number: u32,
 }
 
@@ -67,10 +67,11 @@ pub(crate) struct File {
     pub(crate) content: Content,
     /// How many other devices must have it.
     copies: usize,
-    /// The number of the last question about it. Answers to earlier questions do not count.
+    /// The number of the last request about this file. Answers to earlier requests are ignored.
     number: u32,
     nonce: [u8; 32],
-    /// Checks the proofs of others. `None` until the content was read here.
+    /// The hash of the content, for checking the proofs of others. `None` until the content was
+    /// read here.
     own: Option<Holding>,
     holders: BTreeMap<NodeId, Holder>,
     stage: Stage,
@@ -299,7 +300,8 @@ impl Space {
         if is_busy { self.rest(cx, version) } else { true }
     }
 
-    /// Waits, so that the other device can go first. After too many attempts, the file stays.
+    /// Waits a random time, so that another device that is freeing the same file can go first.
+    /// After too many attempts, the file stays.
     fn rest(&mut self, cx: &mut Context, version: OpId) -> bool {
         let chance = cx.random();
         let pause = u64::from(u16::from_le_bytes([chance[0], chance[1]])) % PAUSE_MAX_MS + 1;
@@ -374,7 +376,7 @@ impl Space {
     }
 
     /// Notes that the folder did not remove a path: because of `why`, or because it was edited.
-    /// Returns whether it was to be freed.
+    /// Returns whether the path was being freed.
     fn not_freed(&mut self, cx: &mut Context, path: &RelPath, why: Option<&str>) -> bool {
         let Some((version, _)) = self.freeing.removing(path) else { return false };
         self.stays(cx, version, Some(why.unwrap_or(CHANGED).to_owned()));
@@ -479,7 +481,7 @@ impl Space {
     }
 
     /// Forgets what a device has, after it disconnected. A file that is being removed still relies
-    /// on its promise.
+    /// on that device's promise.
     pub(crate) fn holder_gone(&mut self, cx: &mut Context, peer: NodeId) {
         self.promises.peer_gone(&peer);
         let mut is_concerned = false;

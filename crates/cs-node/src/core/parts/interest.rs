@@ -8,8 +8,8 @@ use crate::core::space::body::KIND_FILE;
 use crate::core::space::keys::document_id;
 use crate::wire::MAX_INTEREST;
 
-/// Some blinded prefixes, none of them below another. An interest covers everything at and below
-/// them, and the directories above them. The default covers the whole space.
+/// A set of blinded path prefixes, none of them below another. An interest covers everything at and
+/// below them, and the directories above them. The default covers the whole space.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Interest(Vec<BlindPath>);
 
@@ -36,7 +36,7 @@ impl Interest {
         self.0.iter()
     }
 
-    /// Returns the documents of the directories above the prefixes.
+    /// Returns the document IDs under which the directories above the prefixes have their versions.
     pub(crate) fn directories(&self) -> impl Iterator<Item = DocumentId> {
         let above = self.0.iter().flat_map(|prefix| (1..prefix.depth()).map(|depth| &prefix.tags()[..depth]));
         above.filter_map(|tags| Some(document_id(KIND_FILE, &BlindPath::new(tags.to_vec()).ok()?)))

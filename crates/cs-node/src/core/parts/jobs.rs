@@ -74,7 +74,7 @@ impl Jobs {
         }
     }
 
-    /// Returns how many other devices must have a content.
+    /// Returns how many other devices must have this content before it is freed.
     fn copies(&self, content: &Content) -> usize {
         match self.0.front().map(|job| &job.goal) {
             // A content without chunks is complete in its operation, which all devices have.
@@ -98,8 +98,8 @@ impl Space {
         self.free_on(cx);
     }
 
-    /// Stops the job of a command that nobody waits for any more. Files that are not being removed
-    /// yet stay, and a device that was leaving stays in the space.
+    /// Stops the job of a command that nobody waits for any more. Files whose removal has not begun
+    /// are kept. A device that was leaving stays in the space.
     pub(crate) fn give_up_job(&mut self, cx: &mut Context, command: CommandId) {
         let jobs = &mut self.freeing.jobs.0;
         let Some(at) = jobs.iter().position(|job| job.command == command) else { return };

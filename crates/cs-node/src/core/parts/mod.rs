@@ -1,9 +1,10 @@
 //! Lets a device keep only parts of a space (NODE-24), and remove content that others have
 //! (NODE-26).
 //!
-//! [`Parts`] records for path prefixes whether this device keeps the content. The longest prefix
-//! that fits a path decides. Content that is not kept here is never fetched, and its absence is not
-//! a deletion. The device still lists such files, if its `interest` covers their operations.
+//! [`Parts`] maps path prefixes, called *parts*, to whether this device keeps their content. The
+//! longest prefix that matches a path decides. Content that is not kept here is never fetched, and
+//! its absence is not a deletion. The device still lists such files, if its `interest` covers their
+//! operations.
 //!
 //! - `jobs` carries out `cosync free` and the freeing before `leave`.
 //! - `freeing` removes a file once other devices have proved that they have it. `pass` reads a file
@@ -42,7 +43,7 @@ use crate::folder::{IGNORE_FILE, RelPath, is_within};
 /// The most bytes of all paths together. They fit into one fact of the store, with room to spare.
 const MAX_BYTES: usize = 512 << 10;
 
-/// Which paths are kept. The longest prefix of a path decides, and a path without any prefix is
+/// Which paths are kept. The longest prefix of a path decides, and a path that matches no prefix is
 /// kept.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(transparent)]
@@ -88,12 +89,12 @@ impl Parts {
         self.rule(path).1 && self.below(path.as_bytes()).all(|(_, is_kept)| is_kept)
     }
 
-    /// Whether this is small enough for the store.
+    /// Whether the list of prefixes is small enough for the store.
     pub(crate) fn fits(&self) -> bool {
         self.0.keys().map(|part| part.len() + 8).sum::<usize>() <= MAX_BYTES
     }
 
-    /// Whether `path` is kept, and something else within the same part is not.
+    /// Whether `path` is kept, and its part has a *gap*: a prefix inside the part that is not kept.
     fn has_gaps_around(&self, path: &RelPath) -> bool {
         let (part, is_kept) = self.rule(path);
         is_kept && self.below(part).any(|(_, is_kept)| !is_kept)
@@ -104,7 +105,8 @@ impl Parts {
         is_within(self.rule(gap).0, self.rule(path).0)
     }
 
-    /// Returns the part that `from` was in, and its new name if `from` is now `path`.
+    /// Returns the part that `from` was in, and the new name of that part, assuming that renaming
+    /// the part turned `from` into `path`.
     fn renamed(&self, path: &RelPath, from: &RelPath) -> Option<(RelPath, RelPath)> {
         let part = self.rule(from).0;
         let rest = from.as_bytes().strip_prefix(part)?;

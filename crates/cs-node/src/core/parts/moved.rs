@@ -19,13 +19,14 @@ use crate::folder::{ChunkId, Content, RelPath};
 /// How often the old names are checked.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// A new file counts as a copy after this time. It gets a further second for each `BYTES_A_SECOND`.
-/// The other device reads a renamed directory as a whole before it reports the deletions.
+/// A new file counts as a copy after this time. The wait grows by a second for each
+/// `BYTES_A_SECOND` of the file's size. The reason: the other device reads all of a renamed
+/// directory before it reports the deletions.
 const WAIT: Duration = Duration::from_secs(10);
 const BYTES_A_SECOND: u64 = 32 << 20;
 
-/// The deletion may also come first. Then it must be within this time of the new file: an hour of
-/// the hybrid clock.
+/// The deletion may also arrive before the new file. Both count as a rename if their times differ
+/// by at most this: an hour, in units of the hybrid clock.
 const TOGETHER: u64 = (60 * 60_000) << 16;
 
 /// New files whose content exists under another name that is not kept here.
@@ -51,7 +52,7 @@ impl Moved {
 }
 
 impl Space {
-    /// Takes files out of the next commands for the folder if they may only have been renamed.
+    /// Removes from `batch` the new files that may only have been renamed, and makes them wait.
     pub(crate) fn hold_moved(&mut self, cx: &Context, batch: &mut Vec<(RelPath, Content, Vec<OpId>)>) {
         let mut new: BTreeMap<ChunkId, Vec<(RelPath, Head)>> = BTreeMap::new();
         for (path, content, _) in &*batch {
@@ -74,8 +75,8 @@ impl Space {
         }
     }
 
-    /// Finds new files whose content is, or was, under another name that is not kept. `new` has
-    /// them by their first chunk.
+    /// Finds new files whose content is, or was, under another name that is not kept. `new` has the
+    /// candidates, by their first chunk.
     fn former_names(
         &self,
         cx: &Context,
@@ -106,7 +107,7 @@ impl Space {
         found
     }
 
-    /// Returns what a path held before a version of it.
+    /// Returns what a path held before this version.
     fn content_before(&self, cx: &Context, version: &OpId) -> Option<Content> {
         self.stored_operation(cx, version)?.deps.iter().find_map(|before| self.content_of(cx, before))
     }

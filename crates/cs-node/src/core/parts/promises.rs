@@ -27,7 +27,7 @@ const LASTS: Duration = Duration::from_secs(60);
 /// limit.
 const MAX_ASKED: usize = 256;
 
-/// How often this device reports that it is still reading to a device that waits for a proof.
+/// While a device waits for a proof, it is told at this interval that the file is still being read.
 const TELL_EVERY: Duration = Duration::from_secs(5);
 
 /// The promises to other devices, and the proofs that they wait for.
@@ -144,7 +144,7 @@ impl Space {
         if self.freeing.relies_on_others(&path) {
             return Promise::Busy;
         }
-        // Like every output, the promise is sent only when this is on disk.
+        // Like every output, the promise is sent only after this row is on disk.
         cx.store.put_local(&self.promise_key(&peer, &version), &[]);
         self.promises.given.insert((peer, version), Given { path, until: cx.now + LASTS });
         Promise::Given
@@ -233,7 +233,7 @@ impl Space {
         self.take_freed_chunk(cx, id, data);
     }
 
-    /// Ends promises that are over, and proofs for which the folder no longer reads.
+    /// Ends promises that have expired, and proofs whose reading has stalled.
     pub(crate) fn on_promises_timeout(&mut self, cx: &mut Context) {
         let is_over = |given: &Given| given.until <= cx.now;
         let over: Vec<(NodeId, OpId)> =

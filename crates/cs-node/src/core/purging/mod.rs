@@ -104,8 +104,8 @@ impl Space {
         Ok(())
     }
 
-    /// Returns the other paths at which a content of this path is or was, and is not purged. Reads
-    /// all operations.
+    /// Returns the other paths that have or had the same content as this path, and are not purged.
+    /// Reads all operations.
     pub(crate) fn other_places(&self, cx: &Context, path: &RelPath) -> BTreeSet<RelPath> {
         let file = |operation: Signed<Operation>| match self.open_body(&operation)? {
             Body::File(file) if file.content.size() > 0 => Some((file.content.refs().to_vec(), file.path)),
@@ -152,8 +152,8 @@ impl Space {
         notes.chunks(MAX_NOTES).for_each(|some| self.send_notes(cx, peer, some.to_vec()));
     }
 
-    /// Takes notes from a peer. Orders count only from managers, and one confirmation of each
-    /// member for each order. So nobody else can fill the store.
+    /// Takes notes from a peer. Accepts orders only from managers, and only one confirmation per
+    /// member and order. So other members cannot fill the store.
     pub(crate) fn on_purging(
         &mut self,
         cx: &mut Context,
@@ -227,7 +227,8 @@ impl Space {
                 }
                 (Some(path), FolderState::Ready) if is_gone => {
                     self.purging.removing.entry(path.clone()).or_default().insert(order.id);
-                    // The folder gets the path together with this command.
+                    // The driver calls `purged_by` for this command, and so learns which path to
+                    // purge.
                     self.tell_folder(cx, FolderCommand::Scan { scope: Some(path) });
                 }
                 _ => {}

@@ -1,9 +1,9 @@
 //! Turns what a user did to the file of a document into a change of the document.
 //!
-//! The edit is compared with the value that the file had when it was written ([`Shown`]). The
-//! present value of the document may be newer. So changes by others in the meantime stay. A file
-//! that is deleted deletes its document. If a new file has the same content, the document was
-//! renamed.
+//! The edit is compared with the value that the file had when it was written ([`Shown`]). It is not
+//! compared with the present value, which may be newer. So changes that others made in the meantime
+//! stay. A file that is deleted deletes its document. If a new file has the same content, the
+//! document was renamed.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::core::rendering::{Job, Left, text};
 use crate::core::space::{Fault, Space};
 use crate::folder::{Content, FolderCommand, LocalChange, RelPath};
 
-/// The wait before a file is read again that changed while it was read.
+/// The wait before a file is read again, if it changed while it was read.
 const READ_AGAIN: Duration = Duration::from_secs(1);
 
 /// A rename appears as a deleted file and a new one, and a scan may find only one of them. This is
@@ -31,7 +31,8 @@ const MOVE_LIMIT: Duration = Duration::from_secs(30);
 const TOO_LARGE: &str = "this edit stays here: a document has at most 16 MiB, and each text in it 248 KiB. Under another name \
                          it is a file, and may be larger";
 
-/// The longest file that is read as a document, in bytes. Most of such a file is indentation.
+/// The longest file that is read as a document, in bytes. It is above the limit for a document,
+/// since most of such a file may be indentation.
 const MAX_TEXT: u64 = 64 << 20;
 
 /// The most deleted files that are remembered, in case they were renamed.
@@ -168,7 +169,7 @@ impl Space {
         }
     }
 
-    /// Waits, and then reads an edit again that changed while it was read.
+    /// Schedules reading an edited file again, because it changed while it was read.
     pub(crate) fn read_again(&mut self, cx: &mut Context, path: &RelPath) {
         self.tell_folder(cx, FolderCommand::Withdraw { path: path.clone() });
         self.files.unwritten.insert(path.clone());
@@ -232,8 +233,8 @@ impl Space {
         }
     }
 
-    /// Deletes a document whose file was deleted or renamed. It stays if it has changes that the
-    /// user had not seen.
+    /// Deletes a document whose file was deleted or renamed. The document stays if it has changes
+    /// that the user had not seen.
     fn delete_with_file(&mut self, cx: &mut Context, path: &RelPath) -> Result<(), Fault> {
         let Some(shown) = self.rendering.shown.get(path).cloned() else { return Ok(()) };
         let Some(seen) = self.shown_value(cx, path, &shown) else { return Ok(()) };
@@ -264,8 +265,8 @@ impl Space {
         let is_new = *base == Value::NULL;
         let is_gone = self.documents.entry(path).is_none();
         match value {
-            // This device had forgotten this value, and found it in its folder. So it is not an
-            // edit.
+            // The document already had this value: this device had forgotten that, and then found
+            // the value in its folder. So it is not an edit.
             Some(value) if (is_new || !since.is_empty()) && self.has_had(cx, path, since, value) => Ok(false),
             Some(value) if is_gone => self.put(cx, path, value),
             Some(value) => self.put_since(cx, path, &since.iter().copied().collect(), (base, value)),

@@ -93,7 +93,8 @@ impl Space {
     }
 }
 
-/// Lists the parts of a value that are not objects, and empty objects, with their places.
+/// Lists the leaves of a value, with their places. A leaf is an empty object, or anything that is
+/// not an object.
 fn parts<'a>(value: &'a Value, place: &mut Vec<&'a str>, into: &mut Vec<(Vec<&'a str>, &'a Value)>) {
     match value {
         Value::Object(members) if !members.is_empty() => {
@@ -111,7 +112,7 @@ fn part_at<'a>(value: &'a Value, place: &[&str]) -> Option<&'a Value> {
     place.iter().try_fold(value, |value, key| value.member(key))
 }
 
-/// Adds a part where there is nothing. Returns `None` if something else is there.
+/// Adds a leaf at a place that is still free. Returns `None` if something else is there.
 fn add(value: &mut Value, place: &[&str], part: &Value) -> Option<()> {
     let (Value::Object(members), Some((key, below))) = (value, place.split_first()) else { return None };
     match members.get_mut(*key) {

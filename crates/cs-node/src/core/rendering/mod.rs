@@ -1,7 +1,7 @@
 //! Shows each document as a JSON file in the folder (NODE-27).
 //!
 //! The file is a *rendering* of the document's value. Each device writes its own, and no operation
-//! describes the file. It works in both directions:
+//! describes the file. Changes flow in both directions:
 //!
 //! - **The document changed**: the old file is read. Only what differs is written again, so the
 //!   user's layout stays. The folder then places the new file.
@@ -20,8 +20,8 @@
 //! | `sides` | shows documents as versions, and decides conflicts in them |
 //! | `files` | lets `get`, `put` and `set` work on JSON files that are not documents |
 //!
-//! A new document gets no file in a part that this device does not keep (NODE-24). After a start, a
-//! document that has no file yet gets one once the device may sign (NODE-16). A text that is not
+//! A new document gets no file in a part that this device does not keep (NODE-24). After a start,
+//! new files wait until the device has caught up with another member (NODE-16). A text that is not
 //! valid JSON changes nothing in the document until the text is corrected. Large deletions of
 //! documents do not wait for a decision, since every device keeps the history of documents. Older
 //! versions of cosync show a deleted document as empty.
@@ -76,7 +76,7 @@ pub(crate) struct Rendering {
     shown: BTreeMap<RelPath, Shown>,
     /// Documents whose file may have to change.
     due: BTreeSet<RelPath>,
-    /// Documents whose value may have changed although no new change came.
+    /// Documents whose file must be compared with their value, even if their version is the same.
     doubted: BTreeSet<RelPath>,
     jobs: BTreeMap<RelPath, Job>,
     /// The earliest time of the next round, and whether documents wait for it.
@@ -87,7 +87,7 @@ pub(crate) struct Rendering {
     moved: Vec<LocalChange>,
     /// Until when to wait for the deletion of the old file.
     moved_until: Option<Duration>,
-    /// Files of documents that were deleted just now, with their values. If one appears under
+    /// Files of documents that were deleted recently, with their values. If one appears under
     /// another name, the document was renamed.
     left: Vec<Left>,
     readers: readers::Readers,
@@ -257,7 +257,8 @@ impl Space {
             match (entry, shown) {
                 (Some(_), _) if is_early => {}
                 (Some(_), _) => self.place_text(cx, path, None),
-                // A file with this name replaces the document's file by itself.
+                // If an ordinary file has this name, it replaces the document's file, and nothing
+                // must be removed.
                 (None, Some(_)) if !self.has_file(path) => self.remove_text(cx, path),
                 _ => {}
             }
@@ -297,9 +298,9 @@ impl Space {
         self.place(cx, path, made, versions);
     }
 
-    /// Returns the value that belongs in the file of a document. `None` if it is deleted. Also
-    /// `None` if drafts and newer changes exist together: the file changes once the drafts are
-    /// signed. The same holds while only a part of an edit is here.
+    /// Returns the value that belongs in the file of a document. Returns `None` if the document is
+    /// deleted, or if only a part of an edit has arrived. Also `None` if there are both drafts and
+    /// newer changes: the file then changes once the drafts are signed.
     fn settled_value(&mut self, cx: &Context, path: &RelPath) -> Option<Value> {
         if self.documents.unfinished.contains_key(path) {
             return None;

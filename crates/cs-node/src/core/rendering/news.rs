@@ -64,7 +64,7 @@ impl Space {
             _ => false,
         };
         if !is_done {
-            // This device had given up the wait, and the folder placed the file after all.
+            // This device had stopped waiting, but the folder may have placed the file after all.
             return self.find_shown(cx, path, versions);
         }
         match self.rendering.jobs.remove(path) {

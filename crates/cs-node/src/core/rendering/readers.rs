@@ -1,7 +1,7 @@
 //! Keeps the file of a private document private on all devices (NODE-27).
 //!
-//! A version of a file has its [`Access`]. A change of a document has no room for that, so one more
-//! document maps paths to `owner`, `group` or `everybody`.
+//! A version of a file carries its [`Access`]. A change of a document has no field for that. So the
+//! document `.cosync/readers` maps paths to `owner`, `group` or `everybody`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -60,7 +60,7 @@ impl Space {
         }
         let mut stated = self.stated_readers(cx);
         stated.insert(show(path), Value::from(*word));
-        // On a device that may only read, the choice holds for its own file.
+        // On a device that may only read, this fails, and the choice applies only to its own file.
         if self.put(cx, &document(), &Value::Object(stated)).is_ok() {
             self.rendering.readers.of.insert(path.clone(), *access);
         }

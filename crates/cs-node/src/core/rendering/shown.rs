@@ -3,7 +3,7 @@
 //! The folder knows a file by the IDs of its versions. The IDs of a document's changes do not
 //! suffice for that, since a file may show only some of the changes, or drafts too. So each text
 //! that is placed or read gets an ID of its own. A row in the store records what the ID stands for.
-//! It is on disk before the folder learns the ID.
+//! The row is on disk before the folder learns the ID.
 
 use std::collections::BTreeSet;
 
@@ -30,8 +30,8 @@ pub(crate) struct Shown {
     version: Version,
     /// The value of the file. `None` if it is the value of the document at this version.
     value: Option<Value>,
-    /// The ID of the text before this one. If a crash undid the last steps of the folder, it still
-    /// knows the file by that ID.
+    /// The ID of the text before this one. If a crash undid the last steps of the folder, the
+    /// folder still knows the file by that ID.
     before: Option<OpId>,
 }
 

@@ -23,7 +23,8 @@ use crate::core::space::version;
 use crate::folder::RelPath;
 use crate::json;
 
-/// A document with the values that one device chose where two disagree.
+/// A document as one device would have it: with that device's value in each place that is in
+/// conflict.
 #[derive(Debug)]
 pub(crate) struct Side {
     id: OpId,
@@ -144,8 +145,8 @@ impl Space {
         Ok(side.version.id.clone())
     }
 
-    /// Decides the conflicts for which people have set a rule. The author of the newest change does
-    /// so.
+    /// Decides the conflicts for which people have set a rule. Only the author of the newest change
+    /// does this.
     pub(crate) fn decide_by_rules(&mut self, cx: &mut Context) {
         let is_mine = |path: &&RelPath| {
             self.documents
@@ -168,7 +169,8 @@ impl Space {
         }
     }
 
-    /// Ends all conflicts of a document with a text that the user wrote for the version in `seen`.
+    /// Ends all conflicts of a document with a text that the user wrote. Fails if the document has
+    /// changed since the version in `seen`.
     pub(crate) fn settle_document(
         &mut self,
         cx: &mut Context,
@@ -251,7 +253,7 @@ impl Space {
         Ok((version, text::rewrite(&[], &value)))
     }
 
-    /// Returns a document with the values that its places in conflict had before.
+    /// Returns the document with each place in conflict set to its value from before the conflict.
     fn common_side(&self, cx: &Context, path: &RelPath) -> Option<Side> {
         let mut sides = self.sides(cx, path);
         let changes = self.document_changes(cx, path).ok()?;

@@ -1,4 +1,4 @@
-//! An edit survives a concurrent removal completely (NODE-27).
+//! Keeps a whole record when one device edits it while another removes it (NODE-27).
 //!
 //! A CRDT keeps only the edited values of a record that another device removed at the same time.
 //! Half a record would surprise people and break programs. So the author of the newest edit writes
@@ -40,8 +40,8 @@ impl Space {
         Ok(())
     }
 
-    /// Returns the places that this device must write again, each with the value that the `edits`
-    /// which still have it give it together.
+    /// Returns the places that this device must write again, each with its value. That value is the
+    /// merge of those `edits` in which the place still exists.
     fn whole_values(
         &self,
         cx: &Context,

@@ -38,7 +38,7 @@ fn utf8(text: &[u8]) -> Result<&str, String> {
 }
 
 /// Returns the value of a JSON file. Unlike a document, a file may have comments, trailing commas,
-/// and whole numbers up to 64 bits without sign.
+/// and unsigned 64-bit integers.
 ///
 /// # Errors
 /// A description of the mistake.
