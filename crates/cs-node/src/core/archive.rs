@@ -14,15 +14,15 @@ use cs_identity::control::Statement;
 use cs_identity::{BlindPath, NodeId, OpId, Signed, SpaceId, Unverified};
 use cs_store::{Disk, DocumentId, Location, OpenError, Operation, Refused, Store, StoreError};
 
-/// The bytes of a record. They decode, because the store has checked their checksum.
+/// The encoded bytes of a record. The store has verified their checksum.
 type Bytes = Vec<u8>;
 
 use crate::core::space::Fault;
 
-/// The most repairs in one run. If more are needed, the disk itself is failing.
+/// The most index repairs in one run of the node. If more are needed, the disk itself is failing.
 const MAX_REPAIRS: u32 = 3;
 
-/// A store on any disk.
+/// A `Store` without the type of its disk.
 pub(crate) trait AnyStore: Send {
     fn commit(&mut self) -> Result<(), StoreError>;
     fn checkpoint(&mut self) -> Result<(), StoreError>;
@@ -135,7 +135,7 @@ pub(crate) struct Archive {
     repairs: Cell<u32>,
     /// The author of the operation that was decoded last.
     author: Cell<Option<NodeId>>,
-    /// The repairs that [`Archive::take_repaired`] has reported.
+    /// How many repairs [`Archive::take_repaired`] has reported.
     reported: u32,
 }
 
@@ -240,8 +240,8 @@ impl Archive {
         Some(self.unverified(stored)?.assume_verified())
     }
 
-    /// Returns where the operations of a space are, by document and then by clock. So each comes
-    /// after those that it names.
+    /// Returns the store locations of a space's operations, ordered by document and then by clock.
+    /// So each operation comes after the operations that it names.
     pub(crate) fn locations(&self, space: &SpaceId) -> Vec<Location> {
         self.read(|store| store.locations(space)).unwrap_or_default()
     }
@@ -314,7 +314,7 @@ impl Archive {
         self.local_page(prefix, prefix, usize::MAX)
     }
 
-    /// Returns up to `most` of these facts, from the key `from` on.
+    /// Returns up to `most` local facts whose key has this prefix, starting at the key `from`.
     pub(crate) fn local_page(&self, prefix: &[u8], from: &[u8], most: usize) -> Vec<(Vec<u8>, Vec<u8>)> {
         self.read(|store| store.local_page(prefix, from, most)).unwrap_or_default()
     }

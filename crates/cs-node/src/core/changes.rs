@@ -1,7 +1,8 @@
-//! Records the changes that this device applies, in that order, for [events](crate::events).
+//! Records the changes that this device applies, for [events](crate::events). They are in the order
+//! in which they were applied.
 //!
-//! `cosync log` cannot serve for that, since it sorts by the time of the edits. An edit that
-//! arrives now may be a week old.
+//! `cosync log` has another order: it sorts by the time of the edits. An edit that arrives now may
+//! be a week old.
 //!
 //! Changes are recorded only while a client asks for them.
 
@@ -61,7 +62,8 @@ impl Changes {
         self.last += 1;
     }
 
-    /// Returns the changes after a number, with `missed` first if some are not known any more.
+    /// Returns the changes after a number. If some of them are no longer kept, a `missed` event
+    /// comes first.
     fn after(&self, after: u64, unix_ms: u64) -> Vec<Event> {
         let oldest = self.last - self.noted.len() as u64;
         let missed = (!(oldest..=self.last).contains(&after)).then(|| Event::missed(unix_ms));
@@ -71,14 +73,15 @@ impl Changes {
 }
 
 impl Context {
-    /// Notes a change of a space. `entry` returns it as `log` shows it, if it can be read here.
+    /// Notes a change of a space. `entry` returns the change as `log` shows it, or `None` if this
+    /// device cannot read it.
     pub(crate) fn note_change(
         &mut self,
         space: &Space,
         entry: impl FnOnce() -> Option<(LogEntry, Option<Span>)>,
     ) {
         if self.changes.until.is_none_or(|until| until < self.now) {
-            // The gap in the numbers shows the next request that it missed changes.
+            // Skips a number, so that the next request sees that it missed changes.
             self.changes.noted.clear();
             self.changes.last += 1;
             return;

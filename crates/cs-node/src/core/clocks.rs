@@ -1,13 +1,13 @@
 //! Finds wall clocks that are wrong, by comparing them with those of connected members (NODE-18).
 //!
 //! Each edit carries the time of its author's clock. An edit that is dated more than a day ahead
-//! does not count before that time. A device that holds such edits does not report that it has
-//! everything. So that its own edits count, a device signs none while its clock is more than 12
-//! hours ahead of all connected members. Its edits wait as drafts, and are dated when the clock is
-//! right again.
+//! has no effect yet. A device that holds such edits does not report that it has everything. A
+//! device signs no edits while its clock is more than 12 hours ahead of all connected members,
+//! since they might ignore them. Its edits wait as drafts, and are dated when the clock is right
+//! again.
 //!
-//! The comparison ignores clocks that are certainly behind. Such a clock is earlier than an
-//! operation, or than a time at which the clocks of this device and a member agreed.
+//! The comparison ignores clocks that are certainly behind. Such a clock shows less than the time
+//! of an operation, or less than the last time at which this device agreed with a member's clock.
 //!
 //! Times up to a day after the last such agreement do not count as ahead. So devices whose clocks
 //! were all set back still sync with each other.
@@ -22,22 +22,23 @@ use crate::core::health::healing::{Of, Trouble};
 use crate::core::node::Node;
 use crate::core::space::Space;
 
-/// A clock that is ahead of all members' clocks by more than this is wrong. It is half of what
-/// others accept, so nothing is signed that they would not show.
+/// A clock that is ahead of all members' clocks by more than this is wrong. Other devices accept
+/// twice as much, so they show every edit that this device signs.
 const AHEAD_MS: i64 = 12 * 60 * 60 * 1000;
 
 /// The smallest difference that `doctor` reports. From here on, people notice wrong file times, and
 /// a wrong order of concurrent edits.
 const TOLD_MS: i64 = 2 * 60 * 1000;
 
-/// Why a device with [`Context::is_ahead`] shares nothing. Either clock may be the wrong one.
+/// The reason shown while [`Context::is_ahead`] stops this device from sharing edits. The text does
+/// not say which clock is wrong, since either may be.
 pub(crate) const WAITS_FOR_CLOCK: &str =
     "this device's clock is more than 12 hours ahead of those of all connected devices";
 
 /// Connected members get the new time after the clock jumped by more than this.
 const JUMP_MS: u64 = 60 * 1000;
 
-/// Another device's clock: its Unix time in milliseconds when [`Context::now`] was zero. So it
+/// Another device's clock: its Unix time in milliseconds when [`Context::now`] was zero. This value
 /// stays right when this device's wall clock changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TheirClock(i64);
@@ -87,7 +88,7 @@ impl Node {
             self.cx.note_agreement();
         }
         let passed = i64::try_from(self.cx.passed_ms()).unwrap_or(i64::MAX);
-        // A clock is behind if it shows less than a time that has certainly passed.
+        // Ignores clocks that are far behind a time that has certainly passed.
         let sound = clocks().filter(|clock| clock.unix_ms(&self.cx) + AHEAD_MS > passed);
         let least = sound.map(|clock| clock.difference_ms(&self.cx)).min();
         let was_ahead = std::mem::replace(&mut self.cx.is_ahead, least.is_some_and(|least| least > AHEAD_MS));
@@ -147,8 +148,8 @@ impl Node {
         large.map(problem).collect()
     }
 
-    /// Describes how the clock of a connected device differs from this one, and by how many
-    /// milliseconds. `None` if people would not notice.
+    /// Describes how the clock of a connected device differs from this device's clock. Also returns
+    /// the difference in milliseconds. `None` if it is too small for people to notice.
     fn clock_difference(&self, peer: &NodeId) -> Option<(String, i64)> {
         let difference = self.peers.get(peer)?.clock?.difference_ms(&self.cx);
         let way = if difference > 0 { "ahead of" } else { "behind" };

@@ -24,7 +24,7 @@ use crate::wire::Message;
 /// operating system, and the simulator from a seed.
 pub type Entropy = Box<dyn FnMut() -> [u8; 32] + Send>;
 
-/// A claimed time that is further ahead of this node's clock does not move the clock.
+/// An operation whose time is further ahead than this does not move the hybrid clock.
 const MAX_AHEAD_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// The key under which the store has [`Context::agreed_ms`].
@@ -51,8 +51,8 @@ pub(crate) struct Context {
     /// Opens a keeper's vault. `None` until the driver has set it.
     pub(crate) open_vault: Option<OpenVault>,
     entropy: Entropy,
-    /// Unix time in nanoseconds when `now` was zero. In milliseconds, rounding would make the wall
-    /// clock depend on where `now` began.
+    /// Unix time in nanoseconds when `now` was zero. Milliseconds would be too coarse: the rounding
+    /// error would depend on the epoch of `now`.
     epoch_unix_ns: i128,
     /// The hybrid clock: the highest value that was given out or seen.
     clock: u64,
@@ -111,8 +111,8 @@ impl Context {
     pub(crate) fn set_wall_clock(&mut self, unix_ms: u64) {
         self.epoch_unix_ns = i128::from(unix_ms) * NS_PER_MS - self.now.as_nanos() as i128;
         if self.is_beyond(self.clock) {
-            // The clock was more than a day ahead, and is right now. New operations get the right
-            // time.
+            // The wall clock was more than a day ahead and has been corrected. Resets the hybrid
+            // clock, so that new operations get the right time.
             self.clock = if self.is_beyond(self.latest_of_others) { 0 } else { self.latest_of_others };
         }
     }
@@ -144,8 +144,8 @@ impl Context {
     /// Whether a claimed hybrid time is more than a day ahead. Such an operation does not count
     /// yet.
     ///
-    /// The time that members agreed on before also counts as present. Otherwise devices whose
-    /// clocks were all set back would ignore everything that they have.
+    /// A time up to a day after the last agreement with a member's clock is accepted too. Otherwise
+    /// devices whose clocks were all set back would ignore all their operations.
     pub(crate) fn is_future(&self, clock: u64) -> bool {
         self.is_beyond(clock) && clock >> 16 > self.agreed_ms + MAX_AHEAD_MS
     }

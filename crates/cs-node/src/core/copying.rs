@@ -15,10 +15,12 @@ use crate::core::space::Space;
 use crate::core::space::files::reader::{Reader, STALLED};
 use crate::folder::{ChunkId, ChunkKey, ChunkList, ChunkRef, Content, FolderCommand, FolderEvent, RelPath};
 
-/// If fewer bytes than this are missing, they are fetched, since a search would take as long.
+/// If fewer bytes than this are missing, they are fetched, since searching other folders would not
+/// be faster.
 const MIN_BYTES: u64 = 64 << 10;
 
-/// If more bytes than this are in unexpected chunks, it is another file, and the copy ends.
+/// If more bytes than this are in unexpected chunks, the source is a different file, and the copy
+/// ends.
 const DOUBTS_MAX: u64 = 1 << 20;
 
 /// Files that were deleted within this time may still be among the old versions of their folder.
@@ -28,7 +30,7 @@ const DELETED_SINCE_MS: u64 = 60 * 60 * 1000;
 /// a small share of the time.
 const FILES_A_SECOND: u64 = 10_000;
 
-/// The files in the folders of this device, and until when this list is used.
+/// The files that can be copied from this device's folders, and when this list expires.
 #[derive(Debug)]
 struct Sources {
     by_size: BTreeMap<(u64, i64, SpaceId), OpId>,
@@ -42,14 +44,14 @@ pub(crate) struct Copying {
     sources: Option<Sources>,
 }
 
-/// A file that is wanted in one space, and seems to be in another one.
+/// A file that one space needs, and that the folder of another space seems to have.
 #[derive(Debug)]
 struct Copy {
     into: SpaceId,
     path: RelPath,
     version: OpId,
     key: ChunkKey,
-    /// The chunks that the new folder needs, in its order.
+    /// The chunks that the target folder needs, in the order in which it asked for them.
     chunks: Vec<ChunkRef>,
     wanted: BTreeSet<ChunkId>,
     found: BTreeSet<ChunkId>,
@@ -58,7 +60,7 @@ struct Copy {
     /// Bytes that were read and are not split into chunks yet.
     rest: Vec<u8>,
     /// How many more bytes outside of wanted chunks may be read. This includes the bytes that the
-    /// new folder already has.
+    /// target folder already has.
     patience: u64,
 }
 

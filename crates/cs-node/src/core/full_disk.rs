@@ -1,9 +1,9 @@
 //! Keeps the node usable while the disk of the state directory is full (NODE-11).
 //!
 //! No output may leave the node before the changes that it depends on are on disk. So almost all
-//! outputs wait, and the commit is tried again every second. Answers to requests that change
-//! nothing can leave, and so can refusals, log events and the end of the node. The waiting outputs
-//! are bounded by [`WAITING_MAX`].
+//! outputs wait, and the commit is tried again every second. Only these do not wait: answers to
+//! read-only requests, refusals, log events, and the end of a session or of the node. The waiting
+//! outputs are bounded by [`WAITING_MAX`].
 
 use crate::api::{DhtAsk, Problem, ProblemCode, Request};
 use crate::core::health::healing::{Of, Trouble};
@@ -51,7 +51,7 @@ pub(crate) fn is_question(request: &Request) -> bool {
 }
 
 /// The most outputs that wait for the disk. Above this number, each peer that sends something is
-/// disconnected. It sends everything again when it reconnects.
+/// disconnected. The peer sends everything again when it reconnects.
 const WAITING_MAX: usize = 10_000;
 
 impl Node {
@@ -69,9 +69,9 @@ impl Node {
         }
     }
 
-    /// Returns the oldest output that needs no write. That is a log event, an answer to a question,
-    /// a refusal, or the end of a session or of the node. The success of a command becomes a
-    /// refusal.
+    /// Returns the oldest output that needs no write. That is a log event, an answer to a read-only
+    /// request, a refusal, or the end of a session or of the node. A command that changed something
+    /// is answered with an error, since its change is not saved.
     pub(crate) fn poll_without_disk(&mut self) -> Option<Output> {
         let leaves = |output: &Output| {
             matches!(output, Output::Answer { .. } | Output::Event(_) | Output::Close { .. } | Output::Stop)
@@ -105,7 +105,7 @@ mod tests {
     use crate::core::{Config, Input, NodeCore};
     use crate::wire::Message;
 
-    /// Returns a node whose disk is full, with a fact that waits to be written.
+    /// Returns a node whose disk is full, and that disk.
     fn full() -> (NodeCore<MemDisk>, MemDisk) {
         let disk = MemDisk::new();
         let (store, _) = Store::open(disk.clone(), OpenOptions::default()).expect("an empty disk");
@@ -155,7 +155,7 @@ mod tests {
         let now = Duration::from_secs(2);
         let up = Input::SessionUp { session: 5, peer, addr, exporter: [0; 32] };
         core.handle_input(now, up).expect("it did nothing yet");
-        // Each request is refused, and the refusal cannot leave.
+        // Each request is refused, and each refusal waits in the outbox.
         let redeem = Message::Redeem { invitation: [1; 16], proof: [2; 32] }.to_bytes();
         let tell = |core: &mut NodeCore<MemDisk>| {
             let _ = core.handle_input(now, Input::Message { session: 5, peer, bytes: &redeem });

@@ -111,7 +111,7 @@ pub struct Config {
     pub unix_ms: u64,
 }
 
-/// A peer broke the protocol. The invalid part of its message was not kept. The driver may ignore
+/// A peer broke the protocol. The invalid part of its message was dropped. The driver may ignore
 /// the fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{what}")]
@@ -216,8 +216,8 @@ impl<D: Disk> NodeCore<D> {
     }
 
     /// Returns the versions of all open conflicts of a space, for
-    /// [`Agent::protect`](crate::Agent::protect). Hand them to a folder when it is opened, before
-    /// it applies anything.
+    /// [`Agent::protect`](crate::Agent::protect). Pass them to a newly opened folder before it
+    /// applies any version.
     pub fn open_sides(&self, space: &SpaceId) -> BTreeSet<OpId> {
         self.node.open_sides(space)
     }
@@ -248,9 +248,9 @@ impl<D: Disk> NodeCore<D> {
         self.node.note_purged(now, space, paths);
     }
 
-    /// Returns the version that a peer is fetching, if the command reads a chunk for a peer. A
-    /// driver that delays such commands can use it to alternate between versions. Then a small edit
-    /// does not wait for a large file.
+    /// If the command reads a chunk for a peer, returns the file version of that chunk. A driver
+    /// that delays such commands can then alternate between versions, so that a small edit does not
+    /// wait for a large file.
     pub fn version_read(&self, space: &SpaceId, command: &FolderCommand) -> Option<OpId> {
         self.node.spaces.get(space)?.version_read(command)
     }
@@ -295,8 +295,8 @@ impl<D: Disk> NodeCore<D> {
         }
     }
 
-    /// Sets how many seconds local time is ahead of UTC. Limits may apply at certain times of the
-    /// day. The default is UTC.
+    /// Sets how many seconds local time is ahead of UTC. Rate limits for certain times of the day
+    /// use local time. The default is UTC.
     pub fn set_utc_offset(&mut self, seconds: i32) {
         self.node.set_utc_offset(seconds);
     }
@@ -322,8 +322,8 @@ impl<D: Disk> NodeCore<D> {
         self.node.set_metered(is_metered);
     }
 
-    /// Returns the limits for content that this node sends, and for content that it receives, if
-    /// they changed since the last call.
+    /// Returns the rate limits for sending content and for receiving it, if they changed since the
+    /// last call.
     pub fn take_rates(&mut self) -> Option<(Rates, Rates)> {
         self.node.take_rates()
     }

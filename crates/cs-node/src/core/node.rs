@@ -46,7 +46,8 @@ use crate::wire::MAX_NAME;
 /// The wait before a commit that failed is tried again.
 pub(crate) const COMMIT_RETRY: Duration = Duration::from_secs(1);
 
-/// The most rounds of discovery in one call. A round can create work for the next one.
+/// The most rounds of discovery in one call of `handle_timeout`. A round can create work for the
+/// next one.
 const MAX_ROUNDS: usize = 4;
 
 /// The state of a node.
@@ -72,7 +73,8 @@ pub(crate) struct Node {
     /// How many idle sessions the transport has parked (see cs-transport).
     pub(crate) parked: usize,
     pub(crate) limits: Limits,
-    /// The number of control statements and spaces when the list of wanted peers was last made.
+    /// The number of control statements plus the number of spaces, when the wanted peers were last
+    /// computed. A different sum triggers a new computation.
     pub(crate) statements_seen: usize,
     pub(crate) lost_statements: bool,
     pub(crate) commit_retry_at: Option<Duration>,
@@ -372,7 +374,7 @@ impl Node {
         for space in self.spaces.values_mut() {
             space.seen.keep(Duration::MAX, &space.id, &mut self.cx);
         }
-        // If this fails, the next start makes the index from the log.
+        // If this fails, the next start rebuilds the index from the log.
         let _ = self.cx.store.commit().and_then(|()| self.cx.store.checkpoint());
     }
 
@@ -453,8 +455,8 @@ impl Node {
         self.discovery.dht.handle_input(self.cx.now, input)
     }
 
-    /// Tries a peer as the inviter, for each join for which `offers` is true. A connected peer is
-    /// asked at once, and any other is dialled.
+    /// Tries a peer as the inviter, for each join whose rendezvous key passes `offers`. A connected
+    /// peer is asked at once. Otherwise the peer is dialled.
     pub(crate) fn candidate(
         &mut self,
         peer: NodeId,

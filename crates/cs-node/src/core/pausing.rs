@@ -1,4 +1,4 @@
-//! Pauses of spaces, with or without an end.
+//! Pauses the sync of spaces, for a given time or until the user resumes it.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ impl Node {
     }
 
     /// Pauses a space, or all of them, for some time. If no space is named, spaces that are paused
-    /// without an end stay so.
+    /// without an end stay paused without an end.
     pub(crate) fn pause_for(&mut self, named: Option<&str>, seconds: u64) -> Answer {
         let mut ids = self.named_or_all(named)?;
         let has_no_end = |space: &Space| space.paused && space.paused_until.is_none();
@@ -76,7 +76,7 @@ impl Node {
             self.keep_settings(*id);
         }
         self.spaces_changed();
-        // The wanted peers must be determined again.
+        // Makes `after` compute the wanted peers again.
         self.statements_seen = usize::MAX;
     }
 }

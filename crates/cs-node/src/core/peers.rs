@@ -35,7 +35,8 @@ pub(crate) struct Peer {
     pub(crate) session: SessionId,
     pub(crate) addr: SocketAddr,
     pub(crate) exporter: [u8; 32],
-    /// The tags of its spaces, from its last hello.
+    /// The tags of its spaces, from its last hello. A tag identifies a space only to devices that
+    /// know the space's ID.
     tags: Vec<[u8; 16]>,
     /// The abilities that it named in its last hello, as `ABILITY_*` bits.
     abilities: u64,
@@ -122,7 +123,7 @@ impl Node {
     }
 
     /// Sends a peer our addresses and the tags of our spaces. Members of a common space also get
-    /// claims, the time and this device's name.
+    /// the claims that detect a copied key (see `people::claims`), the time and this device's name.
     pub(crate) fn say_hello(&mut self, peer: NodeId) {
         let Some(Peer { session, exporter, need, .. }) = self.peers.get(&peer) else { return };
         let tags = self.spaces.values().filter(|s| !s.paused).flat_map(|s| s.tag(exporter)).collect();
@@ -512,7 +513,8 @@ impl Node {
         Err(Problem::new(ProblemCode::BadInvitation, what, hint))
     }
 
-    /// Returns the inviter's name for the space, with a number if another space here has that name.
+    /// Returns the inviter's name for the space, with a number appended if another space here has
+    /// that name.
     fn name_for(&self, id: SpaceId, name: String) -> String {
         let name: String = name.chars().filter(|c| !c.is_control()).take(64).collect();
         let taken = |name: &str| self.spaces.values().any(|s| s.id != id && s.name == name);
@@ -549,7 +551,7 @@ fn space_of(key: Key32) -> SpaceId {
 }
 
 /// Describes what a peer did wrong. `None` if the cause is on this node, such as its disk: the peer
-/// later repeats the data that was not stored.
+/// later resends the data that was not stored.
 fn mistake_of_peer(fault: Fault) -> Option<&'static str> {
     Some(match fault {
         Fault::Malformed => "a statement, operation or claim that does not decode or verify",

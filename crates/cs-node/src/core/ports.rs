@@ -17,10 +17,10 @@ use crate::api::{Problem, Reply, Request};
 use crate::core::network::Network;
 use crate::folder::{FolderCommand, FolderEvent};
 
-/// The number of a transport session, which the driver gives.
+/// The number of a transport session. The driver assigns it.
 pub type SessionId = u64;
 
-/// The number of a request on the local API, which the driver gives.
+/// The number of a request on the local API. The driver assigns it.
 pub type CommandId = u64;
 
 /// Something that happened outside.
@@ -67,7 +67,7 @@ pub enum Input<'a> {
         addr: SocketAddr,
         /// The request, already decrypted.
         bytes: &'a [u8],
-        /// Repeated in the answer.
+        /// The core repeats it in its reply.
         token: u64,
     },
     /// The answer to an [`Output::Rpc`].
@@ -105,11 +105,11 @@ pub enum Input<'a> {
         /// The addresses at which it can be reached now, best first.
         addrs: Vec<SocketAddr>,
     },
-    /// A report of a shared folder.
+    /// An event from a shared folder.
     Folder {
         /// The space it belongs to.
         space: SpaceId,
-        /// The report.
+        /// What happened in the folder.
         event: FolderEvent,
     },
     /// A request on the local API. [`Output::Answer`] answers it.
@@ -136,7 +136,7 @@ pub enum Output {
         peer: NodeId,
         /// The addresses to try.
         addrs: Vec<SocketAddr>,
-        /// The nodes that may pass on a signal to it.
+        /// The nodes that can forward a signal to the peer, to set up a connection through NAT.
         via: Vec<Via>,
     },
     /// Use these relays from now on, and no others.
@@ -262,7 +262,7 @@ pub enum Event {
     PeerUp(NodeId),
     /// A peer has disconnected.
     PeerDown(NodeId),
-    /// A peer broke the protocol. The wrong part of its message was not kept.
+    /// A peer broke the protocol. The invalid part of its message was dropped.
     Fault {
         /// The peer that sent the message.
         peer: NodeId,
@@ -282,7 +282,7 @@ pub enum Event {
         /// The device that joined.
         member: NodeId,
     },
-    /// A peer guessed a code wrongly, and the code is void.
+    /// A peer sent a wrong guess for an invitation code, so the code can no longer be used.
     CodeBurned {
         /// The peer that guessed wrongly.
         peer: NodeId,
@@ -291,7 +291,7 @@ pub enum Event {
     StoreBroken(cs_store::StoreError),
     /// The index of the store was damaged, and was rebuilt from the log. Nothing is lost.
     StoreRepaired,
-    /// A space was not loaded at the start, because a later version wrote its settings.
+    /// A space was not loaded at the start, because a newer version of cosync wrote its settings.
     SpaceUnreadable {
         /// The space that was not loaded.
         space: SpaceId,

@@ -63,7 +63,7 @@ impl Node {
         }
     }
 
-    /// Returns a chunk. `None` means that the answer follows.
+    /// Handles the request `Chunk`. `None` means that the answer follows.
     pub(crate) fn chunk(
         &mut self,
         command: CommandId,

@@ -147,7 +147,7 @@ impl Node {
                 others().max_by_key(|h| (h.clock, h.id)).or_else(|| node.losers().next())
             }
             "newest" => node.edited_last(),
-            // The folder already holds this version.
+            // The winner stays at this path, and the other versions get new paths next to it.
             "both" => node.winner(),
             prefix => {
                 node.heads().iter().find(|h| !prefix.is_empty() && h.id.to_string().starts_with(prefix))
@@ -179,7 +179,7 @@ impl Node {
         let id = self.find(named)?;
         let path = rel_path(path)?;
         if version == Some("") {
-            // Every ID begins with an empty text. So the newest version would be found, and nothing
+            // An empty prefix matches every ID. So the newest version would be found, and nothing
             // would change.
             return Err(Problem::new(
                 ProblemCode::Usage,

@@ -94,7 +94,7 @@ impl Node {
         let space = self.spaces.get_mut(&id).expect("it was located");
         let changed = match change {
             Change::Put(value) => space.put(&mut self.cx, rel, &document(value)?)?,
-            // Nothing has changed since that version, so the past need not be read.
+            // Nothing has changed since that version, so the old version need not be rebuilt.
             Change::Merge(base, value) if space.is_at_version(rel, base) => {
                 space.put(&mut self.cx, rel, &document(value)?)?
             }

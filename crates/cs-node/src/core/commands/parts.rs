@@ -43,7 +43,7 @@ impl Node {
         done(message.to_owned())
     }
 
-    /// Frees content, for `free`. `None` means that the answer follows.
+    /// Removes content from this device only, for `free`. `None` means that the answer follows.
     pub(crate) fn free(
         &mut self,
         command: CommandId,
@@ -112,7 +112,8 @@ impl Node {
         self.spaces[&id].folder_is_ready().map(|()| id)
     }
 
-    /// Begins a scan. The driver of a running node does this itself, since it can wait for the end.
+    /// Begins a scan and answers at once. In a running node, the driver handles this request
+    /// instead, and answers when the scan has ended.
     pub(crate) fn scan(&mut self, named: Option<&str>) -> Answer {
         let id = self.find_ready(named)?;
         self.spaces[&id].tell_folder(&mut self.cx, FolderCommand::Scan { scope: None });

@@ -19,7 +19,7 @@ use crate::core::node::Node;
 use crate::core::ports::{CommandId, Output};
 use crate::core::space::{Space, access_name};
 
-/// The kind of extension by which a member states that it has left the space.
+/// The kind of extension statement by which a member announces that it has left the space.
 const LEFT: u8 = 131;
 
 /// The delay between `leave` and the removal of the space here. It lets the announcement reach the
@@ -38,7 +38,8 @@ impl Node {
         done(format!("The space is called `{name}` on this device."))
     }
 
-    /// Returns the name that a user chose for a space, unless another space here has it.
+    /// Returns the name that a user chose for a space, trimmed. Fails if it is empty, or if another
+    /// space here has it.
     pub(crate) fn own_name(&self, name: &str, own: Option<SpaceId>) -> Result<String, Problem> {
         let name: String = name.trim().chars().filter(|c| !c.is_control()).collect();
         if name.is_empty() || self.spaces.values().any(|space| Some(space.id) != own && space.name == name) {
@@ -146,7 +147,7 @@ impl Node {
         self.cx.push(Output::CloseFolder { space: id });
         self.forget_settings(id);
         self.spaces_changed();
-        // The wanted peers must be determined again.
+        // Makes `after` compute the wanted peers again.
         self.statements_seen = usize::MAX;
         let message = format!("This device has left `{}`. Its files stay where they are.", space.name);
         for command in space.leavers {
@@ -167,7 +168,8 @@ impl Space {
     pub(crate) fn departed(&self) -> Vec<NodeId> {
         let said =
             self.graph.statements().filter(|one| matches!(one.action, Action::Extension { kind: LEFT, .. }));
-        // The clocks of two devices may differ, so dates only order concurrent statements.
+        // The clocks of two devices may differ, so dates are compared only if the two statements
+        // are concurrent.
         let knows = |one: &OpId, other: &OpId| self.graph.since(&[*one]).all(|new| new.id() != *other);
         let is_newer = |grant: &OpId, farewell: &Signed<Statement>| {
             let dated_later = || self.graph.get(grant).is_some_and(|grant| grant.unix_ms > farewell.unix_ms);

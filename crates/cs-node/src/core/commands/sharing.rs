@@ -32,8 +32,8 @@ pub(crate) struct Terms {
     pub(crate) access: Option<Access>,
     /// The lifetime of the invitation in seconds.
     pub(crate) expires_s: u64,
-    /// Whether the invited device may read what was written before. `None` means the policy of the
-    /// space.
+    /// Whether the invited device may read what was written before. `None` means that the policy of
+    /// the space decides.
     pub(crate) history: Option<bool>,
     /// When the access ends, as Unix time in milliseconds. `None` for never.
     pub(crate) until: Option<u64>,

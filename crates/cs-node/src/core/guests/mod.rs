@@ -5,12 +5,12 @@
 //! is synced from there. This needs no messages between the spaces, and guests learn nothing about
 //! the outer space.
 //!
-//! Two spaces may overlap on one device only. Otherwise an edit could return to its space and count
-//! as a new one. So only the device that creates a space may put it inside or around another one. A
-//! device that joins a space must choose another place.
+//! The folders of two spaces may overlap on at most one device. Otherwise an edit could return to
+//! its space and count as a new one. So only the device that creates a space may put it inside or
+//! around another one. A device that joins a space must choose another place.
 //!
 //! Content that one space frees would look deleted to the other. So this device keeps the content
-//! that both have: [`Node::may_remove`] refuses to free it.
+//! that is in both spaces: [`Node::may_remove`] refuses to free it.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
@@ -94,8 +94,8 @@ impl Node {
         self.spaces.values().find(|space| space.files.dir.as_deref() == Some(dir)).map(|space| space.id)
     }
 
-    /// Returns a problem if the folder for a joined space is inside or around that of another one.
-    /// The folder of a space to which this device has lost its access may be used again.
+    /// Returns a problem if the folder for a joined space is inside or around the folder of another
+    /// space. The folder of a space to which this device has lost its access may be used again.
     pub(crate) fn overlap(&self, dir: &Path) -> Option<Problem> {
         let is_taken = |space: &&Space| {
             let theirs = space.files.dir.as_deref();

@@ -160,7 +160,7 @@ const LIST: [Healing; 12] = [
     },
 ];
 
-/// The subject of a trouble.
+/// What a trouble concerns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Of {
     /// This device.
@@ -179,8 +179,8 @@ struct Case {
     times: u32,
 }
 
-/// The troubles since the start. Its subjects are only this device, its spaces and their members,
-/// so it stays small.
+/// The troubles since the start. They concern only this device, its spaces and their members, so
+/// the map stays small.
 #[derive(Debug, Default)]
 pub(crate) struct Troubles(BTreeMap<(Trouble, Of), Case>);
 

@@ -24,7 +24,8 @@ pub(crate) enum Total {
     Sum,
     /// Rounded up. For values that all devices have in common.
     Mean,
-    /// The maximum. A report has room for [`cs_shard::MAX_SKETCHES`] such indicators.
+    /// The maximum. A report to other devices has room for [`cs_shard::MAX_SKETCHES`] such
+    /// indicators.
     Worst,
 }
 

@@ -21,14 +21,14 @@ use crate::core::context::Context;
 use crate::core::node::Node;
 use crate::core::space::{Link, Space};
 
-/// The key prefix of the hours of the last week. The number of the hour within its week follows (1
-/// byte).
+/// The key prefix of the hourly rows in the store. The number of the hour within its week follows
+/// (1 byte).
 const HOUR: &[u8] = b"health/";
 
 const HOURS: u64 = 7 * 24;
 const HOUR_MS: u64 = 60 * 60 * 1000;
 
-/// The most edits whose delay is remembered.
+/// The most edits whose delay is remembered. It also bounds the edits that are being measured.
 const DELAYS: usize = 256;
 
 /// How long this device's edits take to reach all connected devices.
@@ -58,7 +58,7 @@ impl Delays {
         }
     }
 
-    /// Forgets the edits under way, since their delays cannot be measured any more.
+    /// Forgets the edits that are being measured, since their delays cannot be known any more.
     pub(crate) fn forget(&mut self) {
         self.open.clear();
     }
@@ -117,8 +117,8 @@ impl Node {
         self.cx.store.put_local(&[HOUR, &[(hour.number % HOURS) as u8]].concat(), &bytes);
     }
 
-    /// Counts the bytes since the last report of the transport, by the path that each session uses
-    /// now.
+    /// Counts the bytes received since the last report of the transport. They count as relayed if
+    /// their session uses a relay now.
     pub(crate) fn count_received(&mut self) {
         for peer in self.peers.values_mut() {
             let mut paths = self.network.paths.get(&peer.session).into_iter().flatten();

@@ -26,13 +26,14 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 /// How long the numbers of a silent device still count.
 const LIFETIME: Duration = Duration::from_secs(150);
 
-/// Several changes of the connected devices within this time change the tree once.
+/// The delay before the trees are updated, so that several changes of the connected devices cause
+/// one update.
 const SETTLE: Duration = Duration::from_secs(1);
 
 /// The metric number of the first indicator. The others follow in order.
 const FIRST: Metric = 4;
 
-/// The most that one device adds to a sum.
+/// The highest value that one device may add to a sum.
 const MOST: u64 = u32::MAX as u64;
 
 /// The trees of all spaces, and that of this device's person.
@@ -73,8 +74,8 @@ impl Place {
     const ROOT: u8 = 3;
 
     /// Finds the place of `me` among the connected devices. Hubs rank before others, and lower IDs
-    /// before higher ones. The first connected device is the parent, unless `me` ranks before it.
-    /// Then `me` is the root. All devices use this order, so there are no cycles.
+    /// before higher ones. The connected device that ranks first is the parent. If `me` ranks
+    /// before all of them, `me` is the root. All devices use this order, so there are no cycles.
     fn of(me: NodeId, peers: &BTreeSet<NodeId>, hubs: &BTreeSet<NodeId>) -> Self {
         let rank = |node: &NodeId| (!hubs.contains(node), *node);
         let level = |node: &NodeId| u8::from(hubs.contains(node));

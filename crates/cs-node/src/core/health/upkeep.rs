@@ -1,8 +1,9 @@
 //! Improvements that a device makes by itself, with the value before and after each, for `doctor`.
 //!
-//! In a large space, a device tries another neighbour, and drops it again if it is not nearer. It
-//! measures the other improvements before it makes them. A hub replaces another only after it has
-//! answered faster. Segments and the store are rewritten only if more than half of them is unused.
+//! In a large space, a device tries another neighbour, and drops it again if it is not nearer. All
+//! other improvements are measured before they are made: a hub replaces another only after it has
+//! answered faster, and segments and the store are rewritten only if more than half of them is
+//! unused.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,13 +14,13 @@ use crate::core::health::healing::{Of, SHOWN_AFTER, Trouble, span};
 use crate::core::node::Node;
 use crate::text::size;
 
-/// The key of the length of the store's log when it was last examined.
+/// The key under which the store has the length of its log at the last check.
 const EXAMINED: &[u8] = b"upkeep/log";
 
 /// A log shorter than this, in bytes, is never compacted.
 const LEAST_LOG: u64 = 4 << 20;
 
-/// The most bytes of the index that an idle node leaves in memory.
+/// The most bytes of unwritten index that an idle node keeps in memory.
 const MOST_PENDING: usize = 4 << 20;
 
 /// What was improved.

@@ -1,7 +1,7 @@
 //! Makes invitations, and checks the ones that other devices redeem (NODE-6, NODE-7).
 //!
-//! Each invitation has a long secret and a short code. Both work only once, for one device. After
-//! one wrong guess the code is void, and the long form still works.
+//! Each invitation has a long secret and a short code. Together they admit only one device. After
+//! one wrong guess the code is void, and the secret still works.
 
 use std::collections::BTreeMap;
 
@@ -258,9 +258,9 @@ impl Invitations {
         self.exchanges.remove(peer);
     }
 
-    /// Returns the rendezvous keys of all usable codes. The code for a keeper stays usable until it
-    /// expires. A user who types it into `join` gets the advice to use `keep`, and then redeems it
-    /// again.
+    /// Returns the rendezvous keys of all usable codes. The code for a keeper is announced until it
+    /// expires, even after use. The reason: a user who types it into `join` is told to use `keep`,
+    /// and must then redeem it again.
     pub(crate) fn open_codes(&self, unix_ms: u64) -> Vec<[u8; 32]> {
         let is_kept = |i: &Invitation| i.access == KEEPER && unix_ms < i.expires_unix_ms;
         let open = self.all.values().filter(|i| (i.is_open(unix_ms) || is_kept(i)) && !i.burned);

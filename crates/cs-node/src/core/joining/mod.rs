@@ -1,10 +1,11 @@
 //! Joins a space: finds the inviter, redeems an invitation or a code, and receives the control
 //! statements (NODE-6, NODE-7). These are the signed changes of rights and keys.
 //!
-//! A [`Joining`] asks one peer at a time. An invitation names the inviter. The first half of a code
-//! gives a rendezvous key. The inviter publishes its addresses under that key. Anybody could
-//! publish there. So the devices authenticate each other in a key exchange, with the second half as
-//! the password. Each exchange lets the other side test only one guess of the code.
+//! A [`Joining`] asks one peer at a time. An invitation names the inviter. A code does not: its
+//! first half gives a *rendezvous key*, under which the inviter publishes its addresses. Anybody
+//! could publish there. So the devices authenticate each other in a key exchange, with the second
+//! half of the code as the password. Each exchange lets the other side test only one guess of the
+//! code.
 //!
 //! `invitations` is the inviter's side, and `recovery` joins with a recovery key.
 
@@ -34,7 +35,7 @@ use crate::wire::{Message, Refusal};
 /// The time after which a join has failed, unless the user sets another one.
 const LIMIT: Duration = Duration::from_secs(45);
 
-/// The longest time that the user can set.
+/// The longest time limit that the user can set.
 const LIMIT_MAX: Duration = Duration::from_secs(60 * 60);
 
 /// Maximum number of times that this device proves to one peer that it knows the code. A second

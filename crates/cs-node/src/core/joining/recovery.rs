@@ -24,11 +24,12 @@ use crate::core::space::{Fault, Space};
 use crate::ticket::{RecoveryKey, RecoveryProof};
 use crate::wire::{Message, Refusal};
 
-/// The kind of extension that marks a member as a recovery key. The body is the member's ID.
+/// The kind of extension statement that marks a member as a recovery key. The body is the member's
+/// ID.
 const RECOVERY_KEY: u8 = 130;
 
-/// The key in the store under which the ID of the newest recovery key is noted. New spaces of this
-/// device get this key too.
+/// The store key for the ID of the newest recovery key. That recovery key is also admitted to
+/// spaces that this device creates later.
 const KEPT: &[u8] = b"recovery-key";
 
 /// A recovery key, and the space that it recovers.
@@ -38,7 +39,7 @@ pub(crate) struct Recovering {
 }
 
 impl Recovering {
-    /// Returns the name of the space when the key was made. Keepers do not know it.
+    /// Returns the name that the space had when the key was made. Keepers do not know the name.
     pub(crate) fn name(&self) -> Option<String> {
         let named = self.key.spaces.iter().find(|(id, _)| *id == self.space);
         named.map(|(_, name)| name.clone()).filter(|name| !name.is_empty())
@@ -93,7 +94,7 @@ impl Node {
     pub(crate) fn entrust_to_recovery_key(&mut self, id: SpaceId) {
         let key = self.cx.store.local(KEPT).and_then(|id| NodeId::from_bytes(&id.try_into().ok()?).ok());
         if let (Some(key), Some(space)) = (key, self.spaces.get_mut(&id)) {
-            // If this fails, the next recovery key is admitted to the space.
+            // If this fails, the space gets no recovery key until the user makes a new one.
             let _ = space.add_recovery_key(&mut self.cx, key);
         }
     }
@@ -182,7 +183,8 @@ impl Space {
         self.admit(cx, key, Access::Manage, Some(true), None)
     }
 
-    /// Admits this device by the right of a recovery key, with all keys that the recovery key has.
+    /// Admits this device with a grant that a recovery key signs. The device gets all epoch keys
+    /// that the recovery key has.
     ///
     /// # Errors
     /// [`Fault::Forbidden`] if the key no longer manages the space.

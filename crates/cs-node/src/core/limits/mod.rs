@@ -2,12 +2,12 @@
 //!
 //! The transport sends no faster than the present limit. It also reads no faster, so the flow
 //! control of QUIC slows the sender down (TP-9). On a metered network, both directions stop. In
-//! addition, a device never asks for more than arrives within half a second. So there is only
-//! little data under way when another limit begins.
+//! addition, a device never asks for more than arrives within half a second. So little data is in
+//! flight when the limit changes.
 //!
-//! The versions that a peer asked for take turns (`driver::serving`), so that a small edit does not
-//! wait for a large file. A device with a sending limit does not use the bulk lane for gossip, so
-//! that new changes are not delayed.
+//! The driver alternates between the file versions that a peer asked for (`driver::serving`), so
+//! that a small edit does not wait for a large file. A device with a sending limit does not use the
+//! bulk lane for gossip, so that new changes are not delayed.
 
 mod rules;
 
@@ -69,8 +69,8 @@ impl Limits {
 }
 
 impl Context {
-    /// Returns the most bytes that may be asked of a peer before they arrive, if this device asks
-    /// `peers` devices at once.
+    /// Returns the most bytes that may be requested from a peer and not yet received. `peers` is
+    /// the number of devices that this device asks at once.
     pub(crate) fn window(&self, peer: &NodeId, peers: usize) -> u64 {
         let share = self.receiving.all.map(|rate| rate / peers.max(1) as u64);
         let own = self.receiving.peers.get(peer).copied();

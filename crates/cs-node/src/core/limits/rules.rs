@@ -77,8 +77,8 @@ impl Rules {
 
     /// Adds a limit, which replaces the one for the same direction, device and times.
     ///
-    /// A limit without a rate and times only removes others. It removes those for its direction and
-    /// device, or all for its direction if it has no device.
+    /// A limit with neither a rate nor times only removes other limits. It removes those for its
+    /// direction and device, or all for its direction if it has no device.
     ///
     /// Returns `false` if there are too many, and then changes nothing.
     pub(crate) fn set(&mut self, rule: Rule) -> bool {
@@ -100,8 +100,9 @@ impl Rules {
         fits
     }
 
-    /// Whether a limit is in force at this minute of the day. Of several for the same direction and
-    /// device, this is the newest one with times, or else the newest one.
+    /// Whether a limit is in force at this minute of the day. Several limits for the same direction
+    /// and device may cover that minute. Then a limit with times wins over one without, and a newer
+    /// one over an older one.
     pub(crate) fn is_active(&self, rule: &Rule, minute: u16) -> bool {
         let rank = |(at, rule): &(usize, &Rule)| (rule.times.is_some(), *at);
         let rivals = self.rules.iter().enumerate();

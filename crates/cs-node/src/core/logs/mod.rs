@@ -237,7 +237,7 @@ impl Node {
                 names.iter().for_each(|(id, name)| line.text = line.text.replace(id, name));
             }
             let result = match only.filter(|_| logs.lines.is_empty()) {
-                // An error if there is no such device.
+                // Fails if no device has that name.
                 Some(only) => self.device(None, &only, &self.cx.petnames()).map(|_| Reply::Logs(logs)),
                 None => Ok(Reply::Logs(logs)),
             };
@@ -245,7 +245,7 @@ impl Node {
         }
     }
 
-    /// Returns the names of all members, by the beginning of their IDs that log lines have. The
+    /// Returns the names of all members, by the short form of their IDs that log lines use. The
     /// lines themselves have no names: other devices must not learn the user's name for a device.
     fn names_by_id(&self) -> BTreeMap<String, String> {
         let members = self.spaces.values().flat_map(|space| space.graph.members());

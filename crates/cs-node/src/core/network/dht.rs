@@ -17,7 +17,7 @@ use crate::core::ports::{CommandId, Output};
 /// The most lookups that are remembered for `net`.
 const TRACES_MAX: usize = 8;
 
-/// People's questions that wait for an answer, and the traces of the last lookups.
+/// The `cosync dht` commands that wait for an answer, and the traces of the last lookups.
 #[derive(Debug, Default)]
 pub(crate) struct Asked {
     commands: BTreeMap<LookupId, CommandId>,
@@ -60,8 +60,8 @@ impl Asked {
 }
 
 impl Node {
-    /// Begins to answer a question. Returns a problem if the question is wrong, and otherwise
-    /// `None`: the answer follows.
+    /// Starts the lookup for a `cosync dht` command. Returns a problem if it cannot start. `None`
+    /// means that the answer follows.
     pub(crate) fn ask_dht(&mut self, id: CommandId, ask: &DhtAsk) -> Option<Answer> {
         match self.begin_asking(ask) {
             Ok(lookup) => {

@@ -41,7 +41,8 @@ const RENEWALS: u32 = 6;
 /// How often announcing is tried while no node of the DHT is known.
 const ANNOUNCE_RETRY: Duration = Duration::from_secs(30);
 
-/// How often open codes and joins search for each other in the DHT.
+/// How often a join searches the DHT for its code. An offered code is published ten times less
+/// often.
 pub(crate) const CODE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How often the good peers of the routing table are stored.
@@ -64,8 +65,8 @@ struct Known {
     wait: Duration,
     next_at: Duration,
     lookup: bool,
-    /// When the DHT is searched again while the peer is being dialled. The last answer may be from
-    /// before the peer moved.
+    /// When the DHT is searched again while the peer is being dialled. The search is repeated
+    /// because the last answer may be from before the peer moved.
     look_at: Duration,
     look_wait: Duration,
     /// The time since which the peer has not answered, and the addresses at which it was dialled.
@@ -94,7 +95,7 @@ pub(crate) enum Found {
 
 pub(crate) struct Discovery {
     pub(crate) dht: Dht,
-    /// People's questions to the DHT.
+    /// The lookups of `cosync dht` commands.
     pub(crate) asked: Asked,
     known: BTreeMap<NodeId, Known>,
     pub(crate) connected: BTreeSet<NodeId>,
@@ -216,8 +217,8 @@ impl Discovery {
         }
     }
 
-    /// Handles a change of the network, or the end of the machine's sleep. Others look for this
-    /// node at its old addresses, and the peers that it knew may be gone.
+    /// Handles a change of the network, or the end of the machine's sleep. Joins the DHT again and
+    /// publishes the new addresses, since others only know the old ones.
     pub(crate) fn network_changed(&mut self, cx: &mut Context, addrs: Vec<SocketAddr>) {
         self.addrs = self.mapped.into_iter().chain(addrs).collect();
         self.dht.rejoin(cx.now);
@@ -288,7 +289,7 @@ impl Discovery {
         self.wanted = wanted;
     }
 
-    /// Adds addresses of a peer. They are tried at once if the peer is being dialled, or wanted.
+    /// Adds addresses of a peer. They are tried at once if the peer is wanted or is being dialled.
     pub(crate) fn learn(&mut self, cx: &mut Context, peer: NodeId, addrs: &[SocketAddr]) {
         let known = self.known.entry(peer).or_default();
         let fresh: Vec<SocketAddr> = addrs.iter().copied().filter(|a| !known.addrs.contains(a)).collect();
@@ -427,8 +428,8 @@ impl Discovery {
         dials.chain(own.into_iter().flatten()).min()
     }
 
-    /// Dials, announces and stores what is due. `offered` and `sought` are the rendezvous keys of
-    /// codes.
+    /// Dials peers, publishes records and stores contacts, as far as that is due. `offered` has the
+    /// rendezvous keys of this node's open codes, and `sought` those of its joins.
     pub(crate) fn handle_timeout(&mut self, cx: &mut Context, offered: &[[u8; 32]], sought: &[[u8; 32]]) {
         self.dht.handle_timeout(cx.now);
         self.on_hubs_timeout(cx);

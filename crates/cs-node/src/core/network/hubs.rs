@@ -1,12 +1,13 @@
-//! Hubs: nodes that pass on signals and relay for nodes that strangers cannot reach (NODE-12).
+//! Hubs: nodes that help others to connect to a node that strangers cannot reach (NODE-12). A hub
+//! forwards connection requests (*signals*), and relays traffic.
 //!
 //! A node that strangers cannot reach keeps sessions with up to three hubs. Its records in the DHT
 //! name them. Another device that dials it asks one of these hubs to pass on a signal. Both sides
 //! then open a path to each other, or use a relay.
 //!
 //! Connected members that serve as hubs come first, but take at most two of the three places. The
-//! others are public hubs. The user, invitations or the network's configuration name them, or
-//! `public_hubs` finds them. With three hubs, any two may fail.
+//! others are public hubs. A public hub is either *named* by the user, an invitation or the
+//! network's configuration, or *found* by `public_hubs`. With three hubs, any two may fail.
 //!
 //! A global IPv6 address alone does not make a node reachable, since a firewall may be in front of
 //! it.
@@ -31,11 +32,11 @@ const HOMES_MAX: usize = 3;
 /// The most addresses of a hub in a record.
 const ADDRS_MAX: usize = 2;
 
-/// The most members among these hubs. The third one is then a public hub.
+/// The most members among the hubs that this node uses. The third hub is then a public one.
 const MEMBERS_MAX: usize = 2;
 
-/// The most hubs among these that were found by measurement and not named. So strangers that claim
-/// to be near cannot replace all other hubs.
+/// The most hubs in use that were found by measurement and not named. So strangers that claim to be
+/// near cannot replace all other hubs.
 const FOUND_MAX: usize = 2;
 
 /// The most relays that the transport gets: three hubs, by IPv4 and IPv6, over UDP and TCP.
@@ -54,7 +55,8 @@ pub(crate) struct Hubs {
     known: Vec<Contact>,
     /// Connected members that serve as hubs.
     members: Vec<Contact>,
-    /// Public hubs that answer, the nearest first. Some of them are known, and others were found.
+    /// Public hubs that answer, the nearest first. Some are also in `known`, and the others were
+    /// found by a search.
     answering: Vec<Contact>,
     /// Relays that the user configured. They are used first.
     relays: Vec<Relay>,

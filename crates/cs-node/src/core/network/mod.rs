@@ -6,7 +6,8 @@
 //! - `discovery` finds the addresses of peers, and decides when to dial them.
 //! - `announcing` publishes where this node is.
 //! - `dht` runs the lookups of `cosync dht`.
-//! - `hubs` chooses the hubs of this node. They pass on signals and relay for it.
+//! - `hubs` chooses the hubs of this node. Hubs forward connection requests (*signals*) to it, and
+//!   relay its traffic.
 //! - `public_hubs` finds hubs that serve strangers, and measures which are near.
 //! - `serving` decides whether this node is a hub for the members of its spaces.
 //! - `contacts` stores addresses for the next start.
@@ -150,8 +151,8 @@ impl Node {
         of_session.or_else(|| self.discovery.public.round_trip(peer))
     }
 
-    /// Returns how a peer is connected and why, for `doctor`. With `all`, also everything that was
-    /// tried.
+    /// Returns how a peer is connected and why, for `doctor`. With `all`, also lists the other open
+    /// paths and all connection attempts.
     pub(crate) fn ways_to(&self, peer: &NodeId, all: bool) -> Vec<Finding> {
         let finding = |level, finding: String, advice: Option<&str>| Finding {
             level,

@@ -6,7 +6,7 @@
 //! itself: its user must choose that.
 //!
 //! A node searches the DHT for hubs when none of its own answers. A hub without a parent in the
-//! tree searches there every 2 minutes.
+//! tree searches the DHT every 2 minutes.
 //!
 //! Hubs and the nodes that use them form a tree ([`Tree`]), which counts them for `cosync net`.
 //!
@@ -38,15 +38,14 @@ const ROLES: u8 = b'R';
 /// The first byte of a message of [`Tree`].
 const TREE: u8 = b'T';
 
-/// Requests with this bit in their number are not the DHT's.
+/// This bit in a request's number marks a request of this module, as opposed to one of the DHT.
 const OURS: u64 = 1 << 63;
 
 /// The first and the longest pause between searches that find no hub. Each pause is twice as long
 /// as the last.
 const RESTS: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(10 * 60)];
 
-/// How often a hub without a parent searches the DHT for others. So trees that were split find each
-/// other.
+/// How often a hub without a parent searches the DHT for others. This lets separate trees join.
 const ROOT_SEARCH: Duration = Duration::from_secs(120);
 
 /// The most hubs whose addresses are searched for at a time.
@@ -54,7 +53,8 @@ const NAMED_MAX: usize = 16;
 
 /// The metric that counts hubs.
 const HUBS: Metric = 1;
-/// The round trip from each node to its nearest hub in milliseconds, as a distribution.
+/// The metric for the distribution of round trips from each node to its nearest hub, in
+/// milliseconds.
 const ROUND_TRIP: Metric = 1;
 
 pub(crate) struct PublicHubs {
@@ -75,7 +75,7 @@ pub(crate) struct PublicHubs {
     requests: u64,
 }
 
-/// A request that is being answered.
+/// The sender of the request that is being answered.
 struct Asker {
     id: NodeId,
     addr: SocketAddr,
@@ -263,7 +263,8 @@ impl Discovery {
         }
     }
 
-    /// Handles the outputs of [`Roles`] and [`Tree`]. The first message to `asker` is the answer.
+    /// Handles the outputs of [`Roles`] and [`Tree`]. The first message to `asker` is sent as the
+    /// reply to its request.
     fn pump_hubs(&mut self, cx: &mut Context, asker: Option<Asker>) {
         let mut answer = None;
         let mut send = |discovery: &mut Self, cx: &mut Context, to: NodeId, kind: u8, bytes: &[u8]| {

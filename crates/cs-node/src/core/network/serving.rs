@@ -1,9 +1,9 @@
 //! Decides whether this node is a hub for the members of its spaces (NODE-23).
 //!
 //! A node is such a hub while its user allows that and devices in every network can reach it. For
-//! that it needs a global address, and no NAT or a port that its router maps. It then passes on
-//! signals and relays for the members, and its hello announces that. A hub for strangers is a
-//! different role, which only the user can choose.
+//! that it needs a global address: either without NAT, or by a port that its router maps. It then
+//! passes on signals and relays for the members, and its hello announces that. A hub for strangers
+//! is a different role, which only the user can choose.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -20,7 +20,7 @@ pub(crate) struct Serving {
     is_willing: bool,
     /// The members that it serves.
     members: BTreeSet<NodeId>,
-    /// Whether the transport must still get the new list.
+    /// Whether `members` has changed since the transport last got it.
     is_new: bool,
 }
 

@@ -18,7 +18,7 @@ const INTERVAL: Duration = Duration::from_secs(3);
 /// A session is spare if it was not needed for this time.
 const UNUSED: Duration = Duration::from_secs(30);
 
-/// Whether both sides need a session.
+/// Which of the two sides still need a session.
 #[derive(Debug, Default)]
 pub(crate) struct Need {
     unused_since: Option<Duration>,
@@ -31,7 +31,8 @@ impl Node {
     pub(crate) fn order_neighbours(&mut self) {
         self.spaces.values_mut().for_each(|space| space.order_neighbours(&self.cx));
         self.find_distant();
-        // One more round follows after a space became small, so that its sessions are needed again.
+        // A planned round is not cancelled when a space becomes small. That round marks the
+        // sessions as needed again.
         if self.has_large_space() {
             self.neighbours_at.get_or_insert(self.cx.now + INTERVAL);
         }

@@ -1,8 +1,8 @@
 //! Finds out whether two machines use the key of one device (NODE-14; cs-identity, ID-22).
 //!
-//! Each start of a node makes a *claim*: a signed statement with a number, which follows the last
-//! one. Members remember the last claim of each device. If a device shows two claims that do not
-//! follow each other, two machines use its key.
+//! Each start of a node makes a *claim*: a signed, numbered statement that follows the device's
+//! previous claim. Members remember the last claim of each device. If a device shows two claims
+//! that do not follow each other, two machines use its key.
 //!
 //! A device that was restored from a backup has lost its newest claims. So it makes its claim only
 //! after a member has sent it the last claim that the member knows. Therefore an honest device
@@ -28,13 +28,13 @@ const MAX_WATCHED: usize = 10_000;
 const SET_BACK: &str = "It showed an older state than before: two machines may use its key.";
 const CLONED: &str = "Two machines use its key.";
 
-/// The claim of this start, and what the claims of others show.
+/// This device's claim for this run, and what the claims of other devices show.
 #[derive(Debug)]
 pub(crate) struct Claims {
     me: NodeId,
     /// The newest known claim of this device.
     last: Option<Signed<StateClaim>>,
-    /// Whether that claim is for this start.
+    /// Whether `last` was made in this run.
     is_claimed: bool,
     watch: CloneWatch,
     cloned: BTreeSet<NodeId>,

@@ -1,9 +1,9 @@
 //! Manages the devices that belong to one person (cs-identity, ID-18 to ID-20).
 //!
-//! A person is a log of signed statements, which begins with their first device. That device speaks
-//! for the person: it certifies other devices that have consented. If it is lost, a recovery key
-//! lets another device speak for the person. The spaces of the devices carry the log to other
-//! members.
+//! A person is represented by a log of signed statements, which the person's first device begins.
+//! That device speaks for the person: it certifies other devices that have consented. If it is
+//! lost, a recovery key lets another device speak for the person. The spaces of the devices carry
+//! the log to other members.
 
 use std::collections::BTreeSet;
 
@@ -120,8 +120,8 @@ impl Node {
             return Err(wrong("No person known here has this key.", "First join a space of that person."));
         };
         let kept = SecretKey::from_bytes(seed);
-        // The recovery key takes over first. Then it hands over to this device, which commits to a
-        // new recovery key.
+        // The recovery key takes over first. Then it hands over to this device, which names the
+        // hash of a new recovery key in its statement.
         let over = log.succession(kept.node_id(), Some(Commitment::to(&self.cx.me)), None);
         let draft = log.next_draft(over, self.cx.unix_ms());
         sign_into(&mut log, &kept, draft)?;

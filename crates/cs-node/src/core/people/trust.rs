@@ -70,8 +70,8 @@ impl Context {
         self.name_of(node).unwrap_or_else(|| node.short().to_string())
     }
 
-    /// Returns a function that writes the name of a device next to its ID. It looks up each name
-    /// only once.
+    /// Returns a function that takes a device's ID as text, and stores the device's name in its
+    /// second argument. It looks up each name only once.
     pub(crate) fn namer(&self) -> impl FnMut(&str, &mut Option<String>) {
         let mut known: BTreeMap<String, Option<String>> = BTreeMap::new();
         move |id, name| {
@@ -101,8 +101,8 @@ impl Space {
         )
     }
 
-    /// Takes the names of members that this device has not met. A member that it has met sent its
-    /// name itself.
+    /// Takes names that a peer passed on. Only members without a known name get one, since a name
+    /// from the member itself is more reliable.
     pub(crate) fn hear_names(&self, cx: &mut Context, names: Vec<DeviceName>) {
         for DeviceName { node, name } in names.into_iter().take(MAX_IDS) {
             let who = NodeId::from_bytes(&node.0).ok().filter(|who| *who != cx.me && self.is_member(who));
