@@ -1,8 +1,9 @@
 //! The read permissions of a file. They are synced with the file, so that a private file is private
 //! on all devices.
 //!
-//! This is an extension of the [`FileVersion`]. Versions that older nodes write do not have it.
-//! Then the access of the path stays as it was. Finer permissions than [`Access`] are not synced.
+//! They are stored in an extension of the [`FileVersion`]. Older nodes do not write it. Their
+//! versions leave the access of the path as it was. Finer permissions than [`Access`] are not
+//! synced.
 
 use super::content::{Extension, FileVersion, LocalChange};
 use super::record::Entry;
@@ -37,8 +38,8 @@ impl Access {
         }
     }
 
-    /// Returns permission bits with this access, and everything else as in `mode`. `default` are
-    /// the bits of a new file: the result never gives others more than these.
+    /// Returns `mode`, changed to give this access. `default` returns the bits of a new file. Only
+    /// bits among those are added.
     pub(crate) fn apply(self, mode: u32, default: impl Fn() -> u32) -> u32 {
         match self {
             Self::Owner => mode & !0o077,
@@ -65,8 +66,8 @@ impl FileVersion {
         self
     }
 
-    /// Returns the access. `None` if this version does not have it, or has a value of a later
-    /// software version.
+    /// Returns the access. `None` if the extension is missing, or has a value that only newer
+    /// software knows.
     #[must_use]
     pub fn access(&self) -> Option<Access> {
         let extension = self.extensions.iter().find(|extension| extension.kind == KIND)?;

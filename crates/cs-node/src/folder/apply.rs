@@ -1,4 +1,4 @@
-//! Writes versions of others to the folder.
+//! Writes versions from other devices to the folder.
 
 use super::bases::MAX_BYTES;
 use super::content::{ChunkRef, Content, Version, Why};
@@ -57,10 +57,10 @@ impl From<Placed> for Applied {
 /// A directory that is removed as soon as it is empty.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Emptying {
-    /// The versions of its removal.
+    /// The versions that deleted the directory.
     versions: Vec<Version>,
-    /// The number of removals in the index when the directory last held files that other devices
-    /// know. While the number is the same, the directory cannot be empty.
+    /// `Index::removals` at the last check that found shared files in the directory. While that
+    /// number is the same, the directory cannot be empty.
     held_files_at: Option<u64>,
 }
 
@@ -134,8 +134,9 @@ impl<F: Vfs> Folder<F> {
         Ok(placed.into())
     }
 
-    /// Allows the version that is applied now to replace a local change that the core refused. That
-    /// change counts as known, and is moved to `kept/`. Returns the entry of the path in the index.
+    /// Allows the version that is being applied to replace a local change that the core refused.
+    /// That change then counts as known, so it will be moved to `kept/`. Returns the entry of the
+    /// path in the index.
     fn make_way(&mut self, path: &RelPath) -> Result<Option<Entry>, FolderError> {
         let mut entry = self.index.entry(path)?;
         if !self.awaiting.contains(path)
@@ -150,7 +151,7 @@ impl<F: Vfs> Folder<F> {
     }
 
     /// Puts complete files in place, and makes all earlier changes durable. This takes one sync of
-    /// the disk, for changed files and directories, and one of the index.
+    /// the changed files and directories, and one sync of the index.
     ///
     /// The files that this call puts in place are durable after the next call. So call it until
     /// [`Folder::needs_flush`] returns false. Make the core's own log durable first.
@@ -407,8 +408,8 @@ impl<F: Vfs> Folder<F> {
     ) -> Result<bool, FolderError> {
         let Some(first) = content.refs().first() else { return Ok(false) };
         if self.bases.is_on && matches!(content, Content::File { size, .. } if *size <= MAX_BYTES) {
-            // This may be a copy that was never synced to disk. Its bytes must be checked, which
-            // copying does.
+            // The kept file may be a copy for merges that was never synced to disk. So its chunks
+            // are copied instead, which checks their bytes.
             return Ok(false);
         }
         if self.staged.get(path).is_some_and(|staged| staged.content == *content) {

@@ -1,5 +1,5 @@
-//! Copies of text files that all devices know. A merge needs the last common version, and an edit
-//! in place would destroy it.
+//! Bases: copies of text files in a version that other devices know. A merge needs the last common
+//! version, and an edit in place would destroy it.
 //!
 //! A copy is in `.cosync/kept/` among the old versions. When its file changes, the copy counts as
 //! an old version and begins to age. Copies are made when the folder has nothing else to do. They
@@ -28,8 +28,8 @@ const MAX_CHANGED: usize = 4096;
 /// The key in the index that records whether every file was checked.
 const ALL_COPIED: &str = "all copied";
 
-/// The first bytes of the versions of files that show a document. No operation has such an ID: the
-/// rest of it is a hash.
+/// The first bytes of a version whose file shows a document. No operation ID begins like this,
+/// since these IDs are hashes.
 const OF_DOCUMENT: [u8; 8] = *b"document";
 
 /// The files that may need a copy.
@@ -105,8 +105,8 @@ impl<F: Vfs> Folder<F> {
         Ok(())
     }
 
-    /// Copies a file if it is text, has no copy yet and fits into `room` with all old versions.
-    /// Returns the number of copied bytes.
+    /// Copies a file if it is text and has no copy yet. The copy and all old versions together must
+    /// fit into `room` bytes. Returns the number of copied bytes.
     fn copy_base(
         &mut self,
         path: RelPath,
@@ -143,7 +143,7 @@ impl<F: Vfs> Folder<F> {
         Ok(stat.size)
     }
 
-    /// Returns whether a file is text. Most others are recognised by their first block.
+    /// Returns whether a file is text. For most binary files, only the first block is read.
     fn is_text(&self, path: &RelPath, size: u64) -> bool {
         const BLOCK: u64 = 4096;
         let Ok(file) = self.vfs.open(path) else { return false };
@@ -163,14 +163,14 @@ impl<F: Vfs> Folder<F> {
         std::str::from_utf8(&bytes).is_ok() || is_utf16(&bytes) || bytes.iter().all(is_plain)
     }
 
-    /// Returns whether a kept file is the copy of what its path still holds.
+    /// Returns whether a kept file is a base: a copy of the content that its path still holds.
     pub(crate) fn is_base(&mut self, kept: &Kept) -> Result<bool, FolderError> {
         let is_present = |entry: Entry| entry.content.same_bytes(&kept.content);
         Ok(self.bases.is_on && self.index.entry(&kept.path)?.is_some_and(is_present))
     }
 
-    /// Turns the copy of a content into an old version, since the path has changed. It begins to
-    /// age.
+    /// Turns the copy of a content into an old version, since the path has changed. The age of the
+    /// copy counts from now.
     pub(crate) fn retire_base(&mut self, content: &Content) -> Result<(), FolderError> {
         let Some(first) = content.refs().first().filter(|_| self.bases.is_on) else { return Ok(()) };
         let kept_unix_ms = self.keeping.unix_ms;

@@ -9,13 +9,13 @@ use super::{Folder, RelPath};
 /// After a read, the pause until the next read of the file is this many times as long as the read.
 const REST_FACTOR: u64 = 10;
 
-/// Shorter reads need no pause.
+/// A read that takes less than this needs no pause, unless the file changed meanwhile.
 const SHORT_MS: u64 = 100;
 
 /// Shortest pause after a file that changed while it was read.
 const REST_MIN_MS: u64 = 1000;
 
-/// Longest pause. It also applies if the clock is set back, so that the file is read again.
+/// Longest pause. If the clock is set back to before a pause, the pause ends at once.
 const REST_MAX_MS: u64 = 10 * 60 * 1000;
 
 /// The number of files in [`Busy::recent`].
@@ -66,7 +66,7 @@ impl Busy {
         paths.filter_map(|path| self.rests.get(path)).map(|rest| rest.until).min()
     }
 
-    /// Forgets files that may be read again.
+    /// Forgets the pauses that have ended.
     pub(crate) fn tidy(&mut self, now: u64) {
         self.rests.retain(|_, rest| (rest.from..rest.until).contains(&now));
     }
@@ -78,7 +78,7 @@ impl<F: Vfs> Folder<F> {
         self.busy.next(self.dirty.iter())
     }
 
-    /// Returns whether such a file may be read now.
+    /// Forgets the pauses that have ended. Returns whether a changed file may now be read again.
     pub(crate) fn end_rests(&mut self, unix_ms: u64) -> bool {
         let is_over = self.rests_until().is_some_and(|at| at <= unix_ms);
         self.busy.tidy(unix_ms);

@@ -17,10 +17,10 @@ type Range = (u64, u32);
 const BY_CHUNK: TableDefinition<'_, &[u8], Range> = TableDefinition::new("chunks");
 const NEW: TableDefinition<'_, (SourceId, ChunkId), Range> = TableDefinition::new("new chunks");
 
-/// In a table of fewer rows, new ones move with each commit.
+/// While the first table has fewer rows than this, new rows move to it with each commit.
 const SMALL: u64 = 4_096;
 
-/// In a larger one, they move when they are a quarter of the others, or this many.
+/// Otherwise new rows move when they reach this number, or a quarter of the first table.
 const MOST_NEW: u64 = 131_072;
 
 /// A copy of the table [`NEW`] in memory, ordered by chunk.
@@ -62,7 +62,7 @@ impl ChunkTable {
         Ok(())
     }
 
-    /// Moves all new rows to the first table, which is the only one that the first version reads.
+    /// Moves all new rows to the first table. The first release of cosync reads only that table.
     pub(crate) fn move_new(&mut self, transaction: &WriteTransaction) -> Result<(), Error> {
         if self.0.is_empty() {
             return Ok(());

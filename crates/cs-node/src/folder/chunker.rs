@@ -73,7 +73,7 @@ impl ChunkKey {
         length
     }
 
-    /// Returns all chunks of bytes in memory.
+    /// Cuts `bytes` into chunks, and returns each with its reference.
     pub(crate) fn chunks<'a>(&self, bytes: &'a [u8]) -> Vec<(ChunkRef, &'a [u8])> {
         self.chunks_so_far(bytes, true)
     }

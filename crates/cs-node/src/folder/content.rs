@@ -36,7 +36,7 @@ impl ChunkList {
     /// then has 150 KB.
     pub const MAX_INDIRECT: usize = 4096;
 
-    /// Returns the chunks in the operation itself, of either kind.
+    /// Returns the references that the operation itself holds, whether inline or indirect.
     pub fn refs(&self) -> &[ChunkRef] {
         match self {
             Self::Inline(refs) | Self::Indirect(refs) => refs,
@@ -53,7 +53,8 @@ pub enum Content {
     Dir,
     /// A regular file.
     File {
-        /// Its size in bytes, at most [`Content::MAX_FILE_BYTES`]. This is the sum of the chunks.
+        /// Its size in bytes, at most [`Content::MAX_FILE_BYTES`]. It equals the sum of the lengths
+        /// of the chunks.
         size: u64,
         /// Whether its owner may execute it.
         exec: bool,
@@ -123,7 +124,8 @@ impl Content {
         }
     }
 
-    /// Returns the chunks in the operation itself.
+    /// Returns the references to chunks that the operation itself holds. Empty unless this is a
+    /// file.
     pub fn refs(&self) -> &[ChunkRef] {
         match self {
             Self::File { chunks, .. } => chunks.refs(),
@@ -142,8 +144,8 @@ pub struct Extension {
     pub bytes: Vec<u8>,
 }
 
-/// The plaintext body of a file operation. It has the path, since the operation itself has the path
-/// only with hidden names.
+/// The plaintext body of a file operation. It contains the path, since the operation itself has
+/// only the blinded path (each name replaced by a keyed hash).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FileVersion {
     /// The path in the folder.
@@ -202,11 +204,11 @@ pub enum Why {
     TooLarge,
     /// The list of chunks is invalid or does not match the size. Its author made the mistake.
     BadChunkList,
-    /// The file was deleted, and its last copy on this device will soon be removed from the old
-    /// versions. They are too old or over their limit, or a new file needs the room.
+    /// The file was deleted, and its last copy on this device will soon be removed. The old
+    /// versions are too old or over their limit, or a new file needs the room.
     LastCopy,
-    /// The file has changed, and its content before that will soon be removed from the old
-    /// versions. They are over their limit, or a new file needs the room.
+    /// The file has changed, and its previous content will soon be removed. The old versions are
+    /// over their limit, or a new file needs the room.
     OldVersion,
     /// The file system reported an error.
     Disk(VfsError),

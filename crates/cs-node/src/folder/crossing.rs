@@ -43,7 +43,7 @@ fn clone(from: Name<'_>, to: Name<'_>, like: &fs::Stat) -> Result<()> {
         if fs::fstat(new)?.st_size != like.st_size {
             return Err(Errno::NOENT);
         }
-        // Another group gets no more rights than everybody.
+        // If the group could not be kept, the new group gets no more rights than other users.
         let kept = if inherit(new, &old) { 0o777 } else { 0o707 | (like.st_mode & 0o007) << 3 };
         fs::fchmod(new, Mode::from_raw_mode(like.st_mode & kept))?;
         let time = Timespec { tv_sec: like.st_mtime as _, tv_nsec: like.st_mtime_nsec as _ };

@@ -2,10 +2,10 @@
 //!
 //! Each call resolves its path from the open root with `openat2` (`RESOLVE_BENEATH`, without
 //! symbolic links and other file systems). That is one system call for any depth. If the system
-//! does not have it, or the path is longer than `PATH_MAX`, one `openat(O_NOFOLLOW)` for each
-//! directory replaces it. So a link that somebody creates meanwhile cannot lead a read or write out
-//! of the folder. (cap-std also ensures that, but needs more calls and memory, and fails beyond
-//! `PATH_MAX`.)
+//! lacks `openat2`, or the path is longer than `PATH_MAX`, each directory is opened with
+//! `openat(O_NOFOLLOW)`. Either way, a link that somebody creates meanwhile cannot lead a read or
+//! write out of the folder. (cap-std also ensures that, but needs more calls and memory, and fails
+//! beyond `PATH_MAX`.)
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -250,8 +250,8 @@ impl Vfs for DirVfs {
         Ok(())
     }
 
-    /// Syncs the files and directories that were written. Syncing the whole file system would also
-    /// wait for data of other programs. It is only used for very many paths, where it is faster.
+    /// Syncs the files and directories that were written. With very many paths, syncs the whole
+    /// file system instead. That is faster then, although it also waits for data of other programs.
     fn sync(&self) -> Result<(), VfsError> {
         let (files, dirs) = self.unsynced.take();
         let synced = if files.len() + dirs.len() > SYNC_SINGLY {
@@ -359,7 +359,7 @@ impl DirVfs {
         Ok(DirFile { file, disk, is_away, path: path.clone(), unsynced: Arc::clone(&self.unsynced) })
     }
 
-    /// Syncs a file. A file that was removed meanwhile needs no sync, since its directory gets one.
+    /// Syncs a file. A file that was removed meanwhile is skipped: syncing its directory is enough.
     fn sync_file(&self, path: &RelPath) -> Result<(), VfsError> {
         match self.open(path) {
             Ok(file) => sync_handle(&file.file),
@@ -382,7 +382,8 @@ impl DirVfs {
     }
 }
 
-/// Syncs a handle. Some network file systems cannot sync directories, and need not.
+/// Syncs a handle. Succeeds on file systems that cannot sync it, as some network file systems
+/// cannot sync directories.
 fn sync_handle(handle: impl AsFd) -> Result<(), VfsError> {
     match system::sync(handle.as_fd()) {
         Err(errno) if errno == Errno::INVAL || is_unsupported(errno) => Ok(()),
@@ -391,8 +392,8 @@ fn sync_handle(handle: impl AsFd) -> Result<(), VfsError> {
 }
 
 /// Renames on file systems without `RENAME_NOREPLACE` (NFS, some FUSE, the BSDs): checks the target
-/// first, then renames. A file that another program creates in the 100 microseconds between would
-/// be lost.
+/// first, then renames. A file that another program creates between these steps (about 100
+/// microseconds) would be lost.
 fn rename_without_flags(
     from_dir: &Handle<'_>,
     from: &OsStr,

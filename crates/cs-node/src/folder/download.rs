@@ -35,11 +35,11 @@ pub(crate) struct Downloads {
     reserved: u64,
 }
 
-/// A file that did not fit.
+/// A download that stopped, since its file did not fit on the disk.
 #[derive(Debug)]
 struct Unfit {
     tmp: RelPath,
-    /// Its chunks. For a large file, this list had to be fetched itself.
+    /// The list of its chunks. It is kept since, for a large file, it had to be fetched too.
     full: FullList,
     /// Missing disk space in bytes.
     lacking: u64,
@@ -56,9 +56,9 @@ pub(crate) struct Download {
 
 #[derive(Debug)]
 enum Stage {
-    /// Some chunks of its list are missing.
+    /// The chunk list of a large file is being fetched.
     List { have: BTreeMap<ChunkId, Vec<u8>>, missing: BTreeSet<ChunkId> },
-    /// Some of its own chunks are missing. Each has the offsets where it belongs.
+    /// The content is being fetched. Each missing chunk has the offsets where it belongs.
     Data { full: FullList, missing: Lacking, reserved: u64 },
 }
 
@@ -121,7 +121,7 @@ impl Downloads {
         }
     }
 
-    /// Removes the chunks of a temporary file that is gone or now has another use.
+    /// Forgets the chunks of a temporary file that is gone or now has another use.
     pub(crate) fn forget_tmp(&mut self, tmp: &RelPath, list: &[ChunkRef]) {
         for chunk in list {
             if self.have.get(&chunk.id).is_some_and(|(at, ..)| at == tmp) {
@@ -192,7 +192,7 @@ pub(crate) enum Fetch {
 }
 
 impl<F: Vfs> Folder<F> {
-    /// Writes a chunk that a download needs. Drops other chunks.
+    /// Writes a chunk that a download needs. Ignores a chunk that no download needs.
     ///
     /// `Err(WrongChunk)` means that the sender made a mistake. After `Err(Disk(Full))` nothing has
     /// changed. Write the chunk again later, or call [`Folder::give_up_unfit`].
@@ -333,7 +333,7 @@ impl<F: Vfs> Folder<F> {
         let before = self.downloads.remove(path);
         let staged_before = self.staged.remove(path);
         let fetch = self.start(path, content, versions, known);
-        // This comes last, since the former download provides chunks for this one.
+        // Discards the former download last, since it provides chunks for the new one.
         if let Some(unfit) = unfit {
             self.discard_unfit(&unfit);
         }
@@ -388,7 +388,7 @@ impl<F: Vfs> Folder<F> {
         Ok(Fetch::Needs(needs))
     }
 
-    /// Begins to fetch the file's own chunks, after its list is complete.
+    /// Begins to fetch the content of a large file, after its chunk list has arrived.
     fn list_arrived(&mut self, path: &RelPath, download: Download) -> Result<Fetch, FolderError> {
         let (Stage::List { mut have, .. }, Content::File { size, .. }) = (download.stage, &download.content)
         else {
@@ -498,7 +498,8 @@ impl<F: Vfs> Folder<F> {
         self.set_mode_and_time(path, &file, file.stat()?, content)
     }
 
-    /// The expected access of `path` overrides the permissions in `like`.
+    /// Sets the permissions and time of a file. The permissions are those of `like`, unless an
+    /// access is expected for `path`.
     fn set_mode_and_time(
         &self,
         path: &RelPath,

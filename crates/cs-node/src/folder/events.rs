@@ -29,7 +29,7 @@ pub enum FolderCommand {
     },
     /// Write chunks that arrived.
     WriteChunks {
-        /// Senders, identifiers and bytes.
+        /// Each chunk with its sender, its name and its bytes.
         chunks: Vec<(NodeId, [u8; 32], Vec<u8>)>,
     },
     /// Read a chunk for a peer.
@@ -44,12 +44,13 @@ pub enum FolderCommand {
 /// A report of a folder to the core.
 #[derive(Debug)]
 pub enum FolderEvent {
-    /// The paths and versions that its index has. Sent before `Opened`.
+    /// The paths and versions in the folder's index. Sent before `Opened`.
     Holds {
         /// Each path with the versions whose content it holds.
         paths: Vec<(RelPath, Vec<OpId>)>,
     },
-    /// Old versions that it has. Sent after it found some that its index did not know.
+    /// Old versions that the folder has. They are reported page by page after it opens, and again
+    /// if it finds some that its index did not know.
     Kept {
         /// Each old version with its former path and content.
         versions: Vec<KeptVersion>,
@@ -61,18 +62,18 @@ pub enum FolderEvent {
         /// The reason, and what to do.
         why: String,
     },
-    /// Local edits without an operation. The core answers each with `Confirm` or `Withdraw`.
+    /// Local edits that have no operation yet. The core answers each with `Confirm` or `Withdraw`.
     Changed {
         /// The edits. After a crash, some of them may be versions that the core itself applied.
         changes: Vec<LocalChange>,
     },
     /// A scan has ended.
     Scanned,
-    /// A path now holds this content as these versions.
+    /// A path now holds the content of these versions.
     Applied {
         /// The path that was updated.
         path: RelPath,
-        /// The IDs of the operations whose content it holds.
+        /// The IDs of the operations whose content it holds. Empty if the file was lost.
         versions: Vec<OpId>,
     },
     /// A user edited the path before a version of others could be written there. The folder reports

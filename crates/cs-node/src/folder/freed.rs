@@ -13,8 +13,8 @@ impl<F: Vfs> Folder<F> {
     /// Removes a file or link that other devices keep. The path held `versions`. Its room is free
     /// after the next [`Folder::flush`] and [`Folder::finish_freeing`].
     ///
-    /// Until then, the file is among the old versions, where it is found after a crash. So no scan
-    /// takes this for a deletion.
+    /// Until then, the file is among the old versions. Recovery after a crash finds it there, so no
+    /// scan reports a deletion.
     pub fn free(
         &mut self,
         path: &RelPath,
@@ -51,7 +51,8 @@ impl<F: Vfs> Folder<F> {
         let is_written = self.vfs.stat(&kept_path(source)).is_ok_and(|stat| stat != kept.stat);
         if is_written {
             if self.vfs.rename(&kept_path(source), &path, Rename::NoReplace).is_err() {
-                // Another file is there by now, so this one stays among the old versions.
+                // Another file is at the path by now, so the freed file stays among the old
+                // versions.
                 return Ok(Placed::Done);
             }
             self.dirty.insert(path);

@@ -106,7 +106,7 @@ impl IgnoreRules {
         }
     }
 
-    /// Names the first invalid line, for a person.
+    /// Returns a warning for the user that names the first invalid line.
     pub(crate) fn notice(&self) -> Option<String> {
         let (number, line) = self.first_bad.as_ref()?;
         let others = match self.bad_lines {
@@ -137,8 +137,8 @@ impl IgnoreRules {
     }
 }
 
-/// Returns whether a path is the private directory of a shared folder, or inside one. This may be a
-/// folder that was copied into this one.
+/// Returns whether a path is a `.cosync` directory, or inside one, at any depth. Another shared
+/// folder may have been copied into this one.
 pub(crate) fn is_reserved(path: &RelPath) -> bool {
     path.components().any(|name| name.eq_ignore_ascii_case(RESERVED.as_bytes()))
 }
@@ -152,7 +152,7 @@ fn read(vfs: &impl Vfs, path: &RelPath) -> Result<Vec<u8>, VfsError> {
     let mut text = vec![0; MAX_BYTES];
     let read = vfs.open(path)?.read_at(0, &mut text)?;
     text.truncate(read);
-    // A text of another encoding stays as it is, and its lines are reported.
+    // A text that cannot be decoded stays as it is, and its invalid lines are reported.
     Ok(decode(&text).map_or(text, String::into_bytes))
 }
 

@@ -79,8 +79,8 @@ impl Index {
     /// Replaces a damaged index, or one with another layout, by an empty one. It belongs to the
     /// folder with this marker. The next scan fills it.
     pub(crate) fn replace(path: &Path, marker: &[u8]) -> Result<(), IndexError> {
-        // Writes it under another name first. An index without a marker would accept any directory
-        // as its folder.
+        // Writes the new index under another name first. A crash must not leave an index without a
+        // marker, which would accept any directory as its folder.
         let fresh = path.with_extension("new");
         let io = |error| fault(redb::Error::Io(error));
         match std::fs::remove_file(&fresh) {
@@ -142,7 +142,7 @@ impl Index {
         transaction.commit().map_err(fault)
     }
 
-    /// Drops what was not committed, and leaves the file as the first released version reads it.
+    /// Drops what was not committed, and leaves the file in a form that the first release can read.
     pub(crate) fn close(mut self) -> Result<(), IndexError> {
         self.open = None;
         let transaction = self.transaction()?;
@@ -217,7 +217,8 @@ impl Index {
         }
     }
 
-    /// Returns up to `most` entries from the key `from` on, in order and with removed ones.
+    /// Returns up to `most` entries, in order, starting at the key `from`. Removed entries are
+    /// included.
     pub(crate) fn page(&mut self, from: &[u8], most: usize) -> Result<Vec<(RelPath, Entry)>, IndexError> {
         let table = self.transaction()?.open_table(ENTRIES).map_err(fault)?;
         let rows = table.range(from..).map_err(fault)?;
@@ -304,8 +305,8 @@ impl Index {
         Ok(self.meta("source")?.and_then(|bytes| bytes.try_into().ok()).map_or(1, u64::from_be_bytes))
     }
 
-    /// Makes new sources get numbers above `used`. A lost transaction may have used the numbers up
-    /// to that.
+    /// Ensures that new sources get numbers above `used`. A transaction that a crash lost may have
+    /// used the lower numbers.
     pub(crate) fn reserve_sources(&mut self, used: SourceId) -> Result<(), IndexError> {
         if self.next_source()? <= used {
             self.put_meta("source", &used.saturating_add(1).to_be_bytes())?;

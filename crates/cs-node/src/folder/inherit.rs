@@ -15,7 +15,7 @@ pub(crate) fn inherit(new: &OwnedFd, old: &OwnedFd) -> bool {
     let (owner, group) = (fs::Uid::from_raw(was.st_uid), fs::Gid::from_raw(was.st_gid));
     let has_group = is.st_gid == was.st_gid || fs::fchown(new, None, Some(group)).is_ok();
     if is.st_uid != was.st_uid {
-        // Only processes of an administrator may do this. Otherwise the file belongs to this user.
+        // Only an administrator may change the owner. For others, the file stays their own.
         let _ = fs::fchown(new, Some(owner), None);
     }
     copy_attributes(new, old);

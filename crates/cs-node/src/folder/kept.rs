@@ -38,9 +38,9 @@ impl<F: Vfs> Folder<F> {
         Ok(old)
     }
 
-    /// Removes old versions beyond the [`Retention`](super::Retention) and the [`KeptLimit`], and
-    /// equally old files that crashes left in `.cosync`. Returns the number of removed files. Call
-    /// this every few minutes. It checks each kept file.
+    /// Removes old versions beyond the [`Retention`](super::Retention) and the [`KeptLimit`]. Also
+    /// removes files that crashes left in `.cosync`, once they exceed the same age. Returns the
+    /// number of removed files. Call this every few minutes. It checks each kept file.
     pub fn expire(&mut self, unix_ms: u64) -> Result<usize, FolderError> {
         self.keeping.unix_ms = unix_ms;
         self.rescue_late_writes()?;
@@ -67,7 +67,8 @@ impl<F: Vfs> Folder<F> {
             let Ok(now) = self.vfs.stat(&file) else { continue };
             let is_written =
                 now.inode != 0 && now.inode == kept.stat.inode && now.mtime_ns != kept.stat.mtime_ns;
-            // A file with other names has its new content there.
+            // If the file has other names (hard links), the new content is still available under
+            // them.
             if !is_written
                 || self.vfs.has_other_names(&now)
                 || self.has_content(&file, &now, &kept.content)?
@@ -75,7 +76,7 @@ impl<F: Vfs> Folder<F> {
                 continue;
             }
             let Ok(near) = kept.path.labelled(&format!("still open {source}")) else { continue };
-            // Its directory may be gone.
+            // If its former directory is gone, the file goes to the top of the folder.
             let mut places = [Ok(near.clone()), RelPath::under(None, near.name())].into_iter().flatten();
             if let Some(place) = places.find(|to| self.vfs.rename(&file, to, Rename::NoReplace).is_ok()) {
                 self.unsynced = true;
@@ -122,7 +123,7 @@ impl<F: Vfs> Folder<F> {
         self.forget_row(source, kept)
     }
 
-    /// Removes an old version from the index alone.
+    /// Removes an old version from the index, but leaves its file.
     pub(crate) fn forget_row(&mut self, source: u64, kept: &Kept) -> Result<(), FolderError> {
         self.keeping.bytes = self.keeping.bytes.saturating_sub(kept.stat.size);
         self.keeping.warned.remove(&source);
@@ -132,7 +133,7 @@ impl<F: Vfs> Folder<F> {
         Ok(self.index.remove_kept(source)?)
     }
 
-    /// Removes old files that the index does not know. Their age is that of their last rename.
+    /// Removes old files that the index does not know. Their age counts from their last rename.
     fn remove_orphans(
         &mut self,
         dir: &RelPath,
@@ -155,7 +156,8 @@ impl<F: Vfs> Folder<F> {
     }
 }
 
-/// Moves a file from `from` back to `kept/`. It was taken out for another path, but was not used.
+/// Moves a file from `from` back to `kept/`. It had been taken out for another path, but was not
+/// used.
 pub(crate) fn keep_again(
     vfs: &impl Vfs,
     index: &mut Index,

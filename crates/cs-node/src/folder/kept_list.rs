@@ -43,7 +43,7 @@ impl<F: Vfs> Folder<F> {
         let _: Result<(), VfsError> = append();
     }
 
-    /// Rewrites the list if most of it is about files that are gone.
+    /// Rewrites the list if more than `MAX_SLACK` bytes of it are about files that are gone.
     pub(crate) fn shorten_list(&mut self) -> Result<(), FolderError> {
         let Ok(stat) = self.vfs.stat(&kept_list()) else { return Ok(()) };
         if stat.size <= MAX_SLACK {
@@ -73,7 +73,7 @@ impl<F: Vfs> Folder<F> {
         Ok(())
     }
 
-    /// Finds the kept files that the index does not know. For a new index these are all.
+    /// Finds the kept files that the index does not know. A new index knows none of them.
     ///
     /// If index and folder were restored from backups of different times, they may use one number
     /// for two files. The index would then remove the wrong file, so its row for that number is
@@ -166,7 +166,7 @@ fn read_list(vfs: &impl Vfs) -> BTreeMap<SourceId, Line> {
     text.split(|byte| *byte == b'\n').filter_map(parse).collect()
 }
 
-/// Longest list that is read, for a hundred thousand versions.
+/// Longest list that is read, in bytes. It is enough for a hundred thousand versions.
 const MAX_LIST: usize = 64 << 20;
 
 /// When a file was kept, its versions and its path.

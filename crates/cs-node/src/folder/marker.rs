@@ -20,7 +20,7 @@ const ROUNDING_NS: i64 = 2_000_000_000;
 /// Number of files that are read to recognise a folder without a marker.
 const SAMPLE: usize = 16;
 
-/// Maximum number of bytes that are read of each.
+/// Largest file of that sample, in bytes.
 const SAMPLE_BYTES: u64 = 1 << 20;
 
 pub(crate) fn read(vfs: &impl Vfs) -> Result<Option<Vec<u8>>, FolderError> {
@@ -63,8 +63,8 @@ pub(crate) fn remember(vfs: &impl Vfs, index: &mut Index) -> Result<(), FolderEr
     Ok(index.put_meta(SEEN, &identity(&stat))?)
 }
 
-/// Gives the marker the present time, and saves it. If the directory is later older than the index,
-/// the marker shows that. If the disk refuses this, the marker keeps its time.
+/// Gives the marker the present time, and saves that time in the index. A copy of the directory
+/// from before this call is then recognised as older. If writing fails, the marker keeps its time.
 pub(crate) fn renew(vfs: &impl Vfs, index: &mut Index, marker: &[u8]) -> Result<(), FolderError> {
     if write(vfs, marker.to_vec()).is_err() {
         return Ok(());
@@ -73,8 +73,8 @@ pub(crate) fn renew(vfs: &impl Vfs, index: &mut Index, marker: &[u8]) -> Result<
     remember(vfs, index)
 }
 
-/// An index that is behind its directory by more than this is an older copy. A crash between two
-/// syncs leaves a smaller gap.
+/// If the marker is newer than its saved time by more than this, the index is an older copy. A
+/// crash between two syncs leaves a smaller gap.
 const BEHIND_NS: i64 = 5_000_000_000;
 
 /// Returns whether the index is an older copy: the marker was renewed after the index was saved.
@@ -110,9 +110,9 @@ fn identity(stat: &Stat) -> Vec<u8> {
     [stat.inode.to_be_bytes(), stat.ctime_ns.to_be_bytes(), stat.mtime_ns.to_be_bytes()].concat()
 }
 
-/// Returns whether a directory without a marker is the folder of this index. Most files of the
-/// index must be there with their size, and most of a sample with their content. This checks each
-/// file, and reads at most 16 MiB.
+/// Returns whether a directory without a marker is the folder of this index. At least half of the
+/// files in the index must be there with the same size. At least half of a sample must also have
+/// the same content. This calls `stat` for each file, and reads at most 16 MiB.
 pub(crate) fn is_evident(vfs: &impl Vfs, index: &mut Index, key: &ChunkKey) -> Result<bool, FolderError> {
     let files = index.all(|entry| matches!(entry.content, Content::File { .. }))?;
     let has_size = |(path, entry): &&(RelPath, Entry)| {
@@ -126,7 +126,7 @@ pub(crate) fn is_evident(vfs: &impl Vfs, index: &mut Index, key: &ChunkKey) -> R
     let is_small = |entry: &Entry| matches!(entry.content, Content::File { size: 1..=SAMPLE_BYTES, .. });
     let small: Vec<_> = alike.iter().filter(|(_, entry)| is_small(entry)).collect();
     if small.is_empty() {
-        // A large file of the same size identifies the folder. An empty file does not.
+        // No file is small enough to sample. Equal sizes are enough, unless all files are empty.
         let is_large = |entry: &Entry| !matches!(entry.content, Content::File { size: 0, .. });
         return Ok(alike.iter().any(|(_, entry)| is_large(entry)));
     }

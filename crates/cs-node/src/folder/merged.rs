@@ -6,7 +6,7 @@ use super::content::{Extension, FileVersion};
 const KIND: u16 = 2;
 
 impl FileVersion {
-    /// Marks the version as a merge of those that its operation names.
+    /// Marks the version as an automatic merge of the versions that its operation replaces.
     #[must_use]
     pub fn as_merge(mut self) -> Self {
         self.extensions.retain(|extension| extension.kind != KIND);
@@ -15,7 +15,7 @@ impl FileVersion {
         self
     }
 
-    /// Returns whether the version only merges those that its operation names.
+    /// Returns whether the version is an automatic merge, without an edit of its own.
     #[must_use]
     pub fn is_merge(&self) -> bool {
         self.extensions.iter().any(|extension| extension.kind == KIND)

@@ -63,8 +63,7 @@ impl<F: Vfs> Folder<F> {
         path.ancestors().all(|above| self.vfs.is_listed(&above)) && self.vfs.is_listed(path)
     }
 
-    /// Returns whether a directory has nothing but the private directory of a shared folder inside
-    /// this one.
+    /// Returns whether a directory has no entry except the `.cosync` of an inner shared folder.
     pub(crate) fn is_hollow(&self, dir: &RelPath) -> bool {
         let is_private = |(name, _): &(Vec<u8>, Stat)| name.eq_ignore_ascii_case(RESERVED.as_bytes());
         let has_private = RelPath::under(Some(dir), RESERVED.as_bytes())
@@ -139,7 +138,7 @@ impl<F: Vfs> Folder<F> {
         entry: Entry,
         sink: Sink<'_>,
     ) -> Result<(), FolderError> {
-        // This removal was reported already.
+        // An earlier edit of the path still waits for its answer. A later scan reports the removal.
         if entry.is_present() && self.waits_for_answer(path) {
             return Ok(());
         }
@@ -148,8 +147,8 @@ impl<F: Vfs> Folder<F> {
         self.forget_source(&entry)?;
         if entry.versions.is_empty() {
             self.index.remove_entry(path)?;
-            // No other device knows the path. If the core refused the change, it lists the path as
-            // a problem until this removal is reported.
+            // No other device knows the path. But if the core refused a change here, it lists the
+            // path as a problem until this removal is reported.
             if self.withdrawn.remove(path) {
                 self.report(scan, path, Entry::tombstone(Vec::new()), sink);
             }

@@ -199,7 +199,7 @@ pub struct Folder<F: Vfs> {
     index: Index,
     options: Options,
     marker: Vec<u8>,
-    /// When the marker last got the present time.
+    /// When the marker was last renewed, in Unix milliseconds.
     marked_ms: u64,
     rules: IgnoreRules,
     /// The ignore files of shared folders around this one, with the path of this folder inside
@@ -207,18 +207,18 @@ pub struct Folder<F: Vfs> {
     outer_rules: Vec<(RelPath, Vec<u8>)>,
     /// The ignore rules of the last full scan.
     former_rules: IgnoreRules,
-    /// Whether the directory is a copy of the one that the index knows. Then missing files were not
-    /// deleted.
+    /// Whether the directory is a copy of the one that the index knows. Then missing files do not
+    /// count as deleted.
     is_replaced: bool,
-    /// Whether the index is older than the directory. Stays until the first full scan has ended.
+    /// Whether the index is older than the directory. Cleared when the first full scan ends.
     is_behind: bool,
     /// Paths that are missing although nobody deleted them.
     lost: BTreeSet<RelPath>,
     /// Whether the disk also finds a name by another spelling: in another case or Unicode form.
     folds_names: bool,
-    /// How many versions of others were placed since the folder was opened.
+    /// How many versions from other devices were placed since the folder was opened.
     placed: u64,
-    /// Files with several names, by their inode.
+    /// The paths of files with several names (hard links), by inode.
     linked: BTreeMap<u64, BTreeSet<RelPath>>,
     busy: Busy,
     downloads: Downloads,
@@ -229,7 +229,8 @@ pub struct Folder<F: Vfs> {
     dirty: BTreeSet<RelPath>,
     /// Paths with a change that was reported and not confirmed. It is not reported again.
     awaiting: BTreeSet<RelPath>,
-    /// Paths with a change that the core refused. It stays until another version is applied there.
+    /// Paths with a change that the core refused. The change stays on disk until another version is
+    /// applied there.
     withdrawn: BTreeSet<RelPath>,
     /// The expected read permissions of files that are being applied, if known.
     expected: BTreeMap<RelPath, Access>,
@@ -240,13 +241,14 @@ pub struct Folder<F: Vfs> {
     keeping: Keeping,
     bases: Bases,
     strays: Strays,
-    /// Paths that were freed since the last flush, with the file in `kept/`.
+    /// Paths that were freed since the last flush, each with the number of its file in `kept/`.
     freed: Vec<(RelPath, Option<SourceId>)>,
 }
 
 impl<F: Vfs> Folder<F> {
     /// Opens a folder with its index. If the folder is new to the index, it gets the directory
-    /// `.cosync` and a marker. Otherwise it must have its marker, or be recognised by its files.
+    /// `.cosync` and a marker. Otherwise the folder must have its marker, or be recognised by its
+    /// files.
     pub fn open(vfs: F, index: Index, options: Options) -> Result<Self, FolderError> {
         Self::open_as(vfs, index, options, false)
     }
@@ -332,10 +334,10 @@ impl<F: Vfs> Folder<F> {
             .collect())
     }
 
-    /// Confirms a local change that the core accepted, or that is equal to a version that it knows.
-    /// From now on, `content` at `path` belongs to `versions`.
+    /// Confirms a local change that the core accepted, or that equals a version that the core
+    /// knows. From now on, `content` at `path` belongs to `versions`.
     ///
-    /// Returns true if the path still holds that. Returns false if it was changed again. The next
+    /// Returns true if the path still holds `content`, and false if it was changed again. The next
     /// scan reports that edit, based on `versions`. Costs one read and one write in the index.
     pub fn confirm(
         &mut self,
@@ -379,7 +381,7 @@ impl<F: Vfs> Folder<F> {
         Ok(self.index.entry(path)?.map(Materialised::from))
     }
 
-    /// Returns up to `most` known paths after `after`, in order and with removed ones.
+    /// Returns up to `most` known paths after `after`, in order. Removed paths are included.
     pub fn materialised_after(
         &mut self,
         after: Option<&RelPath>,
@@ -406,8 +408,8 @@ impl<F: Vfs> Folder<F> {
     }
 
     /// Sets the ignore files of the shared folders around this one, each with the path of this
-    /// folder inside them. Paths that they name are not synced here either. Without a call, there
-    /// are none.
+    /// folder inside them. Paths that they ignore are not synced here either. By default, there are
+    /// no such files.
     pub fn set_outer_rules(&mut self, outer: Vec<(RelPath, Vec<u8>)>) {
         if outer != self.outer_rules {
             self.outer_rules = outer;
@@ -487,7 +489,7 @@ fn claim(
         make_dir_if_missing(vfs, &own(&[name]))?;
     }
     marker::hide_from_git(vfs);
-    // `.cosync` has copies of files that only their owner may read. This fails on a disk
+    // `.cosync` has copies of files that only their owner may read. The call fails on a disk
     // without permissions, or if the directory has another owner.
     let _ = vfs.set_dir_mode(&own(&[]), 0o700);
     vfs.sync().map_err(FolderError::Disk)?;
@@ -499,13 +501,13 @@ const TMP: &[u8] = b"tmp";
 const KEPT: &[u8] = b"kept";
 const MARKER: &[u8] = b"folder";
 
-/// Returns a path in the folder's own directory. The names are constants of this module.
+/// Returns a path in `.cosync`. Panics if the names do not form a valid path.
 pub(crate) fn own(names: &[&[u8]]) -> RelPath {
     let path = [&[RESERVED.as_bytes()], names].concat().join(&b'/');
     RelPath::new(path).expect("own names are short and plain")
 }
 
-/// Returns whether two spellings of a name are the same name on the disk.
+/// Returns whether the disk ignores the case or the Unicode form of names.
 fn folds_names(vfs: &impl Vfs) -> bool {
     let is_found = |name: &[u8]| vfs.stat(&own(&[name])).is_ok();
     let Ok(upper) = RelPath::new(".COSYNC") else { return false };

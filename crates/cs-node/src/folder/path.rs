@@ -14,16 +14,16 @@ use super::DecodeError;
 pub struct RelPath(Vec<u8>);
 
 impl RelPath {
-    /// Maximum number of components. A blinded path has up to 255, so 15 are left for the place of
-    /// a folder in its space.
+    /// Maximum number of components. The path in an operation may have up to 255, so 15 are left
+    /// for the place of a folder in its space.
     pub const MAX_DEPTH: usize = 240;
-    /// Longest component in bytes, as all common file systems allow it.
+    /// Longest component in bytes. All common file systems allow this length.
     pub const MAX_COMPONENT: usize = 255;
     /// Longest path in bytes. It is longer than the kernel's `PATH_MAX` (4,096), which the folder
     /// does not depend on.
     pub const MAX_BYTES: usize = Self::MAX_DEPTH * (Self::MAX_COMPONENT + 1) - 1;
 
-    /// Checks the bytes of a path.
+    /// Creates a path from bytes. Fails if they break the rules of [`RelPath`].
     pub fn new(bytes: impl Into<Vec<u8>>) -> Result<Self, DecodeError> {
         let bytes = bytes.into();
         let mut depth = 0;
@@ -122,8 +122,8 @@ impl PartialOrd for RelPath {
     }
 }
 
-/// Text for people. Control characters and bytes that are not UTF-8 are escaped, so it cannot
-/// always be parsed.
+/// Formats the path for people. Control characters and bytes that are not UTF-8 are escaped, so the
+/// text cannot always be turned back into the path.
 impl fmt::Display for RelPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for chunk in self.0.utf8_chunks() {

@@ -19,14 +19,14 @@ pub(crate) struct Staged {
     pub(crate) full: FullList,
     /// The source number of a file that was moved from `kept/`.
     pub(crate) source: Option<u64>,
-    /// Whether a flush has failed to place it. It is tried again with others, but needs no flush of
-    /// its own.
+    /// Whether a flush has failed to place it. Later flushes try again, but this file alone does
+    /// not make a flush necessary.
     pub(crate) tried: bool,
 }
 
 /// The state of a path, compared with the index.
 pub(crate) enum Found {
-    /// It is as in the index: this stat, or missing.
+    /// The path matches the index. Holds its stat; `None` if it is missing.
     AsKnown(Option<Stat>),
     /// It differs from the index.
     Edited,
@@ -34,8 +34,8 @@ pub(crate) enum Found {
 }
 
 impl<F: Vfs> Folder<F> {
-    /// Compares a path with the index. `is_dir` means that a directory will be made. Then an
-    /// unknown directory is accepted.
+    /// Compares a path with the index. `is_dir` means that a directory is to be created there. Then
+    /// a directory that the index does not know is accepted.
     pub(crate) fn look(
         &mut self,
         path: &RelPath,
@@ -113,8 +113,8 @@ impl<F: Vfs> Folder<F> {
         Ok(true)
     }
 
-    /// Returns the paths that could not be created because of another spelling on the disk, which
-    /// is now gone. Each is returned once.
+    /// Returns the paths that were refused because of a name collision that has now ended. Each is
+    /// returned once.
     pub(crate) fn take_free_names(&mut self) -> Vec<RelPath> {
         let collides = |(path, why): &(&RelPath, &Why)| {
             **why == Why::NameCollision && self.vfs.stat(path) == Err(VfsError::NotFound)
@@ -266,7 +266,7 @@ impl<F: Vfs> Folder<F> {
         back.map_err(FolderError::Disk)
     }
 
-    /// Moves the file or link at `from`, which belongs to `path`, to `kept/`. Links are not kept.
+    /// Moves the file at `from`, which belongs to `path`, to `kept/`. A link is removed instead.
     pub(crate) fn keep(
         &mut self,
         from: &RelPath,

@@ -15,7 +15,7 @@ impl<F: Vfs> Folder<F> {
                 removed += 1;
             }
         }
-        // The list has the names of these files.
+        // Rewrites the list of old versions, since it still has the paths of the removed files.
         self.write_list()?;
         Ok(removed)
     }

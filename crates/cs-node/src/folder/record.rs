@@ -21,7 +21,8 @@ pub(crate) struct Entry {
     pub(crate) versions: Vec<Version>,
     /// Whether `content` is a local edit that was not confirmed.
     pub(crate) pending: bool,
-    /// Whether the file was read so soon after a change that another one may not show in `stat`.
+    /// Whether the file was read so soon after a change that a second change may not show in
+    /// `stat`.
     pub(crate) racy: bool,
     /// The number of the file as a source of chunks.
     pub(crate) source: Option<u64>,
@@ -30,7 +31,7 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    /// Returns the entry of a path that is missing in these versions.
+    /// Returns the entry of a path that these versions have deleted.
     pub(crate) fn tombstone(versions: Vec<Version>) -> Self {
         Self {
             stat: None,
@@ -47,8 +48,8 @@ impl Entry {
         self.content != Content::Deleted
     }
 
-    /// Returns whether it is a directory only because of its entries: no version made it, or it was
-    /// deleted.
+    /// Returns whether this directory exists only as the parent of its entries. Either no operation
+    /// created it, or it was deleted.
     pub(crate) fn is_only_parent(&self) -> bool {
         self.content == Content::Dir && !self.pending && self.versions.is_empty()
     }
@@ -119,8 +120,8 @@ pub(crate) struct Kept {
     pub(crate) kept_unix_ms: u64,
     /// The stat of the kept file.
     pub(crate) stat: Stat,
-    /// The path for which it was taken out of `kept/`, with the versions there. `None` once it is
-    /// in place or back.
+    /// While the file is being moved from `kept/` to a path: that path, and its new versions.
+    /// `None` once the file is in place, or back in `kept/`.
     pub(crate) becomes: Option<(RelPath, Vec<Version>)>,
 }
 

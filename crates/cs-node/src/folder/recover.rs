@@ -1,9 +1,10 @@
-//! Recovery after a crash: returns replaced files to `kept/` that the index does not know of.
+//! Recovery after a crash: finds replaced files that the index does not list, and records them in
+//! `kept/`.
 //!
-//! The index is never ahead of the disk, but it may lack the last moves of files. These are moves
-//! to `kept/`, by an exchange into `tmp/`, or from `kept/` to `tmp/`. Each moved file still has the
-//! inode, size and time from the index. Without this recovery, the last copy of a version in
-//! conflict could be lost.
+//! The index is never ahead of the disk, but it may lack the last moves of files. A file may have
+//! moved from the folder to `kept/` or `tmp/`, or from `kept/` to `tmp/`. Each moved file still has
+//! the inode, size and time that the index has for it. Without this recovery, the last copy of a
+//! version in conflict could be lost.
 
 use std::collections::BTreeMap;
 
@@ -48,8 +49,8 @@ pub(crate) fn recover(vfs: &impl Vfs, index: &mut Index) -> Result<(), FolderErr
     Ok(())
 }
 
-/// Handles a kept version whose file is neither in `kept/` nor in `tmp/`. So it was put in its new
-/// place. If a user has moved or removed it since, the next scan reports that.
+/// Handles a kept version whose file is neither in `kept/` nor in `tmp/`. That means that it
+/// reached its new path. If a user has moved or removed it since, the next scan reports that.
 fn note_placed(
     index: &mut Index,
     source: SourceId,
@@ -96,7 +97,7 @@ fn adopt(
     entry: Entry,
 ) -> Result<(), FolderError> {
     let Ok(stat) = vfs.stat(&kept_path(source)) else { return Ok(()) };
-    // The rename set this time. There is no clock here.
+    // This function has no clock, so it uses the ctime, which the rename has set.
     let kept_unix_ms = u64::try_from(stat.ctime_ns / 1_000_000).unwrap_or(0);
     let (content, versions) = (entry.content.clone(), entry.versions.clone());
     let kept = Kept { path: path.clone(), content, versions, kept_unix_ms, stat, becomes: None };

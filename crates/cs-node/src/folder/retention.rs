@@ -17,8 +17,8 @@ pub enum KeptLimit {
     /// [`Retention::bytes_max`](super::Retention). The oldest are removed first, without a warning.
     #[default]
     Retention,
-    /// A tenth of the disk space that would be free without old versions, but at least 1 GiB. If 1
-    /// GiB is more than half of that space, then half.
+    /// A tenth of the disk space that would be free without old versions. If that is less than 1
+    /// GiB, the limit is 1 GiB or half of that space, whichever is smaller.
     Share,
     /// This many bytes.
     Bytes(u64),
@@ -32,10 +32,10 @@ const NOTICE_MS: u64 = 24 * 3600 * 1000;
 /// of a file that changed.
 const SHORT_NOTICE_MS: u64 = 10 * 60 * 1000;
 
-/// Room that files of others never fill, so that users can still write.
+/// Free space that downloads leave on the disk, so that users can still write.
 const SPARE_BYTES: u64 = 1 << 20;
 
-/// A small file may use that room, as long as 16 times its size stays free.
+/// A small download need not leave all of `SPARE_BYTES`, only this many times its own size.
 const SMALL_SHARE: u64 = 16;
 
 /// A file takes at least this much room on most disks.
@@ -63,12 +63,12 @@ pub(crate) struct Keeping {
     pub(crate) bytes: u64,
     /// The limit is checked again when the old versions exceed this many bytes.
     look_above: u64,
-    /// Versions that will be removed, and that are nowhere else on this device.
+    /// Warnings about versions that will be removed, and that are nowhere else on this device.
     pub(crate) warned: BTreeMap<SourceId, Warning>,
     /// The warning about previous versions of files that changed. One warning covers all of them,
     /// so that a full disk delays many new files only once.
     previous: Option<Notice>,
-    /// The wall clock at the last call that passed it.
+    /// The wall clock in Unix milliseconds, as a caller last passed it.
     pub(crate) unix_ms: u64,
     /// Versions that are never removed.
     protected: BTreeSet<OpId>,
@@ -89,7 +89,7 @@ pub(crate) struct Warning {
 struct Notice {
     /// When the user was warned.
     since_ms: u64,
-    /// When there was last a reason for the removal.
+    /// When the removal was last needed.
     asked_ms: u64,
 }
 
@@ -98,7 +98,7 @@ impl Notice {
         Self { since_ms: unix_ms, asked_ms: unix_ms }
     }
 
-    /// Notes a reason for the removal. Returns for how long the user has known of it.
+    /// Notes that the removal is still needed. Returns the milliseconds since the warning.
     fn ask(&mut self, unix_ms: u64) -> u64 {
         self.asked_ms = unix_ms;
         unix_ms.saturating_sub(self.since_ms)
@@ -151,8 +151,8 @@ impl<F: Vfs> Folder<F> {
         self.keeping.protected = versions;
     }
 
-    /// Stops or resumes the removal of old versions. After a start, the core must first see them
-    /// all, to find those that exist on this device only.
+    /// Stops or resumes the removal of old versions. After a start, the core must first see all of
+    /// them, to find those that exist only on this device.
     pub(crate) fn hold_old_versions(&mut self, is_on_hold: bool) {
         self.keeping.is_on_hold = is_on_hold;
         self.keeping.look_above = 0;
@@ -183,7 +183,7 @@ impl<F: Vfs> Folder<F> {
         }
         let most = self.kept_bytes_max();
         let removed = match kept.checked_sub(most) {
-            // A little more than needed, so that the next edit does not need the same work again.
+            // Removes a little more than needed, so that the next edit does not repeat this work.
             Some(over @ 1..) => self.give_way(over.saturating_add(most / 16), unix_ms, NOTICE_MS)?,
             _ => 0,
         };
@@ -208,8 +208,8 @@ impl<F: Vfs> Folder<F> {
         Ok(lacking(&self.vfs) == 0)
     }
 
-    /// Removes old versions until this many bytes are free, the least valuable first. Returns the
-    /// number of removed files.
+    /// Removes old versions, the least valuable first, until it has freed this many bytes. Returns
+    /// the number of removed files.
     fn give_way(&mut self, bytes: u64, unix_ms: u64, notice_ms: u64) -> Result<usize, FolderError> {
         let (mut freed, mut promised, mut removed) = (0, 0, 0);
         for (worth, source, kept) in self.by_worth()? {
@@ -282,8 +282,8 @@ impl<F: Vfs> Folder<F> {
         if self.index.kept_with(&first.id)?.iter().any(is_later) {
             return Ok(true);
         }
-        // For a large file, the operation only names chunks of its list, which have no place in the
-        // file.
+        // For a large file, `refs` are the chunks of its chunk list. The search needs a chunk of
+        // the content.
         let Some(full) = self.full_list(&kept.content)? else { return Ok(false) };
         let Some(first) = full.list.first() else { return Ok(true) };
         for (_, place, ..) in self.index.locate(&first.id)? {
@@ -301,7 +301,8 @@ impl<F: Vfs> Folder<F> {
         let mut removed = 0;
         for (worth, source, kept) in self.by_worth()? {
             let is_old = unix_ms.saturating_sub(kept.kept_unix_ms) > age_max;
-            // Every file that changes has a previous version, so only deletions need a warning.
+            // Only the last copy of a deleted file gets a warning. Otherwise every edited file
+            // would get one.
             let old = (worth, source, &kept.path);
             if is_old
                 && worth != Worth::Base
@@ -314,8 +315,8 @@ impl<F: Vfs> Folder<F> {
         Ok(removed)
     }
 
-    /// Checks the limit, even if nothing has changed. Ends warnings that have had no reason for a
-    /// while.
+    /// Checks the limit, even if nothing has changed. Ends warnings about removals that have not
+    /// been needed for a while.
     pub(crate) fn review_limit(&mut self, unix_ms: u64) -> Result<usize, FolderError> {
         self.keeping.look_above = 0;
         let removed = self.hold_limit(unix_ms)?;

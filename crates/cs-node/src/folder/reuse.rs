@@ -21,7 +21,8 @@ impl<F: Vfs> Folder<F> {
         let mut begun = (length > 0).then_some(tmp);
         let original = (begun.is_none() && size >= CLONE_FROM).then(|| self.vfs.stat(path));
         if original.is_some() && self.vfs.share_blocks(path, tmp).is_ok() {
-            // Checks the original instead of the clone, since the system may have it in memory.
+            // Reads the original instead of the clone, since the system may have the original in
+            // memory.
             (begun, length) = (Some(path), u64::MAX);
         }
         if length > size && self.vfs.open_or_create(tmp).and_then(|file| file.set_len(size)).is_err() {

@@ -21,8 +21,8 @@ pub enum Scope {
     Paths(BTreeSet<RelPath>),
 }
 
-/// The limits of a step. It ends at the first one, and exceeds it by at most one directory or 1
-/// MiB.
+/// The limits of a scan step. The step ends when it reaches either limit. It exceeds that limit by
+/// at most one directory or 1 MiB.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Budget {
     /// Number of paths.
@@ -74,9 +74,9 @@ pub struct Scan<F: Vfs> {
     problems: BTreeMap<RelPath, Why>,
     pub(crate) summary: Summary,
     unix_ms: u64,
-    /// How often paths were added since it began.
+    /// How often `widen_scan` has added paths to this scan.
     widened: usize,
-    /// [`Folder::placed`] when it began.
+    /// [`Folder::placed`] when the scan began.
     placed: u64,
 }
 
@@ -102,7 +102,7 @@ struct Reading<H> {
     file: H,
     before: Stat,
     chunker: Chunker,
-    /// When it began, in Unix milliseconds.
+    /// When the read began, in Unix milliseconds.
     began: u64,
 }
 
@@ -114,8 +114,8 @@ impl<F: Vfs> Folder<F> {
     pub fn begin_scan(&mut self, scope: Scope) -> Result<Scan<F>, FolderError> {
         self.check_root()?;
         self.rules.refresh(&self.vfs, &self.outer_rules);
-        // The folder has other ignore rules, or is a copy. So paths that are new to it may be
-        // anywhere.
+        // If the ignore rules have changed or the folder is a copy, unknown paths may be anywhere.
+        // So everything is scanned.
         let is_other = self.is_replaced || self.rules.text != self.former_rules.text;
         let scope = if is_other { Scope::All } else { scope };
         if scope == Scope::All {
@@ -152,8 +152,8 @@ impl<F: Vfs> Folder<F> {
     }
 
     /// Adds paths to a scan under way, so that both halves of a rename are seen before deletions
-    /// are reported. Returns the paths if the scan has to end first. Otherwise constant changes
-    /// could delay deletions for ever.
+    /// are reported. Returns the paths if they must wait for the next scan. A scan is widened at
+    /// most 16 times, so that constant changes cannot delay deletions for ever.
     pub(crate) fn widen_scan(
         &mut self,
         scan: &mut Scan<F>,
@@ -243,8 +243,9 @@ impl<F: Vfs> Folder<F> {
         Ok(Some(tops))
     }
 
-    /// On a disk that ignores case or Unicode form, a new or missing name may be another spelling
-    /// of an existing one. Then returns their directory, which must be listed. `None` is the root.
+    /// Returns the path at which to scan for `path`; `None` is the root. On a disk that ignores
+    /// case or Unicode form, a new or missing name may be another spelling of an existing one. The
+    /// result is then its directory, since only a listing shows the spelling.
     fn spelled_top(&mut self, path: RelPath) -> Result<Option<RelPath>, FolderError> {
         if !self.folds_names {
             return Ok(Some(path));
@@ -333,7 +334,7 @@ impl<F: Vfs> Folder<F> {
         Ok(())
     }
 
-    /// Replaces names that the disk lists in another Unicode form by those that other devices know.
+    /// If the disk lists a known name in another Unicode form, replaces it by the known spelling.
     fn respell(&self, found: &mut BTreeMap<RelPath, Stat>, known: &BTreeMap<RelPath, Entry>) {
         let letters = |path: &RelPath| String::from_utf8_lossy(path.name()).to_lowercase();
         let unlisted: Vec<&RelPath> = known.keys().filter(|path| !found.contains_key(path)).collect();
@@ -355,8 +356,8 @@ impl<F: Vfs> Folder<F> {
         }
     }
 
-    /// A change of a file also changes its other names (hard links), but the system reports only
-    /// one.
+    /// Adds the other names (hard links) of a changed file to the scan. They have changed too, but
+    /// the system reports only one name.
     fn look_at_other_names(&self, scan: &mut Scan<F>, path: &RelPath, stat: &Stat) {
         let names = self.linked.get(&stat.inode).filter(|_| self.vfs.has_other_names(stat));
         let others = names.into_iter().flatten().filter(|name| *name != path);
@@ -481,7 +482,7 @@ impl<F: Vfs> Folder<F> {
         sink: Sink<'_>,
     ) -> Result<(), FolderError> {
         if self.folds_names && self.placed != scan.placed && !self.is_spelled(path) {
-            // Since its name was listed, another spelling may have taken its place.
+            // A file with another spelling may have taken its place after the name was listed.
             self.dirty.insert(path.clone());
             return Ok(());
         }
@@ -591,7 +592,7 @@ fn keep_meta(content: &mut Content, entry: &Entry, stat: &Stat) {
 }
 
 /// Returns whether another edit could leave the times as they are. The clock of a file system
-/// advances in steps: at most 10 ms, or a second if the times are whole seconds.
+/// advances in steps: at most 10 ms, or up to two seconds if the times are whole seconds.
 pub(crate) fn is_racy(stat: &Stat, unix_ms: u64) -> bool {
     const TICK_MS: u64 = 20;
     const COARSE_TICK_MS: u64 = 2100;

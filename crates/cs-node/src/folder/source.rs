@@ -1,5 +1,5 @@
-//! Finds chunks in files of the folder, old versions, partial downloads, and the index (for chunks
-//! of lists).
+//! Finds chunks in files of the folder, in old versions and in partial downloads. The chunks of
+//! chunk lists are in the index.
 
 use super::content::{ChunkId, ChunkList, ChunkRef, Content};
 use super::ignore::is_reserved;
@@ -76,8 +76,8 @@ impl<F: Vfs> Folder<F> {
     pub(crate) fn forget_source(&mut self, entry: &Entry) -> Result<(), FolderError> {
         let Some(source) = entry.source else { return Ok(()) };
         self.retire_base(&entry.content)?;
-        // If the list is incomplete, some rows stay. Reading a chunk from them fails its check, and
-        // costs only that.
+        // If the list is incomplete, some rows stay in the index. That is harmless: a chunk that is
+        // read through such a row fails its hash check.
         let full = self.full_list(&entry.content)?.unwrap_or_default();
         let blobs: Vec<_> = full.blobs.iter().map(|(chunk, _)| *chunk).collect();
         Ok(self.index.remove_source(source, &full.list, &blobs)?)

@@ -9,7 +9,8 @@ use super::vfs::Rename;
 /// Files, and directories in which names changed (`None` is the root).
 type Paths = (BTreeSet<RelPath>, BTreeSet<Option<RelPath>>);
 
-/// Every call that writes adds its paths here, so that callers cannot forget it.
+/// The paths that the next sync must cover. Each write adds its paths, so callers cannot forget
+/// them.
 #[derive(Debug, Default)]
 pub(crate) struct Unsynced(Mutex<Paths>);
 

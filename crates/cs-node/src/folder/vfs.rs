@@ -45,7 +45,8 @@ impl Stat {
         self.mode & 0o100 != 0
     }
 
-    /// Returns these permissions with the executable bit for everybody who may read, or without it.
+    /// Returns the permission bits with new executable bits. If `exec` is true, everybody who may
+    /// read may also execute. Otherwise nobody may.
     pub fn mode_with(&self, exec: bool) -> u32 {
         if exec { self.mode | (self.mode & 0o444) >> 2 } else { self.mode & !0o111 }
     }
@@ -56,8 +57,8 @@ impl Stat {
         Self { ctime_ns: 0, ..*self } == Self { ctime_ns: 0, ..*other }
     }
 
-    /// Returns whether this may be the same file, or a copy of it that was made with its time, as
-    /// by a backup.
+    /// Returns whether size and modification time are equal. Then this may be the same file, or a
+    /// copy that kept the time, as a backup does.
     pub fn may_be_copy(&self, other: &Self) -> bool {
         (self.size, self.mtime_ns) == (other.size, other.mtime_ns)
     }
@@ -147,7 +148,7 @@ pub trait Vfs {
     fn remove_dir(&self, path: &RelPath) -> Result<(), VfsError>;
     /// Renames a path. `how` decides what happens if `to` exists.
     fn rename(&self, from: &RelPath, to: &RelPath, how: Rename) -> Result<(), VfsError>;
-    /// Makes all changes made through `self` durable, and the files of [`Vfs::must_last`].
+    /// Makes all changes through `self` durable, and the files passed to [`Vfs::must_last`].
     fn sync(&self) -> Result<(), VfsError>;
 
     /// Returns whether the directory lists exactly this name. A file system that ignores case or
@@ -216,8 +217,8 @@ pub trait VfsFile {
     fn stat(&self) -> Result<Stat, VfsError>;
 
     /// Copies owner, group, extended attributes and access list from the file that this new one
-    /// replaces, as far as the system allows. Returns false if the group of the new file differs.
-    /// Then the members of that group must get no more rights than everybody. Does nothing by
+    /// replaces, as far as the system allows. Returns false if the group could not be copied. The
+    /// caller must then give the new group no more rights than other users. Does nothing by
     /// default, for file systems without owners.
     fn inherit(&self, _from: &Self) -> bool
     where

@@ -74,8 +74,8 @@ impl Watcher {
     ) -> Result<Self, WatchError> {
         let root = root.canonicalize().map_err(|_| WatchError::RootMissing)?;
         let (sender, receiver) = mpsc::channel();
-        // Reads, including our own scans, must not trigger a scan. The end of writing must: there
-        // is no other event for changes through a memory map.
+        // Reads, including our own scans, must not trigger a scan. Closing a file after writing
+        // must, since there is no other event for changes through a memory map.
         let kinds = EventKindMask::CORE | EventKindMask::ACCESS_CLOSE;
         let config = Config::default().with_follow_symlinks(false).with_event_kinds(kinds);
         let own = root.join(super::RESERVED);

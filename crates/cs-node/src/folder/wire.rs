@@ -197,16 +197,16 @@ impl ChunkRef {
     }
 }
 
-/// Appends the encoding of a list of chunks. [`ChunkList::Indirect`] has the chunks of this
-/// encoding.
+/// Appends the encoding of a list of chunks. For a large file, this encoding is itself cut into
+/// chunks, which [`ChunkList::Indirect`] lists.
 pub fn encode_refs(refs: &[ChunkRef], out: &mut Vec<u8>) {
     for chunk in refs {
         chunk.encode(out);
     }
 }
 
-/// Decodes a list of chunks. Its sizes must add up to `size`, and it must be too long for
-/// [`ChunkList::Inline`].
+/// Decodes the chunk list of a large file. Fails unless the lengths add up to `size`, and the list
+/// is too long for [`ChunkList::Inline`].
 pub fn decode_list(mut bytes: &[u8], size: u64) -> Result<Vec<ChunkRef>, DecodeError> {
     let mut refs = Vec::with_capacity(bytes.len() / 33);
     let mut sum = 0;

@@ -16,8 +16,7 @@ use super::{
 /// Maximum number of complete files that wait for a flush. One sync of the disk serves all of them.
 const MAX_STAGED: usize = 256;
 
-/// Maximum number of files with several names (hard links) that are scanned more often than the
-/// folder.
+/// Maximum number of paths with hard links that `Agent::scan_linked` checks between full scans.
 const LINKED_MAX: usize = 10_000;
 
 /// Maximum number of paths in one `Holds` event when a folder opens.
@@ -43,7 +42,7 @@ pub struct Agent<F: Vfs> {
     freeing: BTreeMap<RelPath, u64>,
     /// Old versions that are not yet reported to the core. `None` before they are read.
     untold: Option<Vec<KeptVersion>>,
-    /// Paths whose old versions must be removed, and those for which that is done.
+    /// Paths whose old versions must be removed. `purged` has those that are done.
     purging: BTreeSet<RelPath>,
     purged: Vec<RelPath>,
     /// Whether all files of the folder are closed.
@@ -89,9 +88,9 @@ impl<F: Vfs> Agent<F> {
             let page = self.folder.materialised_after(after.as_ref(), PAGE)?;
             let Some((last, _)) = page.last() else { break };
             after = Some(last.clone());
-            // The index also has versions for deleted paths. After a restore of the state
-            // directory, these may be versions with content. They are left out, since the folder
-            // lacks that content.
+            // Leaves out deleted paths, although the index has versions for them. After a restore
+            // of the state directory, these may be versions with content, which the folder does not
+            // have.
             let is_there = |m: &Materialised| m.content != Content::Deleted || m.pending;
             let holds = page.into_iter().filter(|(_, m)| is_there(m) && !m.versions.is_empty());
             tell(FolderEvent::Holds { paths: holds.map(|(path, m)| (path, m.versions)).collect() });
@@ -103,8 +102,8 @@ impl<F: Vfs> Agent<F> {
         Ok(())
     }
 
-    /// Reports some old versions to the core, which may lack their operations. Returns false if all
-    /// were reported.
+    /// Reports the next page of old versions to the core, which may lack their operations. Returns
+    /// false if none was left.
     fn tell_kept(&mut self, tell: &mut dyn FnMut(FolderEvent)) -> Result<bool, FolderError> {
         let untold = match &mut self.untold {
             Some(untold) => untold,
@@ -128,8 +127,8 @@ impl<F: Vfs> Agent<F> {
         self.folder.hold_old_versions(false);
     }
 
-    /// Reports edits, which must be durable by now. Otherwise a power cut could remove what other
-    /// devices know.
+    /// Reports edits. They must be durable by now, or a power cut could remove content that other
+    /// devices already know of.
     fn tell_changes(changes: Vec<LocalChange>, tell: &mut dyn FnMut(FolderEvent)) {
         if !changes.is_empty() {
             tell(FolderEvent::Changed { changes });
@@ -191,11 +190,11 @@ impl<F: Vfs> Agent<F> {
         std::mem::take(&mut self.purged)
     }
 
-    /// Returns the read permissions of edited files, where users of this device chose them. The
-    /// edits must be reported and not answered yet.
+    /// Returns the read permissions that users of this device chose for the files of a `Changed`
+    /// event. Call this before the core answers the event.
     pub fn chosen_access(&mut self, event: &FolderEvent) -> Vec<(RelPath, Access)> {
         let FolderEvent::Changed { changes } = event else { return Vec::new() };
-        // The next step reports an index that fails.
+        // An error of the index is ignored here. The next step reports it.
         let chosen = |change: &LocalChange| {
             Some((change.path.clone(), self.folder.chosen_access(change).ok().flatten()?))
         };
@@ -297,7 +296,7 @@ impl<F: Vfs> Agent<F> {
             Self::tell_changes(changes, tell);
         }
         for path in self.folder.take_lost() {
-            // The folder does not have it, so the core sends it again.
+            // Reports that the path holds no version, so the core applies its version again.
             tell(FolderEvent::Applied { path, versions: Vec::new() });
         }
         match step {
@@ -468,7 +467,7 @@ impl<F: Vfs> Agent<F> {
         self.is_released = true;
     }
 
-    /// Closes the folder. Dropping it loses nothing either.
+    /// Closes the folder. Dropping the agent without this call loses no data.
     pub(crate) fn close(self) {
         let _ = self.folder.index.close();
     }
@@ -546,7 +545,7 @@ pub(crate) fn is_out_of_reach(trouble: &str) -> bool {
     hiding.into_iter().any(|why| advice(why) == trouble)
 }
 
-/// Returns whether a trouble is about an old version. Its path goes on to sync.
+/// Returns whether a trouble is only a warning about an old version. The path is still synced.
 pub(crate) fn is_warning(trouble: &str) -> bool {
     [Why::LastCopy, Why::OldVersion].into_iter().any(|why| advice(why) == trouble)
 }

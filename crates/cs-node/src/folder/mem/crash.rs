@@ -18,8 +18,8 @@ const WRITEBACK_NS: i64 = 30_000_000_000;
 
 impl MemVfs {
     /// Cuts the power. A random part of the changes since the last sync survives, as on a
-    /// journalling file system. That is the oldest changes of names, and any part of the written
-    /// data. The rest of the data is zeros. `seed` chooses the part.
+    /// journalling file system. Changes of names survive up to some point, in their order. Any part
+    /// of the written data may survive; the rest becomes zeros. `seed` makes these choices.
     pub fn crash(&self, seed: [u8; 32]) {
         let mut state = self.lock();
         let mut chance = blake3::Hasher::new_keyed(&seed).finalize_xof();

@@ -51,12 +51,13 @@ pub(crate) struct State {
     /// The state that survives a power cut.
     durable: Tree,
     since: Vec<Step>,
-    /// Whether a user makes the change. Then [`Vfs::sync`] does not cover the bytes.
+    /// Whether a user makes the present change. Then [`Vfs::sync`] does not make its bytes durable.
     is_user: bool,
-    /// Files of users that the next sync covers, and whether it covers their names.
+    /// Inodes of users' files that the next sync makes durable, and whether it includes their
+    /// names.
     must_last: BTreeSet<u64>,
     names_must_last: bool,
-    /// Bytes of users in `durable` that no sync has covered.
+    /// Ranges in `durable` that users wrote and that were not synced. A power cut may lose them.
     unsynced: Vec<Unsynced>,
     faults: BTreeSet<Fault>,
     folds: Folds,
@@ -239,8 +240,8 @@ impl MemVfs {
         self.lock().perform(Op::Make { path: self.whole(path), kind: Kind::Special, target: Vec::new() });
     }
 
-    /// Returns everything except the folder's own directory, in order. Files have their bytes, and
-    /// links their targets.
+    /// Returns everything except `.cosync`, in order: the kind, the executable bit, and the bytes
+    /// of a file or the target of a link.
     pub fn contents(&self) -> BTreeMap<RelPath, (Kind, bool, Vec<u8>)> {
         let state = self.lock();
         let paths = state.now.names.iter().filter(|(path, _)| !super::ignore::is_reserved(path));

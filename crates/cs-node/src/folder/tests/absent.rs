@@ -50,7 +50,7 @@ fn replace(peer: &mut Peer, missing: &[&str], has_marker: bool) {
 enum Action {
     /// Adds these paths to the ignore file, and removes them.
     IgnoreAndRemove(Vec<&'static str>),
-    /// Restores a backup that lacks these paths.
+    /// Restores a backup that lacks these paths. The flag is true if it has the marker.
     Restore(Vec<&'static str>, bool),
     /// Moves a directory out of the folder, and puts a link to it in its place.
     LinkAway(&'static str),

@@ -167,9 +167,9 @@ impl Peer {
 
     pub(crate) fn take(&mut self, change: LocalChange) -> Result<(), Died> {
         let LocalChange { path, base, content } = change;
-        // The content may be there because it was applied and the index lost that. Then it has the
-        // time of the operation. If a user restores a version that lost a conflict, that is a new
-        // operation.
+        // The content may be there because it was applied, and a crash lost the index entry. It
+        // then has the time of its operation, and is only confirmed. But if a user restores a
+        // version that lost a conflict, that is a new operation.
         let shown = shown(&self.log).remove(&path).filter(|(shown, _)| shown.same_data(&content));
         let lost = |id: &Version| {
             matches!(self.log[id].content, Content::File { .. }) && !self.log[id].content.same_data(&content)
@@ -308,7 +308,7 @@ pub(crate) fn give(peer: &mut Peer, chunks: &[(ChunkId, Vec<u8>)]) -> Written {
     all
 }
 
-/// Returns a peer whose only file, at `x`, was deleted by another. Its old version has `data`.
+/// Returns a peer whose only file, `x`, was deleted by another peer. The old version holds `data`.
 pub(crate) fn keeper() -> Peer {
     let mut peer = Peer::new(0);
     peer.vfs.put(&path("x"), b"data");

@@ -41,7 +41,7 @@ fn rename(vfs: &MemVfs, from: &str, to: &str) {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// The other disk may fold names too.
+    /// The disk of the other peer may also ignore case or Unicode form.
     #[test]
     fn a_file_keeps_its_content_however_its_name_is_spelled(
         actions in prop::collection::vec(action(), 1..20),

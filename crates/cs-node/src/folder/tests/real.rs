@@ -352,7 +352,7 @@ fn assert_edit_of_outside_is_found(real: Real) {
         }
     };
     let mut agent = worker::Agent::new(real.folder, &mut note);
-    // The first scan was not answered, so it is reported again.
+    // The change from the first scan was not answered, so the agent reports it again.
     let answer = FolderCommand::Withdraw { path: path("x") };
     agent.command(answer);
     fs::write(real.dir.path().join("outside"), b"written through the link").expect("a disk");
@@ -394,7 +394,7 @@ fn the_watcher_reports_changed_paths_and_the_scan_finds_them() {
     assert_eq!(found, BTreeSet::from([path("new"), path("new/file")]));
 }
 
-/// The end of writing is the only event for changes through a memory map.
+/// Closing the file is the only event for changes through a memory map.
 #[cfg(target_os = "linux")]
 #[test]
 fn the_watcher_reports_a_file_that_is_closed_after_writing() {

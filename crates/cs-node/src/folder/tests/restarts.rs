@@ -40,8 +40,8 @@ fn an_unconfirmed_change_is_reported_again_after_a_restart() {
     assert!(told.iter().all(|change| again.contains(change)));
 }
 
-/// A regression: the index had no base for the second edit, so it was in conflict with the first. A
-/// new file that was then removed came back.
+/// A regression: the index had no base for the second edit, so it was in conflict with the first.
+/// Also, a file that was created and then removed came back.
 #[test]
 fn an_edit_made_before_the_last_was_answered_is_based_on_it_after_a_crash() {
     for removed in [true, false] {
@@ -103,7 +103,7 @@ fn a_file_replaced_or_removed_just_before_a_crash_is_kept_and_not_an_edit() {
 }
 
 /// A regression: a device had deleted a file, and then all devices were restored to a state before
-/// the deletion. It reported the file as present, and never got it again.
+/// the deletion. The device reported the file as present, and never got it again.
 #[test]
 fn a_file_whose_deletion_was_forgotten_by_all_comes_back_from_the_old_versions() {
     let mut a = Peer::new(0);
