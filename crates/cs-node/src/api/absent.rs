@@ -12,7 +12,7 @@ pub struct Absent {
     pub space: String,
     /// The name of the space on this device.
     pub name: String,
-    /// The folder of the space; `None` if this device has it without one.
+    /// The folder of the space; `None` if the space has no folder on this device.
     pub folder: Option<String>,
     /// The entries, without those whose name is not UTF-8.
     pub entries: Vec<AbsentEntry>,

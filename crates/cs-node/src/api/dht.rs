@@ -21,7 +21,7 @@ pub enum DhtAsk {
         /// The hash of the value, in 64 hexadecimal digits.
         key: String,
     },
-    /// Publishes a value under its hash, until this node ends.
+    /// Publishes a value under its hash, for as long as this node runs.
     Put {
         /// At most 768 bytes: text, or hexadecimal digits.
         value: String,
@@ -53,7 +53,7 @@ pub struct DhtFound {
 pub struct DhtRecord {
     /// The node that signed it. `None` for a value that is named by its hash.
     pub publisher: Option<String>,
-    /// Its sequence number. Of two records the one with the higher number is valid.
+    /// Its sequence number. A record with a higher number replaces one with a lower number.
     pub seq: u64,
     /// Unix time in milliseconds at which the record expires, if it does.
     pub expires_unix_ms: Option<u64>,
@@ -76,7 +76,7 @@ pub struct DhtView {
     pub records: u64,
     /// Size of these records in bytes.
     pub record_bytes: u64,
-    /// Bytes of memory for the rest of the state.
+    /// Bytes of memory that the DHT uses besides these records.
     pub state_bytes: u64,
     /// Requests sent since the start.
     pub asked: u64,
@@ -92,17 +92,18 @@ pub struct DhtView {
 /// The steps and the cost of a lookup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DhtLookup {
-    /// Whether a user asked for it. The node does others by itself.
+    /// Whether a user asked for it. The node starts other lookups by itself.
     pub asked: bool,
     /// The key that was looked for.
     pub target: String,
     /// Number of requests sent.
     pub rpcs: u32,
-    /// Nodes in the longest chain.
+    /// Length of the longest chain of nodes in which each node was named by the one before it.
     pub hops: u8,
     /// Duration in microseconds.
     pub took_us: u64,
-    /// The nodes that it asked, path by path. On each path those closest to the target are first.
+    /// The nodes that the lookup asked. A lookup follows several independent paths, and the list
+    /// has one path after the other. On each path, the nodes closest to the target are first.
     pub steps: Vec<DhtStep>,
 }
 
@@ -117,13 +118,14 @@ pub struct DhtStep {
     pub named_by: Option<String>,
     /// Leading bits that its position shares with the target. Lookups prefer nodes with more.
     pub shared_bits: u32,
-    /// The number of its path, from 0. Two paths have no node in common.
+    /// The number of its path in the lookup, from 0. No two paths have a node in common.
     pub path: u64,
     /// Its place in the chain, from 1.
     pub hop: u8,
     /// Whether it was asked twice.
     pub repeated: bool,
-    /// `answered`, `unneeded`, `overdue` or `failed`.
+    /// `answered`, `unneeded` (the lookup ended first), `overdue` (the lookup went on without it)
+    /// or `failed`.
     pub outcome: String,
     /// Time from the request to the answer, in microseconds.
     pub took_us: Option<u64>,

@@ -18,15 +18,15 @@ pub struct Health {
     pub hours: Vec<HealthHour>,
 }
 
-/// A value that should not exceed its target.
+/// A measure of sync, with a target that it should not exceed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Indicator {
-    /// Its name for programs. The last part is the unit.
+    /// Its name for programs. The part after the last `-` is the unit.
     pub name: String,
     /// A description for people.
     pub text: String,
-    /// `None` if nothing has been measured.
+    /// The measured value; `None` if nothing has been measured.
     pub value: Option<u64>,
     /// The highest value that is good.
     pub target: u64,
@@ -42,12 +42,12 @@ pub struct SpaceHealth {
     pub space: String,
     /// Its name on this device.
     pub name: String,
-    /// All of its devices.
+    /// The number of all its devices.
     pub devices: u64,
-    /// The devices that the indicators cover. The others are not connected, or have an older
-    /// version.
+    /// The number of devices that the indicators cover. The others are not connected, or run an
+    /// older version.
     pub covered: u64,
-    /// The age of the oldest number, in seconds.
+    /// The age of the oldest measurement in the totals, in seconds.
     pub age_s: u64,
     /// The totals of the covered devices.
     pub indicators: Vec<Indicator>,
@@ -59,10 +59,10 @@ pub struct SpaceHealth {
 pub struct HealthHour {
     /// Unix time in milliseconds at which the hour began.
     pub unix_ms: u64,
-    /// All other devices at its end.
+    /// The number of other devices at the end of the hour.
     pub devices: u64,
-    /// Connected devices at its end.
+    /// How many of them were connected then.
     pub connected: u64,
-    /// The values of the indicators at its end, by their names.
+    /// The values of the indicators at the end of the hour, by name.
     pub indicators: BTreeMap<String, u64>,
 }

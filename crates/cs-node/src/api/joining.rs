@@ -7,13 +7,13 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Ours {
-    /// Keep both. The space's version is in the folder, and the other one is in conflict with it.
+    /// Keep both. The space's version is in the folder, and the local one is in conflict with it.
     #[default]
     Keep,
-    /// Keep the space's version. The other one stays among the old versions of this device for a
+    /// Keep the space's version. The local one stays among the old versions of this device for a
     /// while.
     Theirs,
-    /// Replace the space's version on all devices.
+    /// Keep the local version. It replaces the space's version on all devices.
     Mine,
     /// Wait for a [`Request::SettleComparison`](super::Request::SettleComparison). After 10
     /// minutes, or after a restart of the node, the effect is that of `Keep`.

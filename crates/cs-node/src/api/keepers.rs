@@ -19,10 +19,10 @@ pub struct Safety {
     pub bytes_kept: u64,
     /// How many keepers may be lost, in any combination, before one of these files is lost.
     pub may_be_lost: Option<u64>,
-    /// The oldest time at which keepers confirmed one of these files, as Unix time in milliseconds.
+    /// The time of the oldest confirmation of these files by keepers, in Unix milliseconds.
     #[serde(default)]
     pub confirmed_unix_ms: Option<u64>,
-    /// Other devices that had everything when they were last seen.
+    /// The number of other devices that had everything when they were last seen.
     pub devices: u64,
     /// What each other device has, as it last reported.
     #[serde(default)]
@@ -58,7 +58,7 @@ impl Safety {
         self.only_here == 0 && self.unchecked.is_none()
     }
 
-    /// Counts a file that keepers have confirmed.
+    /// Counts a file that keepers have confirmed. `spare` keepers may be lost without losing it.
     pub(crate) fn add_kept(&mut self, bytes: u64, spare: u64, unix_ms: u64) {
         self.files_kept += 1;
         self.bytes_kept += bytes;
@@ -77,9 +77,9 @@ pub struct Keeper {
     pub name: Option<String>,
     /// Whether the keeper is connected.
     pub connected: bool,
-    /// Bytes that it may use for the space, if it is connected.
+    /// Bytes that the keeper may use for the space. Known only while it is connected.
     pub room: Option<u64>,
-    /// Free bytes among these.
+    /// Bytes of `room` that are still free.
     pub free: Option<u64>,
     /// When it was last connected, as Unix time in milliseconds.
     #[serde(default)]

@@ -49,8 +49,8 @@ impl Limit {
     }
 }
 
-/// A part of each day in local time, such as `08:00-18:00`, or `22:00-06:00` over midnight.
-/// Programs see it as this text.
+/// A part of each day in local time, such as `08:00-18:00`, or `22:00-06:00` over midnight. In JSON
+/// it is a string of this form.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Times {
@@ -58,7 +58,7 @@ pub struct Times {
     to: u16,
 }
 
-/// Minutes of a day.
+/// The number of minutes in a day.
 pub(crate) const DAY: u16 = 24 * 60;
 
 impl Times {

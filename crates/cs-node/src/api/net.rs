@@ -4,15 +4,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::DhtView;
 
-/// The network of a node, as far as it knows.
+/// What a node knows about its network.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Net {
-    /// Whether any device can reach it, as far as it knows.
+    /// Whether devices in every network can reach this node, as far as it knows.
     pub reachable: bool,
     /// How the NAT chooses the outside port: `unknown`, `public` (no NAT), `endpoint-independent`,
     /// `port-independent`, `address-dependent` or `address-and-port-dependent`. `port-independent`
-    /// means the same outside port for all ports of one address. For other addresses it is not
-    /// known.
+    /// means that the outside port is the same for all ports of one destination address. Whether it
+    /// changes with that address is not known.
     pub mapping: String,
     /// Which packets the NAT lets in: `unknown`, `endpoint-independent`, `port-independent`,
     /// `address-dependent` or `address-and-port-dependent`.
@@ -31,7 +31,8 @@ pub struct Net {
     pub hubs: Vec<NetHub>,
     /// Its sessions with their paths.
     pub sessions: Vec<NetSession>,
-    /// `member`, `hub-for-members` (of its spaces) or `hub` (for every device).
+    /// `member`, `hub-for-members` (a hub for the devices of its spaces) or `hub` (for every
+    /// device).
     #[serde(default)]
     pub role: String,
     /// The size of the public network, as its hubs count it. `None` until a hub reports it.
@@ -65,10 +66,10 @@ pub struct NetRelay {
     pub address: String,
     /// `udp` or `tcp`.
     pub transport: String,
-    /// `idle`, `connecting`, `allocated`, `refused`, `untrusted` (its certificate) or
-    /// `unreachable`.
+    /// `idle`, `connecting`, `allocated`, `refused`, `untrusted` (its certificate is not trusted)
+    /// or `unreachable`.
     pub state: String,
-    /// The address that it relays for this node.
+    /// The address at which the relay accepts packets for this node.
     pub relayed: Option<String>,
     /// Round-trip time in microseconds.
     pub rtt_us: Option<u64>,
@@ -84,8 +85,8 @@ pub struct NetHub {
     pub name: Option<String>,
     /// Whether there is a session with it.
     pub connected: bool,
-    /// Why it was chosen: `device` (of a common space), `nearest` (of those that answer) or `named`
-    /// (by the user, an invitation or the network).
+    /// Why it was chosen: `device` (it shares a space with this one), `nearest` (the nearest hub
+    /// that answers) or `named` (by the user, an invitation or the network).
     #[serde(default)]
     pub why: String,
     /// How many devices use it, if it serves strangers.
@@ -122,7 +123,7 @@ pub struct NetHolder {
     /// How long its last answers took, in microseconds. The value falls with time, so that a slow
     /// device is tried again.
     pub latency_us: u64,
-    /// Requests without an answer.
+    /// The number of requests that still wait for an answer.
     pub open: u64,
 }
 
@@ -145,8 +146,9 @@ pub struct NetPath {
     pub address: String,
     /// The relay, if the path has one.
     pub relay: Option<String>,
-    /// How the path was made: `dialled`, `accepted`, `lan`, `mapped`, `punched`, `predicted`,
-    /// `birthday` or `relayed`.
+    /// How the path was made: `dialled`, `accepted`, `lan`, `mapped` (by a router), `punched`,
+    /// `predicted`, `birthday` or `relayed`. `punched`, `predicted` and `birthday` are kinds of
+    /// hole punching.
     pub how: String,
     /// Round-trip time in microseconds.
     pub rtt_us: u64,

@@ -16,7 +16,7 @@ pub struct Freed {
 }
 
 impl Freed {
-    /// Returns whether files stay only because they were changed in the meantime. If not, this
+    /// Returns whether every file that was not freed had been changed meanwhile. Otherwise this
     /// device may have the last copy of a file.
     #[must_use]
     pub fn is_safe(&self) -> bool {
@@ -42,7 +42,7 @@ pub struct Stays {
 #[serde(default)]
 #[non_exhaustive]
 pub struct Arrival {
-    /// Files that belong to the path.
+    /// The number of files at and below the path.
     pub files: u64,
     /// Their size in bytes.
     pub bytes: u64,

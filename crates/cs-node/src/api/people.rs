@@ -48,7 +48,8 @@ pub struct Member {
 pub struct Device {
     /// The node ID of the device.
     pub node: String,
-    /// The name that its person gave it, or else the name that `name` or the device itself set.
+    /// The label that its person gave it. Without one, the name from `cosync name`, or its own
+    /// name.
     pub label: String,
     /// Whether this is the device that answers.
     pub me: bool,
@@ -96,7 +97,7 @@ pub struct InviteWith {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Access {
-    /// Read. Every device refuses its changes.
+    /// Read only. Every device refuses changes by the invited device.
     Read,
     /// Read and write.
     #[default]
@@ -116,7 +117,7 @@ pub struct Invited {
     pub code: String,
     /// The full invitation. It works once, and contains the addresses of this device.
     pub invitation: String,
-    /// Unix time in milliseconds at which both end.
+    /// Unix time in milliseconds at which the code and the invitation expire.
     pub expires_unix_ms: u64,
 }
 
@@ -131,11 +132,11 @@ pub struct PathPolicy {
     pub value: String,
 }
 
-/// How much a confirmation counts.
+/// How much weight other members give to a confirmation that the user knows a person.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Trust {
-    /// The confirmation is enough alone.
+    /// This confirmation is enough by itself.
     #[default]
     Full,
     /// Several such confirmations are needed.

@@ -8,12 +8,12 @@ use serde::{Deserialize, Serialize};
 pub struct Purge {
     /// The path. Empty if this device does not know it.
     pub path: String,
-    /// Unix time of the order in milliseconds.
+    /// Unix time in milliseconds at which the purge was ordered.
     pub unix_ms: u64,
     /// The members of the space, with what is known of each.
     pub members: Vec<PurgeMember>,
     /// Up to 20 other paths that have or had the same content, such as the name before a rename.
-    /// They are not purged. Only the answer to the order itself lists them.
+    /// They are not purged. Only the reply to the `Purge` request itself lists them.
     #[serde(default)]
     pub also_at: Vec<String>,
 }

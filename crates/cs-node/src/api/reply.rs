@@ -12,27 +12,27 @@ use super::{
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "reply", rename_all = "kebab-case")]
 pub enum Reply {
-    /// To `status`.
+    /// Answers `status`.
     Status(Status),
-    /// To `share` and `invite`.
+    /// Answers `share` and `invite`.
     Invited(Invited),
-    /// To `join`: this device is a member. The content follows.
+    /// Answers `join`: this device is now a member. The content arrives later.
     Joined {
         /// ID of the space.
         space: String,
         /// The name of the space on this device.
         name: String,
     },
-    /// To `logs`.
+    /// Answers `logs`.
     Logs(Logs),
-    /// To `comparison`.
+    /// Answers `comparison`.
     Comparison(Comparison),
-    /// To `ls`.
+    /// Answers `ls`.
     Entries {
-        /// In byte order of their paths.
+        /// Sorted by the bytes of their paths.
         entries: Vec<Entry>,
     },
-    /// To `get`.
+    /// Answers `get`.
     Document {
         /// The path of the document or JSON file in the space.
         path: String,
@@ -41,7 +41,7 @@ pub enum Reply {
         /// Places where concurrent edits could not be merged, as JSON pointers.
         conflicts: Vec<String>,
     },
-    /// To `read`.
+    /// Answers `read`.
     Version {
         /// The path of the document or JSON file in the space.
         path: String,
@@ -52,128 +52,129 @@ pub enum Reply {
         /// The version of this value, for [`Request::Merge`](super::Request::Merge).
         at: String,
     },
-    /// To `log`.
+    /// Answers `log`.
     Log {
         /// Newest first.
         entries: Vec<LogEntry>,
     },
-    /// To `Changes`.
+    /// Answers `Changes`.
     Changes {
         /// The number of the newest change, for the next request.
         last: u64,
-        /// The oldest first. They begin with `missed` if older ones are not known any more.
+        /// The oldest first. The first event is `missed` if the node has dropped some of the
+        /// changes.
         events: Vec<Event>,
     },
-    /// To `conflicts`.
+    /// Answers `conflicts`.
     Conflicts {
-        /// By path.
+        /// Sorted by path.
         conflicts: Vec<Conflict>,
     },
-    /// To `content`.
+    /// Answers `content`.
     Content(FileContent),
-    /// To `difference`.
+    /// Answers `difference`.
     Difference(Box<Difference>),
-    /// To `deletions list`.
+    /// Answers `deletions list`.
     Deletions {
-        /// By path.
+        /// Sorted by path.
         deletions: Vec<HeldDeletion>,
     },
-    /// To `who`.
+    /// Answers `who`.
     Members {
-        /// By ID.
+        /// Sorted by ID.
         members: Vec<Member>,
     },
-    /// To `device`.
+    /// Answers `device`.
     Devices {
         /// The ID of the person: that of their first device.
         person: String,
-        /// Whether two histories were signed with the person's key. Then only `device recover`
-        /// helps.
+        /// Whether the person's key has signed two conflicting histories. Only `device recover`
+        /// ends this state.
         is_frozen: bool,
         /// The devices. The first one certifies the others.
         devices: Vec<Device>,
     },
-    /// To `device consent`.
+    /// Answers `device consent`.
     Consent {
         /// The signed consent, in hexadecimal digits.
         consent: String,
     },
-    /// To `device add` and `device recover`.
+    /// Answers `device add` and `device recover`.
     Recovery {
         /// A sentence that says what was done.
         message: String,
         /// The new recovery key, if one was made. It is shown once and not stored.
         recovery: Option<String>,
     },
-    /// To `invitations`.
+    /// Answers `invitations`.
     Invitations {
         /// The newest first.
         invitations: Vec<Invitation>,
     },
-    /// To `policy`.
+    /// Answers `policy`.
     Policies {
-        /// By path.
+        /// Sorted by path.
         policies: Vec<PathPolicy>,
     },
-    /// To `device recovery-key`.
+    /// Answers `device recovery-key`.
     RecoveryKey {
         /// The number of spaces that it restores.
         spaces: u64,
         /// The key. It is shown once and not stored.
         key: String,
     },
-    /// To `limit`.
+    /// Answers `limit`.
     Limits {
-        /// By direction and device.
+        /// Sorted by direction and device.
         limits: Vec<Limit>,
         /// Whether the system reports that the network is metered.
         is_metered: bool,
-        /// Whether content waits because of that.
+        /// Whether transfers of content are paused because the network is metered.
         waits: bool,
     },
-    /// To `pause` with a time.
+    /// Answers `pause` with a time.
     Pauses {
         /// All pauses that end by themselves.
         pauses: Vec<Pause>,
     },
-    /// To `safe`.
+    /// Answers `safe`.
     Safe(Safety),
-    /// To `doctor`.
+    /// Answers `doctor`.
     Findings {
         /// Worst first.
         findings: Vec<Finding>,
     },
-    /// To `health`.
+    /// Answers `health`.
     Health(Health),
-    /// To `health --all`.
+    /// Answers `health --all`.
     HealthOfAll {
         /// One for each space that is not paused. Then one for the user's own devices, if there are
         /// several.
         spaces: Vec<SpaceHealth>,
     },
-    /// To `net`.
+    /// Answers `net`.
     Net(Box<Net>),
-    /// To `dht`.
+    /// Answers `dht`.
     Dht(DhtFound),
-    /// To `Arrival`.
+    /// Answers `Arrival`.
     Arrival(Arrival),
-    /// To `free`.
+    /// Answers `free`.
     Freed(Freed),
-    /// To `Absent`.
+    /// Answers `Absent`.
     Absent(Absent),
-    /// To `Layout`.
+    /// Answers `Layout`.
     Layout(Layout),
-    /// To `Chunk`.
+    /// Answers `Chunk`.
     Chunk {
         /// Its bytes in Base64 (RFC 4648, section 4).
         base64: String,
     },
-    /// To `purge`.
+    /// Answers `purge`.
     Purges {
         /// The newest first.
         purges: Vec<Purge>,
     },
-    /// To `ThisDevice`.
+    /// Answers `ThisDevice`.
     ThisDevice {
         /// Its name: the one that the user gave it, or otherwise its own.
         name: Option<String>,
@@ -182,7 +183,7 @@ pub enum Reply {
         is_found_by_code: bool,
     },
 
-    /// To requests without another reply.
+    /// Answers all requests that have no reply of their own.
     Done {
         /// A sentence that says what was done.
         message: String,

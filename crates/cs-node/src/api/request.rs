@@ -13,8 +13,8 @@ use super::{Access, DhtAsk, Direction, InviteWith, Ours, Times, Trust};
 pub enum Request {
     /// Returns the state of the node, its spaces and connected devices.
     Status,
-    /// Creates a space around a folder and invites one device to it. Sharing a shared folder again
-    /// only invites.
+    /// Creates a space for a folder and invites one device to it. If the folder is shared already,
+    /// this only creates an invitation.
     Share {
         /// Absolute path of an existing directory.
         folder: String,
@@ -29,7 +29,7 @@ pub enum Request {
         #[serde(default)]
         history: Option<bool>,
     },
-    /// Returns log lines of this device. If `all` is set or a device is named, also of others.
+    /// Returns log lines of this device. With `all` or `device`, also asks other devices.
     Logs {
         /// Adds devices of the same person, and devices in spaces that this one manages.
         #[serde(default)]
@@ -72,7 +72,8 @@ pub enum Request {
         /// The paths whose content this device fetches. An empty list means everything.
         #[serde(default)]
         only: Vec<String>,
-        /// Whether it lists all other paths. If `only` is empty, it then fetches nothing.
+        /// Whether the device also gets the names of all other paths. If so, an empty `only`
+        /// fetches nothing.
         #[serde(default)]
         listed: bool,
     },
@@ -93,7 +94,7 @@ pub enum Request {
     },
     /// Removes content from this device after other devices have proved that they have it. These
     /// paths are then skipped, as by [`Skip`](Self::Skip). The answer,
-    /// [`Reply::Freed`](super::Reply::Freed), comes when that is done.
+    /// [`Reply::Freed`](super::Reply::Freed), comes when the content has been removed.
     Free {
         /// The space, by its name or ID.
         space: Option<String>,
@@ -123,7 +124,7 @@ pub enum Request {
         /// The space, by its name or ID.
         space: Option<String>,
     },
-    /// Returns the largest few of the files whose content this device is fetching.
+    /// Returns a few of the files that this device is fetching: the largest ones.
     Arriving {
         /// The space, by its name or ID.
         space: Option<String>,
@@ -301,7 +302,7 @@ pub enum Request {
         /// in the folder, and writes the others to files next to it.
         keep: String,
     },
-    /// The same as [`Resolve`](Self::Resolve) for a file, but only against versions that the user
+    /// The same as [`Resolve`](Self::Resolve) for a file, but replaces only versions that the user
     /// has seen. A version that has arrived since then stays in conflict.
     Decide {
         /// The space, by its name or ID.
@@ -321,7 +322,8 @@ pub enum Request {
         path: String,
         /// The bytes in Base64 (RFC 4648, section 4), at most 4 MiB.
         base64: String,
-        /// The IDs of the versions that the user has seen, or `at` of a document. `None` means all.
+        /// The IDs of the versions that the user has seen; `None` means all. For a document, pass
+        /// `at` from the reply to `Read`.
         #[serde(default)]
         seen: Option<Vec<String>>,
     },
@@ -345,8 +347,8 @@ pub enum Request {
         path: String,
     },
     /// Renames a file or directory that is only on other devices. If a directory is partly in the
-    /// folder, this renames only the part that is not. The client then renames the directory in the
-    /// folder. Nothing may be at the new path.
+    /// folder, this renames only the entries that the folder lacks. The client then renames the
+    /// directory in the folder. The new path must not exist.
     Relocate {
         /// The space, by its name or ID.
         space: Option<String>,
@@ -387,7 +389,7 @@ pub enum Request {
         #[serde(default)]
         to: Option<String>,
     },
-    /// Accepts or undoes all deletions that were held back because they were many.
+    /// Accepts or undoes all deletions that were held back because there were so many.
     Deletions {
         /// The space, by its name or ID.
         space: Option<String>,
@@ -454,7 +456,7 @@ pub enum Request {
         /// Its ID, the beginning of it, or its label.
         node: String,
     },
-    /// Replaces the key that certifies a person's devices by that of this device.
+    /// Makes this device the one that certifies a person's devices, in place of the first device.
     DeviceRecover {
         /// The ID of the person.
         person: String,
@@ -480,9 +482,9 @@ pub enum Request {
         /// The space, by its name or ID.
         space: Option<String>,
     },
-    /// The same as `Leave`, but removes files that other devices have from the folder first. The
-    /// answer is [`Reply::Freed`](super::Reply::Freed). The device stays in the space unless
-    /// [`Freed::is_safe`](super::Freed::is_safe).
+    /// The same as `Leave`, but first removes from the folder the files that other devices have.
+    /// The answer is [`Reply::Freed`](super::Reply::Freed). The device leaves only if
+    /// [`Freed::is_safe`](super::Freed::is_safe) is true.
     LeaveEmpty {
         /// The space, by its name or ID.
         space: Option<String>,
@@ -515,7 +517,8 @@ pub enum Request {
         #[serde(default)]
         path: Option<String>,
     },
-    /// Creates a recovery key. It restores from keepers all spaces that this device manages.
+    /// Creates a recovery key. With it, all spaces that this device manages can be restored from
+    /// keepers.
     RecoveryKey,
     /// Restores a space from keepers when all its devices are gone.
     Recover {
@@ -563,9 +566,9 @@ pub enum Request {
     SetLimit {
         /// Whether the limit is for content that this device sends or receives.
         direction: Direction,
-        /// Bytes per second, at least 32,000. `None` means no limit at these times. `None` without
-        /// times removes all limits for this direction and device, or for the whole direction if no
-        /// device is named.
+        /// Bytes per second, at least 32,000. With `times`, `None` means no limit at these times.
+        /// Without `times`, `None` removes all limits for this direction and device. If no device
+        /// is named, it removes those of the whole direction.
         rate: Option<u64>,
         /// The times of day at which it holds; `None` for always.
         #[serde(default)]
@@ -574,8 +577,8 @@ pub enum Request {
         #[serde(default)]
         device: Option<String>,
     },
-    /// Sets whether content is also exchanged on metered networks. Otherwise it waits there, which
-    /// is the default.
+    /// Sets whether content is also exchanged on metered networks. By default, transfers of content
+    /// pause there.
     UseMetered {
         /// `true` to exchange content on metered networks too.
         allowed: bool,

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 /// The state of a node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Status {
-    /// [`API_VERSION`](crate::api::API_VERSION).
+    /// The version of the API: [`API_VERSION`](crate::api::API_VERSION).
     pub version: u32,
     /// This device's ID.
     pub node: String,
@@ -13,7 +13,7 @@ pub struct Status {
     pub listen: Vec<String>,
     /// Connected devices.
     pub peers: Vec<Peer>,
-    /// Spaces, by name.
+    /// The spaces of this device, sorted by name.
     pub spaces: Vec<Space>,
     /// Nodes in the DHT's routing table.
     pub dht_contacts: usize,
@@ -115,7 +115,7 @@ pub struct DeviceHolding {
     pub name: Option<String>,
     /// Whether the device is connected.
     pub connected: bool,
-    /// Whether it had everything that this device knows now, when it was last seen.
+    /// Whether, when it was last seen, it had everything that this device knows now.
     pub complete: bool,
     /// Files whose content it has; `None` if it did not report that.
     #[serde(default)]
@@ -126,7 +126,7 @@ pub struct DeviceHolding {
     /// Why it does not have the rest, in a few words.
     #[serde(default)]
     pub trouble: Option<String>,
-    /// Whether that trouble lasts until a person ends it, as a full disk does.
+    /// Whether a person must fix that trouble, as with a full disk.
     #[serde(default)]
     pub needs_help: bool,
     /// Unix time in milliseconds at which it was last connected; `None` if it never was.

@@ -26,7 +26,7 @@ pub const MAX_ADDRS: usize = 8;
 pub struct Ticket {
     /// The device that created it. The joiner redeems it there.
     pub inviter: NodeId,
-    /// The secret that the joiner proves to know.
+    /// The secret. The joiner must prove that it knows it.
     pub secret: [u8; 16],
     /// Addresses on which the inviter listened.
     pub addrs: Vec<SocketAddr>,
@@ -115,8 +115,8 @@ fn checksum(body: &[u8]) -> [u8; CHECKSUM] {
     sum
 }
 
-/// Lowercase base32 without padding (RFC 4648). It can be read aloud, and is shorter in QR codes in
-/// upper case.
+/// Returns lowercase base32 without padding (RFC 4648). It can be read aloud. In upper case, it
+/// makes a smaller QR code.
 fn base32() -> data_encoding::Encoding {
     let mut spec = data_encoding::Specification::new();
     spec.symbols.push_str("abcdefghijklmnopqrstuvwxyz234567");
@@ -140,7 +140,7 @@ fn write_record(
     write!(f, "{prefix}{}", base32().encode(&bytes))
 }
 
-/// Reads such a text, and returns the bytes of the record.
+/// Reads a text that `write_record` wrote, and returns the bytes of the record.
 fn read_record(text: &str, prefix: &str, version: u8) -> Result<Zeroizing<Vec<u8>>, TicketError> {
     let (head, rest) = text.trim().split_at_checked(prefix.len()).ok_or(TicketError::NotATicket)?;
     if !head.eq_ignore_ascii_case(prefix) {
@@ -232,7 +232,7 @@ mod tests {
             let other = if c == 'a' { "b" } else { "a" };
             let mut altered = text.clone();
             altered.replace_range(i..=i, other);
-            // The last character may only have unused bits. Then the text is not canonical.
+            // In the last character, the change may affect only unused bits. That is refused too.
             assert_eq!(altered.parse::<Ticket>(), Err(TicketError::Damaged), "character {i}");
         }
     }

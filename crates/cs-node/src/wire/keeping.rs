@@ -28,7 +28,7 @@ pub enum Keeping {
         /// Bytes that it may use for the space.
         #[n(0)]
         room: u64,
-        /// Free bytes among these.
+        /// Bytes of `room` that are still free.
         #[n(1)]
         free: u64,
         /// Identifies the place of the keeper. Keepers of one place may be lost together.
@@ -63,7 +63,8 @@ pub enum Keeping {
         #[n(1)]
         chunks: Vec<FoundChunk>,
     },
-    /// Asks for a part of an object: a shard, or the info of a segment.
+    /// Asks for a part of an object. An object is a shard of a segment, or the segment's
+    /// description (its *info*).
     #[n(3)]
     Read {
         /// Number of the question.
@@ -148,7 +149,8 @@ pub struct FoundChunk {
     /// The segment that has it. The last byte of its name is 0.
     #[n(1)]
     pub segment: Key32,
-    /// One bit for each shard of the segment that the keeper has. The lowest bit is shard 0.
+    /// One bit for each shard of the segment, set if the keeper has that shard. The lowest bit is
+    /// shard 0.
     #[n(2)]
     pub shards: u64,
     /// Number of shards that are always enough to read the segment.

@@ -36,7 +36,8 @@ pub const MAX_NAME: usize = 64;
 /// Most space tags in a `Hello`.
 pub const MAX_SPACES: usize = 1024;
 
-/// Most bytes of the interest in an `Open`: about 250 paths of two components.
+/// Most bytes of the interest (the list of wanted paths) in an `Open`: about 250 paths of two
+/// components.
 pub const MAX_INTEREST: usize = 8 << 10;
 
 /// Ability of the sender of a `Hello`: it understands [`Message::Keeping`].
@@ -118,7 +119,8 @@ pub enum Message {
         #[n(2)]
         #[cbor(with = "minicbor::bytes")]
         tags: Vec<u8>,
-        /// Only for members of a common space: the claim of the sender's last start (NODE-14).
+        /// Only for members of a common space: the claim that the sender signed at its last start.
+        /// Claims reveal whether two machines use one key (NODE-14).
         #[n(3)]
         claim: Option<ByteVec>,
         /// Only for members: the last claim of the receiver that the sender has.
@@ -171,8 +173,8 @@ pub enum Message {
         #[n(2)]
         #[cbor(with = "minicbor::bytes")]
         operations: [u8; 16],
-        /// Number of files whose content the sender waits for, and of changes that do not count
-        /// there yet (NODE-18).
+        /// Number of files whose content the sender waits for, plus changes that it holds back
+        /// since they are dated too far ahead (NODE-18).
         #[n(3)]
         pending: u64,
         /// Whether the sender is still scanning its folder, and may find more changes.
@@ -222,8 +224,8 @@ pub enum Message {
         #[cbor(with = "minicbor::bytes")]
         ids: Vec<u8>,
     },
-    /// Answers `Want`. The whole answer may lack a requested item. Then the sender does not have
-    /// it, or the receiver has no right to it.
+    /// Answers `Want`, in one or more messages. If none of them has a requested item, the sender
+    /// does not have it, or the receiver has no right to it.
     #[n(5)]
     Answer {
         /// The ID of the space.
@@ -410,7 +412,7 @@ pub enum Message {
         #[n(1)]
         lines: Vec<Noted>,
     },
-    /// A message of the tree that adds up how well sync works on the devices of a space (NODE-33).
+    /// A message for adding up the health indicators of a space's devices along a tree (NODE-33).
     /// Only for nodes with [`ABILITY_HEALTH`].
     #[n(24)]
     Health {
@@ -532,7 +534,7 @@ impl Message {
     /// Returns the message as one CBOR item (NODE-1).
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
-        // Room for all of a chunk's message, since a vector that grows copies the chunk again.
+        // Reserves room for the whole message, since a growing vector would copy the chunk again.
         let chunk = if let Self::Chunk { data: Some(data), .. } = self { data.len() } else { 0 };
         let mut bytes = Vec::with_capacity(chunk + 128);
         minicbor::encode(self, &mut bytes).expect("writing to a vector cannot fail");

@@ -26,9 +26,9 @@ pub enum PurgeSays {
     /// Every device removes what it keeps of the path, and of everything below it. The signer must
     /// manage the path.
     Order {
-        /// The path, as devices without a key see it.
+        /// The blinded path: each name is replaced by a keyed hash.
         path: BlindPath,
-        /// Only versions up to this hybrid time.
+        /// Only versions up to this time of the hybrid logical clock are removed.
         until: u64,
     },
     /// The signer has carried out an order.
