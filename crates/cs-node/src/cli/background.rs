@@ -72,7 +72,7 @@ pub(crate) fn command(client: &Client, arguments: &[&str]) -> io::Result<Command
     close_fds::set_fds_cloexec(3, &[]);
     let mut command = Command::new(std::env::current_exe()?);
     command.args(arguments).arg("--home").arg(client.home.path()).current_dir("/");
-    // Its own process group does not get Ctrl-C from the terminal.
+    // In a process group of its own, it does not get Ctrl-C from the terminal.
     command.stdin(Stdio::null()).stdout(Stdio::piped()).process_group(0);
     Ok(command)
 }
@@ -81,10 +81,9 @@ fn open_log(client: &Client) -> io::Result<File> {
     OpenOptions::new().append(true).create(true).mode(0o600).open(client.home.log())
 }
 
-/// `cosync down`.
 pub(crate) async fn down(client: &Client) -> Result<(), Problem> {
     if !client.is_running().await {
-        // The error of the request says what to do.
+        // The request fails, with a problem that tells the user what to do.
         return client.ask(Request::Stop).await.map(|_| ());
     }
     stop(client).await?;

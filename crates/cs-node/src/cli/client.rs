@@ -50,7 +50,7 @@ impl Client {
         http::is_running(&self.home.socket()).await
     }
 
-    /// The same, without waiting for an answer.
+    /// The same as `is_running`, for callers that are not async.
     pub(crate) fn is_running_now(&self) -> bool {
         std::os::unix::net::UnixStream::connect(self.home.socket()).is_ok()
     }

@@ -109,8 +109,8 @@ async fn answer(line: &Line, comparison: Comparison) -> Option<Ours> {
         () = &mut stopped => return None,
     };
     if matches!(line, Line::Socket(_)) {
-        // Installing the handler has disabled the default action of the signal, so this task ends
-        // the process. A node in this process would handle the signal itself.
+        // The handlers above have disabled the default action of the signals, so this task must end
+        // the process. If the node runs in this process, it handles the signals itself.
         tokio::spawn(async move {
             stopped.await;
             std::process::exit(130)

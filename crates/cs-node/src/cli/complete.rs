@@ -90,7 +90,7 @@ pub(crate) fn words<const N: usize>(words: [&'static str; N]) -> ArgValueComplet
     one_of(move |_| words.map(str::to_owned).into())
 }
 
-/// Completes names of settings. `node.` may be missing.
+/// Completes names of settings. The user may leave out the prefix `node.`.
 pub(crate) fn settings() -> ArgValueCompleter {
     one_of(|begun| {
         let is_short = !begun.is_empty() && !"node.".starts_with(begun) && !begun.starts_with("node.");
@@ -118,7 +118,7 @@ pub(crate) fn paths() -> ArgValueCompleter {
     path_completer(false)
 }
 
-/// The same, also for deleted paths.
+/// The same as `paths`, but also offers deleted paths.
 pub(crate) fn paths_ever() -> ArgValueCompleter {
     path_completer(true)
 }
@@ -190,7 +190,7 @@ fn entries(begun: &str, has_deleted: bool) -> Vec<(String, bool)> {
     found.unwrap_or_default()
 }
 
-/// Returns the paths that begin with `begun`, up to the next directory.
+/// Returns the paths that begin with `begun`, each cut off after the next `/`.
 fn next(begun: &str, entries: &[(String, bool)]) -> BTreeSet<String> {
     let step = |(path, is_dir): &(String, bool)| {
         let rest = path.strip_prefix(begun)?;

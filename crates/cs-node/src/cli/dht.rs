@@ -8,7 +8,7 @@ use cs_node::api::{DhtAsk, DhtFound, DhtLookup, DhtRecord, DhtStep, DhtView, Pro
 use crate::cli::args::DhtCommand;
 use crate::cli::words::{count, safe, short, size, table, when};
 
-/// Most bytes that are read of a value. The DHT takes fewer, and its error names the limit.
+/// Most bytes that are read of a value. The DHT has a lower limit, which its error names.
 const INPUT_MAX: u64 = 4096;
 
 /// Returns the request of a `dht` command. Reads the value of a `put`.
@@ -35,7 +35,7 @@ fn read(from: impl Read) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Sends bytes that are not UTF-8 as hexadecimal digits.
+/// Returns the request that publishes a value. Bytes that are not UTF-8 become hexadecimal digits.
 fn put(read: io::Result<Vec<u8>>, name: &str) -> Result<DhtAsk, Problem> {
     let bytes = read.map_err(|error| {
         let hint = "`cosync help dht put` explains how to give a value.";

@@ -19,7 +19,7 @@ use crate::cli::live::Live;
 use crate::cli::{relays, start, trace, words};
 use crate::config::{Config, Role};
 
-/// A node ends within this time after it was asked to, even if it is still busy.
+/// Longest time that a node takes to stop when asked, even if it is still busy.
 const STOP_LIMIT: Duration = Duration::from_secs(5);
 
 /// How a node runs.
@@ -110,11 +110,11 @@ impl Running {
     pub(crate) async fn until_stopped(mut self, client: &Client) -> Result<(), Problem> {
         let is_quiet = client.out.is_json();
         let mut look_at = Instant::now();
-        // Shown with the next status, which has the names of the devices.
+        // Notices wait for the next status, which has the names of the devices.
         let mut notices: Vec<String> = Vec::new();
         loop {
             let handle = self.handle.clone();
-            // Inside the `select`, so that a node that answers slowly does not delay a signal.
+            // This runs inside the `select`, so that a slow answer does not delay a signal.
             let status = async move {
                 sleep_until(look_at).await;
                 handle.ask(Request::Status).await

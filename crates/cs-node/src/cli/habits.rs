@@ -9,8 +9,8 @@ const REMOVAL: &str =
 /// Commands that remove or stop something. They are never suggested for a misspelled command.
 const HARMFUL: &[&str] = &["purge", "rm", "leave", "unshare", "free", "revoke", "revert", "skip", "down"];
 
-/// These names are not aliases, since each could mean several things here or has a better
-/// replacement.
+/// The habits with their advice. They are not aliases, since each could mean several things here or
+/// has a better replacement.
 const HABITS: &[(&str, &str)] = &[
     ("delete", REMOVAL),
     ("remove", REMOVAL),
@@ -61,7 +61,7 @@ pub(crate) fn advice(error: &clap::Error) -> Option<Problem> {
     Some(Problem::new(ProblemCode::Usage, format!("There is no command `{typed}`."), *advice))
 }
 
-/// Removes harmful commands from the tip of an error.
+/// Removes harmful commands from the suggestions in an error.
 pub(crate) fn without_harm(error: &mut clap::Error) {
     let kind = ContextKind::SuggestedSubcommand;
     let is_safe = |name: &String| !HARMFUL.contains(&name.as_str());

@@ -119,9 +119,9 @@ fn pattern(typed: &str, folder: &Path, here: &Path) -> Result<String, Problem> {
     ))
 }
 
-/// Returns the path of a place on disk from the top of the folder. Returns `Some(None)` for a place
-/// outside, and `None` if the text is not a place. A path that begins with `/` is a place only if
-/// it is in the folder.
+/// Converts a place on disk to a path from the top of the folder. Returns `Some(None)` for a place
+/// outside the folder, and `None` if the text is not a place. A path that begins with `/` is a
+/// place only if it is in the folder.
 fn inside(typed: &str, folder: &Path, here: &Path) -> Option<Option<String>> {
     if !is_place(typed) {
         return None;

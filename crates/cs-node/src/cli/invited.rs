@@ -10,7 +10,6 @@ use crate::cli::args::Invite;
 use crate::cli::client::{Client, Line};
 use crate::cli::{live, show, words};
 
-/// `cosync invite`.
 pub(crate) async fn invite(client: &Client, invite: Invite) -> Result<(), Problem> {
     let (access, expires_s) = (invite.access.access(), invite.access.expires.as_secs());
     let (space, history, path, until) =

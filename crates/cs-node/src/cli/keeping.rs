@@ -9,7 +9,6 @@ use crate::cli::words::{count, safe as printable, size, table, when};
 use crate::cli::{invited, place, request, show, start, words};
 use crate::input;
 
-/// `cosync keep`.
 pub(crate) async fn keep(client: &Client, keep: Keep) -> Result<(), Problem> {
     let ticket = input::ticket::alone(&keep.invitation, &keep.more)?;
     let dir = keep.dir.as_deref().map(|dir| place::to_join(&client.home, dir)).transpose()?;
@@ -34,7 +33,7 @@ pub(crate) async fn keep(client: &Client, keep: Keep) -> Result<(), Problem> {
     .await
 }
 
-/// `cosync invite --keeper`.
+/// Runs `cosync invite --keeper`.
 pub(crate) async fn invite(client: &Client, space: Option<String>, expires_s: u64) -> Result<(), Problem> {
     let reply = client.ask(Request::InviteKeeper { space, expires_s }).await?;
     let Reply::Invited(invited) = &reply else { return client.out.reply(&reply) };
@@ -55,7 +54,6 @@ pub(crate) async fn invite(client: &Client, space: Option<String>, expires_s: u6
     ))
 }
 
-/// `cosync safe`.
 pub(crate) async fn safe(client: &Client, command: Command) -> Result<(), Problem> {
     let request = request::of(command)?;
     let Request::Safe { space, path: only } = request.clone() else { unreachable!("the request of `safe`") };

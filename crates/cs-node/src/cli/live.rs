@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 const REDRAW: Duration = Duration::from_millis(250);
 const REPEAT: Duration = Duration::from_secs(1);
 
-/// How often progress is printed where nothing can be redrawn.
+/// How often progress is printed if the output is not a terminal.
 const PROGRESS: Duration = Duration::from_secs(5);
 
 /// Weight of the newest sample in a rate.
@@ -185,7 +185,7 @@ impl Live {
         self.repeat_progress(status, now);
     }
 
-    /// Prints the progress of a long transfer now and then, where nothing can be redrawn.
+    /// Prints the progress of a long transfer now and then, if the output is not a terminal.
     fn repeat_progress(&mut self, status: &Status, now: Instant) {
         let receiving = || status.spaces.iter().filter(|s| s.bytes_wanted > 0);
         if self.bar.is_some() || receiving().next().is_none() {

@@ -54,7 +54,7 @@ fn translate(folders: &[Folder], here: &Path, subject: &mut Subject<'_>) -> Resu
     let here_in = find(folders, here).map(|(folder, _)| folder);
     for path in subject.paths.iter_mut().filter(|path| is_place(path)) {
         let place = here.join(at_home(Path::new(path.as_str())));
-        // The folder of the current directory has priority over the folder of a space inside it.
+        // If a place is in nested folders, the folder of the current directory has priority.
         let around = here_in.filter(|folder| find(std::slice::from_ref(folder), &place).is_some());
         let folders = around.map_or(folders, std::slice::from_ref);
         let Some((folder, inside)) = find(folders, &place) else {
@@ -84,13 +84,14 @@ fn translate(folders: &[Folder], here: &Path, subject: &mut Subject<'_>) -> Resu
     Ok(())
 }
 
-/// Returns whether a path is a place on disk. Other paths count from the top of the space.
+/// Returns whether a path is a *place on disk*, such as `./a`, `~/a` or `/a`. Other paths are
+/// relative to the top of the space.
 pub(crate) fn is_place(path: &str) -> bool {
     matches!(path, "." | ".." | "~") || ["./", "../", "~/", "/"].iter().any(|start| path.starts_with(start))
 }
 
-/// Returns whether a path that begins with `/` must be a path of the space. That is so if it is
-/// directly below `/`, or if the disk has no such directory.
+/// Returns whether a path that begins with `/` is meant from the top of the space. That is so if
+/// its parent is `/`, or does not exist on the disk.
 fn is_from_root(path: &str) -> bool {
     let above = Path::new(path).parent();
     path.starts_with('/') && above.is_none_or(|above| above.parent().is_none() || !above.exists())
@@ -99,7 +100,8 @@ fn is_from_root(path: &str) -> bool {
 /// Returns the innermost folder that contains a place, and the path inside it. The place need not
 /// exist.
 fn find<'a>(folders: &'a [Folder], place: &Path) -> Option<(&'a Folder, String)> {
-    // A link inside the folder is itself an entry. A link on the way to the folder is followed.
+    // A link inside the folder is an entry and is not followed. Links above the folder are
+    // followed.
     let above = place.parent().zip(place.file_name()).map(|(above, name)| real(above).join(name));
     [above, Some(real(place))].into_iter().flatten().find_map(|place| {
         let around = folders.iter().filter_map(|folder| {
@@ -126,7 +128,8 @@ mod tests {
     use super::*;
     use std::os::unix::fs::symlink;
 
-    /// Returns two folders, one with a directory and a link, and a link from outside to the other.
+    /// Returns two folders. The first has a directory and a link. A link from outside leads to the
+    /// second.
     fn disk() -> (tempfile::TempDir, PathBuf, Vec<Folder>) {
         let temp = tempfile::tempdir().unwrap();
         let root = temp.path().canonicalize().unwrap();

@@ -85,8 +85,8 @@ pub(crate) fn run() -> ExitCode {
     }
 }
 
-/// Prints what is wrong with the arguments, as an object if `--json` is there. Also prints help and
-/// version, which are not errors.
+/// Prints what is wrong with the arguments, as JSON if `--json` is among them. Also prints the help
+/// and the version, which clap returns as errors.
 fn refuse_arguments(mut error: clap::Error) -> ExitCode {
     habits::without_harm(&mut error);
     let is_json = std::env::args_os().any(|arg| arg == "--json");

@@ -36,7 +36,7 @@ pub(crate) async fn find_space(client: &Client, named: Option<&str>) -> Result<S
     one_of(status.spaces, named)
 }
 
-/// `cosync status` of one space.
+/// Runs `cosync status` for one space.
 pub(crate) async fn status(client: &Client, named: &str) -> Result<(), Problem> {
     let Reply::Status(mut status) = client.ask(Request::Status).await? else {
         unreachable!("`status` has this reply")
@@ -67,7 +67,7 @@ fn one_of(spaces: Vec<Space>, named: Option<&str>) -> Result<Space, Problem> {
     }
 }
 
-/// `cosync move`.
+/// Runs `cosync move`.
 pub(crate) async fn relocate(client: &Client, named: Option<String>, to: &Path) -> Result<(), Problem> {
     let Reply::Status(status) = client.ask(Request::Status).await? else {
         unreachable!("`status` has this reply")
@@ -142,7 +142,6 @@ fn rename(from: &Path, to: &Path) -> Result<(), Problem> {
 /// The directory of old versions in [`RESERVED`].
 const KEPT: &str = "kept";
 
-/// `cosync leave`.
 pub(crate) async fn leave(
     client: &Client,
     named: Option<String>,

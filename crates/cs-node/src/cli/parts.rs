@@ -14,7 +14,6 @@ use crate::cli::{moving, request, restore, show};
 /// Most files that are named one by one.
 const NAMED: usize = 20;
 
-/// `cosync free`.
 pub(crate) async fn free(
     client: &Client,
     space: Option<String>,
@@ -62,7 +61,6 @@ pub(crate) fn freed(freed: &Freed) -> String {
     text
 }
 
-/// `cosync fetch`.
 pub(crate) async fn fetch(client: &Client, space: Option<String>, paths: Vec<String>) -> Result<(), Problem> {
     client.ask(Request::Want { space: space.clone(), paths: paths.clone() }).await?;
     let mut all = Arrival::default();
@@ -119,7 +117,7 @@ struct Sum {
     bytes_elsewhere: u64,
 }
 
-/// `cosync ls --tree`.
+/// Runs `cosync ls --tree`.
 pub(crate) async fn tree(client: &Client, command: Command) -> Result<(), Problem> {
     let request = request::of(command)?;
     let named = request::named(&request).map(str::to_owned);

@@ -64,8 +64,8 @@ pub(crate) fn to_join(home: &Home, dir: &Path) -> Result<String, Problem> {
     text(&real)
 }
 
-/// Returns the first folder of a space that had none. It must be empty: files in it would count as
-/// edits of the space's files.
+/// Returns the absolute path of the folder for a space that had none so far. The folder must be
+/// empty: files in it would count as edits of the space's files.
 pub(crate) fn to_begin(home: &Home, dir: &Path) -> Result<String, Problem> {
     let folder = to_join(home, dir)?;
     if is_free(Path::new(&folder)) {

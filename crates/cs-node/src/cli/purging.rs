@@ -30,7 +30,7 @@ pub(crate) async fn run(
     let (begun, mut live) = (Instant::now(), Live::new(client.out));
     let mut also_at = None;
     while let Reply::Purges { purges } = &mut reply {
-        // The path may have been purged before, so that its order is not the newest.
+        // If the path was purged before, its purge may not be the first in the list.
         purges.sort_by_key(|purge| purge.path != path);
         purges.truncate(1);
         for purge in &mut *purges {

@@ -11,7 +11,6 @@ use crate::cli::live::{self, Live};
 use crate::cli::{place, start, words};
 use crate::input;
 
-/// `cosync recover`.
 pub(crate) async fn recover(client: &Client, recover: Recover) -> Result<(), Problem> {
     let text = if recover.key == "-" {
         std::io::read_to_string(std::io::stdin()).unwrap_or_default()

@@ -54,7 +54,7 @@ async fn run(command: &str) -> Result<Offer, String> {
 async fn read(from: Option<impl AsyncRead + Unpin>, limit: usize) -> Vec<u8> {
     let mut bytes = Vec::new();
     if let Some(from) = from {
-        // After an error, the bytes that were read before it are used.
+        // After an error, the bytes read so far are used.
         let _ = from.take(limit as u64).read_to_end(&mut bytes).await;
     }
     bytes

@@ -99,7 +99,7 @@ fn put(space: Option<String>, path: String, value: &str, base: Option<String>) -
     })
 }
 
-/// Turns the top of the space into `None`, which means everything.
+/// Turns the empty path (the top of the space) into `None`, which means everything.
 fn below_top(path: Option<String>) -> Option<String> {
     path.filter(|path| !path.is_empty())
 }

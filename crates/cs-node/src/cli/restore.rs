@@ -43,14 +43,14 @@ pub(crate) async fn run(
     if done.is_empty() { Ok(()) } else { client.out.reply(&Reply::Done { message: done.join(" ") }) }
 }
 
-/// Returns whether the space ever had something at a path. Otherwise the text is a version.
+/// Returns whether the space ever had something at the path `text`. If not, `text` is a version.
 async fn is_path(client: &Client, space: &Option<String>, text: &str) -> bool {
     let request = Request::Log { space: space.clone(), path: Some(text.to_owned()), limit: 1 };
     matches!(client.ask(request).await, Ok(Reply::Log { entries }) if !entries.is_empty())
 }
 
-/// Waits until everything is there, or nothing more arrives. `doing` names the action for the
-/// person who waits.
+/// Waits until all content is in the folder, or nothing more arrives. `doing` names the action in
+/// the progress text.
 pub(crate) async fn wait(
     client: &Client,
     space: Option<String>,

@@ -51,7 +51,8 @@ async fn install(client: &Client) -> Result<String, Problem> {
         }
         return Err(problem);
     }
-    // Only one node can use a state directory. It is stopped only now that systemd has answered.
+    // Only one node can use a state directory. The running node is stopped only after systemd has
+    // accepted the unit.
     if client.is_running().await {
         background::stop(client).await?;
     }

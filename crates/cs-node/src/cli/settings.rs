@@ -15,7 +15,7 @@ use crate::cli::start;
 use crate::config::{self, Config, KEYS, TEMPLATE};
 use crate::input::values::truth;
 
-/// `cosync id`. The first call creates the key.
+/// Prints the ID of this device. The first call creates the key.
 pub(crate) fn id(client: &Client) -> Result<(), Problem> {
     let unusable = |error: io::Error| {
         let shown = client.home.path().display().to_string();
@@ -26,7 +26,6 @@ pub(crate) fn id(client: &Client) -> Result<(), Problem> {
     client.out.own("id", json!({ "node": id }), &format!("{id}\n"))
 }
 
-/// `cosync config`.
 pub(crate) fn run(client: &Client, command: ConfigCommand) -> Result<(), Problem> {
     let path = client.home.config();
     match command {
@@ -69,7 +68,7 @@ fn change(client: &Client, path: &Path, key: &str, values: Option<&[String]>) ->
     let text = config::text_of(path)?.unwrap_or_else(|| TEMPLATE.to_owned());
     let text = without_unreadable(text, key);
     let changed = edit(&text, key, values).map_err(|refused| match refused {
-        // The parser of configurations names the line.
+        // `Config::parse` gives an error that names the line.
         Refused::NotToml => match Config::parse(&text) {
             Err(invalid) => invalid.problem(path),
             Ok(_) => unfit("the file is not TOML"),
@@ -124,7 +123,7 @@ fn edit(text: &str, key: &str, values: Option<&[String]>) -> Result<String, Refu
     let (table, name) = key.split_once('.').expect("every key has a table and a name");
     let mut document: DocumentMut = text.parse().map_err(|_| Refused::NotToml)?;
     if !document.contains_key(table) && values.is_some() {
-        // Appends the table: in front of the file's comments it would separate them from their
+        // Adds the table at the end. At the top, it would separate the file's comments from their
         // settings.
         let separator = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
         document = format!("{text}{separator}\n[{table}]\n").parse().map_err(|_| Refused::NotToml)?;

@@ -10,7 +10,7 @@ use cs_node::api::{
 use crate::cli::words::{brief, count, exact_span, number, safe, short, size, table, when};
 use crate::cli::{comparison, dht, keeping, limits, net, parts, pausing, purging, versions, watch};
 
-/// Added to a remaining time, so that an invitation for a day is not shown as good for 23 hours.
+/// Added to a remaining time, so that an invitation for one day does not show as 23 hours.
 pub(crate) const ROUNDING_MS: u64 = 30_000;
 
 /// Returns the whole text of a reply, with its line breaks.
@@ -176,8 +176,8 @@ pub(crate) fn holding(device: &DeviceHolding, now_ms: u64) -> String {
     text
 }
 
-/// Lists the problems and decisions that wait for the user, one line each. Unless this is the only
-/// space, the proposed commands name it.
+/// Lists the problems and decisions that wait for the user, one line each. The proposed commands
+/// name the space, unless it is the only one (`is_one`).
 fn worries(space: &Space, is_one: bool, now_ms: u64) -> String {
     let name = safe(&space.name);
     let named = match space.name.contains(|c: char| !c.is_alphanumeric() && !"-_.".contains(c)) {
@@ -209,10 +209,10 @@ fn worries(space: &Space, is_one: bool, now_ms: u64) -> String {
     text + &problems(space)
 }
 
-/// The most paths in the list of a space's problems, by the core's limit.
+/// The core reports at most this many paths with problems for a space.
 const PROBLEMS_MAX: usize = 100;
 
-/// The most paths with the same problem that have a line each.
+/// If more paths than this have the same problem, they share one line.
 const LINES_MAX: usize = 3;
 
 /// Lists what is wrong with single paths. Many paths with the same problem share a line.
@@ -263,7 +263,7 @@ pub(crate) fn code(invited: &Invited, now_ms: u64) -> String {
     )
 }
 
-/// Returns the command for any device, for the case that no device can find the short code.
+/// Returns the command with the full invitation, for when no device can find the short code.
 pub(crate) fn only_invitation(invited: &Invited, now_ms: u64) -> String {
     let terms = terms(invited, now_ms);
     format!("On the other device, run this ({terms}):\n\n  cosync join {}\n", invited.invitation)

@@ -30,7 +30,6 @@ const UNTIL: &str = "Ctrl-C stops syncing. To keep it running, use `cosync servi
 /// Longest wait for a name server.
 const LOOKUP_LIMIT: Duration = Duration::from_secs(5);
 
-/// `cosync share`.
 pub(crate) async fn share(client: &Client, share: Share) -> Result<(), Problem> {
     let folder = place::to_share(&client.home, &share.dir)?;
     if share.name.as_ref().is_some_and(|name| name.trim().is_empty()) {
@@ -59,7 +58,6 @@ pub(crate) async fn share(client: &Client, share: Share) -> Result<(), Problem> 
     .await
 }
 
-/// `cosync join`.
 pub(crate) async fn join(client: &Client, join: Join) -> Result<(), Problem> {
     let (ticket, dir) = input::ticket::and_folder(&join.invitation, join.dir, &join.more)?;
     let folder = dir.as_deref().map(|dir| place::to_join(&client.home, dir)).transpose()?;
@@ -70,7 +68,8 @@ pub(crate) async fn join(client: &Client, join: Join) -> Result<(), Problem> {
         .as_ref()
         .is_some_and(|dir| (wait || ours == Ours::Ask) && comparison::holds_files(Path::new(dir)));
     let (only, listed) = (join.only, join.listed);
-    // The comparison is shown first, and settled after that.
+    // If the folder is compared, the join asks for no choice yet. The choice is sent after the
+    // comparison is shown.
     let first = match ours {
         _ if compares => Ours::Ask,
         Ours::Ask => Ours::Keep,
@@ -140,7 +139,6 @@ async fn follow(
     Ok(())
 }
 
-/// `cosync up`.
 pub(crate) async fn up(client: &Client, up: Up) -> Result<(), Problem> {
     if client.is_running().await {
         return Err(already_running(client));
@@ -417,7 +415,7 @@ pub(crate) fn home_problem(client: &Client, error: &std::io::Error) -> Problem {
     )
 }
 
-/// Returns the problem for a store that opened and cannot be read.
+/// Returns the problem for a store that was opened, but cannot be read.
 pub(crate) fn broken(client: &Client, error: &StoreError) -> Problem {
     let home = client.home.path().display();
     let what = match error {

@@ -66,7 +66,7 @@ impl Output {
         self.bytes(text.as_bytes())
     }
 
-    /// The same for bytes that may not be text.
+    /// The same as `text`, for bytes that may not be UTF-8.
     pub(crate) fn bytes(self, bytes: &[u8]) -> Result<(), Problem> {
         let mut out = io::stdout().lock();
         match out.write_all(bytes).and_then(|()| out.flush()) {
@@ -99,7 +99,7 @@ impl Output {
     }
 }
 
-/// Returns a problem as programs get it.
+/// Returns a problem as the JSON object that `--json` prints.
 pub(crate) fn problem_object(problem: &Problem) -> Value {
     serde_json::json!({
         "version": API_VERSION,

@@ -12,7 +12,7 @@ use crate::cli::words::{count, safe, short};
 
 const VARIABLE: &str = "COSYNC_LOG";
 
-/// The most bytes in the log of a node in the background. As many older ones are kept too.
+/// The most bytes in the log of a node in the background. One older log of this size is kept too.
 const LOG_LIMIT: u64 = 8 << 20;
 
 /// Starts logging to standard error, at `level` unless COSYNC_LOG is set. In the background,
@@ -28,8 +28,8 @@ pub(crate) fn begin(file: PathBuf, level: &str, bar: Option<ProgressBar>) -> Res
     })?;
     let log = tracing_subscriber::fmt()
         .with_env_filter(filter)
-        // A log that cannot be written would be reported on standard error, which is that same log,
-        // and panic.
+        // Otherwise a failed write to the log would be reported on standard error. That is the same
+        // log, so the report would panic.
         .log_internal_errors(false)
         .with_writer(move || {
             rotate(&file);

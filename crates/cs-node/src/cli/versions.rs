@@ -7,14 +7,14 @@ use crate::cli::client::Client;
 use crate::cli::show::called;
 use crate::cli::words::{now_ms, safe, short, when};
 
-/// `cosync cat PATH[@VERSION]`.
+/// Runs `cosync cat PATH[@VERSION]`.
 pub(crate) async fn cat(client: &Client, space: Option<String>, path: String) -> Result<(), Problem> {
     let ask = async |path: String, version: Option<String>| {
         client.ask(Request::Content { space: space.clone(), path, version }).await
     };
     let reply = match ask(path.clone(), None).await {
-        // A file name may contain an `@`. Only if there is no such file, a version follows the last
-        // one.
+        // A file name may contain an `@`. The text after the last `@` is read as a version only if
+        // no file has the whole name.
         Err(problem) if problem.code == ProblemCode::NotFound => match path.rsplit_once('@') {
             Some((path, version)) => ask(path.to_owned(), Some(version.to_owned())).await?,
             None => return Err(problem),
@@ -57,7 +57,7 @@ pub(crate) async fn show_conflict(
             let ask = Request::Difference { space: space.clone(), path: path.clone(), from, to };
             match client.ask(ask).await {
                 Ok(Reply::Difference(difference)) => differences.push(*difference),
-                // The list of versions already shows what is known.
+                // No difference is shown. The list of versions is printed anyway.
                 Ok(_) => {}
                 Err(problem) => client.out.note(&format!("note: {}", safe(&problem.message))),
             }

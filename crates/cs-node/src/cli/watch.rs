@@ -97,7 +97,7 @@ async fn notify(program: &OsStr, event: &Event) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Checks that the program exists, so that a mistake shows now, and not with the first conflict.
+/// Checks that the program exists, so that a wrong name fails now, and not at the first conflict.
 fn find(program: &OsStr) -> Result<(), Problem> {
     let is_executable = |file: &Path| file.metadata().is_ok_and(|it| it.is_file() && it.mode() & 0o111 != 0);
     let is_found = match program.as_encoded_bytes().contains(&b'/') {

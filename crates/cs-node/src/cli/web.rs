@@ -15,7 +15,6 @@ use crate::cli::background;
 use crate::cli::client::Client;
 use crate::web::Server;
 
-/// `cosync web`.
 pub(crate) async fn run(client: &Client, web: Web) -> Result<(), Problem> {
     // Fails with advice if no node runs.
     client.ask(Request::Status).await?;

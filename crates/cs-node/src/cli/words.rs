@@ -39,7 +39,7 @@ pub(crate) fn exact_span(time: Duration) -> String {
         _ => 86_400,
     };
     let rest = Duration::from_secs(seconds % unit);
-    // A rest of less than a minute is left out.
+    // A remainder of less than a minute is left out.
     if rest.as_secs() < 60 { span(time) } else { format!("{} {}", span(time), span(rest)) }
 }
 
@@ -77,7 +77,8 @@ pub(crate) fn short(id: &str) -> &str {
     id.get(..10).unwrap_or(id)
 }
 
-/// Escapes characters that could move the cursor or reverse the line, in a name that others chose.
+/// Escapes characters that could move the cursor or reverse the text. Use it for names that others
+/// chose.
 pub(crate) fn safe(name: &str) -> String {
     let dangerous = |c: char| {
         c.is_control()

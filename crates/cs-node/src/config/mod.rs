@@ -55,7 +55,7 @@ pub(crate) struct Config {
     pub(crate) bootstrap: Vec<Bootstrap>,
     /// Relays, best first.
     pub(crate) relays: Vec<RelayPlace>,
-    /// Prints TURN servers whose credentials expire.
+    /// A shell command that prints TURN servers whose credentials expire.
     pub(crate) relay_command: ShellCommand,
     /// Whether to look for devices on the local network. Default: yes.
     pub(crate) lan: bool,
@@ -193,7 +193,7 @@ impl Setting<'_> {
         let refuse = |shown: &str, Unfit(what)| Invalid { line, what: format!("`{shown}`: {what}") };
         match value.get_ref() {
             DeValue::String(given) => given.parse().map_err(|unfit| refuse(given, unfit)),
-            // Numbers are accepted if they mean the same as text.
+            // An integer without quotes is read like the same digits in quotes.
             DeValue::Integer(given) => given.as_str().parse().map_err(|unfit| refuse(given.as_str(), unfit)),
             _ => self.refuse("its value needs double quotes"),
         }
@@ -237,7 +237,7 @@ pub(crate) fn text_of(path: &Path) -> Result<Option<String>, Problem> {
         Ok(bytes) => decode(&bytes)
             .map(Some)
             .or_else(|place| refuse(format!(", {place}"), "Save it as UTF-8 with an editor.")),
-        // The code that creates the state directory reports if its path is unusable.
+        // If the path of the state directory is unusable, creating that directory reports it.
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
             Ok(None)
         }

@@ -8,7 +8,7 @@ use clap::ValueEnum;
 use cs_identity::NodeId;
 use cs_node::folder::KeptLimit;
 
-/// Describes what a setting expects, after a value that does not fit.
+/// The error for an invalid value. Its text says what the setting expects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Unfit(pub(crate) &'static str);
 
@@ -84,7 +84,7 @@ pub(crate) struct RelayPlace {
     pub(crate) over: Over,
 }
 
-/// What carries the messages to a relay.
+/// The transport protocol to a relay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Over {
     Udp,
@@ -222,7 +222,7 @@ impl fmt::Display for Role {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct OldVersions(pub(crate) KeptLimit);
 
-/// Powers of 1000, as disks are sold.
+/// Units are powers of 1000, as in the sizes of disks.
 const UNITS: [(&str, u64); 4] =
     [("TB", 1_000_000_000_000), ("GB", 1_000_000_000), ("MB", 1_000_000), ("KB", 1_000)];
 

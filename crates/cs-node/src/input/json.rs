@@ -24,7 +24,7 @@ impl fmt::Display for Unread {
     }
 }
 
-/// Extensions of JSON are accepted only if they cannot mean anything else.
+/// The accepted extensions of JSON: only those that cannot mean anything else.
 const TOLERATED: ParseOptions = ParseOptions {
     allow_comments: true,
     allow_trailing_commas: true,

@@ -69,14 +69,14 @@ pub(crate) fn and_folder(
     }
 }
 
-/// The same for commands without a folder.
+/// The same as `and_folder`, for commands without a folder.
 pub(crate) fn alone(invitation: &str, more: &[String]) -> Result<String, Problem> {
     let words: Vec<String> = std::iter::once(invitation.to_owned()).chain(more.iter().cloned()).collect();
     let (ticket, left) = take(&words)?;
     left.first().map_or(Ok(ticket), |word| Err(unexpected(word)))
 }
 
-/// Signs that are copied with a command from a text.
+/// Quotation marks that may be copied along with a command.
 const QUOTES: [char; 7] = ['`', '"', '\'', '“', '”', '‘', '’'];
 
 /// Takes a code or an invitation from the first words, and returns the other words.
@@ -93,7 +93,7 @@ fn take(typed: &[String]) -> Result<(String, Vec<String>), Problem> {
     };
     let before = words.iter().take_while(|word| is_command(word)).count();
     words.drain(..before);
-    // Blanks within a code split it into several words, which all have the same case.
+    // Blanks may split a code into several words. Words are joined only if they have the same case.
     let is_mixed = |words: &[&str]| {
         let has = |is_it: fn(&char) -> bool| words.iter().any(|word| word.chars().any(|c| is_it(&c)));
         has(char::is_ascii_uppercase) && has(char::is_ascii_lowercase)

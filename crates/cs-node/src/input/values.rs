@@ -79,7 +79,7 @@ pub(crate) fn lifetime(typed: &str) -> Result<Duration, String> {
     if time <= year { Ok(time) } else { Err("an invitation lives for a year at most".to_owned()) }
 }
 
-/// Reads the end of an access: a duration from now, or a day, which is included. Returns Unix time
+/// Reads when an access ends: after a duration from now, or at the end of a date. Returns Unix time
 /// in milliseconds.
 pub(crate) fn end(typed: &str) -> Result<u64, String> {
     end_from(typed.trim(), &ZonedDateTime::now())
@@ -108,7 +108,7 @@ pub(crate) fn truth(typed: &str) -> Option<bool> {
     }
 }
 
-/// The same for the command line, with an error text.
+/// The same as `truth`, with an error text for the command line.
 pub(crate) fn yes_or_no(typed: &str) -> Result<bool, String> {
     truth(typed).ok_or_else(|| "expected `yes` or `no`".to_owned())
 }

@@ -54,7 +54,8 @@ function update(old, now) {
   updateChildren(old, [...now.childNodes]);
 }
 
-// A child with a key keeps its element when others come or go before it.
+// Updates a list of children. A child with `data-key` keeps its element when others are added or
+// removed.
 function updateChildren(old, children) {
   const keyOf = (node) => node?.dataset?.key;
   const [had, has] = [old.childNodes, children].map((nodes) => new Set([...nodes].map(keyOf)));
@@ -112,7 +113,7 @@ function save(file, name) {
   URL.revokeObjectURL(link.href);
 }
 
-// A form names a request, and its fields are part of it.
+// A form has a request in `data-request`. The fields of the form are added to it.
 main.addEventListener("submit", async (event) => {
   event.preventDefault();
   const form = event.target;
@@ -134,7 +135,7 @@ addEventListener("hashchange", async () => {
   main.focus();
 });
 
-// The address names the page, so this link must not change it.
+// The part of the address after `#` selects the page, so the skip link must not change it.
 document.querySelector(".skip").addEventListener("click", (event) => {
   event.preventDefault();
   main.focus();

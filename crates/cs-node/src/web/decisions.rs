@@ -23,11 +23,11 @@ pub(crate) const COMPARED: usize = 20;
 /// How long the page waits for the contents of the conflicts of a space.
 const PATIENCE: Duration = Duration::from_millis(500);
 
-/// Most lines of a version.
+/// Most lines that are shown of a version.
 pub(crate) const LINES: usize = 200;
 
-/// Differences between two versions, by their IDs. They never change, so that they are asked for
-/// only once.
+/// Differences between two versions, by their IDs. They never change, so each is requested only
+/// once.
 pub(crate) type Differences = BTreeMap<(String, String), Arc<Difference>>;
 
 pub(crate) async fn page(node: &Arc<Shared>) -> Result<Markup, Problem> {
@@ -76,7 +76,7 @@ async fn compare(node: Arc<Shared>, space: String, conflicts: Vec<Conflict>) {
     lock(&node.comparing).remove(&space);
 }
 
-/// Returns the ID of the first version of a conflict with that of each other one.
+/// Returns pairs of IDs: the first version of a conflict with each of the others.
 fn pairs(conflict: &Conflict) -> Vec<(String, String)> {
     let Some((here, others)) = conflict.versions.split_first() else { return Vec::new() };
     others.iter().map(|other| (here.id.clone(), other.id.clone())).collect()
@@ -109,7 +109,7 @@ fn conflict(node: &Shared, space: &Space, conflict: &Conflict) -> Markup {
     let seen: Vec<&str> = conflict.versions.iter().map(|version| version.id.as_str()).collect();
     let keep = |keep: &str| json!({ "request": "decide", "space": space.id, "path": conflict.path, "keep": keep, "seen": seen });
 
-    // The first version is shown as it differs from the second one.
+    // The first version is shown with its differences from the second one.
     let sides = differences.first().map(|first| (first, '-')).into_iter();
     let mut sides = sides.chain(differences.iter().map(|difference| (difference, '+')));
     html! {
@@ -129,12 +129,12 @@ fn conflict(node: &Shared, space: &Space, conflict: &Conflict) -> Markup {
     }
 }
 
-/// Says who wrote a version, when, and what it is.
+/// Shows who wrote a version, when, and what it is.
 pub(crate) fn caption(version: &Version) -> Markup {
     html! { p { (author(version)) ", " (when(version.unix_ms, now_ms())) br; span.faint { (brief(&version.what)) } } }
 }
 
-/// Shows one side of a difference. `own` marks its lines in the unified diff.
+/// Shows one side of a difference. `own` is the sign of its lines in the unified diff: `-` or `+`.
 pub(crate) fn side(difference: &Difference, own: char) -> Markup {
     let text = difference.text.as_deref().filter(|_| difference.places.is_empty()).unwrap_or_default();
     let lines = text.lines().filter_map(|line| {

@@ -80,7 +80,7 @@ pub(crate) async fn directory(node: &Shared, space: String, dir: &str) -> Result
     })
 }
 
-/// Says which other machines have the files at and below a path.
+/// Shows which other machines have the files at and below a path.
 async fn copies(node: &Shared, space: &str, path: &str) -> Markup {
     let path = Some(path.to_owned()).filter(|path| !path.is_empty());
     let Ok(Reply::Safe(safety)) = node.ask(Request::Safe { space: Some(space.to_owned()), path }).await

@@ -72,7 +72,7 @@ fn chart(
     }
 }
 
-/// Returns the newest log lines of this device and of others that it may ask.
+/// Returns the newest log lines of this device, and of the devices whose logs it may read.
 async fn logs(node: &Shared) -> Result<Markup, Problem> {
     let request = Request::Logs { all: true, device: None, since_s: None, level: None };
     let Reply::Logs(logs) = node.ask(request).await? else { return Ok(html! {}) };

@@ -80,8 +80,8 @@ fn text(text: &str) -> Markup {
     }
 }
 
-/// Returns the request that ends a conflict with the choices of a form. `None` if the body is of
-/// another form.
+/// Returns the request that ends a conflict with the choices of a form. `None` if the body comes
+/// from another kind of form.
 pub(crate) fn request(node: &Shared, body: &str) -> Option<Result<Request, Problem>> {
     let fields: BTreeMap<String, String> = serde_json::from_str(body).ok()?;
     fields.get("request").filter(|request| *request == REQUEST)?;

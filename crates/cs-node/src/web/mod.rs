@@ -6,7 +6,7 @@
 //! it. Three measures keep them out:
 //!
 //! - The address has a token that works once. The page exchanges it for a key, and sends the key
-//!   with every request. A cookie would be sent to every port of 127.0.0.1.
+//!   with every request. It uses no cookie, since browsers send those to every port of 127.0.0.1.
 //! - Requests with another `Host` or `Origin` are refused, and no other page can show this one in a
 //!   frame.
 //! - All text is escaped, and the only script that can run is `app.js`.

@@ -15,7 +15,7 @@ use crate::web::{Shared, lock};
 /// Most devices of a space in the overview. Those that lack something are first.
 const DEVICES: usize = 10;
 
-/// Lowest speed that is shown, in bytes per second. Messages without content cause less.
+/// Lowest speed that is shown, in bytes per second. Routine messages stay below it.
 const SLOWEST: u64 = 1000;
 
 /// What is shown of a space.
@@ -66,7 +66,7 @@ pub(crate) async fn page(node: &Shared) -> Result<Markup, Problem> {
     })
 }
 
-/// Says the most urgent thing about all spaces. `missed` counts the missed targets of health.
+/// Shows the most urgent fact about all spaces. `missed` is the number of missed health targets.
 fn headline(cards: &[Card<'_>], missed: u64) -> Markup {
     let sum = |of: fn(&Card<'_>) -> u64| cards.iter().map(of).sum::<u64>();
     let waits =
@@ -122,7 +122,8 @@ fn card(Card { space, rate, safety, arriving }: &Card<'_>) -> Markup {
 
 /// Shows how much has arrived, and how long the rest takes at this many bytes a second.
 fn progress(space: &Space, rate: u64) -> Markup {
-    // Only the bytes of files that are being fetched are known, so the files may show less.
+    // `bytes_wanted` covers only files that are being fetched. So the share of files that have
+    // arrived is used if it is lower.
     let share = |wanted: u64, all: u64| 1000 - (wanted.saturating_mul(1000) / all.max(1)).min(1000);
     let here = share(space.bytes_wanted, space.bytes).min(share(space.files_wanted - 1, space.files));
     html! {

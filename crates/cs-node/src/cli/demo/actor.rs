@@ -1,4 +1,4 @@
-//! One device of the demo: a process of this program, which is asked over its socket.
+//! One device of the demo: a process of this program, which gets requests over its socket.
 
 use std::fs::{self, File};
 use std::os::unix::process::ExitStatusExt;
@@ -46,7 +46,7 @@ pub(crate) async fn wait<T>(
     }
 }
 
-/// A node with a state directory and, for most, a folder. Dropping it kills the process.
+/// A node with a state directory, and usually a folder. Dropping it kills the process.
 #[derive(Debug)]
 pub(crate) struct Actor {
     pub(crate) name: &'static str,
@@ -161,7 +161,7 @@ impl Actor {
         Ok(last)
     }
 
-    /// Waits until `so` holds for its space.
+    /// Waits until the condition `so` is true for the node's space.
     pub(crate) async fn until(&self, what: &str, so: impl Fn(&Space) -> bool) -> Result<Space, Unmet> {
         wait(&format!("{}: {what}", self.name), async || {
             let space = self.space().await?;
@@ -194,14 +194,14 @@ impl Actor {
         .await
     }
 
-    /// `cosync put`.
+    /// Writes a document, as `cosync put` does.
     pub(crate) async fn put(&self, path: &str, value: &Value) -> Result<(), Problem> {
         let request = Request::Put { space: None, path: path.to_owned(), value: value.clone() };
         self.ask(request).await.map(|_| ())
     }
 
-    /// `cosync get`. Returns the value, and the places where edits could not be merged. `None` if
-    /// there is no such document.
+    /// Reads a document, as `cosync get` does. Returns the value, and the places where edits could
+    /// not be merged. `None` if there is no such document.
     pub(crate) async fn get(&self, path: &str) -> Result<Option<(Value, Vec<String>)>, Unmet> {
         match self.ask(Request::Get { space: None, path: path.to_owned() }).await {
             Ok(Reply::Document { value, conflicts, .. }) => Ok(Some((value, conflicts))),

@@ -37,12 +37,13 @@ impl From<std::io::Error> for Unmet {
 /// The lines that a step prints after its check has passed.
 type Evidence = Result<Vec<String>, Unmet>;
 
-/// Fails with `otherwise` unless `holds`.
+/// Fails with the text from `otherwise` if `holds` is false.
 fn check(holds: bool, otherwise: impl FnOnce() -> String) -> Result<(), Unmet> {
     if holds { Ok(()) } else { Err(Unmet(otherwise())) }
 }
 
-/// `cosync demo`. Before it returns, all its processes have ended and its folders are removed.
+/// Runs the demo. Before it returns, all its processes have ended. Its folders are removed, unless
+/// `--keep` is given.
 pub(crate) async fn run(out: Output, demo: Demo) -> Result<(), Problem> {
     let caught = |error| {
         let what = format!("Signals cannot be caught: {error}.");

@@ -169,7 +169,7 @@ pub(crate) async fn edit(stage: &mut Stage) -> Evidence {
     })
     .await?;
     alice.until_same_as(bob).await?;
-    // Alice reports that a directory is gone only after the files that were in it.
+    // The deletion of a directory arrives after those of its files, so this has to wait.
     wait("both folders are equal", async || {
         let compared = tree::compare(&alice.folder, &bob.folder).await;
         Ok(compared.map_or_else(|unmet| Look::NotYet(unmet.0), |_| Look::Seen(())))

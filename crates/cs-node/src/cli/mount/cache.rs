@@ -90,7 +90,8 @@ impl Cache {
     fn remove(&mut self, id: &ChunkId) {
         let Some(part) = self.parts.remove(id) else { return };
         self.bytes -= u64::from(part.len);
-        // Frees the blocks of the slot. Otherwise it would stay as large as its longest chunk ever.
+        // Frees the blocks of the slot. Otherwise it would keep the space of the longest chunk it
+        // ever held.
         let hole = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
         let _ = fallocate(&self.file, hole, part.place * PLACE, PLACE);
         self.free.push(part.place);

@@ -25,8 +25,8 @@ use crate::cli::mount::content::Content;
 use crate::cli::mount::mounted::{Found, Mounted, Open, identity, kind};
 use crate::cli::mount::space::{LIST_AGE, lock};
 
-/// How long the kernel caches names and attributes. It sees changes by the node and in the folder
-/// after this time.
+/// How long the kernel caches names and attributes. Changes that do not go through the mount appear
+/// after at most this time.
 const AGE: Duration = Duration::from_secs(1);
 
 impl Mounted {
@@ -131,7 +131,8 @@ impl AsyncFilesystem for Mounted {
         let path = self.below(parent, name)?;
         let flags = OFlags::from_bits_retain(flags.0 as u32);
         let folder = self.prepare(&path).await.map_err(|error| match error {
-            // The file appeared after the kernel looked for it. Without `O_EXCL`, it is opened.
+            // The file appeared after the kernel looked for it. `ESTALE` makes the kernel look
+            // again and open it.
             Errno::EEXIST if !flags.contains(OFlags::EXCL) => Errno::ESTALE,
             error => error,
         })?;
@@ -290,8 +291,8 @@ impl AsyncFilesystem for Mounted {
         }
         if is_absent {
             match self.space.relocate(&from, &to).await {
-                // The node has nothing to rename: the folder lacks only newer versions of its
-                // files.
+                // The node has nothing to rename: the folder has all files of the directory, and
+                // only lacks newer versions of some.
                 Err(Errno::ENOENT) if matches!(found, Found::Here(_)) => {}
                 relocated => relocated?,
             }

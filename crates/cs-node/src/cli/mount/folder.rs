@@ -42,7 +42,7 @@ impl Folder {
         }
     }
 
-    /// Opens a file with the access and the other flags of a program.
+    /// Opens a file with the access mode and flags that a program has asked for.
     pub(crate) fn open_file(&self, path: &Path, flags: OFlags) -> io::Result<File> {
         let passed = OFlags::ACCMODE | OFlags::APPEND | OFlags::TRUNC | OFlags::DSYNC | OFlags::SYNC;
         Ok(self.open_with(path, (flags & passed) | OFlags::NONBLOCK, Mode::empty())?.into())
@@ -103,7 +103,7 @@ impl Folder {
         Ok(rustix::fs::mkdirat(parent, name, Mode::from_raw_mode(mode))?)
     }
 
-    /// Creates a directory and those above it, as far as they are missing.
+    /// Creates a directory and its missing parents.
     pub(crate) fn make_dirs(&self, path: &Path) -> io::Result<()> {
         let above: Vec<&Path> = path.ancestors().filter(|dir| !dir.as_os_str().is_empty()).collect();
         for dir in above.into_iter().rev() {

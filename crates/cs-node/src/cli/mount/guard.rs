@@ -64,7 +64,7 @@ impl Guard {
 pub(crate) fn watch(dir: &Path) {
     let mut said = Vec::new();
     let _ = io::stdin().read_to_end(&mut said);
-    // The kernel ends the connection soon after the process.
+    // The kernel closes the FUSE connection shortly after the process has ended.
     let is_mounted = || statfs(dir).is_ok_and(|found| found.f_type as u64 == FUSE);
     let mut looks = 0..LOOKS.0;
     while said != DONE && !remove_dead(dir) && is_mounted() && looks.next().is_some() {
@@ -83,7 +83,7 @@ pub(crate) fn remove_dead(dir: &Path) -> bool {
 
 /// Unmounts a directory, even if programs still use it.
 fn detach(dir: &Path) {
-    // Only root may use `umount`. Other users have `fusermount3`, since mounting needed it too.
+    // Only root may use `umount`. Other users have `fusermount3`, which they also needed to mount.
     for (program, options) in [("umount", ["-l", "--"].as_slice()), ("fusermount3", &["-u", "-z", "--"])] {
         let ended = Command::new(program).args(options).arg(dir).stderr(Stdio::null()).status();
         if ended.is_ok_and(|status| status.success()) {

@@ -63,7 +63,7 @@ impl Inodes {
         {
             return *number;
         }
-        // These keys are fixed, so that the result is the same in each process.
+        // `DefaultHasher::new` has fixed keys, so the result is the same in each process.
         let mut hasher = DefaultHasher::new();
         (path, identity).hash(&mut hasher);
         let mut number = hasher.finish();

@@ -53,7 +53,7 @@ use space::Space;
 /// The device of FUSE.
 const DEVICE: &str = "/dev/fuse";
 
-/// How long programs may finish what they do in the mount. After that, they get errors.
+/// How long programs may still use the mount after it is asked to end. Then they get errors.
 const END_LIMIT: Duration = Duration::from_secs(2);
 
 /// The delay before connecting again, after the node has closed the connection.

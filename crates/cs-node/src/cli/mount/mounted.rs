@@ -18,8 +18,8 @@ use crate::cli::mount::folder::Folder;
 use crate::cli::mount::inodes::{Identity, Inodes};
 use crate::cli::mount::space::{LIST_AGE, Space, lock};
 
-/// Before a name counts as missing, a list older than this is requested again. The file may have
-/// been in the folder until a moment ago.
+/// If a name is not in a cached list that is older than this, the list is requested again. The file
+/// may have left the folder a moment ago.
 const NEW: Duration = Duration::from_millis(50);
 
 /// Something that a program has open.
@@ -43,7 +43,7 @@ pub(crate) enum Found {
 #[derive(Debug)]
 pub(crate) struct Mounted {
     pub(crate) space: Arc<Space>,
-    /// `None` if this device has the space without a folder. Then nothing can be changed.
+    /// `None` if the space has no folder on this device. Then nothing can be changed.
     folder: Option<Folder>,
     pub(crate) inodes: Mutex<Inodes>,
     /// The open files and directories by handle, each with its inode number.
@@ -101,8 +101,8 @@ impl Mounted {
         match found {
             Found::Here(stat) => {
                 let attr = FileAttr::try_from(stat)?;
-                // From any other link count, some programs would infer the number of
-                // subdirectories.
+                // Directories report a link count of 1. From any other count, some programs would
+                // infer the number of subdirectories.
                 let nlink = if attr.kind == FileType::Directory { 1 } else { attr.nlink };
                 Ok(FileAttr { nlink, ..attr })
             }
@@ -115,7 +115,7 @@ impl Mounted {
                 Ok(FileAttr {
                     ino: INodeNo(0),
                     size: if kind == FileType::Symlink { entry.target.len() as u64 } else { entry.size },
-                    // With 0, some programs would take the file for one long hole.
+                    // With 0 blocks, some programs would treat the file as all zeros.
                     blocks: entry.size.div_ceil(512),
                     atime: time,
                     mtime: time,

@@ -23,8 +23,8 @@ pub(crate) const LIST_AGE: Duration = Duration::from_secs(1);
 /// The node itself gives up a chunk after 30 s.
 const ANSWER_LIMIT: Duration = Duration::from_secs(35);
 
-/// How long a read retries while no connected device has the content. After it has failed, other
-/// reads do not retry for the same duration. Otherwise `grep -r` would wait for each file.
+/// How long a read retries while no connected device has the content. After such a failure, other
+/// reads fail without retrying for this long. Otherwise `grep -r` would wait for each file.
 const REACH_LIMIT: Duration = Duration::from_secs(10);
 
 /// The time between two attempts.
