@@ -12,15 +12,15 @@ fn main() {
     println!("cargo::rustc-env=COSYNC_VERSION={version}{commit}");
 }
 
-/// Returns the commit that cargo writes into packages of a registry.
+/// Returns the commit that cargo recorded when it packaged this crate for a registry.
 fn packaged() -> Option<String> {
     let info = std::fs::read_to_string(".cargo_vcs_info.json").ok()?;
     let (_, rest) = info.split_once("\"sha1\": \"")?;
     rest.get(..10).map(str::to_owned)
 }
 
-/// Returns the commit of the clone that contains this crate. Sources without a clone of their own
-/// may lie inside another one.
+/// Returns the commit of the git repository that tracks this crate. `None` if the sources only lie
+/// inside an unrelated repository.
 fn checked_out() -> Option<String> {
     git(&["ls-files", "--error-unmatch", "build.rs"])?;
     let log = git(&["rev-parse", "--git-path", "logs/HEAD"])?;

@@ -1,7 +1,7 @@
 //! JSON with comments and trailing commas, as in the settings of many editors and tools.
 //!
-//! Values are read and merged without the comments. The result is then written into a text that has
-//! them, place by place.
+//! Values are read and merged without the comments. The result is then written into one of the
+//! original texts, value by value, so that its comments stay.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ pub(crate) const MAX_BYTES: usize = 256 << 10;
 
 const MARK: char = '\u{feff}';
 
-/// A text, taken apart.
+/// A JSON text, split into its comments and the plain JSON.
 pub(crate) struct Commented<'a> {
     text: &'a str,
     comments: Vec<&'a str>,
@@ -28,7 +28,7 @@ pub(crate) struct Commented<'a> {
 }
 
 impl<'a> Commented<'a> {
-    /// Returns `None` if the text has something that is no part of JSON and no comment.
+    /// Splits a text. `None` if it has anything other than JSON tokens and comments.
     pub(crate) fn read(text: &'a [u8]) -> Option<Self> {
         let text = std::str::from_utf8(text).ok()?;
         let body = text.strip_prefix(MARK).unwrap_or(text);
@@ -56,7 +56,8 @@ impl<'a> Commented<'a> {
         Some(Self { text, comments, plain: String::from_utf8(plain).ok()? })
     }
 
-    /// Whether the text is ordinary JSON, or no JSON at all.
+    /// Returns whether the text has no comments and no trailing commas. It may still be invalid
+    /// JSON.
     pub(crate) fn is_plain(&self) -> bool {
         self.text.trim_start_matches(MARK) == self.plain
     }
@@ -65,10 +66,11 @@ impl<'a> Commented<'a> {
         serde_json::from_str(&self.plain).ok()
     }
 
-    /// Returns the text with the value of the JSON text `new`. The comments of places that stay are
-    /// kept. `None` if the text is no JSON, or longer than [`MAX_BYTES`].
+    /// Returns this text, changed to have the value of the JSON text `new`. Comments on the
+    /// remaining values are kept. `None` if either text is not JSON, or is longer than
+    /// [`MAX_BYTES`].
     pub(crate) fn rewrite(&self, new: &[u8]) -> Option<Vec<u8>> {
-        // This also bounds the depth of both texts.
+        // Parsing with `serde_json` also bounds the depth of both texts.
         let wanted: serde_json::Value = self.value().and(serde_json::from_slice(new).ok())?;
         if self.text.len().max(new.len()) > MAX_BYTES {
             return None;
@@ -82,7 +84,7 @@ impl<'a> Commented<'a> {
     }
 }
 
-/// Merges texts of which some have comments. Returns `None` if they are not such texts, and
+/// Merges JSON texts that may have comments. Returns `None` if one of them is not JSON, and
 /// `Some(None)` for a conflict. Swapping the sides gives the same bytes.
 pub(crate) fn merge(base: &[u8], left: &[u8], right: &[u8]) -> Option<Option<Vec<u8>>> {
     let by_lines = || three_way::text(base, left, right).ok()?.bytes();
@@ -106,7 +108,7 @@ pub(crate) fn merge(base: &[u8], left: &[u8], right: &[u8]) -> Option<Option<Vec
     Some(merged.bytes().and_then(with_comments))
 }
 
-/// Gives a place of a text a new value, and leaves alone what is equal.
+/// Changes `old` to the value `new`. Parts that are equal keep their text.
 fn patch(old: CstNode, new: &Value<'_>) {
     match (old, new) {
         (CstNode::Container(CstContainerNode::Object(old)), Value::Object(new)) => patch_object(&old, new),
@@ -140,7 +142,7 @@ fn patch_object(old: &CstObject, new: &ast::Object<'_>) {
     }
 }
 
-/// Equal items at both ends stay. Those between them are changed one by one.
+/// Changes an array. Equal items at both ends stay; those between them are changed one by one.
 fn patch_array(old: &CstArray, new: &[Value<'_>]) {
     let mut items = old.elements();
     let head = items.iter().zip(new).take_while(|(old, new)| is_equal(old, new)).count();
@@ -161,7 +163,7 @@ fn is_equal(old: &CstNode, new: &Value<'_>) -> bool {
     old.to_serde_value() == Some(new.clone().into())
 }
 
-/// Numbers stay as they are written.
+/// Converts a value for insertion into a text. Numbers keep their spelling.
 fn input(value: &Value<'_>) -> CstInputValue {
     match value {
         Value::StringLit(text) => CstInputValue::String(text.value.to_string()),

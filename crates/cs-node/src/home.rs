@@ -84,8 +84,8 @@ impl Home {
 
     /// Returns the node's key. The first call creates it.
     ///
-    /// The file `identity.id` has the ID that belongs to the key. It shows whether the key is
-    /// damaged or missing. Otherwise the node would continue as another device.
+    /// The file `identity.id` has the ID that belongs to the key, so a damaged or missing key is
+    /// noticed. Without this check, the node would continue as another device.
     ///
     /// # Errors
     /// Errors of the file system; `InvalidData`, with the reason as text, if the key is damaged or

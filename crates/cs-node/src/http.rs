@@ -37,8 +37,8 @@ use crate::metrics;
 /// Largest request body in bytes that nodes of every version accept.
 pub const MAX_BODY: usize = 1 << 20;
 
-/// Largest request body in bytes that this version accepts: the largest JSON document, and some
-/// more.
+/// Largest request body in bytes that this version accepts. It is a little more than the largest
+/// JSON document.
 pub const BODY_LIMIT: usize = 17 << 20;
 
 /// Listens on the socket. Replaces a socket that exists already: the node holds the lock of its
@@ -50,8 +50,8 @@ pub const BODY_LIMIT: usize = 17 << 20;
 /// Errors of the file system; `InvalidInput` for a path that is too long for a socket (about 100
 /// bytes).
 pub fn listen(path: &Path) -> io::Result<UnixListener> {
-    // The temporary name is shorter. A path that is too long must fail here, not when a client
-    // connects.
+    // Checks the length of the final path, since the temporary name is shorter. A path that is too
+    // long must fail here, not when a client connects.
     std::os::unix::net::SocketAddr::from_pathname(path)?;
     let fresh = path.with_extension("new");
     match std::fs::remove_file(&fresh) {
@@ -106,7 +106,7 @@ pub async fn serve(listener: UnixListener, node: Handle) {
     }
 }
 
-/// The state that the answers on one connection share.
+/// The state that the requests on one connection share.
 #[derive(Clone)]
 struct Caller {
     node: Handle,
@@ -273,7 +273,7 @@ pub async fn is_running(socket: &Path) -> bool {
     UnixStream::connect(socket).await.is_ok()
 }
 
-/// Sends a request body. Returns the body of the answer, and whether it is a reply.
+/// Sends a request body. Returns whether the answer is a reply (not a problem), and its body.
 async fn exchange(stream: UnixStream, body: Vec<u8>) -> Result<(bool, Bytes), hyper::Error> {
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     let connection = tokio::spawn(connection);

@@ -23,8 +23,7 @@ pub(crate) fn from_document(value: &Value) -> serde_json::Value {
     }
 }
 
-/// Converts JSON to the value of a document. `None` if an integer does not fit in 64 bits with
-/// sign.
+/// Converts JSON to the value of a document. `None` if an integer does not fit in an `i64`.
 pub(crate) fn to_document(value: &serde_json::Value) -> Option<Value> {
     Some(match value {
         serde_json::Value::Null => Value::NULL,
@@ -90,9 +89,9 @@ fn note_differences(
     }
 }
 
-/// Returns the first whole number in JSON that `serde_json` would round to a float, since it does
-/// not fit in 64 bits. Floats without an exponent, as JavaScript writes them, are exact and do not
-/// count.
+/// Returns the first whole number in JSON that `serde_json` would round, since it does not fit in
+/// 64 bits. A number is not returned if its float prints as the same digits. JavaScript writes
+/// large floats that way.
 pub(crate) fn rounded(json: &[u8]) -> Option<&str> {
     let mut scanner = Scanner::new(std::str::from_utf8(json).ok()?, &ScannerOptions::default());
     while let Ok(Some(token)) = scanner.scan() {

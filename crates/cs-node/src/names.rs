@@ -11,7 +11,7 @@ use tokio::sync::mpsc::Receiver;
 /// A host name, and the node or relay at that host.
 #[derive(Clone, Debug)]
 pub struct Named {
-    /// The host name, or an address, which is never looked up again.
+    /// The host name. It may also be an IP address, which needs no lookup.
     pub host: String,
     /// The port that is used with each address of the host.
     pub port: u16,
@@ -36,9 +36,10 @@ pub enum NamedKind {
 /// A host name has new addresses.
 #[derive(Clone, Debug)]
 pub(crate) enum Moved {
-    /// Those of this bootstrap node.
+    /// The new addresses of a bootstrap node.
     Bootstrap(Contact),
-    /// Those of these relays. They replace the relays that differ only in their addresses.
+    /// Relays with their new addresses. They replace the relays that differ only in their
+    /// addresses.
     Relays(Vec<Relay>),
 }
 

@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-/// The first place of a file that is not text, counted from 1.
+/// The position of the first character in a file that cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NotText {
     /// The number of the line, from 1.
     pub line: usize,
-    /// The character in the line.
+    /// The number of the character in the line, from 1.
     pub column: usize,
 }
 
@@ -21,13 +21,14 @@ impl fmt::Display for NotText {
 /// Decodes UTF-8 and UTF-16, with or without a byte order mark, and converts line ends to `\n`.
 ///
 /// # Errors
-/// The place of the first character that is neither.
+/// The position of the first character that cannot be decoded.
 pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
     let text = match bytes {
         [0xef, 0xbb, 0xbf, rest @ ..] => utf8(rest),
         [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
         [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        // These texts begin with an ASCII character, which has a zero next to it in UTF-16.
+        // UTF-16 without a byte order mark: if the text begins with ASCII, one of its first two
+        // bytes is zero.
         [1..=0xff, 0, ..] => utf16(bytes, u16::from_le_bytes),
         [0, 1..=0xff, ..] => utf16(bytes, u16::from_be_bytes),
         _ => utf8(bytes),
@@ -51,7 +52,7 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
     if rest.is_empty() { Ok(text) } else { Err(end_of(&text)) }
 }
 
-/// Returns the place after a text.
+/// Returns the position just after the end of a text.
 fn end_of(text: &str) -> NotText {
     let (line, column) = place(text, text.len());
     NotText { line, column }

@@ -23,7 +23,7 @@ use crate::folder::{
 };
 use crate::home::Home;
 
-/// The sender for news of the folders.
+/// The channel on which the threads of folders send their reports.
 pub(crate) type NewsSender = tokio::sync::mpsc::Sender<(SpaceId, News)>;
 
 /// The other end of [`NewsSender`].
@@ -76,7 +76,7 @@ enum Told {
     /// Sets the read permissions of the files of the next `Apply`.
     Expect(Vec<(RelPath, Access)>),
     /// Lists paths whose content the next `Apply` removes from this device only. Each has the Unix
-    /// time until which that is allowed.
+    /// time in milliseconds until which that is allowed.
     Free(Vec<(RelPath, u64)>),
     /// Lists paths whose old versions must be removed.
     Purge(Vec<RelPath>),
@@ -153,7 +153,7 @@ impl Folders {
         }
     }
 
-    /// Lets a folder remove the old versions of these paths.
+    /// Asks a folder to remove the old versions of these paths.
     pub(crate) fn purge(&self, space: &SpaceId, paths: Vec<RelPath>) {
         if !paths.is_empty() {
             self.tell(space, Told::Purge(paths));
@@ -188,7 +188,7 @@ impl Folders {
         }
     }
 
-    /// Ends all threads and waits for them, so that each index is as new as its folder.
+    /// Ends all threads and waits for them, so that each index is up to date with its folder.
     ///
     /// Drops the receiver first. Otherwise a thread could wait for ever to send its news.
     pub(crate) fn close_all(mut self, news: Received) {
@@ -323,8 +323,8 @@ fn take(told: Told, agent: &mut Agent<DirVfs>, lookout: &mut Lookout, reporter: 
     }
 }
 
-/// Sends news of a folder to the core. Edits, and events after them, wait until the folder has
-/// found who may read the files.
+/// Sends reports of a folder to the core. An event with edits waits until the read permissions of
+/// its files are known. Later events wait behind it.
 struct Reporter<'a> {
     space: SpaceId,
     news: &'a NewsSender,
@@ -409,7 +409,7 @@ fn open_with_index(home: &Home, opening: &Opening) -> Result<Folder<DirVfs>, Fol
     getrandom::fill(&mut marker).map_err(|_| FolderError::Disk(VfsError::Io))?;
     let chunk_key = ChunkKey::new(opening.chunk_key);
     let options = Options { chunk_key, marker, retention: Retention::default() };
-    // To create or share a folder, the user named this directory. So it needs no marker.
+    // The user named this directory to share or join a space. So it needs no marker.
     if opening.create { Folder::adopt(vfs, index, options) } else { Folder::open(vfs, index, options) }
 }
 

@@ -1,5 +1,5 @@
-//! Devices on the local network: announces this node with its open codes by mDNS, and reports
-//! others.
+//! Devices on the local network. Announces this node and its open invitation codes by mDNS, and
+//! reports other nodes.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -73,7 +73,7 @@ pub(crate) fn spawn(
     Link { codes, search, task }
 }
 
-/// Runs until `tell` returns that there is no receiver.
+/// Runs until `tell` returns false, which means that there is no receiver.
 async fn run(
     me: NodeId,
     port: Option<u16>,

@@ -17,10 +17,11 @@ const RESCAN_INTERVAL: Duration = Duration::from_secs(10 * 60);
 /// Also how often the directory itself is checked, since another one may have replaced it.
 const POLL_INTERVAL: Duration = Duration::from_secs(20);
 
-/// Scans take at most a tenth of the time.
+/// If the folder is polled, the interval is at least this many times the duration of a scan.
 const POLL_FACTOR: u32 = 10;
 
-/// A watched folder is scanned more often if that takes at most 0.02 % of the time.
+/// A watched folder is scanned after this many times the duration of a scan, if that is sooner than
+/// `RESCAN_INTERVAL`.
 const RESCAN_FACTOR: u32 = 5_000;
 
 /// What must be scanned now, whether or not changes were seen.
@@ -48,8 +49,8 @@ pub(crate) struct Lookout<'a> {
 }
 
 impl<'a> Lookout<'a> {
-    /// Starts to watch. Calls `see` with changes, on another thread, and `notice` with the reason
-    /// if changes are not seen at once.
+    /// Starts to watch. Calls `see` with changes, on another thread. If changes cannot be seen at
+    /// once, calls `notice` with the reason.
     pub(crate) fn over(
         dir: PathBuf,
         see: impl Fn(Dirty) + Send + Sync + 'static,
@@ -96,7 +97,7 @@ impl<'a> Lookout<'a> {
         POLL_INTERVAL.saturating_sub(self.checked_at.elapsed())
     }
 
-    /// Returns what is due. Early calls are harmless.
+    /// Returns what must be scanned now. An early call returns `Due::Nothing`.
     pub(crate) fn check(&mut self) -> Due {
         if !self.wait().is_zero() {
             return Due::Nothing;

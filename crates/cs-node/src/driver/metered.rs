@@ -45,7 +45,7 @@ mod tests {
             ("echo u 3", true),
             ("exit 1", false),
         ] {
-            // Answers only the right question.
+            // The script answers only if it gets the expected arguments.
             let question = "*get-property*/org/freedesktop/NetworkManager*Metered";
             let script = format!("#!/bin/sh\ncase \"$*\" in {question}) {answer};; esac\n");
             fs::write(&program, script).expect("a disk");

@@ -12,7 +12,7 @@
 //! | `serving` | keeps to the limits for content, and reads chunks as fast as peers receive them |
 //! | `lan`, `router`, `metered` | ask the local network, the router and the system |
 //! | `store` | opens the store |
-//! | `clock`, `options` | have the time, and the options of a node |
+//! | `clock`, `options` | provide the time, and the options of a node |
 
 mod clock;
 mod folders;
@@ -283,14 +283,14 @@ impl Driver {
         self.names = Followed::new(names);
     }
 
-    /// Sets the public addresses of this host, if its interfaces have others. Peers use them to
-    /// reach its relay. By default, the node uses the addresses that peers see.
+    /// Sets the public addresses of this host, for when its interfaces do not have them. Peers use
+    /// them to reach its relay. By default, the node uses the addresses that peers see.
     pub fn set_external(&mut self, external: Vec<IpAddr>) {
         self.endpoint.set_external(external);
     }
 
-    /// Sets whether this node is a hub for the members of its spaces while devices in every network
-    /// can reach it. By default it is not.
+    /// Sets whether this node acts as a hub for the members of its spaces. It does so only while it
+    /// is publicly reachable. The default is false.
     pub fn serve_members(&mut self, is_willing: bool) {
         self.core.serve_members(is_willing);
     }
@@ -341,7 +341,8 @@ impl Driver {
     /// that the node has ended.
     async fn end(self) -> Result<(), StoreError> {
         let Self { core, endpoint, events, mut router, folders, news, asked, answers, lan, .. } = self;
-        // The transport waits for room in its queue of events, which has no receiver any more.
+        // Drops the receivers. Otherwise the transport could wait for ever for room in its queue of
+        // events.
         drop((asked, answers, events));
         let broken = core.broken();
         let farewell = async {
@@ -365,7 +366,7 @@ impl Driver {
         broken.map_or(Ok(()), Err)
     }
 
-    /// Takes further inputs that wait, so that one commit serves all of them.
+    /// Takes the other inputs that are ready, so that one commit serves all of them.
     fn take_what_waits(&mut self) {
         for _ in 0..TURN {
             if let Ok(asked) = self.asked.try_recv() {
@@ -382,11 +383,11 @@ impl Driver {
         }
     }
 
-    /// Gives the core the time before other inputs. Otherwise edits after a sleep would be dated
-    /// too early.
+    /// Reports a jump of the wall clock to the core, before any other input. Otherwise edits after
+    /// the machine has slept would be dated too early.
     fn tell_time(&mut self) {
         if let Some(unix_ms) = self.clock.jumped() {
-            // The wall clock is not an input of a peer, so there is no fault to blame.
+            // An error would blame a peer, and this input comes from no peer.
             let _ = self.core.handle_input(self.clock.now(), Input::WallClock { unix_ms });
         }
     }
@@ -526,7 +527,7 @@ impl Driver {
             Output::Relays { relays } => self.endpoint.set_relays(relays),
             Output::Send { session, lane, bytes } => {
                 if let Some((session, _)) = self.sessions.get(&session) {
-                    // `Down` reports a session that has ended.
+                    // Sending fails if the session has ended. The event `Down` reports that.
                     let _ = self.endpoint.send(*session, lane, bytes.into());
                 }
             }

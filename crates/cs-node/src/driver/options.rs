@@ -20,7 +20,7 @@ pub struct Options {
     pub is_hub: bool,
     /// Relays to use before those of hubs, best first.
     pub relays: Vec<Relay>,
-    /// Whether not to ask the router for a port.
+    /// If true, the node does not ask the router for a port.
     pub no_port_mapping: bool,
     /// Whether to look for devices on the local network, and to be found there.
     pub lan: bool,

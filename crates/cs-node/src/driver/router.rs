@@ -55,8 +55,9 @@ impl Asked {
 }
 
 impl Router {
-    /// `addrs` are the addresses that others on the network reach. `bound` are those on which the
-    /// node listens, if it may ask a router.
+    /// Asks the router for a port, if there may be a router. `addrs` are the addresses at which
+    /// others can reach this machine. `bound` are those on which the node listens; pass none to ask
+    /// no router.
     pub(crate) fn of(addrs: &[SocketAddr], bound: &[SocketAddr]) -> Self {
         let is_local = |addr: &SocketAddr| addr.ip().is_loopback();
         // A global IPv6 address does not count as public, since most have a firewall in front.
@@ -112,7 +113,7 @@ impl Router {
             .for_each(PortMapping::network_changed);
     }
 
-    /// Gives the port back.
+    /// Asks the router to remove the mapping.
     pub(crate) async fn close(&mut self) {
         tokio::join!(self.v4.close(), self.v6.close());
     }

@@ -49,7 +49,7 @@ impl Driver {
         self.sessions.values().any(|(_, connected)| connected == peer).then_some(limit)
     }
 
-    /// Returns when to check again whether a peer has caught up. `None` if no chunk waits.
+    /// Returns when to check again whether a peer's send queue has room. `None` if no chunk waits.
     pub(crate) fn backlog_interval(&self) -> Option<Duration> {
         self.waiting_reads.keys().map(|peer| Backlog::new(self.limit_of(peer)).interval).min()
     }
@@ -113,14 +113,14 @@ struct Backlog {
 }
 
 impl Backlog {
-    /// With a limit, only as much may wait as is sent in half a second. So a small edit does not
-    /// wait long in the queue.
+    /// Returns the limits for a rate in bytes per second. With a rate, the queue holds only what is
+    /// sent in half a second. So a small edit does not wait long.
     fn new(limit: Option<u64>) -> Self {
         let Some(rate) = limit else {
             return Self { bytes: SEND_BACKLOG, reads: READS, interval: BACKLOG_INTERVAL };
         };
         let bytes = usize::try_from(rate / 2).unwrap_or(usize::MAX).min(SEND_BACKLOG);
-        // A fifth of the backlog leaves between two checks.
+        // A fifth of the backlog is sent between two checks.
         let millis = (bytes as u64 * 200).checked_div(rate).unwrap_or(u64::MAX);
         let interval = Duration::from_millis(millis).clamp(BACKLOG_INTERVAL, Duration::from_millis(100));
         Self { bytes, reads: (bytes / ChunkRef::MAX_LEN as usize).clamp(1, READS), interval }
@@ -131,9 +131,9 @@ impl Backlog {
 /// edit does not wait for a large file.
 #[derive(Debug)]
 pub(crate) struct Reads<T> {
-    /// By turn, and then in the order in which they were asked for.
+    /// The reads, ordered by their turn, and then by the time of their request.
     waiting: BTreeMap<(u64, u64), (Option<OpId>, T)>,
-    /// The last turn of each version that waits.
+    /// For each version with waiting reads, the turn of its last read.
     last: BTreeMap<Option<OpId>, u64>,
     turn: u64,
     count: u64,

@@ -17,8 +17,9 @@ use crate::driver::options::Options;
 /// The port of HTTPS. Hubs relay on it over TCP for networks that block everything else.
 const RELAY_TCP_PORT: u16 = 443;
 
-/// Hubs and bootstrap nodes park sessions that are idle this long (cs-transport, TP-55). Members of
-/// a space exchange summaries more often, so their edits do not wait for a handshake.
+/// Hubs and bootstrap nodes park sessions that are idle this long (cs-transport, TP-55). A parked
+/// session needs a handshake to resume. Members of a space exchange summaries more often, so their
+/// edits never wait for that.
 const PARK_AFTER: Duration = Duration::from_secs(45);
 
 /// Binds the sockets. Hubs and bootstrap nodes relay for others. A hub also relays over TCP, if the
@@ -63,8 +64,9 @@ fn usual_port(me: &NodeId) -> u16 {
     FIRST + u16::from_le_bytes([hash[0], hash[1]]) % (u16::MAX - FIRST)
 }
 
-/// Returns the first two public addresses of the machine, with the port after the node's own, if
-/// the node listens on both.
+/// Returns a second address and port for NAT tests. These are the machine's first two public IPv4
+/// addresses, and the port after the node's own. `None` unless the node listens on all interfaces
+/// with a fixed port.
 fn alternate(listen: &[SocketAddr]) -> Option<Alternate> {
     let any = listen.iter().find(|listen| listen.ip().is_unspecified() && listen.port() != 0)?;
     let public = local_addresses().into_iter().filter(|ip| ip.is_ipv4() && is_global(*ip));
@@ -85,8 +87,8 @@ fn config(secret: &SecretKey, options: &Options, extras: Extras) -> EndpointConf
         let alternate = extras.alternate;
         config.relay = Some(RelayConfig { tcp, alternate, ..RelayConfig::default() });
     } else {
-        // Serves nobody at first. Members of its spaces are added once devices in every network can
-        // reach this node.
+        // The relay serves nobody at first. Members of this node's spaces are added once the node
+        // is publicly reachable.
         config.relay = Some(RelayConfig { only: Some(BTreeSet::new()), ..RelayConfig::default() });
     }
     config

@@ -9,7 +9,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 /// A lock that its users get in the order in which they ask.
 #[derive(Debug, Default)]
 pub(crate) struct Turn {
-    /// The number for the next user, and that of the present one.
+    /// The ticket number for the next caller, and that of the caller whose turn it is.
     numbers: Mutex<(u64, u64)>,
     ended: Condvar,
 }
@@ -54,7 +54,7 @@ impl Turns {
         Self(turns.into_iter().map(|(_, turn)| turn).collect())
     }
 
-    /// Waits for all of them.
+    /// Waits until it holds all of these turns.
     pub(crate) fn take(&self) -> Vec<Held<'_>> {
         self.0.iter().map(|turn| turn.take()).collect()
     }

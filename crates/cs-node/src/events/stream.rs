@@ -26,8 +26,8 @@ pub(crate) const MEDIA_TYPE: &str = "text/event-stream";
 /// How often the node is asked for its state.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The most events that are kept for programs that come back. They take at most 5 MB, since a path
-/// has at most 4 KiB.
+/// The most events that are kept for programs that reconnect. With paths of up to 4 KiB, they take
+/// a few megabytes.
 const KEPT: usize = 1024;
 
 /// How long events are still collected after the last program has gone.
@@ -92,7 +92,7 @@ async fn serve(node: Handle, mut arriving: mpsc::Receiver<Arriving>) {
     // While nobody reads, the node is not asked.
     while let Some(first) = arriving.recv().await {
         let mut run = Run::new(random());
-        // Each reader gets the results of the first poll when it arrives.
+        // The events of the first poll are not sent here. `greeting` sends them to each new reader.
         if run.watcher.look(|request| node.ask(request)).await.is_err() {
             continue;
         }
@@ -163,7 +163,8 @@ impl Run {
         let retry = INTERVAL.as_millis();
         if let Some(number) = last.and_then(|last| self.resumes_after(last)) {
             let missed = self.kept.iter().filter(|(at, _)| *at > number);
-            // The last ID must not come first: a program that is cut off here would skip events.
+            // Sends no ID before these events. A program that loses the connection here would
+            // otherwise skip them.
             let mut bytes = format!("retry: {retry}\n\n").into_bytes();
             missed.for_each(|(_, message)| bytes.extend_from_slice(message));
             return bytes.into();

@@ -70,8 +70,8 @@ pub(crate) fn is_remote(path: &Path) -> bool {
     fs::statfs(path).is_ok_and(|disk| REMOTE.contains(&(disk.f_type as u64 & 0xffff_ffff)))
 }
 
-/// Returns whether another disk is mounted at a path with another device number than the root.
-/// Subvolumes of btrfs and layers of an overlay have their own numbers, but belong to the same
+/// Returns whether a path is a mount point. Call this if its device number differs from the root's.
+/// Subvolumes of Btrfs and layers of an overlay have their own numbers, but belong to the same
 /// disk.
 pub(crate) fn is_mounted(dir: BorrowedFd<'_>, name: &OsStr) -> bool {
     let found =
@@ -95,7 +95,7 @@ pub(crate) fn copy_attributes(new: &OwnedFd, old: &OwnedFd) {
         // One more byte, since an empty buffer would only return the length.
         let mut value = vec![0; len + 1];
         if let Ok(len) = fs::fgetxattr(old, name, value.as_mut_slice()) {
-            // The system sets some attributes itself, and refuses this.
+            // The system sets some attributes itself, and refuses to let others set them.
             let _ = fs::fsetxattr(new, name, value.get(..len).unwrap_or_default(), fs::XattrFlags::empty());
         }
     }

@@ -59,7 +59,7 @@ pub(crate) fn is_mounted(_: BorrowedFd<'_>, _: &OsStr) -> bool {
 /// Copies nothing: a replaced file loses its extended attributes and its access list.
 pub(crate) fn copy_attributes(_: &OwnedFd, _: &OwnedFd) {}
 
-/// Assumes that `SIGHUP` is not ignored. Only unsafe code could ask these systems.
+/// Assumes that `SIGHUP` is not ignored. On these systems, finding out would need unsafe code.
 #[must_use]
 pub fn is_hangup_ignored() -> bool {
     false

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::harness::{Lab, Node, until};
 
-/// Returns a bootstrap node and two nodes that start with it.
+/// Returns a bootstrap node, and two nodes that use it to join the DHT.
 fn network(lab: &Lab) -> [Node; 3] {
     let nodes = ["bootstrap", "a", "b"].map(|name| lab.node(name));
     nodes[0].up(&["--role", "bootstrap"]);

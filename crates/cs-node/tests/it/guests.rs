@@ -51,7 +51,7 @@ fn a_guest_gets_one_directory_and_both_sides_see_each_edit() {
     fs::write(copy.join("photos/best/x"), "three").unwrap();
     until_file(&visit.join("x"), "three");
     assert_eq!(space(&guest, "2026")["held_deletions"], 0);
-    // The other devices of the space around it would lose the files.
+    // Moving it out of the outer space is refused: the devices of that space would lose the files.
     let away = lab.path("away");
     let problem = host.problem(&["move", "-s", "2026", away.to_str().unwrap()]);
     assert!(problem["message"].as_str().unwrap().contains("would lose these files"), "{problem}");

@@ -100,7 +100,7 @@ fn an_unknown_command_ends_with_code_2_as_text_and_as_json() {
 fn completions_come_for_every_shell() {
     for shell in ["bash", "zsh", "fish", "elvish", "powershell"] {
         let done = run(&["completions", shell]);
-        // In three shells, the script asks the program for each completion.
+        // For bash, zsh and fish, the script asks the program for each completion.
         assert_eq!(done.code, 0);
         assert!(done.out.contains("conflicts") || done.out.contains("COSYNC_COMPLETE"), "{shell}");
     }

@@ -106,7 +106,7 @@ fn a_path_that_cannot_be_shared_is_refused_before_a_node_starts() {
     assert!(!node.home.exists());
 }
 
-/// A script with an unset variable runs this command.
+/// A script gives an empty version if its variable is unset.
 #[test]
 fn an_empty_version_for_restore_is_refused_with_a_hint() {
     let lab = Lab::new();
@@ -176,7 +176,8 @@ fn a_code_finds_its_device_through_a_bootstrap_node_and_a_wrong_guess_voids_it()
     for (guess, why) in [(&wrong, "a wrong guess"), (&code, "the right code, too late")] {
         let problem = c.problem(&["join", guess, third.to_str().unwrap(), "--timeout", "10s"]);
         let exit_code = problem["exit_code"].as_u64().unwrap();
-        // A void code is no longer announced, so the device may also not be found.
+        // A void code is no longer announced. So the join may also fail to find the device (exit
+        // code 6).
         assert!(exit_code == 5 || (exit_code == 6 && *guess == code), "{why}: {problem}");
     }
 }

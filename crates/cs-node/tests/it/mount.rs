@@ -1,7 +1,7 @@
 //! A space as a file system, with real nodes and the FUSE of this machine.
 //!
-//! A machine that cannot mount reports that on standard output, and only runs the checks that need
-//! no mount.
+//! On a machine that cannot mount, the tests print a note and run only the checks that need no
+//! mount.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -16,7 +16,7 @@ use data_encoding::BASE64;
 
 use crate::harness::{Foreground, LOCAL, Lab, Node, until, until_file};
 
-/// So large that the list of its chunks does not fit into its operation.
+/// The size of a file in bytes. Its list of chunks is too long to fit into its operation.
 const FILM: u32 = 40_000_000;
 
 fn film() -> Vec<u8> {
@@ -27,7 +27,7 @@ fn film() -> Vec<u8> {
 struct Pair {
     a: Node,
     b: Node,
-    /// The folder of each.
+    /// The folders of `a` and `b`.
     all: PathBuf,
     listed: PathBuf,
 }
@@ -128,7 +128,7 @@ fn changes_in_the_mount_are_edits_on_all_devices() {
     fs::create_dir(mnt.join("films/new")).unwrap();
     fs::write(mnt.join("films/new/plan.txt"), "a plan").unwrap();
     until_file(&all.join("films/new/plan.txt"), "a plan");
-    // It is only listed here, so it is fetched first.
+    // The file is only listed here, so it is fetched first.
     OpenOptions::new().append(true).open(mnt.join("note.txt")).unwrap().write_all(b"two\n").unwrap();
     until_file(&all.join("note.txt"), "one\ntwo\n");
     until_file(&listed.join("note.txt"), "one\ntwo\n");

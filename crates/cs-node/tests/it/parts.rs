@@ -142,7 +142,7 @@ fn leaving_deletes_files_with_other_copies_and_keeps_the_rest() {
     assert!(!copy.join("hello.txt").exists() && !copy.join(".cosync").exists());
     assert_eq!(b.json(&["status"])["spaces"], Value::Array(Vec::new()));
     assert_eq!(fs::read(lab.path("all/films/film.mp4")).unwrap(), film(), "nobody else lost anything");
-    // No other device has it.
+    // No other device has the film now.
     let problem = a.problem(&["leave", "--delete-files"]);
     assert_eq!(problem["exit_code"], 7, "{problem}");
     assert!(lab.path("all/films/film.mp4").exists());

@@ -320,7 +320,7 @@ fn watch_prints_changes_and_runs_a_program_when_the_node_ends() {
     let mut watching = command.stdout(Stdio::piped()).spawn().unwrap();
     let lines = BufReader::new(watching.stdout.take().unwrap()).lines();
     let mut events = lines.map(|line| serde_json::from_str::<Value>(&line.unwrap()).unwrap());
-    // The first look may be before or after this edit. One of the next two must report an edit.
+    // `watch` reports only edits after its first poll. So this keeps editing until one is reported.
     let mut number = 0;
     let edits = std::thread::spawn({
         let (told, notes) = (lab.path("stop"), notes.clone());
