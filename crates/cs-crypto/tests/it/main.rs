@@ -11,7 +11,7 @@ mod properties;
 mod ratchet;
 #[cfg(feature = "recovery")]
 mod recovery;
+mod scenarios;
 mod secrets;
 mod storage;
-mod stories;
 mod vectors;

@@ -7,6 +7,6 @@ mod load;
 mod net;
 mod publishing;
 mod region;
-mod stories;
+mod scenarios;
 mod upkeep;
 mod wire;

@@ -12,6 +12,6 @@ mod reconciling;
 #[cfg(feature = "broadcast")]
 mod rules;
 #[cfg(feature = "broadcast")]
-mod stories;
+mod scenarios;
 #[cfg(feature = "broadcast")]
 mod vectors;

@@ -10,7 +10,7 @@ mod people;
 mod policies;
 mod properties;
 mod published;
-mod stories;
+mod scenarios;
 mod trust;
 mod vectors;
 mod world;

@@ -51,7 +51,7 @@ const UCAN: &[(&str, &str)] = &[
 /// ID-12, ID-28, ID-29.
 #[test]
 fn every_published_negative_case_has_a_test() {
-    let tests = [include_str!("chains.rs"), include_str!("stories.rs")].concat();
+    let tests = [include_str!("chains.rs"), include_str!("scenarios.rs")].concat();
     for (title, test) in BISCUIT.iter().chain(UCAN).filter(|(_, test)| *test != NO_PROGRAM) {
         assert!(tests.contains(&format!("\nfn {test}()")), "{title}");
     }
