@@ -9,8 +9,8 @@ use thiserror::Error;
 use crate::path::BlindPath;
 use crate::wire::{self, DecodeError};
 
-/// The end of wall-clock time on the wire, in milliseconds since 1970: 48 bits, the year 10889.
-/// Endless ranges use `u64::MAX` instead.
+/// Times on the wire are below this, in milliseconds since 1970. It is in the year 10889. Endless
+/// ranges use `u64::MAX` instead.
 pub const TIME_END_MS: u64 = 1 << 48;
 
 /// A set of rights. Rights do not imply each other.

@@ -123,7 +123,8 @@ fn contradict<T: Sequenced>(a: &Signed<T>, b: &Signed<T>) -> bool {
             || skips() && upper.value().backlink() != Some(lower.id()))
 }
 
-/// A device signs one claim at each start, with the number of the start and a new random state.
+/// A statement that a device signs at each start, so that clones can be detected. It has the number
+/// of the start and a new random state.
 ///
 /// The device stores the claim before it answers anyone, and sends its last claim in each session.
 /// If two machines run on copies of one disk, both claim the next number, with different states.
@@ -211,8 +212,8 @@ pub enum Observation {
     Newer,
     /// The same as the last known claim.
     Known,
-    /// Older than the last one seen. A device that sends it in a live session was restored from a
-    /// backup. Its next claim will fork its log.
+    /// Older than the last one seen. A device that sends such a claim in a live session was
+    /// restored from a backup. The device's next claim will fork its log.
     Older,
     /// It contradicts the last one seen.
     Clone(Box<CloneProof<StateClaim>>),

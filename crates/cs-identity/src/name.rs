@@ -9,9 +9,9 @@ use crate::wire::{self, DecodeError};
 /// Maximum bytes of a name in UTF-8.
 pub const MAX_NAME_BYTES: usize = 64;
 
-/// Whether a text may be a name (rule ID-21): 1 to [`MAX_NAME_BYTES`] bytes, no blank at either end
-/// or twice in a row. Control characters, invisible ones and those that change the direction of
-/// writing are refused.
+/// Whether a text may be a name (rule ID-21): 1 to [`MAX_NAME_BYTES`] bytes, no space at either
+/// end, and no two spaces in a row. Control characters, invisible ones and those that change the
+/// direction of writing are refused.
 pub fn is_name(text: &str) -> bool {
     let is_plain = |c: char| !c.is_control() && !is_invisible(c) && (c == ' ' || !c.is_whitespace());
     !text.is_empty()

@@ -41,8 +41,9 @@ impl fmt::Debug for Tag {
     }
 }
 
-/// A path of at most [`MAX_DEPTH`] blinded components; the empty path is the whole space. Ordered
-/// component by component, so that everything under a prefix is one range.
+/// A path of at most [`MAX_DEPTH`] tags, which hide the names of its components; the empty path is
+/// the whole space. Paths are ordered component by component, so that everything under a prefix is
+/// one range.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BlindPath(Vec<Tag>);
 

@@ -139,7 +139,8 @@ struct Parts {
     r: EdwardsPoint,
     k: Scalar,
     s: Scalar,
-    /// SHA-512 of R, A and the message. Through it, the batch's coefficients depend on all of them.
+    /// SHA-512 of R, A and the message. The batch's coefficients are derived from this hash, so
+    /// they depend on all three.
     challenge: [u8; 64],
 }
 

@@ -40,7 +40,7 @@ pub trait Signable: Sized {
 /// A value with a verified signature, and the bytes that it was read from (rule ID-6).
 ///
 /// The wire form is the value's encoding followed by the 64 bytes of the signature. The received
-/// bytes are kept, verified and hashed. A value is never encoded again for this.
+/// bytes are kept, verified and hashed. Verification never uses a new encoding of the value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Signed<T> {
     value: T,
@@ -58,7 +58,7 @@ pub enum SignedFault<E> {
     /// The bytes do not decode.
     #[error("malformed: {0}")]
     Malformed(E),
-    /// The signature is not the named signer's over these bytes.
+    /// The signature is not valid for these bytes and the signer that they name.
     #[error("the signature does not verify")]
     BadSignature,
 }
@@ -132,7 +132,8 @@ impl<T: Signable> Unverified<T> {
         Self::decoded_by(bytes, T::decode)
     }
 
-    /// Does the same with a faster decoder, which must give the results of [`Signable::decode`].
+    /// Works like `from_bytes`, but with the caller's faster decoder, which must give the results
+    /// of [`Signable::decode`].
     ///
     /// # Errors
     /// The error of the value's format.

@@ -1,4 +1,5 @@
-//! Decides whether a statement is accepted, by its past alone (rule ID-12).
+//! Decides whether a statement is accepted, which depends only on the statement's past (rule
+//! ID-12).
 
 use alloc::vec::Vec;
 
@@ -41,7 +42,7 @@ pub enum StatementFault {
     /// The past has no grant with this ID.
     #[error("its author had seen no such grant")]
     NoSuchGrant,
-    /// The parent grant belongs to someone else.
+    /// The author does not hold the parent grant.
     #[error("the parent grant belongs to someone else")]
     NotHolder,
     /// The grant is wider than its parent in area, rights or depth.
@@ -68,11 +69,11 @@ pub enum StatementFault {
     /// The past holds [`MAX_CUTS_OF_A_GRANT`] cuts of this grant.
     #[error("too many cuts of one grant")]
     TooManyCuts,
-    /// The recovery names guardians that are not in its past or were replaced there, or its author
-    /// is not a guardian.
+    /// The recovery does not name the last guardians statement in its past, or its author is not a
+    /// guardian.
     #[error("its author is not a guardian of the space")]
     NotGuardians,
-    /// The recovery has too few co-signatures, or one that is invalid or not a guardian's.
+    /// The recovery has too few co-signatures, or a co-signature is invalid or not a guardian's.
     #[error("too few guardians agreed")]
     TooFewGuardians,
 }
@@ -178,8 +179,8 @@ impl Standing {
         if matches && past.contains(entry.position) { Ok(()) } else { Err(StatementFault::BadFrontier) }
     }
 
-    /// Whether `author` may cut `target`. The root may, and so may holders of a grant in its chain,
-    /// and managers of its whole prefix.
+    /// Whether `author` may cut `target`. The root may. So may the holders of `target` and of the
+    /// grants above it, and managers of its whole prefix.
     fn may_cut(&self, author: NodeId, unix_ms: u64, past: &Past, target: At) -> bool {
         let view = View::Past(past);
         let held =
@@ -231,7 +232,7 @@ impl Standing {
 }
 
 /// Checks a grant against its parent (rule ID-12). The parent's holder must have signed it within
-/// the parent's time range. It must not be wider than the parent.
+/// the parent's time range. The grant must not be wider than the parent.
 pub(crate) fn check_link(
     author: &NodeId,
     unix_ms: u64,

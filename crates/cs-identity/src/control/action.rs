@@ -29,7 +29,7 @@ pub const MAX_OPAQUE_BYTES: usize = 65_536;
 /// Maximum number of guardians of a space.
 pub const MAX_GUARDIANS: usize = 32;
 
-/// The area of a recovery.
+/// A recovery grants rights in this area.
 static EVERYTHING: Area = Area::everything();
 
 const GENESIS: u8 = 0;
@@ -60,11 +60,11 @@ pub enum Action {
         parent: Option<OpId>,
         /// The node that may use it.
         holder: NodeId,
-        /// Where and when it is valid; inside the parent's area.
+        /// Where and when the grant is valid; inside the parent's area.
         area: Area,
         /// At least one right, and only rights of the parent.
         rights: Rights,
-        /// How many times in a row it may be passed on; less than the parent's depth.
+        /// How many times in a row the grant may be passed on; less than the parent's depth.
         depth: u8,
     },
     /// Revokes a grant. Statements and operations that were made under the grant stay valid only if
@@ -91,8 +91,8 @@ pub enum Action {
         /// sets nothing.
         body: Vec<u8>,
     },
-    /// Starts a key epoch, or delivers its keys to more devices. This crate does not interpret
-    /// them.
+    /// Starts a key epoch, or delivers its keys to more devices. This crate does not interpret the
+    /// keys.
     Epoch {
         /// Goes up from epoch to epoch. Concurrent epochs may have the same number.
         number: u64,
@@ -166,11 +166,12 @@ pub struct Frontier {
 #[non_exhaustive]
 pub enum DataFrontier {
     /// The operations up to the mark of each listed document, and none in other documents. An
-    /// author cannot evade it with false dates. Ascending, at most [`MAX_FRONTIER_DOCUMENTS`].
+    /// author cannot evade this frontier with false dates. Ascending, at most
+    /// [`MAX_FRONTIER_DOCUMENTS`].
     Listed(Vec<(DocumentId, Mark)>),
     /// The operations that claim a time before this one, in milliseconds since 1970. This takes a
-    /// few bytes for any number of documents. Use it for members that leave in good faith, since it
-    /// does not stop an author with false dates.
+    /// few bytes for any number of documents. It does not stop an author with false dates, so use
+    /// it only for members that leave in good faith.
     ClaimedBefore(u64),
 }
 
@@ -200,8 +201,8 @@ impl Action {
         kind == GENESIS
     }
 
-    /// The content, if it is a grant. A recovery counts as a grant of everything for ever, without
-    /// a parent.
+    /// Returns the content if this action is a grant. A recovery counts as a grant of everything
+    /// for ever, without a parent.
     pub fn as_grant(&self) -> Option<Grant<'_>> {
         match self {
             Self::Grant { parent, holder, area, rights, depth } => {
@@ -322,7 +323,7 @@ fn decode_grant(input: &mut &[u8]) -> Result<Action, DecodeError> {
 fn decode_cut(input: &mut &[u8]) -> Result<Action, DecodeError> {
     let grant = take_op_id(input)?;
     let cascade = wire::take_bool(input)?;
-    // An author takes 32 bytes, a flag, a tag and a count or time.
+    // An entry has at least 35 bytes: the author, a flag, a tag, and a count or time.
     let count = wire::take_count(input, MAX_FRONTIER_AUTHORS, 35)?;
     let mut frontier: Vec<(NodeId, Frontier)> = Vec::with_capacity(count);
     for _ in 0..count {

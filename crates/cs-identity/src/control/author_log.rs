@@ -13,15 +13,17 @@ use crate::node_id::NodeId;
 /// log forks, or whether its claimed times or control pasts go backwards.
 ///
 /// The log is numbered from 0 without gaps, and each operation names the one before. Two IDs with
-/// one number are a fork, even if one is known only from a backlink. The *control past* of an
-/// operation is the statements that its heads lead to. It must contain the operation's grant; the
-/// root names the genesis instead.
+/// the same number are a fork, even if one of the IDs is known only from a backlink. The *control
+/// past* of an operation is the statements that its heads lead to. The control past must contain
+/// the operation's grant, or the genesis if the author is the root.
 ///
-/// From the first such fault on, operations do not count. Exceptions are operations that lead to a
-/// mark in the frontier of a cut of their grant, and operations that another writer endorsed.
+/// From the first fork or step backwards on, operations do not count. There are two exceptions. An
+/// operation counts if another writer endorsed it. It also counts if a cut of its grant marks it,
+/// or marks a later operation on the same branch.
 ///
-/// While [`AuthorLog::is_linear`], [`ControlGraph::verdict`] is enough. A log belongs to one
-/// document, so a replica with only some documents reaches the same verdicts on them.
+/// As long as [`AuthorLog::is_linear`] is true, [`ControlGraph::verdict`] is enough. A log belongs
+/// to one document, so a replica with only some documents reaches the same verdicts on those
+/// documents.
 #[derive(Clone, Debug, Default)]
 pub struct AuthorLog<'a> {
     operations: BTreeMap<OpId, &'a OpFacts>,

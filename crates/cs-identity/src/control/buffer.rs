@@ -7,8 +7,8 @@ use super::statement::Statement;
 use crate::id::OpId;
 use crate::signed::Signed;
 
-/// Maximum number of waiting statements. Reordered delivery needs fewer, and a node can afford this
-/// many for every space.
+/// Maximum number of waiting statements. This is enough for statements that arrive out of order,
+/// and cheap enough for every space.
 const MAX_WAITING: usize = 1024;
 /// Maximum bytes of waiting statements.
 const MAX_WAITING_BYTES: usize = 4 << 20;

@@ -16,7 +16,7 @@ use crate::signature::Signature;
 use crate::signed::{Signable, Signed, Unverified};
 use crate::wire::{self, DecodeError};
 
-/// Maximum number of grants in a chain: from one of depth 255 down to depth 0.
+/// Maximum number of grants in a chain: one for each depth from 255 down to 0.
 pub const MAX_LINKS: usize = 256;
 
 const VERSION: u8 = 1;
@@ -70,8 +70,8 @@ impl Chain {
         if statements.len() > MAX_LINKS + 1 {
             return Err(DecodeError::TooLong.into());
         }
-        // Whether links are valid does not depend on the path. `rights` checks later whether a link
-        // is dated in the future.
+        // Any path will do, since the validity of links does not depend on it. `rights` checks
+        // later whether a link is dated in the future.
         check_credentials(genesis.space(), &statements, &genesis.author, &BlindPath::root(), u64::MAX)?;
         Ok(Self(statements))
     }
@@ -132,7 +132,7 @@ impl Chain {
     }
 }
 
-/// The chain up to the current link. Fields that the link omits are computed from it.
+/// The chain before the current link, from which the link's omitted fields are computed.
 struct Context<'a> {
     space: SpaceId,
     /// The genesis, then the links so far: author, ID, time, and the grant's holder and area.

@@ -1,4 +1,4 @@
-//! Checks a chain of grants without the control graph, so without revocations.
+//! Checks a chain of grants without the control graph. This check cannot see revocations.
 
 use alloc::collections::BTreeMap;
 

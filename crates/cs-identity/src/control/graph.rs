@@ -25,7 +25,7 @@ pub const MAX_STATEMENTS: usize = 65_536;
 /// Maximum total memory for recording the past of each statement, in units of 8 bytes. Only authors
 /// that fork their logs thousands of times can reach it.
 const MAX_PAST_ENTRIES: usize = 4 << 20;
-/// One part in this many of both limits is reserved for managers. Otherwise a member could fill the
+/// `1 / RESERVED` of both limits above is reserved for managers. Otherwise a member could fill the
 /// space, and leave no room for the statement that revokes its grant.
 const RESERVED: usize = 4;
 
@@ -33,8 +33,8 @@ const RESERVED: usize = 4;
 ///
 /// Statements may arrive in any order, and repeatedly. The result depends only on the set of
 /// statements (rule ID-12). Their signatures are verified, since they are [`Signed`]. The [module
-/// docs](super) explain the rules. Memory is bounded by [`MAX_STATEMENTS`] and 4 MiB of statements
-/// that arrived early.
+/// docs](super) explain the rules. The graph holds at most [`MAX_STATEMENTS`] accepted statements,
+/// and 4 MiB of statements that arrived early.
 ///
 /// ```
 /// use cs_identity::control::{ControlGraph, Draft, Statement};
@@ -143,7 +143,7 @@ impl ControlGraph {
         check_log(history.entries().len(), &statement, |id| self.get(id))?;
         let past = history.past_of(statement.heads.iter().chain(&statement.backlink)).unwrap_or_default();
         let candidate = Candidate { statement, past };
-        // A genesis has only one condition: its ID is the space's ID.
+        // A genesis needs no further check: its ID is the space's ID.
         if candidate.statement.space.is_some() {
             self.standing.judge(&candidate)?;
         }
@@ -297,7 +297,7 @@ impl ControlGraph {
         let is_recovered =
             |at: &At| matches!(self.standing.history.statement(*at).value().action, Action::Recover { .. });
         let mut chain: Vec<At> = chains.filter(|chain| !chain.iter().any(is_recovered)).flatten().collect();
-        // The genesis is number 0, and numbers go up from parents to children.
+        // Sorts by order of acceptance: the genesis is number 0, and parents come before children.
         chain.push(0);
         chain.sort_unstable();
         chain.dedup();
@@ -317,9 +317,9 @@ impl ControlGraph {
         self.standing.verdict(op, &|_, _| None)
     }
 
-    /// Whether `op` may follow `previous`, its backlink, in a log (rule ID-15). Both have one
-    /// author and document. `op` has the next number, and no earlier time. Its past includes all
-    /// control statements in the past of `previous`. `None` if a head is unknown here.
+    /// Whether `op` may follow `previous`, its backlink, in a log (rule ID-15). Both must have the
+    /// same author and document. `op` must have the next number, and no earlier time. Its past must
+    /// include all control statements in the past of `previous`. `None` if a head is unknown here.
     pub fn continues(&self, previous: &OpFacts, op: &OpFacts) -> Option<Result<(), Reason>> {
         let same_log = op.author == previous.author && op.document == previous.document;
         let next = op.backlink == Some(previous.id) && Some(op.seq) == previous.seq.checked_add(1);
@@ -354,8 +354,9 @@ impl ControlGraph {
         }
     }
 
-    /// Returns a frontier for a cut: the part of the work of `author` that stays valid. It has all
-    /// control statements of `author` that are known here, and the given operations.
+    /// Returns a frontier for a cut: the part of the work of `author` that stays valid. The
+    /// frontier has all control statements of `author` that are known here, and the given
+    /// operations.
     pub fn frontier_of(&self, author: &NodeId, data: DataFrontier) -> Frontier {
         let last = self.standing.history.last_of(author).map(|at| self.standing.history.statement(at));
         Frontier { control: last.map(|last| Mark { seq: last.seq, id: last.id() }), data }
@@ -374,8 +375,8 @@ impl ControlGraph {
         epochs.into_iter().map(|(_, id, statement)| (id, statement))
     }
 
-    /// The valid policies: by prefix, then in causal order, concurrent ones by ID. For each prefix,
-    /// the last policy applies.
+    /// The valid policies, sorted by prefix and then in causal order. Concurrent policies are
+    /// sorted by ID. For each prefix, the last policy applies.
     pub fn policies(&self) -> impl Iterator<Item = (OpId, &Signed<Statement>)> {
         let mut policies: Vec<_> = self
             .standing_statements(|action| match action {
@@ -409,8 +410,8 @@ impl ControlGraph {
         last.into_values().fold(Policy::default(), |outer, policy| policy.within(&outer))
     }
 
-    /// Returns the statements that `pick` selects, each with its result. They need MANAGE, and are
-    /// omitted if a cut or fork has made them invalid.
+    /// Returns the statements that `pick` selects, each with the result of `pick`. A statement is
+    /// omitted unless it still counts under a grant with MANAGE.
     fn standing_statements<T>(
         &self,
         pick: impl Fn(&Action) -> Option<(T, BlindPath)>,
@@ -444,8 +445,8 @@ pub(crate) fn check_log<'a>(
     get: impl Fn(&OpId) -> Option<&'a Signed<Statement>>,
 ) -> Result<(), StatementFault> {
     let Some(backlink) = &statement.backlink else {
-        // Without a backlink, it is the author's first statement. The genesis must be the first of
-        // all.
+        // A statement without a backlink is its author's first. The genesis must be accepted before
+        // all others.
         let founds = statement.space.is_none();
         return if founds == (accepted == 0) { Ok(()) } else { Err(StatementFault::WrongSpace) };
     };

@@ -1,7 +1,7 @@
 //! Checks recoveries of a space by its guardians (rule ID-32).
 //!
-//! Only a recovery's own past decides which guardians count. So a root cannot stop them by forking
-//! its log.
+//! Only a recovery's own past decides which guardians count. So the root cannot undo a recovery by
+//! forking its log.
 
 use alloc::vec::Vec;
 
@@ -52,8 +52,8 @@ impl Standing {
     }
 }
 
-/// Checks that author and co-signers are guardians in `named`, that they are enough, and that the
-/// signatures are valid. Costs half a signature check for each.
+/// Checks that author and co-signers are guardians in `named`, that they reach the threshold, and
+/// that the signatures are valid. Costs half a signature check for each co-signer.
 pub(crate) fn check_cosigned(statement: &Statement, named: &Action) -> Result<(), StatementFault> {
     let (Action::Recover { cosigned, .. }, Action::Guardians { threshold, guardians }) =
         (&statement.action, named)

@@ -138,7 +138,8 @@ impl History {
         self.past_entries
     }
 
-    /// The last statement of an author's log. If the log forks, the one that was accepted first.
+    /// The last statement of an author's log. If several statements have the last number, returns
+    /// the one that was accepted first.
     pub(crate) fn last_of(&self, author: &NodeId) -> Option<At> {
         let (_, last) = self.logs.get(author)?.by_seq.last_key_value()?;
         last.first().copied()
@@ -167,8 +168,8 @@ impl History {
         self.logs.iter().filter_map(|(author, log)| Some((*author, *log.forks.first()?)))
     }
 
-    /// Whether the view has a statement of the author with this number, so that another one is a
-    /// fork.
+    /// Whether the view has a statement of the author with this number. A second such statement is
+    /// a fork.
     pub(crate) fn is_taken(&self, author: &NodeId, seq: u64, view: View<'_>) -> bool {
         let contenders = self.logs.get(author).and_then(|log| log.by_seq.get(&seq));
         contenders.is_some_and(|all| all.iter().any(|&at| view.contains(self.entries[at].position)))

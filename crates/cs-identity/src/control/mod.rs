@@ -6,10 +6,10 @@
 //! also names the author's own previous statement, its *backlink*. Its *past* is everything that
 //! heads and backlinks lead to. An *operation* is a signed change of a document, and has heads too.
 //!
-//! A *grant* gives rights to a device, its *holder*. The holder can pass them on in a new grant
-//! *below* the first, which is then the *parent*. A *cut* revokes a grant. Its [`Frontier`] lists
-//! the earlier statements and operations that stay valid, or *count*. A *cascading* cut also
-//! revokes all grants below.
+//! A *grant* gives rights to a device, its *holder*. The holder can pass the rights on in a new
+//! grant. The new grant is *below* the first grant, which is its *parent*. A *cut* revokes a grant.
+//! Its [`Frontier`] lists the earlier statements and operations that stay valid, or *count*. A
+//! *cascading* cut also revokes all grants below.
 //!
 //! # Who may sign what
 //!
@@ -17,11 +17,12 @@
 //! everything. Others need a grant with the right in question:
 //!
 //! - A grant with a parent: its author holds the parent. The new grant lies within the parent's
-//!   time, area and rights, has less depth, and no policy forbids it.
-//! - A cut: its author holds the revoked grant or a grant above it, or manages its whole prefix.
+//!   time, area and rights, and has less depth. No policy forbids it.
+//! - A cut: its author holds the revoked grant or a grant above it, or manages the whole prefix of
+//!   the revoked grant.
 //! - A policy: its author may manage the prefix.
 //! - A key epoch: its author may manage the whole space.
-//! - An endorsement: its author may write somewhere.
+//! - An endorsement: its author may write at some path.
 //! - A recovery: its author is a guardian, and enough others co-signed. It grants everything, and
 //!   can be cut like any grant.
 //! - An extension: its author has any grant.
@@ -36,8 +37,8 @@
 //! cut also binds all grants below. Operations, statements and further grants made under a bound
 //! grant count only inside the [`Frontier`] of every cut that binds it. An operation whose author
 //! had seen the cut is always outside the frontier. A grant forms a *chain* with its parent, the
-//! parent's parent, and so on. If one of them does not count, the chain is void: nothing made under
-//! the grant counts.
+//! parent's parent, and so on. If any grant in the chain does not count, the chain is *void*:
+//! nothing made under the grant counts.
 //!
 //! All accepted cuts apply, even if two managers cut each other at once, or if the author of a cut
 //! is cut later. The root or the guardians can then grant again.
@@ -50,7 +51,7 @@
 //!
 //! **Endorsements** make an excluded operation count (rule ID-16). The endorsing device must have
 //! the right to write at the operation's path. An endorsement overrides only cuts and forks in its
-//! own past. A fork of the operation's own log can only be overridden by another author.
+//! own past. If the operation's own log forks, its author cannot endorse it; another writer must.
 //!
 //! [`ControlGraph::verdict`] judges operations by these rules. [`ControlGraph::rights`] decides
 //! about reads, and ignores frontiers: a revoked grant gives no rights.

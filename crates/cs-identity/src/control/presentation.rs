@@ -27,8 +27,8 @@ pub struct Presentation {
 }
 
 impl Presentation {
-    /// Signs a chain for `verifier`. `challenge`: 32 random bytes from the verifier, or the binding
-    /// of a channel.
+    /// Signs a chain for `verifier`. `challenge`: 32 random bytes from the verifier, or a value
+    /// that is unique to the channel between the two, such as its handshake hash.
     ///
     /// # Errors
     /// [`CredentialFault::NotHolder`] if the key is not that of the chain's holder.
@@ -51,8 +51,8 @@ impl Presentation {
         out.extend_from_slice(self.signature.as_bytes());
     }
 
-    /// Checks all of `bytes` as a presentation to `verifier` in answer to `challenge`. Costs a
-    /// batch of the chain's signatures and one more.
+    /// Checks all of `bytes` as a presentation to `verifier` in answer to `challenge`. Costs one
+    /// batch check of the chain's signatures, and one single check.
     ///
     /// # Errors
     /// [`ChainFault`]; [`ChainFault::BadSignature`] also for another verifier, challenge or holder.

@@ -1,5 +1,5 @@
 //! The rules of authority in their simplest form, without regard to speed. Tests compare
-//! [`super::ControlGraph`] with it.
+//! [`super::ControlGraph`] with this module.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -36,7 +36,6 @@ type Ids = BTreeSet<OpId>;
 
 struct Model<'a> {
     space: SpaceId,
-    /// The accepted statements.
     accepted: BTreeMap<OpId, &'a Signed<Statement>>,
     /// The past of each accepted statement, with the statement itself.
     pasts: BTreeMap<OpId, Ids>,
@@ -241,7 +240,7 @@ impl<'a> Model<'a> {
         }
     }
 
-    /// Whether the statement is the cut's mark, or before the mark on its branch.
+    /// Whether the cut's frontier marks the statement, or a later one on the same branch.
     fn vouches_for(&self, cut: &OpId, statement: &OpId) -> bool {
         let mark = self.frontier(cut, &self.accepted[statement].author).and_then(|frontier| frontier.control);
         let mut log = core::iter::successors(mark.map(|mark| mark.id), |id| self.accepted[id].backlink);
@@ -399,7 +398,7 @@ impl<'a> Log<'a> {
         branch
     }
 
-    /// The first fault of the log, if it is at the operation or before.
+    /// The log's first fork or step backwards, unless it comes after the operation.
     fn fault(&self, model: &Model<'_>) -> Option<Reason> {
         let mut names: BTreeMap<u64, Ids> = BTreeMap::new();
         for op in &self.operations {

@@ -1,4 +1,4 @@
-//! Keeps the grants of a space as a tree, and notes for each whether a cut or a fork has ended it.
+//! Keeps the grants of a space as a tree, and notes which grants a cut or a fork has ended.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -67,9 +67,9 @@ impl Standing {
         core::iter::successors(Some(grant), |at| self.grants.get(at)?.parent).collect()
     }
 
-    /// The nodes that may pass on grants for a prefix, by the policies in a past (rule ID-30). For
-    /// each enclosing prefix, policies that a later one replaced are ignored. The strictest of the
-    /// others wins.
+    /// The nodes that may pass on grants for a prefix, according to the policies in a past (rule
+    /// ID-30). The strictest policy of all enclosing prefixes wins. Policies that were replaced by
+    /// later ones are ignored.
     pub(crate) fn grantors(&self, past: &Past, prefix: &BlindPath) -> Grantors {
         let around = self.policies.iter().filter(|(outer, _)| outer.is_prefix_of(prefix));
         let strictest = around.filter_map(|(_, policies)| {
@@ -144,7 +144,7 @@ impl Standing {
         self.settle(at);
     }
 
-    /// Computes the bonds of a grant again, and those of everything below it.
+    /// Computes the `Bonds` of a grant again, and those of all grants below it.
     fn settle(&mut self, grant: At) {
         let Some(parent) = self.grants.get(&grant).map(|link| link.parent) else { return };
         let above = parent.and_then(|parent| Some((parent, self.grants.get(&parent)?.bonds.clone())));
@@ -172,8 +172,8 @@ impl Standing {
         }
     }
 
-    /// Computes the bonds of `grant` from those of its parent. Making the grant was a use of the
-    /// parent.
+    /// Computes the `Bonds` of `grant` from those of its parent. The grant is work under the
+    /// parent, so the parent's cuts apply to it.
     fn step(&self, view: View<'_>, above: Option<(At, Bonds)>, grant: At) -> Bonds {
         let Some((parent, above)) = above else {
             return Bonds { cascading: Arc::from([]), void: self.is_frozen(view, grant, &[]) };
@@ -227,8 +227,7 @@ impl Standing {
         frontier.get(found).map(|(_, frontier)| frontier)
     }
 
-    /// Whether a cut's frontier keeps a statement: it is the mark, or before the mark on its
-    /// branch.
+    /// Whether a cut's frontier marks the statement, or a later one on the same branch.
     pub(crate) fn is_inside(&self, cut: At, at: At) -> bool {
         let entry = self.history.entry(at);
         let mark = self.frontier(cut, &entry.statement.author).and_then(|frontier| frontier.control);

@@ -19,8 +19,8 @@ use crate::wire::{self, DecodeError};
 /// Maximum bytes of a statement without its signature. With its frame it fits into one message of
 /// the transport (1 MiB).
 pub const MAX_STATEMENT_BYTES: usize = 900 * 1024;
-/// Maximum number of heads that a statement or operation names. If the author knows more heads, the
-/// graph keeps the rest as heads.
+/// Maximum number of heads that a statement or operation names. Any further heads remain heads of
+/// the graph, so a later statement names them.
 pub const MAX_HEADS: usize = 64;
 
 /// The domain of guardians' co-signatures under a recovery.
@@ -81,7 +81,8 @@ impl Draft {
         }
     }
 
-    /// The statement that `author` would sign. Guardians get it for [`Statement::cosign`].
+    /// The statement that `author` would sign. Send it to the other guardians for
+    /// [`Statement::cosign`].
     pub fn proposed_by(self, author: NodeId) -> Statement {
         let Self { space, seq, backlink, mut heads, unix_ms, mut action } = self;
         heads.sort_unstable();
@@ -112,10 +113,10 @@ impl Statement {
     }
 
     /// Signs a guardian's agreement to exactly this recovery by exactly this author (rule ID-32).
-    /// The result goes into [`Action::Recover`]. It cannot be taken back.
+    /// The result goes into [`Action::Recover`]. The agreement cannot be withdrawn.
     ///
     /// The guardian gets the statement from its author, and decodes it with [`Signable::decode`]. A
-    /// person should read it before agreeing.
+    /// person should read the statement before agreeing.
     pub fn cosign(&self, guardian: &SecretKey) -> Signature {
         guardian.sign(COSIGNED, &self.to_cosign())
     }

@@ -1,4 +1,4 @@
-//! Judges accepted statements and operations by all cuts, forks and endorsements that are known
+//! Judges accepted statements and operations, given all cuts, forks and endorsements that are known
 //! (rules ID-13 to ID-16).
 
 use alloc::vec::Vec;
@@ -62,8 +62,8 @@ impl Standing {
         if self.is_endorsed(grant, op, branch) { Verdict::Valid } else { Verdict::Quarantined(reason) }
     }
 
-    /// The grant of an operation, or `None` if its author is the root. Fails with a final reason if
-    /// the grant does not cover the operation.
+    /// The grant of an operation, or `None` if its author is the root. Fails if the grant does not
+    /// cover the operation; no later statement can change that.
     fn grant_for(&self, op: &OpFacts) -> Result<Option<At>, Reason> {
         let at = self.history.find(&op.grant).ok_or(Reason::NoSuchGrant)?;
         if !self.has_seen(op, at) {

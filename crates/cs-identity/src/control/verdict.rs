@@ -1,4 +1,4 @@
-//! The input and the result of the question whether an operation counts.
+//! The facts that decide whether an operation counts, and the verdict on it.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -31,7 +31,7 @@ pub struct OpFacts {
     pub heads: Vec<OpId>,
 }
 
-/// Whether an operation counts, by the control statements that are known.
+/// Whether an operation counts, given the control statements that are known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verdict {
     /// It counts.
@@ -42,7 +42,7 @@ pub enum Verdict {
     Quarantined(Reason),
 }
 
-/// Why an operation is in quarantine.
+/// Why an operation does not count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Reason {
@@ -58,11 +58,10 @@ pub enum Reason {
     NoWriteRight,
     /// Its grant was revoked, and the frontier of the cut does not include the operation.
     Revoked,
-    /// Its grant, or a grant above, is void. That grant is outside the frontier of a cut, or on a
-    /// forked log.
+    /// Its grant, or a grant above it, was made outside the frontier of a cut or on a forked log.
     ChainVoid,
-    /// Its author signed two operations with one sequence number. That number is not above the
-    /// number of this operation.
+    /// Its author signed two operations with the same sequence number, at this operation or before
+    /// it.
     Forked,
     /// Time, control past or numbering goes backwards in its author's log, at this operation or an
     /// earlier one.

@@ -23,7 +23,7 @@ pub enum PersonInserted {
     New,
     /// The log has it already.
     Duplicate,
-    /// It comes after a fork, or belongs to an epoch that is over, and changes nothing.
+    /// The statement comes after a fork, or belongs to an epoch that is over, and changes nothing.
     Void,
 }
 
@@ -59,11 +59,11 @@ pub enum PersonFault {
 /// The result depends only on the set of statements. An *epoch* is the part of the log between two
 /// changes of key. Conflicts are resolved as follows:
 ///
-/// - If two successions end one epoch, neither counts. The person again has the key and devices of
-///   the beginning of that epoch. If a person has two foundings, neither counts, and the person has
+/// - If two successions end one epoch, neither counts. The person goes back to the key and devices
+///   with which that epoch began. If a person has two foundings, neither counts, and the person has
 ///   no devices.
-/// - If an epoch has two statements with one number, only those before them count, until a
-///   succession.
+/// - If an epoch has two statements with the same number, only the earlier statements count. This
+///   lasts until the next succession.
 ///
 /// The log keeps at most 1,024 statements of the current epoch, and the first statement of each
 /// epoch. Of each conflict, it keeps the two statements with the lowest IDs.
@@ -77,8 +77,8 @@ pub struct PersonLog {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Epoch {
     opening: Signed<PersonStatement>,
-    /// A second opening of this epoch: both are void. If there are more than two, the log keeps the
-    /// two with the lowest IDs, so that replicas agree.
+    /// A second opening of this epoch, which makes both openings void. If there are more than two,
+    /// the log keeps the two with the lowest IDs, so that replicas agree.
     rival: Option<Signed<PersonStatement>>,
     /// The statements after the opening, up to where they fork.
     line: Vec<Signed<PersonStatement>>,
@@ -106,7 +106,7 @@ pub struct PersonState {
     /// The number of successions so far.
     pub epoch: u64,
     /// Whether a fork froze the log, so that new statements do not count. If two statements have
-    /// one number, a succession unfreezes the log. If two successions conflict, the log stays
+    /// the same number, a succession unfreezes the log. If two successions conflict, the log stays
     /// frozen.
     pub is_frozen: bool,
     devices: BTreeMap<NodeId, Member>,
@@ -158,7 +158,7 @@ impl PersonState {
     }
 }
 
-/// The current key from this founding or succession on.
+/// The key that this founding or succession makes the current key.
 fn opened_by(opening: &PersonStatement) -> NodeId {
     match &opening.action {
         PersonAction::Succeed { primary, .. } => *primary,
@@ -291,7 +291,8 @@ impl PersonLog {
 
     /// The current key of the person, and its devices.
     pub fn state(&self) -> PersonState {
-        // If two successions conflict, the state is that at the beginning of the epoch before.
+        // If two successions conflict, the state goes back to the beginning of the epoch that they
+        // end.
         let contested = self.epochs.last().is_some_and(|epoch| epoch.rival.is_some());
         let last = self.epochs.len() - 1;
         match self.epochs.get(last.saturating_sub(usize::from(contested))) {
@@ -359,7 +360,7 @@ impl PersonLog {
     }
 }
 
-/// Checks the signer of a succession (rule ID-20). This is the committed key or, if there is no
+/// Checks the signer of a succession (rule ID-20). It must be the committed key or, if there is no
 /// commitment, the current key.
 fn check_succession(
     before: &Signed<PersonStatement>,
@@ -400,8 +401,7 @@ impl Epoch {
         }
     }
 
-    /// The state just before the statement with this number. `None` if the line does not reach that
-    /// far.
+    /// The state just before the statement with this number. `None` if `line` ends before that.
     fn state_before(&self, number: usize) -> Option<PersonState> {
         let line = self.line.get(..number.checked_sub(1)?)?;
         let mut state = PersonState::open(&self.opening);
@@ -409,8 +409,8 @@ impl Epoch {
         Some(state)
     }
 
-    /// Appends a statement to the line. If its number is taken, the line ends before that number
-    /// and forks there. The number is at most 1 above the last number in the line.
+    /// Appends a statement to `line`. If its number is taken, `line` is cut off before that number,
+    /// and the fork is recorded. `number` is at most 1 above the last number in `line`.
     fn place(&mut self, number: usize, statement: Signed<PersonStatement>) {
         let index = number - 1;
         let contenders: Vec<Signed<PersonStatement>> = if index < self.line.len() {

@@ -12,7 +12,7 @@ use crate::signed::Signed;
 #[derive(Clone, Debug)]
 pub struct People {
     known: BTreeMap<NodeId, Known>,
-    /// For each key, the people that have it now, or once had it as their current key.
+    /// For each key, the people that have it as a device, or as their current or a former key.
     by_key: BTreeMap<NodeId, BTreeSet<NodeId>>,
     limit: usize,
 }
@@ -24,8 +24,8 @@ struct Known {
 }
 
 impl People {
-    /// Creates an empty collection for at most `limit` people. Each takes 300 bytes, and each
-    /// device 200.
+    /// Creates an empty collection for at most `limit` people. Each person takes 300 bytes, and
+    /// each device 200.
     pub const fn new(limit: usize) -> Self {
         Self { known: BTreeMap::new(), by_key: BTreeMap::new(), limit }
     }
@@ -63,7 +63,7 @@ impl People {
         self.known.len() >= self.limit
     }
 
-    /// Drops a person's log. The person's keys then stand for themselves again.
+    /// Drops a person's log. The person's keys then belong to no person.
     pub fn forget(&mut self, person: &NodeId) {
         if let Some(known) = self.known.remove(person) {
             self.unlink(person, known.keys());
@@ -86,7 +86,7 @@ impl People {
     }
 
     /// The person that a key belongs to at a time, or the key itself if it belongs to no known
-    /// person. `None` for a person's key that was replaced by another, or that two people have.
+    /// person. `None` if a succession replaced the key, or if two people have it.
     pub fn speaks_for(&self, key: &NodeId, unix_ms: u64) -> Option<NodeId> {
         let people =
             || self.by_key.get(key).into_iter().flatten().filter_map(|person| self.known.get(person));
@@ -127,7 +127,7 @@ impl People {
 }
 
 impl Known {
-    /// The person's devices, current key and former ones.
+    /// The person's devices, and the current and former keys.
     fn keys(&self) -> Vec<NodeId> {
         let devices = self.state.certificates().map(|(certificate, _)| certificate.device);
         devices.chain(self.log.primaries()).collect()

@@ -90,7 +90,8 @@ pub struct Certificate {
     /// The person's name for the device: 1 to [`MAX_LABEL_BYTES`] bytes of UTF-8 without control or
     /// formatting characters.
     pub label: String,
-    /// The end, in milliseconds since 1970 and excluded; `u64::MAX` for no end.
+    /// The first time at which the certificate no longer holds, in milliseconds since 1970;
+    /// `u64::MAX` for no end.
     pub until_ms: u64,
     /// The device's signature, by which it agrees to belong to the person.
     pub consent: Consent,
@@ -116,9 +117,9 @@ pub enum PersonAction {
     Succeed {
         /// The new key.
         primary: NodeId,
-        /// The commitment to the key after it, if there is one.
+        /// The commitment to the successor of the new key, if there is one.
         next: Option<Commitment>,
-        /// The new key's consent, if another key signs.
+        /// The new key's consent. It is needed unless the new key signs the succession itself.
         consent: Option<Consent>,
         /// The devices that remain, ascending, at most [`MAX_DEVICES`]. All others are removed.
         devices: Vec<Certificate>,
@@ -138,11 +139,11 @@ pub enum PersonAction {
 pub struct PersonStatement {
     /// The person, named by its first key.
     pub person: NodeId,
-    /// The signer: the current key, or the one that takes over.
+    /// The current key, or the committed successor that takes over.
     pub signer: NodeId,
     /// The number of successions so far; 0 for the first key.
     pub epoch: u64,
-    /// The number in the epoch. The founding or succession that began it has 0.
+    /// The number in the epoch. The founding or succession that began the epoch has 0.
     pub seq: u64,
     /// The previous statement. For a succession, the first statement of the previous epoch. `None`
     /// for the founding.
@@ -230,7 +231,7 @@ impl Signable for PersonStatement {
     type Error = DecodeError;
 
     const DOMAIN: Domain = Domain::new("CosmicSync person statement v1");
-    /// A succession with the most devices and the longest labels.
+    /// The length of a succession with the most devices and the longest labels.
     const MAX_LEN: usize = 256 + MAX_DEVICES * (32 + 2 + MAX_LABEL_BYTES + 8 + Signature::LEN);
 
     fn signer(&self) -> NodeId {

@@ -1,4 +1,4 @@
-//! Attestations: one key states that another belongs to a person (rule ID-23).
+//! Attestations: one key states that another key belongs to a person (rule ID-23).
 
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]
 
@@ -87,7 +87,8 @@ pub struct Attestation {
     pub seq: u64,
     /// The start, in milliseconds since 1970. The attestation does not count before.
     pub unix_ms: u64,
-    /// The end, in milliseconds since 1970 and excluded; `u64::MAX` for no end.
+    /// The first time at which the attestation no longer counts, in milliseconds since 1970;
+    /// `u64::MAX` for no end.
     pub until_ms: u64,
     /// The issuer's name for the subject. To others it is only a suggestion.
     pub name: Option<String>,
@@ -123,8 +124,8 @@ impl Attestation {
 }
 
 impl Signed<Attestation> {
-    /// Orders the attestations of one issuer about one subject. The greatest is valid: the highest
-    /// number, then the weaker level, then the lower ID, so that replicas agree.
+    /// Orders the attestations of one issuer about one subject. Only the greatest counts. The
+    /// highest number wins, then the weaker level, then the lower ID, so that replicas agree.
     pub(crate) fn precedence(&self) -> (u64, Reverse<Level>, Reverse<OpId>) {
         (self.seq, Reverse(self.level), Reverse(self.id()))
     }

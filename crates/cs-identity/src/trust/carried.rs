@@ -30,7 +30,7 @@ impl Signed<PersonStatement> {
 impl WebOfTrust {
     /// Adds the attestations and person statements that members published in a space. It does not
     /// matter which member published one. Invalid ones are skipped. Returns how many were added.
-    /// Costs half a signature check for each.
+    /// Costs half a signature check for each published value.
     pub fn gather(&mut self, graph: &ControlGraph) -> usize {
         let people: Vec<Signed<PersonStatement>> = verified(graph, CARRIES_PERSON);
         let attestations: Vec<Signed<Attestation>> = verified(graph, CARRIES_ATTESTATION);

@@ -24,7 +24,7 @@ pub enum Explanation {
     Introducers {
         /// The attestations of the introducers; at least one.
         by: Vec<Step>,
-        /// Steps from a root.
+        /// The number of attestations between a root and the key.
         depth: u8,
     },
     /// It is not trusted.
@@ -37,7 +37,7 @@ pub enum Explanation {
 pub enum NotTrusted {
     /// The user blocked it.
     Blocked,
-    /// Another key replaced it, or two people claim it.
+    /// A succession replaced the key, or two people claim it.
     SpeaksForNobody,
     /// No known key attests it.
     Unattested,
@@ -51,7 +51,8 @@ pub enum NotTrusted {
         /// The number of trusted people that attest the key.
         attested_by: usize,
     },
-    /// Trusted people attest it, but too few, too weakly or too far from a root.
+    /// Trusted people attest it, but they are too few or too far from a root, or their attestations
+    /// are too weak.
     TooFew {
         /// The number of trusted people that attest the key.
         attested_by: usize,

@@ -1,24 +1,23 @@
 //! Computes which people the flow policy accepts (rule ID-25).
 //!
-//! Nobody can recognise invented identities. But it is possible to limit how many of them are
-//! accepted because one person was deceived. For this, each attestation gets a capacity, and each
-//! accepted person needs one unit of flow from the user:
+//! Nobody can recognise invented identities. But the policy limits how many of them are accepted if
+//! one person is deceived. For this, each attestation gets a capacity, and each accepted person
+//! needs one unit of flow from the user:
 //!
-//! 1. The user has a budget of tickets, at first one for each root, rounded up to a power of two.
-//!    The roots share them equally.
+//! 1. The user has a budget of *tickets*, which decide the capacities. At first, the budget is the
+//!    number of roots, rounded up to a power of two. The roots share the tickets equally.
 //! 2. In order of distance from the roots, each person keeps one ticket. The other tickets go to
-//!    the people whom this person attests and who are farther from the roots. They are shared by
-//!    weight (full 4, marginal 1).
+//!    the people whom this person attests and who are farther from the roots. These tickets are
+//!    shared by weight (full 4, marginal 1).
 //! 3. An attestation has a capacity of one unit, and one more for each whole ticket that was shared
 //!    along it.
 //! 4. A person is accepted if it gets a unit in a maximum flow from the user.
 //! 5. While at least three quarters of the tickets lead to an accepted person, the budget doubles,
 //!    up to the policy's limit.
 //!
-//! So the number of accepted invented identities has a limit. It is the total capacity of the
-//! attestations that honest people gave them (the minimum cut). On average, an attestation has a
-//! capacity of about 1 + tickets / attestations. There are fewer than three times as many tickets
-//! as accepted people.
+//! So at most as many invented identities are accepted as the honest people's attestations of them
+//! have capacity (the minimum cut). On average, an attestation has a capacity of about 1 + tickets
+//! / attestations. There are fewer than three times as many tickets as accepted people.
 //!
 //! Sources: the capacities are those of SumUp (Tran, Min, Li, Subramanian, NSDI 2009), and the one
 //! unit for each person comes from Advogato (Levien 2003). The maximum flow is computed after Dinic
@@ -34,7 +33,7 @@ const SOURCE: usize = 0;
 const NONE: u32 = u32::MAX;
 /// One ticket, in the units in which shares are counted.
 const TICKET: u64 = 1 << 16;
-/// The largest budget: 67 million people.
+/// The largest budget of tickets, enough for 67 million people.
 const MAX_BUDGET: u64 = 1 << 26;
 
 /// For each accepted node, the node before it in the flow; `None` for a root.
@@ -43,9 +42,9 @@ pub(crate) struct Accepted {
     pub(crate) through: BTreeMap<Node, Option<Node>>,
 }
 
-/// Computes who is accepted from `roots`, ascending by ID, with a budget of at most `most`. The
-/// cost grows with the part of the net that the roots reach. The last doubling costs about as much
-/// as all before.
+/// Computes who is accepted, with a budget of at most `most` tickets. `roots` are ascending by ID.
+/// The cost grows with the part of the net that the roots reach. The last doubling of the budget
+/// costs about as much as all earlier ones together.
 pub(crate) fn accept(net: &Net, roots: &[Node], most: u64) -> Accepted {
     let mut flow = Flow::new(net, roots);
     let most = most.clamp(1, MAX_BUDGET);
@@ -70,7 +69,7 @@ struct Flow {
     /// Arcs of node `n` are `first[n]..first[n + 1]`.
     first: Vec<u32>,
     to: Vec<u32>,
-    /// The opposite arc. Every arc has one, if need be with capacity 0.
+    /// The opposite arc. Every arc has an opposite, whose capacity may be 0.
     back: Vec<u32>,
     /// The attestation's weight; 0 for an arc that exists only as an opposite.
     weight: Vec<u8>,
@@ -128,7 +127,7 @@ impl Flow {
         }
     }
 
-    /// Sends one unit each to as many further nodes as possible. Returns their number.
+    /// Sends a unit to as many as possible of the nodes that have none. Returns their number.
     fn maximise(&mut self) -> u64 {
         let mut reached = 0;
         let mut depth = Vec::new();
@@ -261,8 +260,8 @@ fn walk(net: &Net, roots: &[Node]) -> (Vec<Node>, Vec<u32>, Vec<u32>) {
 }
 
 /// Sorts arcs into rows and adds the missing opposites. Returns `first`, `to`, `back` and `weight`
-/// of [`Flow`]. `arcs` are ascending by their start, at most one for a pair. Each row keeps their
-/// order, and ends with the opposites that were added.
+/// of [`Flow`]. `arcs` are ascending by their start, with at most one arc from one node to another.
+/// Each row keeps the order of `arcs`, and ends with the opposites that were added.
 fn rows(nodes: usize, arcs: &[(u32, u32, u8)]) -> (Vec<u32>, Vec<u32>, Vec<u32>, Vec<u8>) {
     let opposite = opposites(nodes, arcs);
     let mut first = alloc::vec![0_u32; nodes + 1];
@@ -313,8 +312,8 @@ fn opposites(nodes: usize, arcs: &[(u32, u32, u8)]) -> Vec<u32> {
         free[to as usize] += 1;
     }
     let mut opposite = alloc::vec![NONE; arcs.len()];
-    // The arc from the current node to each other node. Entries of earlier nodes remain, and are
-    // recognised by their start.
+    // The arc from the current node to each other node. Entries of earlier nodes are not cleared,
+    // so each use checks where the arc starts.
     let mut leads = alloc::vec![NONE; nodes];
     let mut outgoing = arcs.iter().enumerate().peekable();
     for node in 0..nodes {

@@ -23,13 +23,13 @@ pub(crate) struct Introduced {
     /// Whether this person introduces others fully. Roots do, and so does a person that a full
     /// introducer attests fully.
     pub(crate) is_full: bool,
-    /// The introducers that decided: none for a root, otherwise one full introducer or the first
-    /// marginal ones.
+    /// The introducers through which the person was accepted: one full introducer, or the first
+    /// marginal ones. Empty for a root.
     pub(crate) by: Vec<Node>,
 }
 
-/// Accepts people step by step, each by the attestations of those accepted before. Costs one look
-/// at each attestation within reach.
+/// Accepts people step by step. Each step uses the attestations of the people accepted before.
+/// Reads each reachable attestation once.
 pub(crate) fn introduce(net: &Net, roots: &[Node], marginals: u8, depth: u8) -> BTreeMap<Node, Introduced> {
     let root = |&root: &Node| (root, Introduced { depth: 0, is_full: true, by: Vec::new() });
     let mut accepted: BTreeMap<Node, Introduced> = roots.iter().map(root).collect();

@@ -17,8 +17,8 @@ pub(crate) struct Edge {
     pub(crate) level: Level,
 }
 
-/// A directed graph of people, and of keys that belong to nobody. Rows are in the order of the
-/// subjects' IDs, so results do not depend on the order in which edges came.
+/// A directed graph of people, and of keys that belong to nobody. The edges of each node are sorted
+/// by the subject's ID, so results do not depend on the order of insertion.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Net {
     ids: Vec<NodeId>,

@@ -12,11 +12,11 @@ use crate::name;
 use crate::node_id::NodeId;
 use crate::wire::{self, DecodeError};
 
-/// Above this number of names, [`Petnames::set`] refuses names for further keys.
+/// Once there are this many names, [`Petnames::set`] refuses names for further keys.
 pub const MAX_PETNAMES: usize = 65_536;
 
-/// The names that one user gives to keys. Each belongs to one key, and nobody else sees it (rule
-/// ID-27).
+/// The names that one user gives to keys. Each name belongs to one key, and only this user sees it
+/// (rule ID-27).
 ///
 /// There are no global names. A name that another person suggests is shown as a suggestion, and
 /// never in the place of a petname.
@@ -37,7 +37,7 @@ pub enum PetnameError {
     /// It is the text of a key, and would be mistaken for one.
     #[error("a name may not look like an identifier")]
     LooksLikeAKey,
-    /// Another key has this name, or one that differs only in capitals.
+    /// Another key has this name, or a name that differs only in case.
     #[error("the name is taken")]
     Taken,
     /// There are [`MAX_PETNAMES`] petnames already.

@@ -15,8 +15,8 @@ use crate::node_id::NodeId;
 use crate::person::{People, PersonFault, PersonInserted, PersonStatement};
 use crate::signed::Signed;
 
-/// Maximum number of attestations kept of one issuer. If there are more, those with the lowest
-/// subjects stay, so that the order of arrival does not matter.
+/// Maximum number of attestations that are kept from one issuer. If there are more, those with the
+/// lowest subject IDs stay, so that the order of arrival does not matter.
 pub const MAX_ATTESTATIONS_OF_ISSUER: usize = 1024;
 
 /// How trust is computed.
@@ -53,7 +53,7 @@ impl Policy {
 /// The result of [`WebOfTrust::insert`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AttestInserted {
-    /// It is valid now, for its issuer and subject.
+    /// It was stored, and replaces any earlier attestation of the same issuer, subject and claim.
     New,
     /// It was known already.
     Known,
@@ -64,7 +64,8 @@ pub enum AttestInserted {
     Crowded,
 }
 
-/// The limit of attestations is reached, and trusted people made all of them. Nothing changed.
+/// The limit of attestations is reached, and all stored attestations are from trusted people.
+/// Nothing changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("no room for another attestation")]
 pub struct WebFull;
@@ -78,9 +79,9 @@ pub struct WebFull;
 /// - Of several attestations between two people, the strongest counts.
 /// - Blocked people neither give nor receive trust.
 ///
-/// The result depends only on the sets of attestations, person statements, roots and blocked keys,
-/// the policy and the time. The order of arrival does not matter, unless something was refused for
-/// lack of room.
+/// The result depends only on the policy, the time, and the sets of attestations, person
+/// statements, roots and blocked keys. The order of arrival does not matter, unless something was
+/// refused for lack of room.
 #[derive(Clone, Debug)]
 pub struct WebOfTrust {
     policy: Policy,
@@ -110,8 +111,8 @@ enum Outcome {
 }
 
 impl WebOfTrust {
-    /// Creates a web without roots, in which nobody is trusted. It keeps at most `people` and
-    /// `attestations`, at about 500 bytes each.
+    /// Creates a web without roots, in which nobody is trusted. It keeps at most `people` people
+    /// and `attestations` attestations, at about 500 bytes each.
     pub fn new(policy: Policy, people: usize, attestations: usize) -> Self {
         Self {
             policy,
@@ -130,7 +131,7 @@ impl WebOfTrust {
         }
     }
 
-    /// Marks the result as outdated, and with `is_stale` also the net.
+    /// Marks the result as outdated. If `is_stale` is true, the net is outdated too.
     fn reconsider(&mut self, is_stale: bool) {
         self.is_stale |= is_stale;
         self.outcome = Outcome::Unknown;
@@ -263,8 +264,9 @@ impl WebOfTrust {
         }
     }
 
-    /// Sets the time. Costs an update for each attestation that began or ended since. If a device's
-    /// certificate began or ended, or if time went back, it costs a pass over all attestations.
+    /// Sets the time. Costs an update for each attestation that began or ended since the previous
+    /// time. If a device's certificate began or ended, or if time went back, it costs a pass over
+    /// all attestations.
     pub fn set_time(&mut self, unix_ms: u64) {
         let before = core::mem::replace(&mut self.unix_ms, unix_ms);
         let passed = |at: u64| before < at && at <= unix_ms;
@@ -437,8 +439,8 @@ impl WebOfTrust {
         }
     }
 
-    /// The attestation by which one principal introduces another: the strongest, then the lowest
-    /// ID.
+    /// The attestation by which one person or key introduces another: the strongest, then the
+    /// lowest ID.
     fn step(&self, from: Node, to: Node) -> Option<Step> {
         let (issuer, subject) = (self.net.id(from), self.net.id(to));
         let attestation = self.between(&issuer, &subject).max_by_key(|one| {

@@ -244,8 +244,8 @@ fn every_history_of_three_steps_has_the_same_verdicts_in_every_order() {
     assert!(seen.endorsed > 0 && seen.recovered > 0 && seen.nobody_left > 0);
 }
 
-/// ID-13 to ID-16: cases that need one more move. An example is an endorsement of work that mutual
-/// cuts exclude after a fork.
+/// ID-13 to ID-16: cases that need one more move. One example is a fork, two mutual cuts, and an
+/// endorsement of the excluded work.
 #[test]
 fn every_history_of_four_steps_with_revocations_has_the_same_verdicts_in_every_order() {
     let moves =

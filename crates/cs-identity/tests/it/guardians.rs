@@ -16,7 +16,8 @@ fn guardians(world: &World, threshold: u8, devices: &[usize]) -> Action {
     Action::Guardians { threshold, guardians: devices.iter().map(|n| world.id(*n)).collect() }
 }
 
-/// Devices 1 and 2 manage, 3 and 4 are strangers; two of 2, 3 and 4 recover the space.
+/// Devices 1 and 2 manage, 3 and 4 are strangers; any two of the devices 2, 3 and 4 can recover the
+/// space.
 fn guarded() -> (World, OpId, [OpId; 2]) {
     let mut world = World::new(6);
     let managers = [1, 2].map(|n| world.grant(0, None, n, &[], Rights::ALL, 3).unwrap());
@@ -164,7 +165,8 @@ fn a_chain_cannot_contain_a_recovery_by_the_root() {
     assert_eq!(Chain::new(forged), Err(ChainFault::Broken(CredentialFault::NotAGrant)));
 }
 
-/// ID-11: the threshold is between one and the number of guardians, who are ascending and limited.
+/// ID-11: the threshold is between 1 and the number of guardians. The list of guardians is
+/// ascending, and has a limit.
 #[test]
 fn a_threshold_of_0_or_above_the_number_of_guardians_is_refused() {
     let world = World::new(1);

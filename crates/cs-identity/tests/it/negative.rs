@@ -22,7 +22,7 @@ const DOMAINS: [Domain; 7] = [
     Domain::new("CosmicSync control recovery v1"),
 ];
 
-/// How to read one kind of signed bytes. Returns what is wrong with them.
+/// One kind of signed value, with a function that reads its bytes and reports any fault.
 struct Kind {
     title: &'static str,
     domain: Domain,
@@ -206,8 +206,8 @@ fn clone_proofs_with_a_flipped_bit_are_refused() {
     }
 }
 
-/// ID-12, ID-13: a grant gives nothing before it begins or after its end, nor to operations dated
-/// outside.
+/// ID-12, ID-13: a grant gives no rights outside its time range, and operations dated outside that
+/// range do not count.
 #[test]
 fn operations_dated_outside_their_grant_do_not_count() {
     let mut world = World::new(2);

@@ -256,7 +256,7 @@ fn history(script: &[(u8, u8)]) -> Vec<Signed<PersonStatement>> {
 }
 
 /// The rules in their simplest form, over the whole set: the statement that opens each epoch, then
-/// its log up to a fork.
+/// the epoch's log up to a fork.
 fn reference(statements: &[Signed<PersonStatement>]) -> (NodeId, u64, bool, Vec<NodeId>) {
     let children = |of: &Signed<PersonStatement>, opening: bool| {
         let mut children: Vec<_> = statements

@@ -60,8 +60,8 @@ fn a_prefix_has_a_limited_number_of_policies() {
     assert!(world.say(0, 3000, policy(&[1, 2])).is_ok());
 }
 
-/// ID-30: the deeper policy wins, except about who may grant. Fields that are not set are
-/// inherited, and later fields are kept.
+/// ID-30: the deeper policy wins, except for `grantors`. Fields that are not set are inherited, and
+/// fields of later versions are kept.
 #[test]
 fn a_policy_inherits_from_the_enclosing_ones() {
     let (mut outer, mut inner) = (Policy::default(), Policy::default());

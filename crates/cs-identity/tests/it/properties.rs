@@ -99,7 +99,8 @@ fn play_step(world: &mut World, step: Step, now: u64) {
     }
 }
 
-/// A recovery by some devices, guardians or not, under a guardians statement that the author knows.
+/// Signs a recovery under a guardians statement that the author knows. The signers need not be
+/// guardians.
 fn recover(world: &mut World, device: usize, a: u8, b: u8, c: u8) {
     let names = |id: &OpId| {
         let known = world.devices[device].graph.get(id);
@@ -261,7 +262,7 @@ proptest! {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(64) })]
 
-    /// ID-12, ID-13, ID-17: no valid grant is wider, longer, stronger or deeper than its parent. A
+    /// ID-12, ID-13, ID-17: no valid grant exceeds its parent in paths, time, rights or depth. A
     /// cut only removes the rights of its grant. A cascading cut also removes the rights of all
     /// grants below.
     #[test]

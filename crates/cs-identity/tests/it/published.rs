@@ -7,7 +7,7 @@ const OUTSIDE: &str = "credentials_prove_rights_to_a_stranger_and_broken_ones_do
 const ALTERED: &str = "a_chain_with_any_bit_flipped_is_refused";
 const POSSESSION: &str = "a_chain_gives_no_rights_without_the_key_of_its_holder";
 const OVER: &str = "a_chain_that_is_dated_ahead_or_has_ended_gives_no_rights";
-/// Faults in a token's program, which grants do not have.
+/// Marks a case about a token's program. It needs no test, since grants have no programs.
 const NO_PROGRAM: &str = "";
 
 const BISCUIT: &[(&str, &str)] = &[

@@ -476,7 +476,7 @@ fn a_grant_has_a_limited_number_of_cuts() {
     assert_eq!(fault(world.say(0, 5000, cut())), StatementFault::TooManyCuts);
 }
 
-/// ID-12: a statement waits for its past, and is dropped if a statement in it is refused.
+/// ID-12: a statement waits for its past, and is dropped if a statement in that past is refused.
 #[test]
 fn a_limited_number_of_early_statements_wait() {
     let (mut world, first, _) = chain_of_two();

@@ -235,8 +235,8 @@ fn a_blocked_key_and_its_attestations_do_not_count() {
     assert_eq!(trusted(&mut web), [0, 1, 2, 3]);
 }
 
-/// ID-24: the room for each issuer is limited, in any order of arrival. Attestations of untrusted
-/// people are dropped first.
+/// ID-24: each issuer has a limit of attestations, whatever the order of arrival. Attestations of
+/// untrusted people are dropped first.
 #[test]
 fn attestations_have_a_limit_and_those_of_strangers_are_dropped_first() {
     let subjects: Vec<SecretKey> = (0..=MAX_ATTESTATIONS_OF_ISSUER as u32)
@@ -394,8 +394,8 @@ proptest! {
         prop_assert!(Unverified::<Attestation>::from_bytes(&longer).is_err());
     }
 
-    /// ID-24: order, repetition and the steps of time change nothing. Updates in steps lead to the
-    /// same result as one computation.
+    /// ID-24: the result does not depend on order, repetition, or the steps in which time advances.
+    /// Incremental updates give the same result as one computation.
     #[test]
     fn order_and_repetition_do_not_change_who_is_trusted(
         all in prop::collection::vec(attestation(), 0..40),

@@ -26,7 +26,7 @@ fn the_x25519_keys_of_one_device_match() {
     }
 }
 
-/// ID-1, ID-2: the text and the position of the first key of RFC 8032 (section 7.1). They must
+/// ID-1, ID-2: the text and the DHT position of the first key of RFC 8032 (section 7.1). They must
 /// never change.
 #[test]
 fn the_text_and_the_dht_position_of_an_id_do_not_change() {
