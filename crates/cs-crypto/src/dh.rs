@@ -15,8 +15,8 @@
 //!   authenticate both keys as well.
 //! - Inputs never collide. Everything signed begins with the length and name of its domain. Every
 //!   shared secret is hashed with labels of its own.
-//! - Public keys are checked. A device ID is canonical and not of small order, and products of zero
-//!   are refused (CRYPTO-1).
+//! - Public keys are checked. A device ID is canonical and not of small order, and all-zero
+//!   products are refused (CRYPTO-1).
 //!
 //! The disadvantage: a thief of the key can both sign and agree on keys. Besides, the IDs P and -P
 //! have the same X25519 key, and the same owner. A protocol that names a peer by this key alone
@@ -57,8 +57,8 @@ pub fn shared_secret(secret: &[u8; 32], public: &[u8; 32]) -> Result<Zeroizing<[
     if shared.ct_eq(&[0; 32]).into() { Err(LowOrderPoint) } else { Ok(shared) }
 }
 
-/// Both functions, computed by `graviola`. `None` if the processor lacks an instruction that
-/// `graviola` needs, since it would panic.
+/// `public_key` and `shared_secret`, computed by `graviola`. Both return `None` if the processor
+/// lacks a needed instruction, since `graviola` would panic.
 #[cfg(all(feature = "graviola", target_arch = "x86_64"))]
 mod assembly {
     use graviola::key_agreement::x25519::{PublicKey, StaticPrivateKey};
@@ -100,12 +100,12 @@ mod assembly {
 }
 
 /// Computes the product on the Edwards form of the curve. `curve25519-dalek` has vector code for
-/// it, so this takes a third less time than the Montgomery ladder, including the conversions to and
-/// from that form.
+/// that form. So this takes a third less time than the Montgomery ladder, even with the
+/// conversions.
 ///
 /// The result is the same for every `public` on the curve, since a multiple and its negative have
 /// the same u-coordinate. `None` if `public` is on the twist, where no real key is, or if there is
-/// no vector code. So the choice depends on `public` alone.
+/// no vector code. So the choice of algorithm does not depend on `secret`.
 fn on_edwards_curve(secret: &[u8; 32], public: &[u8; 32]) -> Option<Zeroizing<[u8; 32]>> {
     if !cfg!(target_arch = "x86_64") {
         return None;

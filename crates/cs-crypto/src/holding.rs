@@ -1,9 +1,9 @@
 //! Proofs that a device holds all bytes of a file or chunk (CRYPTO-25). The verifier needs these
 //! bytes too.
 //!
-//! A device that wants to delete its copy of a file asks others to prove that they have all of it.
-//! It sends a new nonce, and each holder answers with a hash over the nonce and all bytes. Nobody
-//! can compute this hash in advance.
+//! A device that wants to delete its copy of a file asks other devices to prove that they have the
+//! whole file. This *asker* sends a new nonce, and each holder answers with a hash over the nonce
+//! and all bytes. Nobody can compute this hash in advance.
 //!
 //! ```
 //! use cs_crypto::holding::Holding;
@@ -28,9 +28,9 @@ use zeroize::{Zeroize, Zeroizing};
 
 use crate::kdf;
 
-/// Reads a content once, and then makes or checks proofs that a device holds it.
+/// Hashes a file or chunk once, and then makes or checks proofs that a device holds those bytes.
 ///
-/// The asker needs one pass for all holders that got the same nonce.
+/// One pass over the bytes is enough to check all holders that got the same nonce.
 #[derive(Clone)]
 pub struct Holding(Hasher);
 
@@ -47,7 +47,7 @@ impl Holding {
         self.0.update(bytes);
     }
 
-    /// The proof that `holder` has all bytes that were added. `holder` is its public key.
+    /// The proof that `holder` has all bytes that were added. `holder` is the holder's public key.
     ///
     /// Nobody can use the proof of another holder as its own. Two nodes that work together can
     /// still answer from one copy.

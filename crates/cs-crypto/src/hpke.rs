@@ -24,11 +24,12 @@ pub const MIN_PSK: usize = 32;
 
 /// `suite_id` of the KEM: "KEM" and its number, 0x0020 (section 4.1).
 const KEM_SUITE: &[u8] = b"KEM\x00\x20";
-/// `suite_id` of the whole: "HPKE", KEM 0x0020, KDF 0x0001, AEAD 0x0003 (section 5.1).
+/// `suite_id` of the whole cipher suite: "HPKE", KEM 0x0020, KDF 0x0001, AEAD 0x0003 (section 5.1).
 const SUITE: &[u8] = b"HPKE\x00\x20\x00\x01\x00\x03";
 
 /// Encrypts `plaintext` to `recipient`, an X25519 public key (`SealBase`, section 6.1). The result
-/// is the encapsulated key followed by the ciphertext: [`OVERHEAD`] bytes more.
+/// is the encapsulated key followed by the ciphertext. It is [`OVERHEAD`] bytes longer than
+/// `plaintext`.
 ///
 /// `entropy`: 32 random bytes from the operating system, never used twice. Costs two
 /// multiplications.
@@ -89,12 +90,13 @@ impl<'a> Psk<'a> {
     }
 }
 
-/// The sender's side of several messages under one encapsulated key. They are read in order.
+/// The sender's side of several messages under one encapsulated key. The recipient must open the
+/// messages in order.
 pub struct Sealer(Context);
 
 impl Sealer {
-    /// Encapsulates a key to `recipient` (`SetupS` of each mode). Send the first value to the
-    /// recipient.
+    /// Encapsulates a key to `recipient` (`SetupS` of each mode). Returns the encapsulated key,
+    /// which the recipient needs, and the sealer.
     ///
     /// # Errors
     /// [`LowOrderPoint`] if `recipient` is a point of small order.
@@ -167,7 +169,8 @@ impl Opener {
     /// Opens the next message.
     ///
     /// # Errors
-    /// [`Forged`] if it is not the next message. The next one can still be opened.
+    /// [`Forged`] if `message` is not the next message. The state is unchanged, so the right
+    /// message can still be opened.
     pub fn open(&mut self, aad: &[u8], message: &[u8]) -> Result<Zeroizing<Vec<u8>>, Forged> {
         let mut plaintext = Zeroizing::new(message.to_vec());
         self.0.key.open_in_place(&self.0.next_nonce(), aad, &mut plaintext)?;

@@ -1,10 +1,10 @@
 //! Invitation codes: two devices authenticate each other with a single-use code of ten characters
 //! (SPAKE2).
 //!
-//! The first half of a [`Code`] is public. With it, the joiner finds the inviter. The other half is
-//! a password of 25 bits (CRYPTO-14). Both sides have an encrypted channel, but do not know each
-//! other yet. Each proves that it knows the password, in four messages that do not let anybody test
-//! guesses offline:
+//! The first half of a [`Code`] is public. The *joiner*, which enters the code, uses that half to
+//! find the *inviter*, which made the code. The other half is a password of 25 bits (CRYPTO-14).
+//! Both sides have an encrypted channel, but do not know each other yet. Each proves that it knows
+//! the password, in four messages that do not let anybody test guesses offline:
 //! ```text
 //! joiner                                inviter
 //!   hello (33 bytes)         ------->
@@ -61,7 +61,7 @@ impl Code {
     }
 
     /// The key under which the joiner finds the inviter. Somebody who guesses the five characters,
-    /// at odds of 1 to 33 million, can find the inviter and burn the code.
+    /// with a chance of 1 in 33 million, can find the inviter and burn the code.
     #[must_use]
     pub fn rendezvous(&self) -> [u8; 32] {
         let (place, _) = self.symbols.split_at(HALF);
@@ -94,7 +94,7 @@ impl fmt::Debug for Code {
 /// as 1. Hyphens and spaces are ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CodeError {
-    /// Not ten characters.
+    /// The text does not have ten characters, apart from hyphens and spaces.
     #[error("a code has ten letters and digits")]
     Length,
     /// A character that no code contains, such as U.
@@ -163,8 +163,8 @@ pub struct Joiner {
 }
 
 impl Joiner {
-    /// Starts the exchange. The second value is the hello. `entropy`: 32 random bytes, never used
-    /// twice.
+    /// Starts the exchange. Returns the joiner and the hello to send. `entropy`: 32 random bytes,
+    /// never used twice.
     #[must_use]
     pub fn start(code: &Code, meeting: Meeting, entropy: [u8; 32]) -> (Self, Vec<u8>) {
         let (joiner, inviter) = identities(&meeting);

@@ -19,8 +19,8 @@ pub fn extract(salt: &[u8], secret: &[u8]) -> Zeroizing<[u8; 32]> {
     extract_from(salt, &[secret])
 }
 
-/// Extracts from material in pieces. So callers need no buffer for all secrets, which could leave
-/// copies when it grows.
+/// HKDF-Extract over the concatenated `pieces`. Callers need not collect the secrets in a buffer,
+/// which could leave copies when it grows.
 pub(crate) fn extract_from(salt: &[u8], pieces: &[&[u8]]) -> Zeroizing<[u8; 32]> {
     let mut hkdf = HkdfExtract::<Sha256>::new(Some(salt));
     pieces.iter().for_each(|piece| hkdf.input_ikm(piece));

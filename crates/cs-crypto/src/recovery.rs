@@ -4,8 +4,8 @@
 //! The secret is encrypted with a new key, and this key is split (Shamir, "How to Share a Secret",
 //! 1979). The crate `vsss-rs` does this in GF(2^8), without tables or branches. Each [`Share`] also
 //! contains the encrypted secret. So k shares of one set give the right secret or an error. Each
-//! share has the fingerprints of all shares. They show which guardian sent a wrong share
-//! (CRYPTO-22).
+//! share has the fingerprints of all shares. The fingerprints show which guardian sent a wrong
+//! share (CRYPTO-22).
 //!
 //! ```
 //! use cs_crypto::recovery::{Share, combine, split};
@@ -39,7 +39,7 @@ const BOX_INFO: &[u8] = b"cosmic-sync 2026 recovery box 1";
 
 /// The smallest threshold. A single share that restores the secret would be a copy.
 pub const MIN_THRESHOLD: u8 = 2;
-/// Maximum number of shares of one secret. Each share carries 16 bytes for every one of them.
+/// Maximum number of shares of one secret. Each share carries a 16-byte fingerprint of every share.
 pub const MAX_SHARES: u8 = 32;
 /// The longest secret in bytes.
 pub const MAX_SECRET: usize = 1024;
@@ -95,8 +95,8 @@ pub enum CombineError {
     Inconsistent,
 }
 
-/// One guardian's part of a secret. Fewer shares than the threshold reveal only its length. Wiped
-/// on drop.
+/// One guardian's part of a secret. Fewer shares than the threshold reveal only the secret's
+/// length. Wiped on drop.
 #[derive(Clone)]
 pub struct Share {
     threshold: u8,
@@ -228,9 +228,9 @@ impl Share {
         Ok(Self { threshold, fingerprints, index, piece, sealed: rest.to_vec() })
     }
 
-    /// Encrypts the share to an X25519 key: first to that of its guardian, and for a recovery to
-    /// that of the owner's new device. The guardian must be sure that this device is the owner's.
-    /// `entropy`: 32 random bytes from the operating system.
+    /// Encrypts the share to an X25519 key. The owner seals it to a guardian. For a recovery, the
+    /// guardian seals it to the owner's new device. The guardian must be sure that this device is
+    /// the owner's. `entropy`: 32 random bytes from the operating system.
     ///
     /// # Errors
     /// [`LowOrderPoint`] if `recipient` is a point of small order.
@@ -333,8 +333,8 @@ mod tests {
     #[test]
     fn shares_are_on_polynomials_over_the_documented_field() {
         let shares = shares(2, 4);
-        // Two points of a line: p(0) = (y1 x2 + y2 x1) / (x1 + x2). Every other pair must give the
-        // same.
+        // Two points of a line give p(0) = (y1 x2 + y2 x1) / (x1 + x2). Every pair of shares must
+        // give the same p(0).
         let at_zero = |a: &Share, b: &Share, at: usize| {
             let (x1, x2) = (a.index + 1, b.index + 1);
             let inverse = (1..=255).find(|&inverse| multiply(inverse, x1 ^ x2) == 1).unwrap();

@@ -82,8 +82,8 @@ impl StorageSecret {
 
     /// Seals a chunk. Takes one pass to compute its ID, and one to encrypt it.
     ///
-    /// The ID is computed here on purpose. With a wrong ID from the caller, two contents could get
-    /// the same key, which would reveal both.
+    /// The ID is computed here on purpose. With a wrong ID from the caller, two different chunks
+    /// could get the same key, which would reveal both.
     #[must_use]
     pub fn seal(&self, chunk_key: &ChunkKey, content: &[u8]) -> SealedChunk {
         let id = chunk_key.id(content);

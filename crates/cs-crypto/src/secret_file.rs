@@ -17,7 +17,7 @@ const HEADER_LENGTH: usize = 8 + 4 + 4 + 4 + 16 + 24;
 /// Bytes by which a sealed file is longer than the secret.
 pub const OVERHEAD: usize = HEADER_LENGTH + TAG_LENGTH;
 
-/// The most memory that [`open`] uses, in KiB (1 GiB). The file names the amount, and may be
+/// The most memory that [`open`] uses, in KiB (1 GiB). The amount comes from the file, which may be
 /// forged.
 pub const MAX_MEMORY_KIB: u32 = 1 << 20;
 /// The most passes over the memory.
@@ -102,8 +102,8 @@ pub fn seal(passphrase: &[u8], secret: &[u8], cost: Cost, entropy: &[u8; 40]) ->
     Ok(header)
 }
 
-/// Opens a result of [`seal`]. Takes the time and memory that the file names, within the limits
-/// above.
+/// Opens a result of [`seal`]. The file sets the time and memory that this takes, up to
+/// `MAX_PASSES` and `MAX_MEMORY_KIB`.
 ///
 /// # Errors
 /// [`OpenError`]. Costs are checked before anything is allocated.
@@ -132,7 +132,7 @@ fn take<const N: usize>(rest: &mut &[u8]) -> Result<[u8; N], OpenError> {
 }
 
 /// Returns the key. `None` if the parameters are invalid, or if there is not enough memory. The
-/// memory is wiped afterwards, since it would make guesses at the passphrase cheaper.
+/// memory is wiped afterwards, since its contents would make guesses at the passphrase cheaper.
 fn derive(passphrase: &[u8], salt: &[u8; 16], params: Params) -> Option<Zeroizing<[u8; 32]>> {
     let mut memory = Zeroizing::new(Vec::new());
     memory.try_reserve_exact(params.block_count()).ok()?;

@@ -18,7 +18,8 @@ pub const DERIVED_OVERHEAD: usize = NONCE_LENGTH + TAG_LENGTH;
 /// keyed hash of `aad` and `plaintext`.
 ///
 /// Two different messages under one key never have the same nonce. If one message is sealed twice,
-/// the results are equal, which is all that an observer learns. Takes two passes over the data.
+/// the results are equal. An observer learns only that the message was repeated. Takes two passes
+/// over the data.
 #[must_use]
 pub fn seal_derived(key: &[u8; 32], aad: &[u8], plaintext: &[u8]) -> Vec<u8> {
     let [cipher_key, nonce_key] = keys(key);
@@ -26,15 +27,15 @@ pub fn seal_derived(key: &[u8; 32], aad: &[u8], plaintext: &[u8]) -> Vec<u8> {
     let mut body = Vec::with_capacity(plaintext.len() + DERIVED_OVERHEAD);
     body.extend_from_slice(plaintext);
     xseal_in_place(&cipher_key, &nonce, aad, &mut body);
-    // The nonce is inserted in front of the ciphertext, so the plaintext was never in a second
+    // The nonce is inserted after the encryption, so the plaintext is never copied to a second
     // buffer.
     body.extend_from_slice(&nonce);
     body.rotate_right(NONCE_LENGTH);
     body
 }
 
-/// Decrypts what [`seal_derived`] made, and checks that the nonce is the derived one. So the
-/// ciphertext commits to its key.
+/// Decrypts what [`seal_derived`] made, and checks that the nonce is the derived one. So nobody can
+/// make a ciphertext that opens with two different keys.
 ///
 /// # Errors
 /// [`Forged`] if it is too short, or not made by this key with this `aad`.

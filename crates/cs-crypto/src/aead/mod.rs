@@ -37,8 +37,8 @@ pub struct Forged;
 
 /// A ChaCha20-Poly1305 key, expanded once and used for many packets.
 ///
-/// The caller chooses the nonces. Two messages with one key and nonce reveal both, and allow
-/// forgeries (CRYPTO-2).
+/// The caller chooses the nonces. If two messages use the same key and nonce, an attacker can read
+/// both and forge others (CRYPTO-2).
 pub struct Key(backend::Key);
 
 impl Key {
@@ -80,7 +80,7 @@ impl Key {
         *room = self.seal_detached(nonce, aad, body);
     }
 
-    /// Decrypts `packet` in place. It is a ciphertext followed by its tag. Returns the plaintext.
+    /// Decrypts `packet`, a ciphertext followed by its tag, in place. Returns the plaintext.
     ///
     /// # Errors
     /// [`Forged`] if it is too short for a tag or not authentic.
@@ -167,8 +167,8 @@ pub fn xopen_in_place(
     key.open_in_place(&nonce, aad, buffer)
 }
 
-/// Splits a long nonce: its first 16 bytes give the key, and the others the short nonce (section
-/// 2.3 of the draft).
+/// Splits a long nonce: its first 16 bytes derive a new key, and the last 8 form the short nonce
+/// (section 2.3 of the draft).
 fn extended(key: &[u8; 32], nonce: &[u8; 24]) -> (Key, [u8; 12]) {
     let [first @ .., n0, n1, n2, n3, n4, n5, n6, n7] = nonce;
     let derived: Zeroizing<[u8; 32]> = Zeroizing::new(hchacha::<R20>(key.into(), first.into()).into());
@@ -179,7 +179,8 @@ fn extended(key: &[u8; 32], nonce: &[u8; 24]) -> (Key, [u8; 12]) {
 mod tests {
     use super::*;
 
-    /// Lengths around every boundary of blocks, groups and authenticators.
+    /// Lengths around the ends of blocks and groups of blocks, and around the change of Poly1305
+    /// implementation.
     fn lengths() -> impl Iterator<Item = usize> {
         (0..600).chain([1424, 5119, 5120, 5121, 65535, 65536])
     }

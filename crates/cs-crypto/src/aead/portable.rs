@@ -8,9 +8,9 @@
 //! - Its ChaCha20 computes up to three remaining blocks one by one. Each takes as long as four
 //!   blocks computed together.
 //!
-//! So this backend always requests four blocks at once, and the first of them is the
-//! authenticator's key. It chooses the implementation of Poly1305 by length ([`mac`](super::mac)).
-//! Tests compare the bytes with that crate's and with `ring`'s.
+//! So this backend always requests four blocks at once, and the first block holds the key of
+//! Poly1305. It chooses the implementation of Poly1305 by length ([`mac`](super::mac)). Tests
+//! compare the bytes with those of `chacha20poly1305` and `ring`.
 
 use chacha20::cipher::{Block, KeyIvInit, StreamCipherCore};
 use chacha20::variants::Ietf;
@@ -56,7 +56,7 @@ impl Key {
     }
 }
 
-/// The key stream of one message: block 0 is the authenticator's key, the others are the cipher's
+/// The key stream of one message: block 0 holds the key of Poly1305, and the other blocks encrypt
 /// (RFC 8439, section 2.8).
 struct Stream {
     core: ChaCha,
@@ -122,7 +122,7 @@ impl HeaderKey {
 
     pub(crate) fn mask(&self, sample: &[u8; 16]) -> [u8; 5] {
         let [c0, c1, c2, c3, nonce @ ..] = *sample;
-        // Computes one block of the core. The seeking stream cipher would panic at the last block
+        // Computes one block directly. The stream cipher's `seek` would panic at the last block
         // counter, and a peer can choose the counter.
         let mut cipher = ChaCha::new((&*self.0).into(), (&nonce).into());
         cipher.set_block_pos(u32::from_le_bytes([c0, c1, c2, c3]));

@@ -1,4 +1,4 @@
-//! The keys that a device has of one space.
+//! One device's keys for one space.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -68,7 +68,7 @@ impl Keyring {
         (id, EpochSecrets { root, blind: self.blind.clone(), chunk: self.chunk.clone() })
     }
 
-    /// The IDs of all epochs here, oldest first.
+    /// The IDs of all epochs in the keyring, oldest first.
     pub fn epochs(&self) -> impl Iterator<Item = &EpochId> {
         self.roots.keys()
     }
@@ -88,8 +88,8 @@ impl Keyring {
         self.roots.keys().filter(is_given).filter_map(|id| Some((*id, self.secrets(id)?))).collect()
     }
 
-    /// Seals an operation at a path, given by its components in clear. `None` if the epoch is not
-    /// here.
+    /// Seals an operation at a path, given by the plain names of its components. `None` if the
+    /// keyring lacks the epoch.
     #[must_use]
     pub fn seal(&self, id: &EpochId, path: &[&[u8]], aad: &[u8], plaintext: &[u8]) -> Option<Vec<u8>> {
         Some(seal_operation(&self.roots.get(id)?.path_key(path), aad, plaintext))

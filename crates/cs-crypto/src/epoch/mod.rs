@@ -2,14 +2,14 @@
 //! revocation.
 //!
 //! A *space* is data that its members share, and an *operation* is an encrypted change of it. An
-//! *epoch* is the time between two changes of keys. A new one begins after every revocation, and
-//! after a period of time. Each has a new secret, the [`EpochRoot`], from which the key of every
-//! path is derived.
+//! *epoch* is the time between two changes of keys. A new epoch begins after every revocation, and
+//! after a period of time. Each epoch has a new secret, the [`EpochRoot`], from which the key of
+//! every path is derived.
 //!
 //! Two more keys of a space never change. The [`BlindKey`] turns path components into *tags*, which
 //! others see instead of the names. The [`ChunkKey`] gives IDs to *chunks*, the pieces of files.
-//! Each member gets these two and the epoch's root as [`EpochSecrets`], encrypted to its public key
-//! in a *box*. A member that may read only one subtree gets [`AreaSecrets`].
+//! Each member gets these two keys and the epoch's root as [`EpochSecrets`], encrypted to its
+//! public key in a *box*. A member that may read only one subtree gets [`AreaSecrets`].
 //!
 //! Keys are derived downwards only. The key of `a/b` opens everything below `a/b`, and reveals
 //! nothing of `a` or `a/c` (CRYPTO-6). A [`Keyring`] has the keys of one device. [`Epochs`] decides
@@ -156,7 +156,8 @@ impl EpochRoot {
         PathKey(derive(PATH_ROOT, &self.0))
     }
 
-    /// The key of a path, given by its components in clear. Costs one hash for each component.
+    /// The key of a path, given by the plain names of its components. Costs one hash for each
+    /// component.
     #[must_use]
     pub fn path_key(&self, components: &[&[u8]]) -> PathKey {
         components.iter().fold(self.root_key(), |key, component| key.child(component))
@@ -184,7 +185,7 @@ impl BlindKey {
         Self(derive(BLIND_KEY, &Zeroizing::new(entropy)))
     }
 
-    /// The key for tags directly below the space's root, which is the space's key itself.
+    /// The key for the tags of top-level names. It equals the space's blind key.
     #[must_use]
     pub fn root(&self) -> Self {
         self.clone()
@@ -243,11 +244,11 @@ pub fn chunk_id(chunk_key: &[u8; 32], bytes: &[u8]) -> [u8; 32] {
 }
 
 /// Encrypts the body of an operation at the path of `key`. Returns nonce, ciphertext and tag, which
-/// are [`OPERATION_OVERHEAD`] bytes more.
+/// are [`OPERATION_OVERHEAD`] bytes longer than `plaintext`.
 ///
 /// The nonce is derived from everything that is sealed, so it cannot repeat for another message
-/// (CRYPTO-7). If the same operation is sealed twice, the results are equal. `aad` is the envelope,
-/// which is sent separately.
+/// (CRYPTO-7). If the same operation is sealed twice, the results are equal. `aad` is the
+/// operation's *envelope*, its unencrypted part, which is sent separately.
 #[must_use]
 pub fn seal_operation(key: &PathKey, aad: &[u8], plaintext: &[u8]) -> Vec<u8> {
     seal_derived(&key.content_key(), aad, plaintext)

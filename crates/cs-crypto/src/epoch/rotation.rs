@@ -3,8 +3,9 @@
 //! Members announce an epoch in signed statements, which carry its keys in one box for each reader.
 //! A statement is *valid* if the rules of the space accept it.
 //!
-//! A device writes only with an epoch that no revoked device can read, now or later (CRYPTO-20). It
-//! takes the greatest epoch, by number and then commitment, that meets these conditions:
+//! A device writes only with an epoch that no revoked device can read, now or later (CRYPTO-20).
+//! Epochs are ordered by number, then by commitment. The device takes the greatest epoch that meets
+//! these conditions:
 //!
 //! - A valid statement announces it.
 //! - All its boxes are for devices that may read. This includes the boxes in invalid statements.
@@ -13,9 +14,9 @@
 //! The last condition also protects the epoch later. A device that gets the epoch from such a
 //! statement knows those revocations, so it does not give the epoch to a revoked device.
 //!
-//! If there is no such epoch, the device begins a new epoch before it writes. Its number is the
-//! greatest known number plus 1. Concurrent rotations need no agreement: several epochs can have
-//! the same number.
+//! If there is no such epoch, the device begins a new epoch before it writes. The new epoch's
+//! number is the greatest known number plus 1. Concurrent rotations need no agreement: several
+//! epochs can have the same number.
 //!
 //! All decisions depend only on sets: the epoch statements that a device knows, and the devices
 //! that may read. Two devices with the same sets decide the same, whatever the order of arrival.
@@ -81,7 +82,8 @@ pub struct Announcement<'a> {
     /// All devices for which the statement has keys of the epoch, for the whole space or for one
     /// path.
     pub readers: &'a BTreeSet<Device>,
-    /// The revocations that its author had seen, by the control heads that the statement names.
+    /// The revocations that the author had seen: those among the statements that this one builds
+    /// on.
     pub revoked: &'a BTreeSet<Revocation>,
     /// The author's clock, in Unix milliseconds.
     pub unix_ms: u64,
@@ -161,10 +163,10 @@ impl Epochs {
     /// Returns the time, in Unix milliseconds, at which `me` should replace this epoch because of
     /// its age. `None` if the epoch is unknown or `me` is not in `rotators`.
     ///
-    /// This is one period after the epoch began, by the earliest time that a valid statement
-    /// claims. The `rotators` take turns, `stagger_ms` apart, so that they do not all rotate at
-    /// once. The turns change from epoch to epoch. An epoch that claims to begin more than a period
-    /// after `now_ms` is due at once.
+    /// This is `period_ms` after the epoch began. The beginning is the earliest time that a valid
+    /// statement claims. The `rotators` take turns, `stagger_ms` apart, so that they do not all
+    /// rotate at once. Their order changes from epoch to epoch. An epoch that claims to begin more
+    /// than a period after `now_ms` is due at once.
     #[must_use]
     pub fn due_at_ms(
         &self,
@@ -187,9 +189,9 @@ impl Epochs {
         Some(began.saturating_add(period_ms).saturating_add(stagger_ms.saturating_mul(before)))
     }
 
-    /// The first epoch for each distinct set of known revocations, oldest first. Secrets that
-    /// outlast an epoch are derived from these epochs. So they change after a revocation, and not
-    /// when an epoch is replaced because of its age.
+    /// The first epoch for each distinct set of known revocations, oldest first. Derive secrets
+    /// that outlast an epoch from these epochs. Such secrets then change after a revocation, but
+    /// not when an epoch is replaced because of its age.
     #[must_use]
     pub fn generations(&self) -> Vec<EpochId> {
         let mut first: BTreeMap<&BTreeSet<Revocation>, EpochId> = BTreeMap::new();
@@ -282,8 +284,8 @@ mod tests {
         );
     }
 
-    /// Bob has no box of the epoch. But a device that knows the epoch and not his revocation could
-    /// still give it to him.
+    /// Bob has no box of the epoch. But a device that does not know of his revocation could still
+    /// give him the epoch.
     // CRYPTO-20
     #[test]
     fn an_epoch_from_before_a_revocation_is_not_used_after_it() {

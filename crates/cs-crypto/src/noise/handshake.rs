@@ -354,14 +354,14 @@ impl Keys {
         export(self.hash, &self.exporter, label, context)
     }
 
-    /// Makes Noise's own transport, for streams without another packet protection.
+    /// Makes Noise's own transport, for streams that no other protocol encrypts.
     #[must_use]
     pub fn into_transport(self) -> (Sender, Receiver) {
         (Sender::new(&self.send), Receiver::new(&self.receive))
     }
 }
 
-/// The whole state. The types around it show which side is next.
+/// The state of a handshake. `WriteTurn` and `ReadTurn` wrap it, to show which side is next.
 struct State {
     protocol: Protocol,
     symmetric: SymmetricState,
@@ -376,8 +376,8 @@ struct State {
     remote_ephemeral: Option<[u8; 32]>,
     /// In reverse order, so that the next one is at the end.
     psks: Vec<Secret>,
-    /// The DH result of both static keys. It is set from the token `ss` to the end of that message.
-    /// The flag is true if it was kept from an earlier handshake.
+    /// The DH result of both static keys. The token `ss` sets it, and the end of that message
+    /// clears it. The flag is true if the result came from the cache.
     product: Option<(Secret, bool)>,
 }
 
@@ -460,8 +460,8 @@ impl State {
             (Token::Es, false) | (Token::Se, true) => (&self.local, self.remote_ephemeral),
             (Token::E | Token::S, _) => return Ok(()),
         };
-        // Setup checked the keys that the pattern needs. The pattern sends all others before it
-        // uses them.
+        // Setup checked the keys that the pattern needs. Every other key is sent in a message
+        // before the pattern uses it.
         let (pair, public) = pair.as_ref().zip(public).ok_or(HandshakeError::TooShort)?;
         let shared = pair.shared_secret(&public)?;
         self.symmetric.mix_key(&*shared);
@@ -479,8 +479,8 @@ impl State {
         Ok(())
     }
 
-    /// Keeps the product for the next handshake. The message that it authenticates must have been
-    /// opened before.
+    /// Caches the DH result of the static keys for the next handshake. Call it only after the
+    /// message with `ss` has succeeded.
     fn keep_product(&mut self, known: &mut StaticCache) {
         let product = self.product.take();
         if let (Some((shared, _)), Some(pair), Some(remote)) = (product, &self.local, &self.remote) {

@@ -49,13 +49,13 @@ pub struct Pattern {
 impl Pattern {
     /// One message to a known key, from an anonymous sender.
     pub const N: Self = Self { row: 0, psks: 0 };
-    /// One message to a known key, which proves its sender.
+    /// One message to a known key. The sender proves its identity.
     pub const X: Self = Self { row: 1, psks: 0 };
     /// Two messages. Only the responder proves its identity.
     pub const NK: Self = Self { row: 2, psks: 0 };
     /// Three messages to a known key. The initiator's identity has forward secrecy.
     pub const XK: Self = Self { row: 3, psks: 0 };
-    /// Three messages between two sides that do not know each other's key before.
+    /// Three messages between two sides that do not know each other's key in advance.
     pub const XX: Self = Self { row: 4, psks: 0 };
     /// Two messages to a known key. Both sides prove their identity, and the first message can
     /// already carry a payload.
@@ -154,7 +154,7 @@ impl Protocol {
         Self { pattern, hash }
     }
 
-    /// Its handshake pattern.
+    /// The pattern, including its `psk` modifiers.
     #[must_use]
     pub const fn pattern(self) -> Pattern {
         self.pattern

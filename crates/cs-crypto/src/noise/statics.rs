@@ -67,7 +67,7 @@ impl StaticCache {
         Some((*product.shared).clone())
     }
 
-    /// Keeps a product, and marks it as used last.
+    /// Keeps a product, and marks it as the most recently used.
     pub(crate) fn keep(&mut self, local: &[u8; 32], remote: &[u8; 32], shared: Secret) {
         if self.local != *local {
             self.products.clear();

@@ -1,4 +1,4 @@
-//! Encrypted messages after a handshake, for channels without another packet protection. Each
+//! Encrypted messages after a handshake, for channels that no other protocol encrypts. Each
 //! direction has one counter, and keys can be replaced.
 
 use alloc::vec::Vec;

@@ -1,12 +1,12 @@
 //! Messages between two people who need not be online at the same time: X3DH and the Double Ratchet
 //! with header encryption.
 //!
-//! The receiver publishes public keys in advance, its [`Prekeys`]: one that it signs, and many for
-//! one use each. Anybody with a [`Bundle`] of them can start a [`Session`] and write at once.
+//! The receiver publishes public keys in advance, its [`Prekeys`]: one *signed prekey*, and many
+//! *one-time prekeys*. Anybody with a [`Bundle`] of them can start a [`Session`] and write at once.
 //!
 //! Each message has its own key, which is deleted after use. So a thief of the state cannot read
 //! earlier messages. Each change of direction adds new random keys, so after one round trip the
-//! thief cannot read later ones either (CRYPTO-16).
+//! thief cannot read later messages either (CRYPTO-16).
 //!
 //! ```
 //! use cs_crypto::dh::KeyPair;

@@ -22,8 +22,8 @@ pub const MAX_ONE_TIME: usize = 200;
 /// Maximum number of signed prekeys: the published one, and older ones for messages that are still
 /// on their way.
 pub const MAX_SIGNED: usize = 4;
-/// Maximum number of sessions without a one-time prekey, for each signed prekey. The store
-/// remembers them to refuse replays.
+/// Maximum number of sessions without a one-time prekey, for each signed prekey. `Prekeys`
+/// remembers these sessions, to refuse replays.
 pub const MAX_STARTS: usize = 4096;
 
 /// A signed prekey, without its signature.
@@ -96,7 +96,7 @@ pub struct Prekeys {
 
 #[derive(Clone)]
 struct Signed {
-    /// Boxed for the same reason.
+    /// Boxed, because moving a key would leave a copy that is not wiped.
     secret: Box<Secret>,
     public: [u8; 32],
     expires_ms: u64,
@@ -170,8 +170,8 @@ impl Prekeys {
     /// Opens a first message, and starts a session. The one-time prekey that it used is deleted.
     /// Each first message has a prefix ([`Initial`]), and a prefix is accepted only once.
     ///
-    /// The sender repeats the prefix until it has an answer. So first try the existing sessions
-    /// with [`Initial::identity`].
+    /// The sender repeats the prefix until it has an answer. So first try to open the message in
+    /// the existing sessions whose peer is [`Initial::identity`].
     ///
     /// # Errors
     /// Any [`RatchetError`], and nothing changed. [`RatchetError::WrongPrekey`] if a prekey is
@@ -205,9 +205,10 @@ impl Prekeys {
 
     /// Encodes all prekeys. The result is secret, so encrypt it before you store it.
     ///
-    /// It is the version (1), a count (1), and the signed prekeys, oldest first. Each has its
-    /// secret, the expiry (8), a count (2) and the ephemeral keys of its sessions, ascending. Then
-    /// follow a count (2), and the one-time secrets by ascending public key.
+    /// The fields, with lengths in bytes, are the version (1), a count (1), and the signed prekeys,
+    /// oldest first. Each prekey has its secret, the expiry (8), a count (2) and the ephemeral keys
+    /// of its sessions, ascending. A count (2) and the one-time secrets follow, ascending by public
+    /// key.
     #[must_use]
     pub fn to_bytes(&self) -> Zeroizing<Vec<u8>> {
         let signed: usize = self.signed.iter().map(|signed| 32 + 8 + 2 + signed.starts.len() * 32).sum();
@@ -228,7 +229,7 @@ impl Prekeys {
         out
     }
 
-    /// Decodes stored prekeys. Costs a base-point multiplication for each.
+    /// Decodes stored prekeys. Costs a base-point multiplication for each prekey.
     ///
     /// # Errors
     /// [`RestoreError::Malformed`]. Counts are checked before anything is allocated.

@@ -54,7 +54,7 @@ pub enum RatchetError {
 ///
 /// Store the session ([`to_bytes`](Self::to_bytes)) after sealing and before you send the message.
 /// Also store it after opening and before you show the message. An older copy would use keys again.
-/// The cipher stays secure then, but forward secrecy is lost.
+/// The encryption would stay secure, but forward secrecy would be lost.
 #[derive(Clone)]
 pub struct Session {
     /// Goes up with each change of the state, to recognise an old copy.

@@ -10,14 +10,14 @@ use super::session::{Header, Secret, open_header};
 /// Maximum number of messages that one message may skip. Each costs the receiver a hash, so this
 /// limits the work that a peer can cause.
 pub const MAX_SKIP: u32 = 1000;
-/// Maximum number of keys for messages that may still arrive, in 64 KiB. The oldest chain is
+/// Maximum number of keys for messages that may still arrive. They take 64 KiB. The oldest chain is
 /// dropped first.
 pub const MAX_SKIPPED: usize = 2000;
-/// Maximum number of chains with such keys. Each incoming message tries the header key of each
-/// chain.
+/// Maximum number of chains with such keys. The receiver tries the header key of every chain on
+/// each incoming message.
 pub const MAX_CHAINS: usize = 8;
 
-/// Oldest chain first.
+/// The keys of skipped messages, oldest chain first.
 #[derive(Clone, Default)]
 pub(crate) struct Skipped {
     pub(crate) chains: VecDeque<SkippedChain>,
@@ -81,7 +81,7 @@ impl Skipped {
     }
 }
 
-/// The place of a key.
+/// The chain and message number of a skipped key.
 #[derive(Clone, Copy)]
 pub(crate) struct Position {
     chain: usize,

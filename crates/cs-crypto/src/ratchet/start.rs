@@ -19,16 +19,16 @@ pub(crate) const INITIAL_ONE_TIME: u8 = 3;
 /// The published X25519 keys of a receiver, with a verified signature.
 ///
 /// Only [`SignedPrekey::verify`](super::SignedPrekey::verify) makes bundles. Without the signature,
-/// a server could replace the prekeys by its own. It could then read the first messages after it
-/// has stolen the identity key (X3DH, section 4.5).
+/// a server could replace the prekeys with its own. If it later stole the identity key, it could
+/// read the first messages (X3DH, section 4.5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bundle {
     /// The receiver's long-term key.
     pub(crate) identity: [u8; 32],
     /// Its signed prekey, replaced every few weeks.
     pub(crate) signed: [u8; 32],
-    /// A prekey for one sender only, if one is left. Without it, first messages stay readable with
-    /// the signed prekey until the signed prekey is deleted.
+    /// A prekey for one sender only, if one is left. Without it, the signed prekey can open first
+    /// messages until that prekey is deleted.
     pub(crate) one_time: Option<[u8; 32]>,
 }
 

@@ -107,7 +107,7 @@ fn put_chain(out: &mut Vec<u8>, chain: &Chain) {
     out.extend_from_slice(&chain.number.to_le_bytes());
 }
 
-/// The rest of the stored bytes.
+/// The stored bytes that have not been read yet.
 pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
 
 impl Reader<'_> {

@@ -23,7 +23,8 @@ enum Step {
         by: usize,
         to: usize,
     },
-    /// `rotates`: whether the device also rotates at once. It may crash before, or lack the right.
+    /// `rotates`: whether the device also rotates at once. A real device may crash first, or lack
+    /// the right to rotate.
     Revoke {
         by: usize,
         of: usize,
@@ -220,8 +221,8 @@ impl World {
         (0..DEVICES).filter(|device| *device == 0 || self.is_granted(*device, view, view, None)).collect()
     }
 
-    /// Whether one of the grants in `past` is not revoked in `view`. Revocations whose author knew
-    /// `statement` are ignored.
+    /// Whether `past` has a grant to `device` that no revocation in `view` ends. Revocations whose
+    /// author knew `statement` are ignored.
     fn is_granted(&self, device: usize, past: &View, view: &View, statement: Option<usize>) -> bool {
         let cut = |grant: &usize| {
             view.iter().any(|number| {

@@ -1,5 +1,5 @@
-//! Pins the formats of this crate. A change here changes the protocol, and needs a new version in
-//! the label concerned.
+//! Pins the formats of this crate. A change here changes the protocol, and needs a new version
+//! number in the affected label.
 
 use cs_crypto::dh::{KeyPair, public_key};
 use cs_crypto::epoch::{

@@ -154,7 +154,8 @@ fn their_pair(secret: &[u8; 32]) -> (TheirPrivate, TheirPublic) {
     (private, public)
 }
 
-/// Both crates seal with the same randomness and must give the same bytes. Each opens the other's.
+/// Both crates seal with the same randomness and must give the same bytes. Each opens the other's
+/// messages.
 fn run_hpke(with_sender: bool, with_psk: bool) {
     let ours_psk = with_psk.then(|| Psk::new(&PSK, b"psk").unwrap());
     let bundle = PskBundle::new(&PSK, b"psk").unwrap();

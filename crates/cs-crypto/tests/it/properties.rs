@@ -83,8 +83,7 @@ proptest! {
             let setup = Setup::new(Protocol::new(pattern, Hash::Sha256), [1; 32]).local([2; 32]);
             let setup = if pattern.psk_count() > 0 { setup.psk([3; 32]) } else { setup };
             let result = setup.respond().unwrap().read(&message);
-            // The first message of XX is a key and a payload without encryption, so any 32 bytes or
-            // more are valid.
+            // The first message of XX depends on no secret, so anybody can make a valid one.
             prop_assert_eq!(result.is_ok() && pattern != Pattern::XX_PSK3, false);
         }
     }

@@ -358,7 +358,7 @@ fn event() -> impl Strategy<Value = Event> {
 struct Network {
     /// Bob's session, then Alice's.
     ends: [Session; 2],
-    /// The messages on their way to each side with their texts, and the opened ones.
+    /// The messages on their way to each side, with their texts.
     under_way: [Vec<(Vec<u8>, u32)>; 2],
     opened: [Vec<Vec<u8>>; 2],
     sent: u32,
@@ -411,7 +411,7 @@ impl Network {
         (waiting > 0).then(|| self.under_way[to].remove(which % waiting))
     }
 
-    /// A message that is refused changes nothing.
+    /// Checks that the message is refused, and changes nothing.
     fn refuses(&mut self, to: usize, message: &[u8]) {
         let before = self.ends[to].to_bytes();
         assert!(self.ends[to].open(b"aad", message, self.chance.draw()).is_err());

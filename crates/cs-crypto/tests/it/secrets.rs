@@ -88,8 +88,8 @@ const OPEN: &[&str] = &[
 // Types that only wrap those above, or are named by a macro.
 const OTHER: &[&str] = &["$name", "Step", "UnknownProtocol"];
 
-/// Every new public type must be listed here as secret or not. A secret one must also be added
-/// below.
+/// Every new public type must be listed here as secret or not. A secret type must also be added to
+/// the tests below.
 #[test]
 fn every_public_type_is_listed_as_secret_or_not() {
     let mut found = BTreeSet::new();

@@ -1,4 +1,4 @@
-//! Sealed chunks, and proofs that a device holds a content.
+//! Sealed chunks, and proofs that a device holds a file or chunk.
 
 use cs_crypto::Forged;
 use cs_crypto::epoch::ChunkKey;
@@ -21,7 +21,7 @@ fn sealed_chunks_do_not_change() {
     assert_eq!(hex(&*drawn), "2448f384b962cf979c163aecfc8744842b50b11a65a1d2dad8f043cd49e179ae");
 }
 
-// CRYPTO-25: as above.
+// CRYPTO-25: the values come from the same implementation in Python.
 #[test]
 fn proofs_do_not_change() {
     let mut holding = Holding::new(&[1; 32]);

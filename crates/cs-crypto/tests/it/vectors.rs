@@ -66,7 +66,7 @@ fn a_key_agreement_agrees_with_rfc_7748() {
 }
 
 /// Points of small order give zero with every secret, also in their non-canonical encodings above
-/// the prime. RYPTO-1
+/// the prime (CRYPTO-1).
 #[test]
 fn points_of_small_order_are_refused_in_every_encoding() {
     let prime_and = |more: u8| {
