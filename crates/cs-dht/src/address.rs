@@ -7,12 +7,12 @@ use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 /// scope or a wider one. So a peer on the internet never gets `192.168.1.7`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
-    /// This machine.
+    /// Reachable only from this machine.
     Loopback,
     /// A private or link-local network, or one behind carrier-grade NAT (RFC 1918, 3927, 4193,
     /// 6598).
     Private,
-    /// Everywhere.
+    /// Reachable from the whole internet.
     Global,
 }
 

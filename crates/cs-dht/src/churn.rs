@@ -2,8 +2,8 @@
 //!
 //! A publisher stores its records again every 40 minutes. A holder stores a signed record again if
 //! nobody renewed it for an hour. Both intervals assume a median *session*, the time that a peer
-//! stays online, of an hour. If peers leave sooner, the intervals shrink in proportion, to an
-//! eighth at the least.
+//! stays online, of an hour. If peers leave sooner, the intervals shrink in proportion, but not
+//! below an eighth.
 
 use core::time::Duration;
 
@@ -12,11 +12,11 @@ const USUAL: f32 = 3_600.0;
 /// Intervals shrink at most to this fraction. They never grow, because peers may soon leave more
 /// often.
 const SCALE_MIN: f32 = 0.125;
-/// Shorter silences are ignored, since they are more often caused by lost datagrams.
+/// Peers that were silent for less than this are ignored, since the cause is often a lost datagram.
 const SILENCE_LEAST: Duration = Duration::from_secs(60);
-/// The measure begins as if this many peers had left at the usual rate.
+/// The estimate begins as if this many peers had left at the usual rate.
 const PRIOR: f32 = 4.0;
-/// After this many departures, the old ones count half.
+/// After this many departures, the earlier measurements get half their weight.
 const MEMORY: f32 = 128.0;
 
 /// How long peers were watched in all, and how many of them left. Sessions are assumed to be
@@ -50,7 +50,7 @@ impl Churn {
         }
     }
 
-    /// The interval that fits the current churn. `usual` is the one for sessions of an hour.
+    /// The interval that fits the current churn. `usual` is the interval for sessions of an hour.
     pub(crate) fn fit(&self, usual: Duration) -> Duration {
         usual.mul_f32((self.median() / USUAL).clamp(SCALE_MIN, 1.0))
     }
@@ -76,7 +76,8 @@ mod tests {
 
     const MINUTE: Duration = Duration::from_secs(60);
 
-    /// 200 peers that are asked every 15 minutes. Each time, this many of them are gone.
+    /// Simulates 200 peers that are asked every 15 minutes. Each time, `gone_of_200` of them are
+    /// gone.
     fn after(rounds: u32, gone_of_200: u32) -> Churn {
         let mut churn = Churn::default();
         for peer in 0..200 * rounds {
@@ -94,8 +95,8 @@ mod tests {
     fn records_are_stored_again_more_often_if_more_peers_leave() {
         let usual = 40 * MINUTE;
         assert_eq!(Churn::default().fit(usual), usual);
-        // If half of them leave within an hour, 16 % do within a quarter; within ten minutes, 65 %
-        // do.
+        // With a median session of an hour, 16 % of the peers leave within 15 minutes. With a
+        // median of ten minutes, 65 % do.
         let fit = after(8, 32).fit(usual);
         assert!(fit > 35 * MINUTE && fit <= usual, "{fit:?}");
         let fit = after(8, 129).fit(usual);

@@ -25,8 +25,8 @@ pub enum Mode {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Config {
-    /// The wall clock when `Dht::new` is called, in milliseconds since 1970. Signed records expire
-    /// by it.
+    /// The wall clock when `Dht::new` is called, in milliseconds since 1970. The node checks the
+    /// expiry of signed records against this clock.
     pub unix_ms: u64,
     /// Use [`Mode::Server`] once others can reach the node. Default: client.
     pub mode: Mode,
@@ -36,8 +36,8 @@ pub struct Config {
     /// A get of an immutable value ends when this many of the closest peers have answered. 1 to 20,
     /// default 3. Gets of signed records need at least 7.
     pub beta: usize,
-    /// Number of paths that share no peer, for stores and repeated gets (Baumgart and Mies,
-    /// *S/Kademlia*, 2007). 1 to 8, default 4.
+    /// Number of lookup paths that share no peer, for stores, joins, `find_node` and gets that try
+    /// again (Baumgart and Mies, *S/Kademlia*, 2007). 1 to 8, default 4.
     pub disjoint_paths: usize,
     /// Whether peers at private and loopback addresses are accepted. The routing table does not
     /// limit their number in a subnet, since a home often has many nodes in one. Default true, so
@@ -45,7 +45,7 @@ pub struct Config {
     pub private_networks: bool,
     /// The shortest time after which a lookup continues without an answer. Default 80 ms.
     pub rto_min: Duration,
-    /// The longest such time. Default 2 s.
+    /// The longest time after which a lookup continues without an answer. Default 2 s.
     pub rto_max: Duration,
     /// The time after which an answer does not count any more. Default 5 s.
     pub answer_limit: Duration,

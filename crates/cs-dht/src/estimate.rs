@@ -12,22 +12,23 @@ use crate::config::K;
 use crate::key::Key;
 use crate::wire::Node;
 
-/// Minimum number of peers in an observation. Its error is about 1 / sqrt of this number.
+/// Minimum number of peers in an observation. With n peers, the relative error is about 1 /
+/// sqrt(n).
 const LEAST: usize = 8;
 /// The number of observations after which old ones count less.
 const MEMORY: f64 = 32.0;
 /// Minimum number of observations before keys are compared with them.
 const SURE: f64 = 4.0;
 /// The K closest peers are suspicious if they are this many times closer together than usual
-/// (DHT-21). Honest peers are that close by chance around one key in a million.
+/// (DHT-21). With honest peers, this happens for one key in a million.
 const CROWDED: f64 = 3.0;
 /// The K closest peers are also suspicious if they are this many times farther apart than usual,
-/// since hostile peers may hide the others (DHT-24). Honest peers are that far apart by chance
-/// around one key in a million. If a fifth of all peers are hostile and name only each other, they
-/// are five times farther apart.
+/// since hostile peers may hide the others (DHT-24). With honest peers, this happens for one key in
+/// a million. If a fifth of all peers are hostile and name only each other, their gaps are five
+/// times the usual gap.
 ///
-/// With too few observations, a node compares with its own neighbours, and is wrong more often.
-/// This costs only extra requests.
+/// With too few observations, a node compares with the gaps between its own neighbours, and is
+/// wrong more often. This costs only extra requests.
 const SPARSE: f64 = 2.5;
 
 /// The mean gap around a key is the distance to the n-th closest peer, divided by n (the order
@@ -39,7 +40,8 @@ pub(crate) struct SizeEstimate {
 }
 
 impl SizeEstimate {
-    /// Adds the closest peers to a key that a wide lookup found, closest first.
+    /// Adds an observation. `closest` are the peers that a lookup over disjoint paths found around
+    /// `target`, closest first.
     pub(crate) fn observe(&mut self, target: &Key, closest: &[Node]) {
         if closest.len() < LEAST {
             return;
@@ -66,7 +68,7 @@ impl SizeEstimate {
         neighbours.len() >= LEAST && mean_gap(target, closest) > gap * SPARSE
     }
 
-    /// The most leading bits that a key is expected to share with `count` peers.
+    /// The length in bits of the longest prefix of a key that `count` peers are expected to share.
     pub(crate) fn bits_of(&self, count: usize) -> u32 {
         let peers = self.nodes().unwrap_or_default() / count.max(1) as u64;
         peers.checked_ilog2().unwrap_or_default()

@@ -100,7 +100,7 @@ pub enum Event {
         /// Peers in the routing table.
         contacts: usize,
     },
-    /// No peer answers any more. The node tries bootstrap peers and known ones until one answers.
+    /// No peer answers any more. The node tries bootstrap peers and known peers until one answers.
     Isolated,
     /// The result of `find_node`.
     Nodes {
@@ -163,15 +163,15 @@ pub enum Event {
         key: Key,
         /// The number of peers that hold the record now.
         replicas: usize,
-        /// The number of peers that hold a newer record, or one that a compare-and-swap did not
-        /// expect.
+        /// The number of peers that hold a newer record, or a record that a compare-and-swap did
+        /// not expect.
         conflicts: usize,
         /// The cost of the lookup.
         effort: Effort,
     },
-    /// No peer took a record, and most gave this reason. [`Event::Stored`] follows.
-    /// [`StoreRefusal::Invalid`] means that the clocks differ, since this node accepted the record.
-    /// Check this node's clock.
+    /// No peer accepted a record, and most peers gave the reason `why`. [`Event::Stored`] follows.
+    /// [`StoreRefusal::Invalid`] means that the clocks differ, since the expiry time is valid by
+    /// this node's clock. Check this node's clock.
     StoreRefused {
         /// The lookup of the [`Event::Stored`] that follows.
         lookup: LookupId,
@@ -179,7 +179,7 @@ pub enum Event {
         key: Key,
         /// The reason that most peers gave.
         why: StoreRefusal,
-        /// How many peers gave it.
+        /// How many peers gave that reason.
         peers: usize,
     },
     /// A record of this node expires soon. Sign and publish a new one.
@@ -223,8 +223,8 @@ pub struct Counters {
     pub lookups: u64,
     /// Gets that found nothing or only peers far apart, and continued over disjoint paths (DHT-24).
     pub escalations: u64,
-    /// Stores and gets that covered a whole region, since too many peers stood around the key.
+    /// Stores and gets that covered a whole region, since too many peers were close to the key.
     pub regions: u64,
-    /// Records stored together with another one, without a lookup of their own.
+    /// Records stored together with another record, without a lookup of their own.
     pub swept: u64,
 }

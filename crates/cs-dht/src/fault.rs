@@ -11,7 +11,7 @@ pub enum PeerFault {
     /// The bytes are not a message.
     #[error("malformed message: {0}")]
     Malformed(#[from] DecodeError),
-    /// The reply comes from another peer than the one that was asked.
+    /// The reply is not from the peer that was asked.
     #[error("the reply is not from the peer that was asked")]
     WrongSender,
     /// The reply does not fit the request.
@@ -62,7 +62,7 @@ pub enum Refused {
     /// The record expires more than 48 hours from now by this node's clock.
     #[error("the record expires in more than 48 hours: sign one that expires sooner, or correct the clock")]
     LivesTooLong,
-    /// This node already publishes a newer record in the same place.
+    /// This node already publishes a newer record with the same key, kind and publisher.
     #[error("this node already publishes a newer record: use a higher sequence number")]
     Stale,
     /// This node publishes too many records (`Config::publications_max`).

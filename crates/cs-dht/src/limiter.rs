@@ -9,7 +9,7 @@ const SLOTS: usize = 128;
 
 /// Counts the requests of the current second in slots. A keyed hash assigns each source to a slot,
 /// so an attacker cannot choose whose slot to fill. A flood also blocks the honest sources in its
-/// slot, one in 128. The key changes every second, and with it the sources that share a slot.
+/// slot, which are one in 128. The key changes every second, so other sources then share that slot.
 #[derive(Clone, Debug)]
 pub(crate) struct Limiter {
     key: u64,

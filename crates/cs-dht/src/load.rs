@@ -1,8 +1,8 @@
 //! Remembers slow peers, so that gets ask other holders (DHT-25).
 //!
 //! A peer is slow if its last answer took more than three times a usual round trip, plus 100 ms.
-//! The usual round trip is the lower quartile of the routing table. It stays low if half of the
-//! peers become slow. After 30 s, gets ask a slow peer again.
+//! The usual round trip is the lower quartile of the routing table. That quartile stays low even if
+//! half of the peers become slow. After 30 s, gets ask a slow peer again.
 //!
 //! A get needs seven answers for a signed record. So it cannot avoid any holder if there are only
 //! seven. A store always goes to all holders.
@@ -12,7 +12,7 @@ use crate::wire::Node;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-/// Smaller differences come from distance, and not from load.
+/// Smaller differences in round-trip time come from distance, and not from load.
 const MARGIN: Duration = Duration::from_millis(100);
 const FORGET_AFTER: Duration = Duration::from_secs(30);
 /// Maximum number of slow peers. A new one replaces the oldest.

@@ -29,15 +29,15 @@ impl Publications {
         self.kept.len() + self.swaps.len()
     }
 
-    /// The newest record published in the same place.
+    /// The newest published record with the same key, kind and publisher as `record`.
     pub(crate) fn current(&self, record: &Record) -> Option<&Record> {
         let slot = Slot::of(record);
         let known = self.kept.get(&slot).into_iter().chain(self.swaps.get(&slot));
         known.map(|publication| &publication.record).max_by_key(|record| record.seq())
     }
 
-    /// The sequence number of the record published in the same place, or 0. Swaps without a result
-    /// are ignored.
+    /// The sequence number of the published record with the same key, kind and publisher, or 0.
+    /// Swaps without a result are ignored.
     pub(crate) fn seq(&self, record: &Record) -> u64 {
         self.kept.get(&Slot::of(record)).map_or(0, |publication| publication.record.seq())
     }
@@ -55,8 +55,8 @@ impl Publications {
         }
     }
 
-    /// Ends a compare-and-swap. A record that won is renewed from now on, and one that lost is
-    /// dropped.
+    /// Ends a compare-and-swap. If the swap succeeded, its record is renewed from now on. Otherwise
+    /// the record is dropped.
     pub(crate) fn settle(&mut self, record: &Record, has_won: bool) {
         let slot = Slot::of(record);
         if self.swaps.get(&slot).is_none_or(|swap| swap.record.bytes() != record.bytes()) {
@@ -113,8 +113,8 @@ impl Publications {
         self.all_mut().for_each(|publication| publication.due_at = publication.due_at.min(now));
     }
 
-    /// Drops expired records. Returns a record that expires before `warn_unix_ms`, and each record
-    /// only once.
+    /// Drops expired records. Returns the key and expiry of a record that expires before
+    /// `warn_unix_ms`. Each record is returned only once.
     pub(crate) fn expire(&mut self, unix_ms: u64, warn_unix_ms: u64) -> Option<(Key, u64)> {
         let is_alive = |_: &Slot, publication: &mut Publication| {
             publication.record.expires_unix_ms().is_none_or(|expires| expires > unix_ms)

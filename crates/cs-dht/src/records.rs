@@ -9,8 +9,8 @@ use core::net::SocketAddr;
 use core::time::Duration;
 use cs_identity::NodeId;
 
-/// The longest time until a signed record expires. If a device is off for less, its records can
-/// still be valid when it is back.
+/// The longest time until a signed record expires. If a device is off for a shorter time, its
+/// records can still be valid when it returns.
 pub const LIFETIME_MAX: Duration = Duration::from_secs(48 * 3_600);
 
 /// How long an immutable value is held after it was last stored.
@@ -22,7 +22,7 @@ const CLOCK_SKEW: Duration = Duration::from_secs(600);
 /// Maximum number of provider records under one key. An answer has room for eight.
 const PROVIDERS_PER_KEY_MAX: usize = 64;
 
-/// The place of one record: a kind, a key and a publisher.
+/// Identifies a record by kind, key and publisher. A newer record replaces the one in its slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Slot {
     key: Key,
@@ -112,7 +112,7 @@ impl RecordStore {
         let held = self.held.get(&slot);
         let is_same = held.is_some_and(|held| held.record.bytes() == offer.record.bytes());
         if !is_same {
-            // A record that this node itself publishes in the same place also counts as held.
+            // A record that this node itself publishes in the same slot also counts as held.
             let seq = held.map_or(0, |held| held.record.seq()).max(offer.published);
             if offer.expected.is_some_and(|expected| expected != seq) {
                 return Err(StoreRefusal::Conflict);
@@ -128,7 +128,7 @@ impl RecordStore {
             until: offer.hold_for.map(|span| now + span),
             record: offer.record,
         };
-        // A copy does not shorten the time of a record that is already held.
+        // A short-lived copy (DHT-22) must not shorten the time for which a record is already held.
         let fresh = match held {
             Some(held) if is_same && held.until.is_none() => Held { until: None, ..fresh },
             _ => fresh,
@@ -186,8 +186,8 @@ impl RecordStore {
         self.held.values().map(|held| &held.record)
     }
 
-    /// Checks the quotas. Drops the record that is farthest from this node, or the oldest of its
-    /// key, if that makes room.
+    /// Checks the quotas. To make room, drops the oldest provider record of the same key, or the
+    /// records whose keys are farthest from this node.
     fn make_room(
         &mut self,
         config: &Config,
@@ -230,7 +230,7 @@ impl RecordStore {
 pub(crate) struct Offer {
     pub(crate) record: Record,
     pub(crate) expected: Option<u64>,
-    /// The sequence number of the record that this node publishes in the same place, or 0.
+    /// The sequence number of the record that this node publishes in the same slot, or 0.
     pub(crate) published: u64,
     pub(crate) from: NodeId,
     pub(crate) addr: SocketAddr,

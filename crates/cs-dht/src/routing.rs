@@ -6,8 +6,8 @@
 //!
 //! A peer enters the table only after it answered at its address. So a server that sends a request
 //! is first *probed* with a Ping. A client is never probed. A full bucket replaces an entry that
-//! fails. It also replaces one that is younger than an hour and more than twice as slow as the new
-//! peer. A full table drops the worst entry of its fullest bucket.
+//! fails. It also replaces an entry that is less than an hour old, if the new peer is more than
+//! twice as fast. A full table drops the worst entry of its fullest bucket.
 
 use crate::address::{Scope, Subnet};
 use crate::config::K;
@@ -26,11 +26,11 @@ const SUBNET_PER_TABLE_MAX: usize = 10;
 /// After this many requests without an answer, an entry is removed.
 const FAILURES_MAX: u8 = 3;
 /// An entry of this age is not replaced by a faster peer. Peers that stayed for an hour are the
-/// most likely to stay for another (*Kademlia*, figure 1). Also, a flood of new ones cannot
+/// most likely to stay for another (*Kademlia*, figure 1). Also, a flood of new peers cannot
 /// displace them.
 const SETTLED_AFTER: Duration = Duration::from_secs(3_600);
 /// Maximum number of entries, so that a node takes at most 16 KiB. Without this limit, a table in a
-/// network of 100,000 would have 263 entries in the mean. In larger networks the fullest buckets
+/// network of 100,000 would have 263 entries on average. In larger networks the fullest buckets
 /// lose a place, which does not affect lookups.
 pub(crate) const TABLE_MAX: usize = 260;
 /// The table grows by this many entries, since doubling would waste up to half of the memory.
@@ -245,8 +245,9 @@ impl RoutingTable {
         self.lengths[bucket] -= 1;
     }
 
-    /// The entry that a new peer replaces in a full bucket. This is a failing one. If there is
-    /// none, it is the slowest young one, but only if the new peer is more than twice as fast.
+    /// The entry that a new peer replaces in a full bucket. A failing entry is replaced first.
+    /// Otherwise the slowest entry younger than `SETTLED_AFTER` is replaced, but only if the new
+    /// peer is more than twice as fast.
     fn displaced(&self, now: Duration, bucket: usize, newcomer: &Entry) -> Option<usize> {
         let range = self.range(bucket);
         let entries = || range.clone().map(|index| (index, &self.entries[index]));

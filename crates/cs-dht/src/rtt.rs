@@ -3,9 +3,9 @@
 //!
 //! `srtt` is the smoothed round-trip time, and `rttvar` its variation. After `srtt + rttvar`, an
 //! answer is *late*, and a lookup also asks another peer. After `srtt + 4 rttvar` (by default 80 ms
-//! to 2 s), it is *overdue*, and the lookup continues without it. For a second request to the same
-//! peer, it waits only `srtt + rttvar`, unless that peer is the closest of all. After 5 s the
-//! request is *lost*, and an answer no longer counts.
+//! to 2 s), the answer is *overdue*, and the lookup continues without it. For a second request to
+//! the same peer, the lookup waits only `srtt + rttvar`, unless that peer is the closest of all.
+//! After 5 s the request is *lost*, and an answer no longer counts.
 
 use core::time::Duration;
 

@@ -16,8 +16,8 @@ pub struct Trace {
     pub target: Key,
     /// The cost of the lookup.
     pub effort: Effort,
-    /// The peers that were asked, path by path, closest to the target first. If the lookup had
-    /// several parts, these are the peers of the last one.
+    /// The peers that were asked, path by path, closest to the target first. If the lookup tried
+    /// again or searched a wider region, these are only the peers of its last stage.
     pub steps: Vec<Step>,
 }
 

@@ -12,14 +12,15 @@
 //!
 //! Stores, joins and `find_node` must find all of the K closest peers, also if some peers lie. So
 //! they use 4 paths that share no peer, with 4 requests at a time on each (Baumgart and Mies,
-//! *S/Kademlia*, 2007). A path ends when the K closest peers that it knows have answered, to this
-//! path or another. A get that finds nothing over one path tries again like this.
+//! *S/Kademlia*, 2007). A path ends when the K closest peers that it knows have answered. It does
+//! not matter which path asked them. A get that finds nothing over one path tries again over these
+//! 4 paths.
 //!
 //! # Slow peers
 //!
 //! A get skips peers that were slow before (DHT-25), but at most half of the 14 closest. So it has
 //! two holders to choose from for each answer that it needs. For a signed record, 7 peers always
-//! remain. The lookup of a peer never skips that peer.
+//! remain. `find_peer` never skips the peer that it looks for.
 //!
 //! # The last steps
 //!
@@ -29,8 +30,8 @@
 //! A peer is *late* if it takes longer than most (see `rtt.rs`). Over one path, the lookup waits
 //! for late peers only if they are among the 3 closest. Over disjoint paths, it waits for the 5
 //! closest, and asks late peers a second time if they are among the K closest. If a peer does not
-//! answer, the lookup tries a second address that another peer named. A hostile peer may have named
-//! a false one.
+//! answer, the lookup tries a second address that another peer named. The first address may be a
+//! false one from a hostile peer.
 //!
 //! # Speed
 //!
@@ -55,7 +56,7 @@
 //!
 //! *Closest* is `find_node`. *Gone* peers all stopped just before the lookups, so routing tables
 //! still list them. *Hostile* peers name only each other, and return outdated records. No
-//! `find_peer` or `get` ended with such a record.
+//! `find_peer` or `get` ended with an outdated record.
 
 mod path;
 #[cfg(test)]
@@ -98,8 +99,8 @@ pub(crate) struct Lookup {
     paths: Vec<Path>,
     /// The path that asks each peer. No two paths ask the same one.
     claimed: BTreeMap<NodeId, usize>,
-    /// The IDs that peers have named, ascending. Most are named repeatedly, and checking one costs
-    /// more than finding it here.
+    /// The IDs that peers have named, ascending. Most are named repeatedly, and finding an ID here
+    /// is cheaper than checking that it is a valid key.
     met: Vec<NodeId>,
     /// Peers to skip, as long as `witnesses` others remain.
     avoided: Vec<Node>,
@@ -240,7 +241,8 @@ impl Lookup {
         let may_answer = |candidate: &&Candidate| !matches!(candidate.state, State::Slow | State::Failed);
         let closest: Vec<&Candidate> = path.candidates.iter().filter(may_answer).take(CHOICE).collect();
         let count = (closest.len() / 2).min(closest.len().saturating_sub(self.witnesses));
-        // If a peer has a second address, the slow one may be an attacker's proxy.
+        // A peer with a second address is not skipped, since the slow address may be an attacker's
+        // proxy.
         let is_avoided = |candidate: &&Candidate| {
             candidate.state == State::New
                 && candidate.spare.is_none()
@@ -271,15 +273,16 @@ impl Lookup {
         }
         self.hops = self.hops.max(hops);
         for node in named {
-            // On any path, because a hostile peer may have named a false address.
+            // The address is added even if another path has the peer, because a hostile peer may
+            // have named a false address there.
             if let Some(candidate) = self.candidate(&node.id) {
                 candidate.learn_address(node.addr);
             }
         }
     }
 
-    /// Handles a peer that is slower than most. Returns it if the lookup must ask it again. A
-    /// lookup over several paths does so for the closest peers, since it needs each of them. A
+    /// Handles a peer that is slower than most. Returns the peer if the lookup must ask it again. A
+    /// lookup over several paths asks the closest peers again, since it needs each of them. A
     /// lookup over one path continues without the peer.
     pub(crate) fn late(&mut self, id: &NodeId) -> Option<Node> {
         let needed = self.needed();
@@ -411,7 +414,7 @@ impl Lookup {
     }
 
     /// Whether the closest peers that a path knows have answered, on any path. The path waits for
-    /// late ones if they are among the closest, or if too few others answer.
+    /// late peers if they are among the closest, or if too few others answer.
     fn has_arrived(&self, path: &Path, survey: &Survey) -> bool {
         let patient = if self.shape.paths > 1 { self.shape.beta } else { PATIENT };
         let (mut answered, mut slow, mut late) = (0, 0, 0);
@@ -432,8 +435,8 @@ impl Lookup {
         late == 0 && (slow == 0 || self.has_answer())
     }
 
-    /// Peers that a lookup over one path also asks before it ends, since the last peers that
-    /// answered may have hidden them.
+    /// Peers that a lookup over one path also asks before it ends, since the closest peers that
+    /// answered may be hiding them.
     fn hidden<'a>(&self, path: &'a Path) -> impl Iterator<Item = (usize, &'a Candidate)> {
         let mut answered = path.candidates.iter().filter(|candidate| candidate.state == State::Answered);
         let last = answered.nth(self.needed() - 1).filter(|_| self.shape.paths == 1);

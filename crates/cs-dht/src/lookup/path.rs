@@ -11,8 +11,8 @@ use cs_identity::NodeId;
 
 /// Maximum number of candidates of a path. More than K, since many of the closest may not answer.
 pub(crate) const CANDIDATES_MAX: usize = 3 * K;
-/// Maximum number of addresses that are tried for one peer. A false one must not hide the right
-/// one.
+/// Maximum number of addresses that are tried for one peer. More than one, so that a false address
+/// cannot hide the peer.
 const ADDRESSES_TRIED_MAX: u8 = 2;
 
 /// All known peers by distance, each with its state on the path that asks it.
@@ -30,7 +30,7 @@ pub(crate) struct Candidate {
     pub(crate) node: Node,
     /// The peer that named it, unless it was known before.
     pub(crate) named_by: Option<NodeId>,
-    /// Another address that was named for this peer. A false one must not hide the peer.
+    /// Another address that was named for this peer, in case the first address is false.
     pub(crate) spare: Option<SocketAddr>,
     /// The number of addresses that did not answer.
     pub(crate) dead_ends: u8,
@@ -41,10 +41,10 @@ pub(crate) struct Candidate {
     pub(crate) state: State,
     pub(crate) hops: u8,
     pub(crate) took: Option<Duration>,
-    /// The distance of the closest peer that named this one.
+    /// The distance from the target to the closest peer that named this candidate.
     pub(crate) vouched_from: Option<Distance>,
-    /// The distance of the farthest peer that this one named. This implies that it knows no other
-    /// peer up to that distance.
+    /// The distance from the target to the farthest peer that this candidate named. An honest
+    /// candidate has named every closer peer that it knows.
     pub(crate) horizon: Option<Distance>,
 }
 
@@ -82,8 +82,9 @@ impl Path {
         closest.any(|candidate| candidate.state == State::Answered)
     }
 
-    /// The peers that the closest ones may be hiding. No peer within the distance `witnesses` named
-    /// them, although each named a peer that is farther away.
+    /// The candidates that the *witnesses*, the peers within the distance `witnesses` of the
+    /// target, may be hiding. No witness named these candidates, although each witness that
+    /// answered named a farther peer.
     pub(crate) fn hidden(&self, witnesses: Distance) -> impl Iterator<Item = (usize, &Candidate)> {
         let near = self.candidates.iter().take_while(move |candidate| candidate.distance <= witnesses);
         let horizon = near.filter_map(|candidate| candidate.horizon).min();
@@ -102,7 +103,7 @@ impl Path {
     }
 
     /// Adds a peer, with the distance of the peer that named it, if any. Returns the distance of
-    /// the new one.
+    /// the new peer.
     pub(crate) fn insert(
         &mut self,
         target: &Key,
@@ -164,7 +165,7 @@ impl Candidate {
         }
     }
 
-    /// Adds an address that another peer named. The lookup uses it next if the first one did not
+    /// Adds an address that another peer named. The lookup tries it if the first address does not
     /// answer.
     pub(crate) fn learn_address(&mut self, addr: SocketAddr) {
         if self.node.addr == addr {

@@ -28,7 +28,8 @@ pub(crate) struct Rpc {
     pub(crate) length: usize,
     /// The record that was requested, if any.
     pub(crate) sought: Option<(RecordKind, Key)>,
-    /// The peer that named the receiver. It gets a hint if the receiver does not answer (DHT-20).
+    /// The peer that named the receiver. That peer gets a `Down` request if the receiver does not
+    /// answer (DHT-20).
     pub(crate) named_by: Option<Node>,
 }
 
@@ -69,8 +70,8 @@ impl Dht {
             (Purpose::Lookup(lookup), answer) => self.continue_lookup(lookup, rpc.to, answer, rtt),
             (Purpose::Store(lookup), answer) => self.count_store(lookup, &answer),
             (Purpose::Join, Answer::Nodes { nodes, .. }) => self.meet(rpc.to, &nodes),
-            // Several peers are asked at once. A peer is not to blame if its configuration is
-            // already known when it answers.
+            // Several peers are asked at once. So a configuration may already be known when it
+            // arrives, which is not a fault.
             (Purpose::Config, Answer::Config(Some(config))) if self.is_trusted(&config) => self.adopt(config),
             _ => {}
         }

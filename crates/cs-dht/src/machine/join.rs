@@ -40,7 +40,7 @@ const LOSSES_MAX: u32 = 8;
 /// The first wait before a joined node looks up its own position again. It doubles up to
 /// `Config::refresh_interval`.
 const RESETTLE_MIN: Duration = Duration::from_secs(20);
-/// Number of bootstrap peers that are asked for new samples each time.
+/// Number of bootstrap peers that are asked for new samples before each such lookup.
 const RESETTLE_SEEDS: usize = 3;
 
 #[derive(Debug, Default)]
@@ -157,7 +157,8 @@ impl Dht {
     pub(crate) fn meet(&mut self, peer: Node, named: &[Node]) {
         self.ask_config(peer);
         if let Some(lookup) = self.join.placing {
-            // Otherwise the fastest bootstrap peer would control the lookup.
+            // A late sample is added too. Otherwise the fastest bootstrap peer would control the
+            // lookup.
             self.feed(lookup, named);
         }
     }

@@ -10,9 +10,9 @@ use rand::Rng;
 /// The mean interval of maintenance. It varies by half a second, so that nodes do not act at the
 /// same moments.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(15);
-/// Number of old entries that are probed each time.
+/// Number of silent table entries that are probed in each round of maintenance.
 const PROBES: usize = 4;
-/// Number of records that are stored again each time.
+/// Number of records that are stored again in each round of maintenance.
 const STORES: usize = 4;
 
 impl Dht {

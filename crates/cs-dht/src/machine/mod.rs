@@ -1,8 +1,9 @@
 //! [`Dht`], the state machine of a node. Its methods pass the work to the modules below.
 //!
 //! `serve` answers requests, and `answer` checks the replies to this node's requests. `query` runs
-//! lookups, `region` widens them around crowded keys, and `sweep` stores records at the peers that
-//! a lookup found. `join` enters the network, and `maintain` does the periodic work.
+//! lookups, `region` widens them if too many peers are close to a key, and `sweep` stores records
+//! at the peers that a lookup found. `join` enters the network, and `maintain` does the periodic
+//! work.
 
 mod answer;
 mod join;
@@ -193,7 +194,8 @@ impl Dht {
         self.outbox.pop_front()
     }
 
-    /// When to call `handle_timeout` next. It is always later than the time of the last such call.
+    /// When to call `handle_timeout` next. The time is always later than the last call of
+    /// `handle_timeout`.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Duration> {
         self.timers.next().map(|at| self.epoch.saturating_add(at))
@@ -208,7 +210,7 @@ impl Dht {
     }
 
     /// Adds a peer that may be in the network, such as the other end of a session. A node without
-    /// peers joins through it. A node that has peers probes the new one, if the routing table has
+    /// peers joins through it. A node that has peers pings the new peer, if the routing table has
     /// room for it. This connects networks that had no common node.
     pub fn introduce(&mut self, now: Duration, contact: &Contact) {
         self.advance_clock(now);
@@ -220,7 +222,7 @@ impl Dht {
         }
     }
 
-    /// Joins again, through all bootstrap peers and the closest known ones at once. Call it after
+    /// Joins again, through all bootstrap peers and the closest known peers at once. Call it after
     /// the network has changed or the machine has slept.
     pub fn rejoin(&mut self, now: Duration) {
         self.advance_clock(now);
@@ -304,10 +306,10 @@ impl Dht {
     /// Publishes a value, and renews it until it expires. Each time, [`Event::Stored`] reports the
     /// result.
     ///
-    /// With `expected`, this is a compare-and-swap (DHT-10). The new value replaces only one with
-    /// that sequence number; 0 means that there is no value yet. The node first reads what the
-    /// closest peers hold. If one has a newer value, nothing is stored. Otherwise peers that missed
-    /// the expected value take the new one as well.
+    /// With `expected`, this is a compare-and-swap (DHT-10). The new value replaces only a value
+    /// with that sequence number; 0 means that there is no value yet. The node first reads what the
+    /// closest peers hold. If any of them has a newer value, nothing is stored. If any has the
+    /// expected value, the peers that missed it also accept the new value.
     ///
     /// The swap succeeded if the event reports more `replicas` than `conflicts`. Otherwise another
     /// device wrote first, and this value is not stored again. Call `get` to read the newer value
@@ -362,8 +364,8 @@ impl Dht {
         self.wall_clock = (self.now, unix_ms);
     }
 
-    /// Sets a network configuration from the disk, or one that a bootstrap node should serve. The
-    /// node serves the newest one that it knows.
+    /// Sets a network configuration, for example from the disk or from the operator of a bootstrap
+    /// node. The node serves the newest configuration that it knows.
     ///
     /// # Errors
     /// [`Refused::UntrustedConfig`] if no known authority signed it, or it is not newer than the
@@ -397,8 +399,8 @@ impl Dht {
         self.network_config.as_deref()
     }
 
-    /// At most 64 peers to store on disk, those that answered most recently first. With them, the
-    /// next start needs no bootstrap peer.
+    /// At most 64 peers to store on disk. The peers that answered most recently come first. With
+    /// them, the next start needs no bootstrap peer.
     #[must_use]
     pub fn contacts(&self) -> Vec<Contact> {
         let mut entries: Vec<_> = self.table.entries().filter(|entry| entry.failures() == 0).collect();
@@ -523,8 +525,8 @@ impl Dht {
     }
 
     /// Returns the peers from which disjoint paths start. Half of them are the closest known peers.
-    /// These are often neighbours of this node, and an attacker may have surrounded it or the
-    /// target. So the other half are peers near random keys, two for each key.
+    /// These are often neighbours of this node, and an attacker may have surrounded this node or
+    /// the target. So the other half are peers near random keys, two for each key.
     fn seeds_apart(&mut self, target: &Key) -> Vec<Node> {
         let mut apart = Vec::with_capacity(2 * K);
         for pair in self.seeds(target).chunks(2) {
@@ -545,8 +547,8 @@ impl Dht {
         self.interval(self.config.replicate_interval, |network| network.replicate_s)
     }
 
-    /// The interval that the network configuration sets, or else this node's own. Churn can shorten
-    /// it.
+    /// The interval that the network configuration sets, or else this node's own. It is shorter if
+    /// peers leave often.
     fn interval(&self, own: Duration, agreed_s: impl Fn(&NetworkConfig) -> u32) -> Duration {
         let agreed_s = self.network_config.as_ref().map_or(0, |network| agreed_s(network));
         self.churn.fit(match agreed_s {

@@ -25,12 +25,12 @@ pub(crate) struct Query {
     pub(crate) goal: Goal,
     pub(crate) lookup: Lookup,
     started_at: Duration,
-    /// Requests of earlier parts of the lookup.
+    /// The number of requests in earlier stages, if the lookup was continued with another one.
     pub(crate) asked_before: u32,
     has_escalated: bool,
     /// The tokens that peers gave, which a store must present.
     pub(crate) tokens: BTreeMap<NodeId, Token>,
-    /// Set if too many peers stand around the key, so that the region around it is searched
+    /// Set if too many peers are close to the key, so that the region around it is searched
     /// (DHT-21).
     pub(crate) region: Option<Region>,
 }
@@ -53,7 +53,7 @@ pub(crate) enum Goal {
 #[derive(Debug)]
 pub(crate) struct Get {
     pub(crate) kind: RecordKind,
-    /// The peer whose record is requested. If it answers itself, there is no newer one.
+    /// The peer whose record is requested. If that peer itself answers, no newer record exists.
     peer: Option<NodeId>,
     /// The newest record of each publisher.
     pub(crate) found: BTreeMap<[u8; 32], Record>,
@@ -68,14 +68,14 @@ pub(crate) struct Get {
 pub(crate) struct Store {
     pub(crate) record: Record,
     pub(crate) expected: Option<u64>,
-    /// Whether this node published the record, and does not only hold it for others.
+    /// True if this node published the record; false if it only holds the record for others.
     is_own: bool,
     /// The number of peers that have not answered the store yet. `None` while the lookup is
     /// searching for them.
     pub(crate) waiting: Option<usize>,
     stored: usize,
     conflicts: usize,
-    /// Why other peers did not take the record.
+    /// The reasons of the peers that refused the record.
     refusals: Vec<StoreRefusal>,
     /// For a compare-and-swap, the sequence number that each peer holds; 0 for none.
     held: BTreeMap<NodeId, u64>,
@@ -172,7 +172,7 @@ impl Store {
         }
     }
 
-    /// Notes the record that a peer holds in this place.
+    /// Notes the sequence number that a peer holds for the same key and publisher.
     fn compare(&mut self, from: &NodeId, records: &[Record]) {
         let held = records.iter().find(|held| held.publisher() == self.record.publisher());
         if held.is_none_or(|held| held.bytes() != self.record.bytes()) {
@@ -407,7 +407,7 @@ impl Dht {
     }
 
     /// Continues when the closest peers are known. A store sends them the record. A get without
-    /// result tries disjoint paths. All others end.
+    /// result tries disjoint paths. All other lookups end.
     fn end_search(&mut self, id: LookupId) {
         let Some(query) = self.queries.get(&id) else { return };
         if let Goal::Get(get) = &query.goal
@@ -435,8 +435,8 @@ impl Dht {
         }
     }
 
-    /// Whether a get over one path may have met only peers that hide the others (DHT-24). The
-    /// closest peers that it knows then stand too far apart.
+    /// Whether a get over one path may have met only peers that hide the others (DHT-24). The sign
+    /// of this is that the closest known peers are too far apart.
     fn may_be_misled(&self, query: &Query) -> bool {
         let here = self.table.here();
         let neighbours = self.table.closest(here, K, |_| true);
@@ -444,7 +444,7 @@ impl Dht {
     }
 
     /// Tries a get again over disjoint paths, since one path found nothing. A hostile peer may have
-    /// been on it.
+    /// been on that path.
     fn escalate(&mut self, id: LookupId) {
         let Some(query) = self.queries.get(&id) else { return };
         let target = *query.lookup.target();

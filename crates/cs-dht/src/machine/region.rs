@@ -5,11 +5,11 @@
 //! the records of this key. A node suspects this if the closest peers are three times closer
 //! together than usual ([`SizeEstimate`](crate::estimate::SizeEstimate)).
 //!
-//! Then the node covers a whole region around the key. It is large enough for K honest peers, by
-//! the estimated size of the network. The region has five parts: its outer half, the next quarter,
-//! the next eighth and so on. The node looks up a random key in each. A store goes to up to K peers
-//! of each part. A get asks up to 60 more peers. An attacker that crowds every part still succeeds,
-//! but needs node IDs in proportion to the size of the network.
+//! Then the node covers a whole region around the key. Given the estimated size of the network, the
+//! region is large enough for K honest peers. The region has five parts: its outer half, the next
+//! quarter, the next eighth and so on. The node looks up a random key in each part. A store goes to
+//! up to K peers of each part. A get asks up to 60 more peers. An attacker that crowds every part
+//! still succeeds, but needs node IDs in proportion to the size of the network.
 //!
 //! Source: Sridhar et al., *Content Censorship in the InterPlanetary File System*, NDSS 2024.
 
@@ -24,8 +24,8 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use rand::Rng;
 
-/// The number of parts of a region, each half as large as the one before. The last thirty-second is
-/// next to the key, and was searched before.
+/// The number of parts of a region, each half as large as the one before. The remaining 1/32 of the
+/// region is closest to the key, and the first lookup has searched it.
 const PIECES: u32 = 5;
 /// Maximum number of peers that are remembered of one part.
 const PIECE_MAX: usize = 6 * K;
@@ -40,7 +40,7 @@ pub(crate) struct Region {
     /// The next part has the keys that share exactly this many bits with `key`.
     bits: u32,
     /// The peers that answered, by the number of bits that they share with the key. The last entry
-    /// has all that share more.
+    /// also has all peers that share more bits.
     found: BTreeMap<u32, Vec<Holder>>,
     is_asking: bool,
 }
@@ -104,8 +104,8 @@ impl Dht {
         }
     }
 
-    /// Whether the key is crowded, and the lookup could miss honest peers or a newer record because
-    /// of that.
+    /// Whether so many peers are close to the key that the lookup could miss honest peers or a
+    /// newer record.
     fn is_crowded_out(&self, query: &Query) -> bool {
         let is_critical = match &query.goal {
             Goal::Store(_) => true,

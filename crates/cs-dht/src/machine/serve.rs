@@ -1,7 +1,8 @@
 //! Answers the requests of other peers.
 //!
-//! A `Down` request is a *hint* that a peer which this node named did not answer (DHT-20). The node
-//! probes that peer, unless it answered within the last minute. The hint alone changes nothing.
+//! A `Down` request is a *hint*: this node named a peer, and that peer did not answer the sender
+//! (DHT-20). The node probes that peer, unless it answered within the last minute. The hint alone
+//! changes nothing.
 
 use super::Dht;
 use crate::address::Scope;
@@ -118,8 +119,8 @@ impl Dht {
         self.tokens.issue(self.now, &from.id, &from.addr)
     }
 
-    /// The closest peers to a key, ascending by ID (DHT-4). Failing ones are left out, and so are
-    /// those that the sender may not know or that do not fit into the reply.
+    /// The closest peers to a key, ascending by ID (DHT-4). Leaves out peers that are failing, that
+    /// have a narrower address scope than the sender, or that do not fit into the reply.
     fn nodes_for(&self, from: &Node, target: &Key, room: usize) -> Vec<Node> {
         let scope = Scope::of(&from.addr);
         let may_name = |entry: &Entry| {

@@ -15,23 +15,24 @@ use crate::lookup::Lookup;
 use crate::wire::{Ask, Record};
 use alloc::vec::Vec;
 
-/// Maximum number of records that are stored with one lookup. Each costs its holders a request, and
-/// they answer 64 a second.
+/// Maximum number of records that are stored with one lookup. Each record costs every holder a
+/// request, and a holder answers 64 requests a second.
 const SWEEP_MAX: usize = 16;
-/// A record is stored early with another one if at most this part of its interval is left. This
-/// saves lookups, and causes few extra stores.
+/// A record is stored early, together with another record, if at most `1 / AHEAD` of its interval
+/// is left. This saves lookups, and causes few extra stores.
 const AHEAD: u32 = 4;
 /// How long a copy is held by the first peer beyond the K closest. For peers farther away, each
 /// known peer in between halves the time (DHT-22).
 const COPY_SECONDS: u32 = 3_600;
-/// With more peers in between, no copy is made.
+/// If more peers than this are in between, no copy is made.
 const COPY_RANK_MAX: usize = 5;
-/// The number of peers that get each record of a leaving node. Since it was one of K holders, one
-/// replacement and a reserve are enough.
+/// The number of peers that get each record of a leaving node. The node was only one of K holders,
+/// so one replacement and one spare are enough.
 const LEAVING_COPIES: usize = 2;
 
 impl Dht {
-    /// Stores a record at the peers that a lookup found, with others that are due there (DHT-15).
+    /// Stores a record at the peers that a lookup found, with other records that are due at those
+    /// peers (DHT-15).
     pub(crate) fn store_found(&mut self, id: LookupId) {
         let Some(query) = self.queries.get(&id) else { return };
         let around = *query.lookup.target();
@@ -64,8 +65,7 @@ impl Dht {
         }
     }
 
-    /// Stores records that are due soon at the same peers. So not every record needs its own
-    /// lookup.
+    /// Stores records that are due soon at the same peers. This saves the lookups of those records.
     fn sweep(&mut self, around: &Key, holders: &[Holder], complete: usize) {
         let Some(shared) = self.covered(around, holders, complete) else { return };
         let is_near = |key: &Key| around.distance(key).leading_zeros() >= shared;

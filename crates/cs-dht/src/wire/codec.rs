@@ -19,7 +19,7 @@ pub enum DecodeError {
     /// The bytes are too short, too long or not canonical, or have an invalid node ID.
     #[error("{0}")]
     Bytes(#[from] wire::DecodeError),
-    /// An unknown version.
+    /// The version byte has this value, which this crate does not support.
     #[error("unknown version {0}")]
     Version(u8),
     /// An unknown kind of message or record.
@@ -33,8 +33,8 @@ pub enum DecodeError {
     Signature,
 }
 
-/// Additions of later versions to a message or record, ascending by kind. A reader keeps unknown
-/// ones, so that signed bytes do not change, and ignores their contents.
+/// Additions of later versions to a message or record, ascending by kind. A reader ignores unknown
+/// extensions, but keeps them so that signed bytes do not change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Extensions(Vec<(u8, Vec<u8>)>);
 
@@ -45,7 +45,7 @@ impl Extensions {
         self.0.iter().find(|(own, _)| *own == kind).map(|(_, bytes)| bytes.as_slice())
     }
 
-    /// Sets an extension. This does not check their number or the size of the message.
+    /// Sets an extension. This does not check the number of extensions or the size of the message.
     pub fn set(&mut self, kind: u8, bytes: Vec<u8>) {
         self.0.retain(|(own, _)| *own != kind);
         let position = self.0.partition_point(|(own, _)| *own < kind);

@@ -19,10 +19,10 @@ pub const VERSION: u8 = 1;
 /// needs the rest.
 pub const MAX_MESSAGE: usize = 1_100;
 
-/// Maximum number of records in a reply: as many of the smallest as fit.
+/// Maximum number of records in a reply. More signed records would not fit into a message.
 pub const MAX_RECORDS: usize = 8;
 
-/// Maximum number of peers in a down-hint.
+/// Maximum number of peers in a `Down` request.
 pub const MAX_DOWN: usize = 8;
 
 /// The extension of a `Store` that limits how long the record is held: seconds in 4 bytes,
@@ -81,9 +81,9 @@ pub enum Ask {
         /// The record to hold. Its key follows from its content.
         record: Record,
     },
-    /// Requests a network configuration that is newer than the known one.
+    /// Requests a network configuration that is newer than the one that the sender has.
     Config {
-        /// The sequence number of the known one; 0 for none.
+        /// The sequence number of the sender's configuration; 0 for none.
         known: u64,
     },
     /// Requests random peers, for a node that joins.
@@ -275,8 +275,8 @@ impl Reply {
         Self::decode_knowing(input, |_| None)
     }
 
-    /// Decodes a reply. IDs that `known` finds are not checked again, which would cost more than
-    /// everything else.
+    /// Decodes a reply. IDs that `known` finds are not checked again, since that check is the
+    /// slowest part of decoding.
     fn decode_knowing(
         input: &mut &[u8],
         known: impl Fn(&[u8; 32]) -> Option<NodeId>,

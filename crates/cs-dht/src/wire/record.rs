@@ -10,8 +10,8 @@ use cs_identity::wire::{
 };
 use cs_identity::{Domain, NodeId, Signable, Signature, Signed, SignedFault};
 
-/// Maximum number of addresses of a peer: IPv4 and IPv6 on a few interfaces, mapped and relayed
-/// ones.
+/// Maximum number of addresses of a peer. This is enough for IPv4 and IPv6 on a few interfaces,
+/// port mappings and relays.
 pub const MAX_ADDRS: usize = 8;
 /// Maximum bytes of a provider record's payload: encrypted addresses and an ID.
 pub const MAX_PAYLOAD: usize = 256;
@@ -28,7 +28,7 @@ pub const MAX_RECORD: usize = 1_060;
 const VERSION: u8 = 1;
 const MAX_SIGNED: usize = MAX_RECORD - Signature::LEN;
 
-/// The addresses of a peer, signed by itself (DHT-8). Its key is [`Key::of_peer`].
+/// The addresses of a peer, signed by that peer (DHT-8). Its key is [`Key::of_peer`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerRecord {
     /// The peer that it describes, and that signs it.
@@ -92,7 +92,8 @@ pub struct ImmutableValue(Vec<u8>);
 pub struct NetworkConfig {
     /// The node that signs the configuration.
     pub authority: NodeId,
-    /// Nodes only accept a higher number than that of the known configuration. At least 1.
+    /// A node accepts the configuration only if this number is higher than that of its current one.
+    /// At least 1.
     pub seq: u64,
     /// The expiry time, in milliseconds since 1970.
     pub expires_unix_ms: u64,
@@ -107,8 +108,9 @@ pub struct NetworkConfig {
     /// [`Config::republish_interval`](crate::Config). Values are limited to 60 to 43,200, and 0
     /// leaves the choice to each node.
     pub republish_s: u32,
-    /// The same for [`Config::replicate_interval`](crate::Config), after which holders store a
-    /// record again that nobody renewed.
+    /// The time in seconds after which holders store a record again if nobody renewed it. It
+    /// replaces [`Config::replicate_interval`](crate::Config), with the same range as
+    /// `republish_s`.
     pub replicate_s: u32,
     /// Additions of later versions.
     pub extensions: Extensions,

@@ -1,6 +1,6 @@
-//! Networks of any size that need no time to grow. Every node gets the routing table that it would
-//! have after a while. Each peer that belongs into a bucket sends a request, and the node probes
-//! it.
+//! Builds networks of any size without simulating their growth. Every node gets the routing table
+//! that it would have after a while. Each peer that belongs into a bucket sends a request, and the
+//! node probes it.
 
 use crate::net::Net;
 use cs_dht::wire::{Answer, Ask, Reply, Request, Token};
@@ -40,7 +40,7 @@ impl Net {
     fn contacts_for(&mut self, order: &[(Key, usize)], index: usize) -> Vec<usize> {
         let here = self.key(index);
         let mut contacts = Vec::new();
-        // The peers that share `bits` bits with this node are neighbours in the order.
+        // The peers that share `bits` bits with this node are next to each other in `order`.
         let mut group = order;
         for bits in 0_u32.. {
             let bit = |key: &Key| key.as_bytes()[bits as usize / 8] >> (7 - bits % 8) & 1;
@@ -66,7 +66,7 @@ impl Net {
         chosen
     }
 
-    /// Makes a node know these peers. Returns when this was done.
+    /// Makes a node know these peers. Returns the time at which this was done.
     pub(crate) fn introduce(&mut self, index: usize, contacts: &[usize]) -> Duration {
         let mut ping = Vec::new();
         Request::new(false, Ask::Ping).encode(&mut ping);

@@ -354,7 +354,7 @@ fn an_old_record_from_the_four_closest_peers_is_not_accepted_as_the_newest() {
 fn a_get_that_ends_among_sybils_searches_again_and_finds_the_newest() {
     let mut net = Net::filled(25, 200, 0);
     // Publishers and hostile peers are in one half of the key space, and the reader in the other.
-    // There it knows only hostile peers.
+    // In the publishers' half, the reader knows only hostile peers.
     let is_there = |net: &Net, peer: usize| net.key(peer).as_bytes()[0] < 128;
     let publishers: Vec<usize> = (0..200).filter(|peer| is_there(&net, *peer)).take(6).collect();
     let add = |net: &mut Net, there: bool| loop {

@@ -157,8 +157,8 @@ impl Net {
         index
     }
 
-    /// Adds hostile peers whose keys share `bits` bits with a key. Meanwhile the others only
-    /// answer.
+    /// Adds hostile peers whose positions share `bits` leading bits with `key`. While they join,
+    /// the other peers only answer.
     pub(crate) fn crowd(&mut self, key: &Key, bits: u32, count: usize) -> Vec<usize> {
         let mut sybils = Vec::new();
         let acting = self.acting;
@@ -379,7 +379,8 @@ impl Net {
 
     fn sybil_answer(&self, index: usize, ask: Ask) -> Answer {
         let closest = |target: &Key| {
-            // Keys with a long common prefix are neighbours, so the closest ones are among them.
+            // Keys with a long common prefix are next to each other in the map. So the closest
+            // accomplices are in these two ranges.
             let after = self.accomplices.range(target..).take(3 * K);
             let around = self.accomplices.range(..target).rev().take(3 * K).chain(after);
             let mut nodes: Vec<(Key, Node)> = around.map(|(key, node)| (*key, *node)).collect();
@@ -459,7 +460,7 @@ impl Net {
         2 * self.latency(a, b)
     }
 
-    /// The latency in one direction: 15 to 118 ms, 50 in the mean.
+    /// The latency in one direction: 15 to 118 ms, 50 on average.
     fn latency(&self, a: usize, b: usize) -> Duration {
         let ((ax, ay), (bx, by)) = (self.peers[a].place, self.peers[b].place);
         Duration::from_micros(15_300 + 813 * (ax.abs_diff(bx) + ay.abs_diff(by)))

@@ -110,8 +110,7 @@ fn a_peer_that_is_reported_as_down_is_asked_once_and_no_longer_named() {
 /// DHT-20.
 #[test]
 fn lookups_remove_dead_peers_from_tables_sooner() {
-    // Counts the dead peers that others still name. Peers that ask dead ones themselves are left
-    // out.
+    // Counts the dead peers that others still name. The peers that run the lookups are not counted.
     let vouched_for = |askers: usize| -> usize {
         let mut net = Net::filled(41, 120, 0);
         net.run(2 * MINUTE);
