@@ -50,8 +50,8 @@ impl Cache {
         }
     }
 
-    /// Drops broadcasts that arrived at `before` or earlier. Returns when the oldest of the rest
-    /// arrived.
+    /// Drops broadcasts that arrived at `before` or earlier. Returns the arrival time of the oldest
+    /// remaining broadcast.
     pub(crate) fn expire(&mut self, before: Duration) -> Option<Duration> {
         while self.order.front().is_some_and(|(at, _)| *at <= before) {
             self.drop_oldest();

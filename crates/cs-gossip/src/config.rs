@@ -12,8 +12,8 @@ pub struct Config {
     /// random graph of that degree stays nearly connected if half of its nodes fail. Up to seven
     /// nodes form a full mesh.
     pub active_min: usize,
-    /// Maximum number of neighbours, up to 64. Room above `active_min` lets new nodes in without
-    /// dropping a neighbour.
+    /// Maximum number of neighbours, up to 64. Default 9. Room above `active_min` lets new nodes in
+    /// without dropping a neighbour.
     pub active_max: usize,
     /// Maximum number of other peers that are remembered, up to 1024. About `log n` are needed in a
     /// network of `n` nodes. Default 30.
@@ -30,12 +30,14 @@ pub struct Config {
     pub cache_bytes: usize,
     /// Largest payload, at most [`MAX_PAYLOAD`]. Default 256 KiB.
     pub payload_bytes: usize,
-    /// Payloads above this size are announced and requested instead of pushed. Bulk payloads always
-    /// are. Default 8 KiB: for smaller payloads, a duplicate costs less than the extra round trip.
+    /// Payloads above this size are announced and requested instead of pushed. Bulk payloads are
+    /// always announced. Default 8 KiB: for smaller payloads, a duplicate costs less than the extra
+    /// round trip.
     pub push_bytes: usize,
     /// Maximum bytes that wait here for a peer whose transport is full. Normal payloads may use
-    /// half of it, and bulk ones a quarter. A peer without room gets announcements instead. If no
-    /// neighbour has room, publishing is refused. Default 256 KiB.
+    /// half of this queue, and bulk payloads a quarter. A peer whose queue is full gets
+    /// announcements instead. If the queues of all neighbours are full, publishing is refused.
+    /// Default 256 KiB.
     pub backlog_bytes: usize,
     /// Whether payloads wait for [`Gossip::validate`](crate::Gossip::validate) before they are
     /// forwarded. Default false.
@@ -77,7 +79,7 @@ pub enum ConfigError {
 }
 
 impl Config {
-    /// Checks the ranges above.
+    /// Checks that each setting is within its documented range.
     ///
     /// # Errors
     /// The first [`ConfigError`] found.

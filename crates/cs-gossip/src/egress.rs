@@ -4,8 +4,8 @@
 //! the rest in the ratio 4 to 1. Messages are dropped if their lane is full, or when they expire.
 //!
 //! The transport gets no more than it sends in 10 ms, so that urgent messages do not wait behind
-//! others. The limit follows the measured rate, and is at least one packet. It doubles whenever the
-//! transport runs empty while messages wait here.
+//! others. This limit, the *window*, follows the measured rate, and is at least one packet. The
+//! window doubles whenever the transport runs empty while messages wait here.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -84,7 +84,7 @@ impl Egress {
         self.lanes[lane as usize].push_back(Item { bytes, expires_at });
     }
 
-    /// Whether a lane has not used up its part of `limit`.
+    /// Whether a lane is still below its share of `limit`.
     pub(crate) fn has_room(&self, lane: Lane, limit: usize) -> bool {
         let share = match lane {
             Lane::Control | Lane::Urgent => limit,
@@ -108,9 +108,9 @@ impl Egress {
         Some((lane, item.bytes))
     }
 
-    /// Whether the transport has room for the next message. A control or urgent message only needs
-    /// a window that is not full. Another message must fit, unless the window is at most a quarter
-    /// full. So an urgent message waits behind at most one other message.
+    /// Whether the transport has room for the next message. A control or urgent message is sent
+    /// unless the window is full. Any other message must fit into the window, unless the window is
+    /// at most a quarter full. So an urgent message waits behind at most one other message.
     fn fits(&self) -> bool {
         let length = |lane: Lane| self.lanes[lane as usize].front().map(|item| item.bytes.len());
         if length(Lane::Control).or(length(Lane::Urgent)).is_some() {

@@ -13,8 +13,8 @@ pub enum PeerFault {
     /// The message comes from a peer that is not connected.
     #[error("the message comes from a peer that is not connected")]
     NotConnected,
-    /// More joins or shuffles than GOS-3 allows. Do not report this as blame: after a network
-    /// delay, many messages of an honest peer can arrive at once.
+    /// The peer sent joins (GOS-3) or shuffles less than 200 ms apart. Do not blame the peer: after
+    /// a network delay, many messages of an honest peer can arrive at once.
     #[error("the peer sent more requests than the protocol allows")]
     TooMuch,
     /// The payload is above this topic's limit.

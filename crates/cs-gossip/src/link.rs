@@ -1,14 +1,14 @@
 //! Connected peers, and how a node notices that one no longer answers (GOS-6).
 //!
-//! A node pings a neighbour that was silent for `probe_interval`. When it pushes a payload to a
-//! neighbour, one second of silence is enough. The time limit for the answer is the mean round trip
-//! plus four times its variation. This limit is at least 1.25 mean round trips, and at least 200
-//! ms.
+//! A node pings a neighbour that was silent for `probe_interval`. After it pushed a payload to a
+//! neighbour, it pings if that neighbour was silent for one second. The time limit for the answer
+//! is the mean round trip plus four times its variation. This limit is at least 1.25 mean round
+//! trips, and at least 200 ms.
 //!
 //! If no answer arrives, the node asks two other neighbours to ping the silent one. It also pings
 //! all neighbours that were silent for a second, since failures often come together. It drops the
-//! neighbour after twice the limit, or later if several are silent. The neighbour stays if it sends
-//! any message, or if one of the two others sends Alive.
+//! silent neighbour after twice the time limit, or later if several neighbours are silent. The
+//! neighbour stays if it sends any message, or if one of the two helpers sends Alive.
 //!
 //! Sources: the indirect probes of SWIM (Das, Gupta, Motivala, DSN 2002), and the local health of
 //! Lifeguard (Dadgar, Phillips, Currey 2018).
@@ -24,7 +24,8 @@ use crate::shared::{Core, Misdeed};
 use crate::timers::Timer;
 use crate::wire::{Lane, Message};
 
-/// The limit for an answer before the first measurement, and its bounds.
+/// The time limit for an answer before the first round trip is measured. The bounds of later limits
+/// follow.
 const FIRST_LIMIT: Duration = Duration::from_secs(1);
 const LEAST_LIMIT: Duration = Duration::from_millis(200);
 const MOST_LIMIT: Duration = Duration::from_secs(5);
@@ -39,7 +40,8 @@ const MAX_ASKERS: usize = 8;
 pub(crate) struct Link {
     pub(crate) active: bool,
     pub(crate) rtt: Delay,
-    /// Set while an answer is awaited. `true` if others were asked as well.
+    /// `Some` while a ping has no answer. `Some(true)` once other neighbours were asked to ping the
+    /// peer.
     pub(crate) probe: Option<bool>,
     /// The token and time of the latest probe, until its answer measures the round trip.
     sent: Option<(u32, Duration)>,
@@ -94,7 +96,7 @@ impl Link {
 }
 
 impl Membership {
-    /// Any message shows that the peer is alive.
+    /// Notes that a peer is alive, since it sent a message.
     pub(crate) fn heard(&mut self, core: &mut Core, from: NodeId) {
         let Some(link) = self.links.get_mut(&from) else {
             return;
@@ -119,7 +121,7 @@ impl Membership {
         }
     }
 
-    /// Another neighbour reports that a silent one answers.
+    /// Handles Alive: another neighbour reports that the silent `target` answers.
     pub(crate) fn alive(&mut self, core: &mut Core, target: NodeId) {
         if self.links.get(&target).is_some_and(|link| link.probe == Some(true)) {
             self.heard(core, target);
@@ -203,7 +205,7 @@ impl Membership {
         }
         core.set_after(Timer::Unanswered(peer), wait);
         // Failures often come together. So other silent neighbours are probed as well, and the
-        // search for new ones begins at once.
+        // search for new neighbours begins at once.
         for (&other, link) in &mut self.links {
             if link.active && link.probe.is_none() && core.now.saturating_sub(link.heard_at) >= SUSPICIOUS {
                 link.ping(core, other);

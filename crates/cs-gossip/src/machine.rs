@@ -38,7 +38,8 @@ pub enum Input<'a> {
     /// the machine outputs all messages for the peer at once.
     ///
     /// After the first report, messages wait here if the transport has no room for them. So urgent
-    /// ones can overtake others (GOS-15). Report again when the transport has sent them.
+    /// messages can overtake others (GOS-15). Report again when the transport has sent the bytes
+    /// that it held.
     Backlog {
         /// The peer that the queued bytes are for.
         peer: NodeId,
@@ -160,7 +161,7 @@ pub struct Counters {
     pub grafts: u64,
     /// Times that this node asked a neighbour to stop pushing payloads to it.
     pub prunes: u64,
-    /// Announced broadcasts that no peer sent. Reconciliation finds them.
+    /// Announced broadcasts that no peer sent. Use reconciliation to recover them.
     pub lost: u64,
     /// Announcements and parts of transfers that were ignored because a memory limit was reached.
     pub ignored: u64,
@@ -429,7 +430,7 @@ impl Gossip {
         self.core.now = self.core.now.max(now);
     }
 
-    /// Reports peers that misbehaved to the membership, and changed neighbours to the tree.
+    /// Passes misbehaviour to `membership`, and changes of neighbours to `plumtree`.
     fn settle(&mut self) {
         for peer in core::mem::take(&mut self.core.suspects) {
             self.members.probe_now(&mut self.core, peer);

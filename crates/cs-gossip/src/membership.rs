@@ -11,10 +11,11 @@
 //!   neighbours. From each of them, the join takes a random walk of six steps. The peers on its
 //!   last steps remember the new node. The walk ends after the last step, or at a peer with too few
 //!   neighbours. That peer asks the new node to be a neighbour.
-//! - **Search**: the node asks as many known peers at once as it lacks neighbours. These are at
-//!   most four, or eight if no neighbour answers. After four mean round trips (200 to 750 ms) it
-//!   asks others as well, up to 24. Peers that fail are tried again after 1 s, doubling to 30 s.
-//!   The peers of [`join`](crate::Gossip::join) are never forgotten.
+//! - **Search**: the node asks one known peer for each neighbour that it lacks. It asks at most
+//!   four at once, or eight if no neighbour answers. After four mean round trips (200 to 750 ms) it
+//!   asks more peers, up to 24 open requests. A peer that fails is tried again after 1 s, and this
+//!   wait doubles up to 30 s. The peers passed to [`join`](crate::Gossip::join) are never
+//!   forgotten.
 //! - **Exchange** (GOS-4): neighbours regularly exchange known peers. At that time, the node may
 //!   ask a peer that failed before, so that separated networks merge. Or it replaces a link that no
 //!   tree needs, so that the topology keeps changing.
@@ -374,7 +375,7 @@ impl Membership {
         }
     }
 
-    /// A random known peer that may be asked now, those with a connection first.
+    /// Picks a random known peer that may be asked now. Connected peers are preferred.
     fn pick_candidate(&self, core: &mut Core) -> Option<NodeId> {
         let now = core.now;
         let ready = |linked: bool| {
@@ -432,7 +433,8 @@ impl Membership {
     }
 
     /// Chooses the neighbour to drop, as the module docs describe. Comparing only two random
-    /// neighbours favours near ones, but keeps enough far ones for a connected network.
+    /// neighbours favours short round trips, but keeps enough distant neighbours for a connected
+    /// network.
     fn far_one(&self, core: &mut Core, others: Vec<NodeId>) -> Option<NodeId> {
         let is_silent = |peer: &&NodeId| self.links.get(*peer).is_some_and(|link| link.probe == Some(true));
         if let Some(silent) = others.iter().find(is_silent) {

@@ -6,8 +6,8 @@
 //! | an invalid payload, transfer or message | 25 |
 //! | it announced a broadcast, and did not send it within 10 s of the request | 5 |
 //! | it sent a broadcast that it had announced | -1 |
-//! | in 2 s with n new broadcasts, each duplicate above 64 + n | 1 |
-//! | in 2 s with n new broadcasts, each message without payload above 256 + 4n | 1 |
+//! | each duplicate beyond 64 + n, in 2 s in which n new broadcasts arrived | 1 |
+//! | each message without payload beyond 256 + 4n, in the same 2 s | 1 |
 
 use core::time::Duration;
 
@@ -21,7 +21,7 @@ const INVALID: u32 = 25;
 const LIE: u32 = 5;
 /// Messages that a peer may always send in one window, in addition to those for broadcasts.
 const SLACK: u32 = 256;
-/// The time over which messages are compared with broadcasts.
+/// The period in which a peer's messages and the new broadcasts are counted.
 const WINDOW: Duration = Duration::from_secs(2);
 /// Small messages that a broadcast may cause on one link: an announcement, a request, a prune and
 /// their consequences.

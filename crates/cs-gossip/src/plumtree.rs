@@ -4,9 +4,9 @@
 //! size of the payload decide which (GOS-9):
 //!
 //! - Control and urgent payloads are pushed to every neighbour.
-//! - Normal ones are pushed along a tree, and announced to the other neighbours.
-//! - Bulk ones, and all above `push_bytes`, are announced to every neighbour. Nodes that lack them
-//!   request them.
+//! - Normal payloads are pushed along a tree, and announced to the other neighbours.
+//! - Bulk payloads, and all payloads above `push_bytes`, are announced to every neighbour. Nodes
+//!   that lack them request them.
 //!
 //! [`spanning_tree`](crate::spanning_tree) has the tree, and [`pull`](crate::pull) requests what is
 //! missing.
@@ -224,8 +224,8 @@ impl Tree {
         }
     }
 
-    /// Whether a peer has room for a payload. If not, this node sends it `Slow` once, and
-    /// announcements instead of payloads (GOS-15).
+    /// Whether the queue to a peer has room for a payload. If not, this node sends the peer `Slow`
+    /// once, and then announcements instead of payloads (GOS-15).
     fn may_push(&mut self, core: &mut Core, members: &Membership, peer: NodeId, lane: Lane) -> bool {
         let room = core.has_room(&peer, lane);
         if room {
@@ -260,8 +260,8 @@ impl Tree {
         }
     }
 
-    /// Handles announcements of broadcasts (GOS-10). Missing ones are awaited, or requested at
-    /// once.
+    /// Handles announcements of broadcasts (GOS-10). The node requests a missing broadcast at once,
+    /// or first waits for a push.
     pub(crate) fn announced(
         &mut self,
         core: &mut Core,
@@ -283,8 +283,8 @@ impl Tree {
         }
     }
 
-    /// A peer that restarts has lost its cached payloads. So it is not blamed for announcements
-    /// that it cannot serve.
+    /// Handles a closed connection. The peer may have restarted and lost its cache, so it is not
+    /// blamed for broadcasts that it announced and did not send.
     pub(crate) fn peer_down(&mut self, peer: NodeId) {
         self.wanted.excuse(peer);
     }
@@ -293,7 +293,8 @@ impl Tree {
         self.wanted.promises_due(core);
     }
 
-    /// Sends the next parts of a broadcast, as many as were requested and have room (GOS-17).
+    /// Sends up to `BATCH` bytes of a broadcast from `offset` on, or Slow if the queue to the peer
+    /// is full (GOS-17).
     pub(crate) fn pull(&mut self, core: &mut Core, from: NodeId, id: MessageId, offset: u32) {
         let Some((broadcast, _)) = self.cache.serve(&id, core.now, BATCH) else {
             return;
@@ -335,7 +336,8 @@ impl Tree {
         };
         match Message::from_bytes(&whole) {
             Ok(Message::Broadcast(broadcast)) if broadcast.id() == id => {
-                // The length check has refused payloads that are too large.
+                // This fails only for a payload a few bytes above the limit. Longer transfers were
+                // refused at their first part.
                 let broadcast = Broadcast { way: Way::Pulled, ..broadcast };
                 let _ = self.broadcast(core, members, from, broadcast);
             }
@@ -343,8 +345,8 @@ impl Tree {
         }
     }
 
-    /// Remembers a neighbour's payload limit, and announces nothing larger to it from now on
-    /// (GOS-19).
+    /// Remembers a neighbour's payload limit, and announces no larger payload to that neighbour
+    /// from now on (GOS-19).
     pub(crate) fn too_large(
         &mut self,
         core: &mut Core,

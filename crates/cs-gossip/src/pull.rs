@@ -14,8 +14,8 @@
 //!
 //! **From which peer** (GOS-11): a *holder* is a peer that announced the broadcast. The holder with
 //! the fewest hops is asked first, and the round trip breaks ties. If the answer is late, the node
-//! asks the next holder. After the last one, it asks all again and waits twice as long. After three
-//! such rounds, it stops asking.
+//! asks the next holder. After the last holder, it asks all of them again and waits twice as long.
+//! After three such rounds, it stops asking.
 //!
 //! **Transfers** (GOS-17) arrive in parts. If the next part is late, another holder is asked for
 //! the rest.
@@ -34,7 +34,8 @@ use crate::wire::{Lane, MAX_ENCODED, Message, MessageId};
 
 /// Maximum number of announced broadcasts that are awaited. More announcements are ignored.
 const MAX_MISSING: usize = 4096;
-/// Maximum number of missing broadcasts per peer. Each counts for the peer that announced it first.
+/// Maximum number of missing broadcasts per peer. A broadcast counts for the peer that announced it
+/// first.
 const MAX_MISSING_EACH: usize = 512;
 /// Maximum number of holders that are remembered for each missing broadcast.
 const MAX_HOLDERS: usize = 8;
@@ -55,9 +56,9 @@ pub(crate) const BATCH: usize = 64 * 1024;
 #[derive(Debug, Default)]
 pub(crate) struct Wanted {
     missing: BTreeMap<MessageId, Missing>,
-    /// How long after its announcement a pushed copy still arrives.
+    /// The longest recent delay between an announcement and the pushed copy.
     lateness: Peak,
-    /// Requests by peer, broadcast and time, oldest first.
+    /// Open requests, oldest first, each with its time, peer and broadcast.
     promises: VecDeque<(Duration, NodeId, MessageId)>,
     /// Payloads that arrived on request lately, with the sender and the time of the announcement.
     answered: VecDeque<(MessageId, NodeId, Duration)>,
@@ -96,7 +97,7 @@ pub(crate) enum Progress {
     Partial,
     /// The payload is above this node's limit.
     TooLarge,
-    /// The whole encoding, with the peer that sent all of it, if there is one.
+    /// The whole encoding, and its sender if a single peer sent all parts.
     Whole(Vec<u8>, Option<NodeId>),
 }
 
@@ -154,9 +155,9 @@ impl Wanted {
         pull
     }
 
-    /// How long a pushed copy may arrive after its announcement. This is measured, but limited by
-    /// the depth of the tree. Without the limit, a node that waits long would make the nodes behind
-    /// it wait even longer.
+    /// How long to wait for a pushed copy after its announcement. The wait follows the measured
+    /// delays, but the depth of the tree limits it. Without the limit, a node that waits long would
+    /// make the nodes behind it wait even longer.
     fn wait(&self, members: &Membership) -> Duration {
         let depth = u32::from(self.depth.clamp(4, 16));
         let deepest = members.mean_rtt().unwrap_or(MOST_WAIT / 16) / 2 * depth;

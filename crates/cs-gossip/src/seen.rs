@@ -8,17 +8,17 @@ use crate::wire::MessageId;
 
 /// Number of broadcasts that are remembered exactly.
 const EXACT: usize = 4096;
-/// Number of broadcasts in one generation of Bloom filters. There are two, so 65,536 to 131,072
-/// broadcasts are remembered in addition to the exact ones.
+/// Number of broadcasts in one generation of Bloom filters. There are two generations, so 65,536 to
+/// 131,072 broadcasts are remembered in addition to the exact ones.
 const GENERATION: usize = 65_536;
-/// Chance of a false positive in the first filter of a generation. While a generation grows,
-/// filters with 0.85 of the previous error are added. Five of them have 3.7 times the error of the
-/// first, and two generations 7.4 times. Reconciliation finds a broadcast that is lost because of
-/// this.
+/// Chance of a false positive in the first filter of a generation. As a generation grows, it adds
+/// filters, each with 0.85 of the previous filter's error. Five filters together have 3.7 times
+/// this error, and two generations 7.4 times. A false positive loses a broadcast, which
+/// reconciliation can recover.
 const ERROR: f64 = 1e-7;
 
-/// A set that drops its oldest members, each after at least 70,000 later ones. Less than one new
-/// broadcast in a million is mistaken for a member.
+/// A set that forgets its oldest members. A member stays until about 70,000 or more newer ones were
+/// added. Less than one new broadcast in a million is mistaken for a member.
 pub(crate) struct Seen {
     /// Salts the generations, so that nobody can prepare false positives.
     salt: u64,

@@ -22,13 +22,13 @@ pub(crate) struct Core {
     pub(crate) timers: Timers,
     pub(crate) outbox: VecDeque<Output>,
     pub(crate) counters: Counters,
-    /// Neighbours that were added or removed, until the tree has handled this.
+    /// Added and removed neighbours that `plumtree` has not handled yet.
     pub(crate) changes: VecDeque<Change>,
     /// The links that carry payloads.
     pub(crate) routes: Routes,
     /// Neighbours to which something was pushed, and which were silent for a while.
     pub(crate) suspects: Vec<NodeId>,
-    /// Misbehaviour that the tree noticed, until the membership has handled it.
+    /// Misbehaviour that `plumtree` noticed, and that `membership` has not handled yet.
     pub(crate) blames: Vec<(NodeId, Misdeed)>,
     /// Queues for peers whose transport reported how much it holds.
     pub(crate) egress: BTreeMap<NodeId, Egress>,
@@ -82,8 +82,8 @@ impl Core {
         self.send_until(to, lane, bytes, expires_at);
     }
 
-    /// Sends a message. Drops it if its lane is full, or if it still waits at `expires_at`. A peer
-    /// without a reported queue gets it at once.
+    /// Sends a message. Drops it if its lane is full, or if it still waits at `expires_at`. If the
+    /// transport never reported a backlog for the peer, the message is output at once.
     pub(crate) fn send_until(&mut self, to: NodeId, lane: Lane, bytes: Vec<u8>, expires_at: Duration) {
         let Some(egress) = self.egress.get_mut(&to) else {
             return self.hand_out(to, lane, bytes);
@@ -143,8 +143,8 @@ impl Core {
         span * (768 + self.below(512) as u32) / 1024
     }
 
-    /// A random number below `bound`, which must not be zero. The bias of 64 bits does not matter
-    /// here.
+    /// A random number below `bound`, which must not be zero. The modulo bias of a 64-bit number
+    /// does not matter here.
     pub(crate) fn below(&mut self, bound: usize) -> usize {
         ((u128::from(self.rng.next_u64()) * bound as u128) >> 64) as usize
     }

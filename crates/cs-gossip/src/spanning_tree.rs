@@ -12,8 +12,8 @@
 //!
 //! **Renewal.** The publisher of a normal broadcast begins a new tree with a chance of 1 in n. n is
 //! the number of broadcasts since the last tree began, and at least 128. The last tree must be at
-//! least 10 s old. The first publisher always begins a tree. Broadcasts use a new tree when it is
-//! 28 mean round trips old, and stay on the tree that they began on.
+//! least 10 s old. The first normal broadcast of a network always begins a tree. New broadcasts use
+//! a tree once it is 28 mean round trips old. A broadcast stays on the tree that it began on.
 //!
 //! A `Wave` is one such tree, as this node knows it.
 
@@ -27,7 +27,7 @@ use crate::wire::Word;
 /// Mean number of normal broadcasts between two new trees. Each tree costs every node a tenth of a
 /// kilobyte.
 const EVERY: u32 = 128;
-/// The shortest time between two new trees, unless a node lost its place.
+/// The shortest time between two new trees, unless a node lost its parent and found no other.
 const LEAST: Duration = Duration::from_secs(10);
 const LEAST_LOST: Duration = Duration::from_secs(2);
 /// Maximum number of new trees that a node joins in [`SPAN`]. Many nodes may begin a tree at the
@@ -45,8 +45,8 @@ const MAX_DOUBTS: u8 = 3;
 const KEPT: usize = 3;
 /// The unit of a survey's `pace`.
 const PACE: Duration = Duration::from_millis(4);
-/// Each node forwards a survey after this many mean round trips, as a fraction. All nodes wait
-/// equally long, so the survey arrives first over the path with the fewest links.
+/// Each node forwards a survey after this many mean round trips, as numerator and denominator. All
+/// nodes wait equally long, so the survey arrives first over the path with the fewest links.
 const HOLD: (u32, u32) = (5, 2);
 /// After this many mean round trips, a new tree has reached all nodes, and they know their
 /// children.
@@ -60,7 +60,7 @@ pub(crate) struct Routes {
     waves: Vec<Wave>,
     /// The number of normal broadcasts since the newest tree.
     since: u32,
-    /// Other links that carry payloads, and until when.
+    /// Links that carry payloads in addition to the tree, each with the time at which that ends.
     bridges: BTreeMap<NodeId, Duration>,
     doubts: u8,
     /// When the current [`SPAN`] began, and how many new trees this node has joined since.
@@ -73,7 +73,7 @@ struct Wave {
     begun_at: Duration,
     /// The number of links to the node that began the tree.
     depth: u8,
-    /// The mean round trip of that node, in units of [`PACE`].
+    /// The mean round trip of the node that began the tree, in units of [`PACE`].
     pace: u8,
     parent: Option<NodeId>,
     children: BTreeSet<NodeId>,
@@ -84,10 +84,10 @@ struct Wave {
 /// What to do after a neighbour's survey message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Heard {
-    /// Nothing.
+    /// No answer is needed.
     Noted,
-    /// The tree is newer, and the neighbour is now the parent. Answer it, and forward the survey to
-    /// the others.
+    /// The tree is newer, and the neighbour is now the parent. Answer the parent, and forward the
+    /// survey to the other neighbours.
     Followed,
     /// The neighbour does not know that this node is its child. Send it this node's place.
     Unknown,
@@ -124,9 +124,9 @@ impl Routes {
         }
     }
 
-    /// Returns n if a publisher should begin a new tree with a chance of 1 in n. So few publishers
-    /// begin one at the same time. n is 1 for the first publisher. `None` if the last tree is too
-    /// young.
+    /// Returns n if a publisher should begin a new tree with a chance of 1 in n. The chance is low,
+    /// so that publishers rarely begin trees at the same time. n is 1 for the first publisher of a
+    /// network. `None` if the last tree is too young.
     pub(crate) fn one_of(&self, now: Duration) -> Option<u32> {
         let Some(wave) = self.waves.first() else { return Some(1) };
         let is_grown = wave.number >> 32 == 0;
@@ -167,7 +167,7 @@ impl Routes {
     /// Handles a neighbour's survey message.
     pub(crate) fn hear(&mut self, now: Duration, from: NodeId, word: Word) -> Heard {
         let newest = self.waves.first().map(|wave| wave.number);
-        // Numbers wrap around, so that nobody can use them up.
+        // Numbers wrap around, so that an attacker cannot block new trees with the highest number.
         if newest.is_none_or(|newest| word.number.wrapping_sub(newest).cast_signed() > 0) {
             if word.depth == u8::MAX || word.below || !self.may_follow(now) {
                 return Heard::Noted;

@@ -14,7 +14,7 @@ use crate::wire::{Lane, Message, Word};
 /// The mean round trip that is assumed before the first measurement.
 const USUAL_RTT: Duration = Duration::from_millis(100);
 
-/// The tree for a broadcast of this node. Begins a new one if it is time.
+/// The tree for a broadcast of this node. Begins a new tree if one is due.
 pub(crate) fn tree(core: &mut Core, members: &Membership) -> u32 {
     let one_of = core.routes.one_of(core.now).filter(|_| members.active_count() > 0);
     if one_of.is_some_and(|all| core.below(all as usize) == 0) {

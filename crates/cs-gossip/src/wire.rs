@@ -13,9 +13,9 @@ pub use crate::codec::DecodeError;
 pub const VERSION: u8 = 1;
 /// Maximum bytes of a payload. With its header it fits into a message of the transport (1 MiB).
 pub const MAX_PAYLOAD: usize = 1_000_000;
-/// Maximum number of peers in a message, in half a kilobyte.
+/// Maximum number of peers in a message. They take half a kilobyte.
 pub const MAX_PEERS: usize = 16;
-/// Maximum number of announcements in a message, in a kilobyte.
+/// Maximum number of announcements in a message. They take a kilobyte.
 pub const MAX_ANNOUNCED: usize = 64;
 /// Maximum bytes of a part in a transfer.
 pub const MAX_CHUNK: usize = 16 * 1024;
@@ -64,7 +64,7 @@ pub enum Lane {
     /// Messages that keep the network connected, and changes of access rights. Pushed to all
     /// neighbours.
     Control,
-    /// Messages for which a person waits. Pushed to all neighbours.
+    /// Messages that a user is waiting for. Pushed to all neighbours.
     Urgent,
     /// Pushed along the tree, about once to each node.
     Normal,
@@ -144,7 +144,7 @@ pub enum Message {
     },
     /// Answers [`Message::PingFor`]: the neighbour is alive.
     Alive {
-        /// The peer that did not answer.
+        /// The `target` of the PingFor.
         target: NodeId,
     },
     /// Sends a payload.
@@ -208,8 +208,8 @@ pub struct Word {
     pub depth: u8,
     /// Whether the receiver is the sender's parent.
     pub below: bool,
-    /// The mean round trip where the tree began, in units of 4 ms. The waits of all nodes follow
-    /// from it.
+    /// The mean round trip of the node that began the tree, in units of 4 ms. All nodes compute
+    /// their waits for this tree from it.
     pub pace: u8,
 }
 
@@ -235,7 +235,7 @@ pub struct Broadcast {
     pub hops: u8,
     /// Why this copy was sent.
     pub way: Way,
-    /// The tree on which it began, by the last 32 bits of its number.
+    /// The low 32 bits of the number of the tree on which the broadcast began.
     pub tree: u32,
     /// The rest of its lifetime in milliseconds; 0 for no limit.
     pub lifetime_ms: u32,

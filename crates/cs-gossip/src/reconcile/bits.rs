@@ -85,7 +85,7 @@ pub(crate) fn packed_len(count: usize, width: u8) -> usize {
     (count * usize::from(width)).div_ceil(8)
 }
 
-/// Packs whole words.
+/// Packs the low `width` bits of each word into bytes.
 pub(crate) fn pack(words: &[u32], width: u8) -> Vec<u8> {
     let mut writer = BitWriter::default();
     words.iter().for_each(|&word| writer.put(word, width));

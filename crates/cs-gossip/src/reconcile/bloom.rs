@@ -1,5 +1,5 @@
 //! The Bloom filters of sessions (REC-6). They are salted, have the size that the plan chooses, and
-//! arrive in slices of one message.
+//! arrive in slices, one in each message.
 //!
 //! The crate `growable-bloom-filter` does not fit here. A few bytes in its format can make the
 //! reader allocate any amount of memory. It has no salt, so the same false positives would come
@@ -17,7 +17,7 @@ pub(crate) fn insert(bits: &mut [u8], hashes: u8, hash: u64) {
     }
 }
 
-/// Whether the element may have been inserted. `false` is certain.
+/// Whether the element may have been inserted. `false` means that it certainly was not.
 pub(crate) fn contains(bits: &[u8], hashes: u8, hash: u64) -> bool {
     let total = bits.len() as u64 * 8;
     total > 0
@@ -26,7 +26,7 @@ pub(crate) fn contains(bits: &[u8], hashes: u8, hash: u64) -> bool {
         })
 }
 
-/// The best number of hash functions for `density` quarters of a bit for each element.
+/// The best number of hash functions for a filter with `density / 4` bits for each element.
 pub(crate) fn hashes_for(density: u8) -> u8 {
     ((f64::from(density) / 4.0 * core::f64::consts::LN_2).round() as u8).clamp(1, MAX_FILTER_HASHES)
 }

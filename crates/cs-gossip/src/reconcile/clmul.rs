@@ -95,7 +95,8 @@ fn add_scaled_narrow(field: Field, sums: &mut [u32], scale: u32, terms: &[u32]) 
 
 #[target_feature(enable = "pclmulqdq")]
 fn add_odd_powers_narrow(field: Field, sums: &mut [u32], elements: &[u32]) {
-    // Four chains at once, since each multiplication needs the result of the one before.
+    // Works on four elements at once, since each power of one element must wait for the previous
+    // power.
     for chunk in elements.chunks(4) {
         let mut powers = [0; 4];
         powers[..chunk.len()].copy_from_slice(chunk);

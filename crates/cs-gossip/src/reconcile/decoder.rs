@@ -1,11 +1,12 @@
 //! The side that decodes, which is usually the initiator. It sends the greeting (Hello), decodes
 //! sketches, and decides what to request.
 //!
-//! A session has up to four phases. Each follows only if the one before did not find everything:
+//! A session has up to four phases. Each phase follows only if the one before did not find
+//! everything:
 //!
 //! 1. Equal fingerprints end the session at once.
 //! 2. A few syndromes of the whole set find a few differences (REC-4). If the sizes differ by 2 to
-//!    31, the initiator asks for 4 syndromes, or for one more than the difference.
+//!    31, the initiator asks for one syndrome more than that difference, and for at least 4.
 //! 3. An estimate leads to a plan with filters and sketches (REC-5 to REC-9).
 //! 4. After a sketch, the sides compare the fingerprints of the ids that they believe to share
 //!    (REC-10). If these differ, a second sketch uses other bits of the hashes, and finds
@@ -22,10 +23,11 @@ use crate::reconcile::sketcher::LAST_ROUND;
 use crate::reconcile::wire::{Estimate, Filter, Message, Names, Sketch, opening_bits};
 use crate::reconcile::working::Working;
 
-/// Maximum number of estimates in one round. The second follows if some partitions could not be
-/// decoded.
+/// Maximum number of estimates in one round. The second estimate follows if some partitions could
+/// not be decoded.
 pub(crate) const MAX_ESTIMATES: u8 = 2;
-/// Above this number of syndromes of the whole set, an estimator is cheaper.
+/// The least number of syndromes of the whole set that the initiator asks for. If that many are not
+/// enough, an estimator is cheaper than further syndromes.
 const OPENING_DEPTH: usize = 4;
 /// If the sizes of the sets differ by a number in this range, the whole set is sketched as one
 /// partition.
@@ -56,7 +58,8 @@ enum Phase {
     Planned {
         next_slice: u32,
     },
-    /// The sums differ although all partitions were decoded. A sketch of other bits follows.
+    /// The digests differ although all partitions were decoded. A second sketch follows, which uses
+    /// other bits of the hashes.
     SecondLook,
     Decoding(Decoding),
     /// A list follows. It has been compared up to this hash.
@@ -77,7 +80,7 @@ struct Opening {
     asked: u8,
 }
 
-/// The kind of sketch that was decoded before a sum was sent.
+/// The kind of sketch that was decoded before a digest was sent.
 #[derive(Debug)]
 enum Checked {
     Opening(Opening),
@@ -138,8 +141,8 @@ impl Decoder {
     ) -> Result<(), PeerFault> {
         let fits = match &self.phase {
             Phase::Greeted => !recent || self.since.is_some(),
-            // The differences among recent ids are found, and the sums still differ. So older ids
-            // differ as well.
+            // The differences among recent ids are found, and the digests still differ. So older
+            // ids differ as well.
             Phase::Checking(_) => self.recent && !recent,
             _ => false,
         };
@@ -210,13 +213,13 @@ impl Decoder {
         }
     }
 
-    /// Handles the answer that the sums differ (REC-10).
+    /// Handles Again, which reports that the digests differ (REC-10).
     fn again(&mut self, shared: &mut Shared) -> Result<(), PeerFault> {
         let Phase::Checking(checked) = &mut self.phase else {
             return Err(PeerFault::Unexpected);
         };
         match checked {
-            // In this case, the peer sends the first syndrome of all ids instead.
+            // While only recent ids are compared, the peer must send a Begin of all ids instead.
             Checked::Opening(_) if self.recent => return Err(PeerFault::Unexpected),
             Checked::Opening(opening) => {
                 let syndromes = core::mem::take(&mut opening.syndromes);
@@ -266,7 +269,7 @@ impl Decoder {
     }
 
     /// Handles a slice of a filter (REC-6). After the last one, the peer may want a filter of this
-    /// side.
+    /// side's ids.
     fn filter(&mut self, shared: &mut Shared, filter: &Filter) -> Result<(), PeerFault> {
         let next = match &self.phase {
             Phase::Greeted if shared.mode == Mode::Quick => 0,
@@ -336,8 +339,8 @@ impl Decoder {
         Ok(())
     }
 
-    /// Continues when no partition is open: with a sum if all were decoded, and otherwise with
-    /// another attempt.
+    /// Continues once no partition waits for syndromes. Sends a digest if all were decoded, and
+    /// otherwise begins another attempt.
     fn settle(&mut self, shared: &mut Shared) {
         let Phase::Decoding(decoding) = &self.phase else {
             return;

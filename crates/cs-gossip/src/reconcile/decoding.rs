@@ -11,8 +11,8 @@ use crate::reconcile::sketch::{self, Spare};
 use crate::reconcile::wire::{MAX_DEPTH, MAX_MORE, Message, Name, Names};
 use crate::reconcile::working::Working;
 
-/// Maximum number of syndromes that are kept of undecoded partitions, which is 8 MiB. Partitions
-/// beyond that are given up.
+/// Maximum number of syndromes (8 MiB) that are kept for undecoded partitions. Further partitions
+/// are left to the next attempt.
 const MAX_PENDING: usize = 2 << 20;
 
 /// The cost in bits of a request for more syndromes, with the frame of the answer.
@@ -23,8 +23,8 @@ const EXCHANGE_BITS: usize = 56;
 const MAX_PLACE: u64 = 40;
 /// If there are at most `2^FEW` partitions, they are decoded with `Spare::None`.
 const FEW: u8 = 3;
-/// With at most this many undecided ids for each named id, names are sent without buckets. This
-/// saves more than a bit for each name.
+/// Names are sent without buckets if at least one undecided id in this many is named. This saves
+/// more than a bit for each name.
 const RANKED: u64 = 64;
 
 /// The partitions of one sketch.
@@ -47,8 +47,8 @@ struct Open {
     parts: u32,
     more: u8,
     arrived: Vec<Arrived>,
-    /// The differences in the partitions that are decoded already. They are sent together with the
-    /// rest, which takes fewer bytes.
+    /// The differences in the partitions that are decoded already. Their names are sent later with
+    /// those of the other partitions, which takes fewer bytes.
     decoded: Differences,
 }
 
@@ -85,8 +85,8 @@ pub(crate) struct Found {
 }
 
 impl Arrived {
-    /// Finds the differences between the peer's syndromes and the local ones. With `alone`, a
-    /// single syndrome is taken for a single difference.
+    /// Finds the differences between the peer's syndromes and the local ones. With `alone`, the
+    /// caller expects exactly one difference, so a single syndrome is read as its short id.
     pub(crate) fn decode(&self, working: &mut Working, cut: Cut, alone: bool) -> Option<Differences> {
         let mut syndromes = working.sketch(cut, self.part, self.syndromes.len());
         syndromes.iter_mut().zip(&self.syndromes).for_each(|(ours, theirs)| *ours ^= theirs);
@@ -115,7 +115,8 @@ impl Differences {
         let before = working.select_excluded(cut, &self.names);
         let (mut own, mut readmitted, mut theirs) = (Vec::new(), Vec::new(), Vec::new());
         for &name in &self.names {
-            // Two local ids have this name, and only a second sketch can show which one is meant.
+            // If several local ids have this name, only a second sketch can show which one is
+            // meant.
             match (holder(&ours, name), holder(&before, name)) {
                 (Holder::One(element), _) => own.push(element),
                 // A collision excluded this id before, but the peer has it after all.
@@ -201,7 +202,7 @@ impl Decoding {
         Self { cut, next: 0, gave_up: false, waiting: VecDeque::new(), pending: 0 }
     }
 
-    /// Whether all partitions are decoded or given up.
+    /// Whether each partition is decoded, or left to the next attempt.
     pub(crate) fn is_settled(&self) -> bool {
         self.next == self.cut.parts() && self.waiting.is_empty()
     }
@@ -270,13 +271,13 @@ impl Decoding {
 /// How many more syndromes to request. Small steps waste few bytes, and large ones save messages.
 fn more_for(mode: Mode, bits: u8, depth: usize, decoded: usize, left: usize) -> u8 {
     let step = match mode {
-        // This mode allows only one request. If few partitions failed, few more syndromes are
-        // enough. If many failed, the need is unknown.
+        // This mode allows only one request. If few partitions failed, a few more syndromes are
+        // enough. If many failed, the number is unknown, so it requests the maximum.
         Mode::Quick if left < decoded => 16,
         Mode::Quick => usize::from(MAX_MORE),
         Mode::Fewest => {
-            // About a third more syndromes are expected. This step costs least, assuming that half
-            // of the last step is wasted.
+            // A partition is expected to need about a third more syndromes. This step size balances
+            // the cost of requests against unused syndromes, which are half a step on average.
             let balance = (depth * 2 / 3 * EXCHANGE_BITS / (left * usize::from(bits))).isqrt();
             // Nearly all partitions failed, so the estimate was too low.
             if decoded * 20 < left { balance.max(depth.div_ceil(3)) } else { balance }

@@ -8,7 +8,7 @@ use crate::reconcile::Id;
 use crate::reconcile::field::Field;
 use crate::reconcile::wire::{ESTIMATOR_WORDS, estimator_words};
 
-/// An id with the first word of its hash, under the key of its set. Sets are ordered by this hash.
+/// An id with the first 64 bits of its keyed hash. Sets are ordered by this hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Element {
     pub(crate) hash: u64,
@@ -90,8 +90,8 @@ pub(crate) fn span(first: u64, last: u64, width: u8) -> RangeInclusive<u64> {
 /// Estimates the number of differences between two sets (REC-5).
 ///
 /// It has 24 words of sixteen bits. Each element changes one bit in one word, and each word gets
-/// half as many elements as the one before. So the number of bits in which two sets differ shows in
-/// how many elements they differ ("odd sketch": Mitzenmacher, Pagh, Pham, WWW 2014).
+/// half as many elements as the one before. So the number of bits in which two estimators differ
+/// shows how many elements differ ("odd sketch": Mitzenmacher, Pagh, Pham, WWW 2014).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Estimator(pub(crate) [u16; ESTIMATOR_WORDS]);
 

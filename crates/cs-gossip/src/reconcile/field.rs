@@ -13,7 +13,7 @@ pub(crate) const MIN_BITS: u8 = 8;
 pub(crate) const MAX_BITS: u8 = 32;
 
 /// The exponents of the middle terms of each modulus `x^b + x^t0 + x^t1 + x^t2 + 1`, from b = 8
-/// (REC-7). Trinomials have zeros, whose terms cancel in [`Field::fold`].
+/// (REC-7). A trinomial has two exponents of 0, whose terms cancel in [`Field::fold`].
 const TAILS: [[u8; 3]; 25] = [
     [4, 3, 1],
     [1, 0, 0],
@@ -125,8 +125,8 @@ impl Field {
         result
     }
 
-    /// Reduces a product of two elements. Two folds are enough, since every tail is shorter than
-    /// half of its modulus.
+    /// Reduces a product of two elements. Two folds are enough, since no exponent in `TAILS` is
+    /// above half of its modulus's degree.
     #[inline]
     pub(crate) const fn reduce(self, value: u64) -> u32 {
         let once = (value & self.mask()) ^ self.fold(value >> self.bits);

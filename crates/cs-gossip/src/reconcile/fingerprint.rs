@@ -1,6 +1,6 @@
 //! The fingerprint of a set: the sum of a hash of each id.
 
-/// The sum of a hash of each id in a set, modulo 2^64 in four lanes (REC-2).
+/// The sum of a hash of each id in a set, as four 64-bit sums that wrap (REC-2).
 ///
 /// Equal sets have equal fingerprints. An attacker that creates very many ids can find different
 /// sets with equal fingerprints (Wagner's generalised birthday). A session with
@@ -18,7 +18,7 @@ impl Fingerprint {
         self.count
     }
 
-    /// The lanes and the count, little-endian, in 40 bytes.
+    /// The four sums and the count, little-endian, in 40 bytes.
     #[must_use]
     pub fn to_bytes(&self) -> [u8; 40] {
         let mut bytes = [0; 40];
@@ -28,7 +28,7 @@ impl Fingerprint {
         bytes
     }
 
-    /// The first eight bytes of its hash, for greetings and checks.
+    /// The first eight bytes of its hash, for the messages Hello and Check.
     pub(crate) fn digest(&self) -> [u8; 8] {
         *blake3::hash(&self.to_bytes()).as_bytes().first_chunk().expect("a hash has 32 bytes")
     }

@@ -12,7 +12,8 @@ use crate::reconcile::fingerprint::{Fingerprint, words};
 /// An id of 32 bytes, usually a BLAKE3 hash. The ids need not be evenly distributed.
 pub type Id = [u8; 32];
 
-/// A leaf splits above this number of ids, so an insertion moves at most 10 KiB.
+/// The ids are stored in sorted blocks, the *leaves*. A leaf splits above this number of ids, so an
+/// insertion moves at most 10 KiB.
 const LEAF_MAX: usize = 256;
 /// A leaf below this number of ids is merged with a neighbour that has room.
 const LEAF_MIN: usize = 64;
@@ -30,8 +31,8 @@ struct Leaf {
     elements: Vec<Element>,
     /// The last 32 bits of each hash, stored together so that a search reads little memory.
     tails: Vec<u32>,
-    /// Syndromes of all elements, by cut. They are computed on the first request, and updated with
-    /// every change.
+    /// Syndromes of all elements, for each `Cut` that was requested. They are computed on the first
+    /// request, and updated with every change.
     sketches: Mutex<Vec<(Cut, Vec<u32>)>>,
 }
 
@@ -75,7 +76,7 @@ impl Clone for Leaf {
 }
 
 impl fmt::Debug for Leaf {
-    /// Leaves out the cache, which is not part of the value.
+    /// Omits the cache, which is not part of the value.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Leaf").field("elements", &self.elements).finish_non_exhaustive()
     }
@@ -97,9 +98,9 @@ struct Recent {
 /// A set of ids, with fingerprints and sketches that are updated with every change.
 ///
 /// **Time.** Insertion, removal and look-up cost one hash, a binary search and a move within one
-/// leaf. The first session that uses a certain number of partitions and width computes sketches for
-/// all ids. The cost of later sessions depends only on the difference, since unchanged leaves cache
-/// their sketches.
+/// *leaf*, a sorted block of up to 256 ids. The first session with a given number of partitions and
+/// width of short ids computes sketches for all ids. The cost of later sessions depends only on the
+/// difference, since unchanged leaves cache their sketches.
 ///
 /// **Memory.** Each id takes about 60 bytes, or 70 with cached sketches. A clone only adds a
 /// reference. A [`Session`](crate::reconcile::Session) uses a clone as its snapshot while the
@@ -107,8 +108,8 @@ struct Recent {
 /// has 60 bytes for about 170 ids.
 #[derive(Clone, Debug)]
 pub struct Index {
-    /// Ascending by hash, without empty ones. Every element of a slot is below the `first` of the
-    /// next one.
+    /// The leaves, ascending by hash. None is empty. Every element of a slot is below the `first`
+    /// of the next one.
     slots: Arc<Vec<Slot>>,
     sum: Fingerprint,
     estimator: Estimator,
@@ -274,7 +275,8 @@ impl Index {
         self.sum
     }
 
-    /// The earliest time from which all ids with times are remembered.
+    /// The index remembers the times of all ids that `insert_at` added with this time or a later
+    /// one.
     #[must_use]
     pub fn recent_since(&self) -> u64 {
         self.recent.floor
@@ -308,8 +310,8 @@ impl Index {
         elements.take_while(move |element| element.hash <= high)
     }
 
-    /// The elements for which `passes` is true for the last 32 bits of the hash, ascending. Takes a
-    /// nanosecond for each element in the set.
+    /// The elements whose last 32 hash bits satisfy `passes`, ascending. Takes a nanosecond for
+    /// each element in the set.
     pub(crate) fn with_tails(&self, passes: impl Fn(u32) -> bool) -> Vec<&Element> {
         let mut found = Vec::new();
         for slot in self.slots.iter() {
@@ -319,8 +321,8 @@ impl Index {
         found
     }
 
-    /// The syndromes of one partition, and the number of multiplications that were needed in
-    /// addition to the caches.
+    /// The syndromes of one partition, and the number of multiplications that this took. Cached
+    /// sketches take none.
     pub(crate) fn sketch(&self, cut: Cut, part: u32, depth: usize) -> (Vec<u32>, u64) {
         let range = cut.part(part);
         let mut sums = vec![0; depth];

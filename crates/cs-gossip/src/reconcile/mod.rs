@@ -4,8 +4,8 @@
 //! [`Index`] is the set of ids that a replica has. [`Session`] compares two of them. It has no
 //! connection and no clock. Pass each message of the peer to [`Session::handle_input`], and send
 //! the outputs of [`Session::poll_output`] in order over a reliable channel. If the channel breaks,
-//! continue on a new one with [`Session::resume`]. If a session takes too long, drop it.
-//! Differences are reported at the end, so the next session starts from the beginning.
+//! continue on a new one with [`Session::resume`]. If a session takes too long, drop it. A session
+//! reports differences only at its end, so a dropped session's progress is lost.
 //!
 //! The side that starts a session is the *initiator*, and the other is the *responder*. The
 //! responder sends *syndromes*: sums of powers of the hashes of its ids. The initiator subtracts

@@ -3,7 +3,7 @@
 //! After decoding, the initiator knows the name (partition and short id) of every id that the
 //! responder has. So it need not send names in full. It sends a *bucket*: the first `width` bits of
 //! the name, few enough that a bucket holds about one id. Then it sends the place of the id in that
-//! bucket. The gap to the bucket before is Rice-coded, and the place is in unary. This takes
+//! bucket. The gap to the previous bucket is Rice-coded, and the place is in unary. This takes
 //! `log2(n / d) + 3` bits for each of `d` differences among `n` ids.
 //!
 //! If at least one id in 64 is named, there are no buckets, and the gaps between places are sent.
@@ -14,13 +14,15 @@
 use crate::codec::DecodeError;
 use crate::reconcile::bits::{BitReader, BitWriter};
 
-/// A name: a bucket, and the place of the element in it or among all elements.
+/// A name as it is sent: a bucket, and the element's place in that bucket. Without buckets, the
+/// place counts among all elements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Name {
     /// The first bits of partition and short id, counted from the first bucket of the message's
     /// partitions.
     pub bucket: u64,
-    /// The place among the responder's visible elements of the bucket.
+    /// The index among the responder's sorted names in the bucket. Names that an even number of ids
+    /// share are not counted.
     pub place: u64,
 }
 

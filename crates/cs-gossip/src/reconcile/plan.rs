@@ -7,7 +7,7 @@
 //!
 //! The side that sketches asks to change roles in two cases:
 //!
-//! - The plan has no filter, and this side has many more ids that the other lacks than the reverse.
+//! - The plan has no filter, and many more of the differing ids are on this side than on the other.
 //!   The other side would have to name each of them.
 //! - The plan has filters, and this side's set is much smaller than the other.
 
@@ -17,7 +17,7 @@ use crate::reconcile::field::MAX_BITS;
 use crate::reconcile::session::Mode;
 use crate::reconcile::wire::{MAX_DEPTH, MAX_LEVEL, opening_bits};
 
-/// Mean number of differences in a partition. A larger one takes more computation and fewer bytes.
+/// Mean number of differences in a partition. A larger mean takes more computation and fewer bytes.
 const PARTITION_MEAN: f64 = 24.0;
 /// Below this number of differences, computation does not matter, and partitions are a third
 /// larger.
@@ -36,7 +36,7 @@ const QUICK_COLLISIONS: f64 = 0.04;
 /// and a round trip.
 const SWAP_COST: f64 = 60.0;
 /// With filters, the sides change roles if the other set is this many times larger than the local
-/// one. Tiny local sets are excepted.
+/// one. This does not apply to tiny local sets.
 const LOPSIDED: u64 = 4;
 const TINY: u64 = 512;
 /// The least number of bytes that a filter must save in addition to its size.
@@ -115,9 +115,10 @@ impl Plan {
         self.own_filter > 0 || self.their_filter > 0
     }
 
-    /// Whether the sides should change roles. Without filters, they should if many ids are only on
-    /// the sketching side, since each of those must be named. With filters, the side with the much
-    /// larger set should sketch: the filter of the smaller set first excludes most of its ids.
+    /// Whether the sides should change roles. Without filters, they should change if many ids are
+    /// only on the sketching side, since each of those must be named. With filters, the side with
+    /// the much larger set should sketch: the filter of the smaller set first excludes most ids of
+    /// the larger set.
     pub(crate) fn prefers_to_decode(&self, here: u64, there: u64, difference: Difference) -> bool {
         if self.is_filtered() {
             return here >= TINY && there / LOPSIDED > here;
@@ -126,8 +127,9 @@ impl Plan {
         (difference.here - difference.there) * name / 8.0 > SWAP_COST
     }
 
-    /// Adapts the plan after the decoding side's filter has excluded this many own ids. The
-    /// difference is then known within a few percent. `here` and `there` are the sizes before.
+    /// Adapts the plan after the decoding side's filter has excluded `excluded` local ids. The
+    /// difference is then known within a few percent. `here` and `there` are the sizes before the
+    /// filter.
     pub(crate) fn refine(&self, mode: Mode, here: u64, there: u64, excluded: u64) -> Self {
         let (ours, theirs) = (passing(self.their_filter), passing(self.own_filter));
         let only_here = excluded as f64 / (1.0 - ours).max(0.01);
@@ -210,8 +212,8 @@ fn depth_for(mode: Mode, left: Difference, level: u8, filtered: bool) -> u8 {
             let start = if left.is_one_sided() { 1.2 } else { 0.9 };
             (start - 0.1 * f64::from(level.min(3))) * mean
         }
-        // Quick mode allows only one request for more syndromes. With few partitions it must be
-        // enough, even if the estimate was half of the truth.
+        // Quick mode allows only one request for more syndromes. With few partitions, that request
+        // must be enough, even if the real difference is twice the estimate.
         (Mode::Quick, false) if left.is_one_sided() => mean + 0.7 * mean.sqrt() + 2.0,
         (Mode::Quick, false) => 1.08 * mean + mean.sqrt() + 2.0,
         // After filters the difference is known well, but there is no round trip left to request
@@ -221,8 +223,9 @@ fn depth_for(mode: Mode, left: Difference, level: u8, filtered: bool) -> u8 {
     depth.ceil().clamp(4.0, f64::from(MAX_DEPTH)) as u8
 }
 
-/// The number of partitions as a power of two. So each leaf of an index is in few of them, and its
-/// sketches can be cached. With `larger`, each partition wastes less.
+/// Returns the level: there are `2^level` partitions. With powers of two, each leaf of an index is
+/// in few partitions, and its sketches can be cached. `larger` selects larger partitions, which
+/// waste fewer syndromes.
 fn level_for(expected: f64, larger: bool) -> u8 {
     let mean = if larger || expected < FEW { PARTITION_MEAN * 4.0 / 3.0 } else { PARTITION_MEAN };
     (expected / mean).log2().round().clamp(0.0, f64::from(MAX_LEVEL)) as u8

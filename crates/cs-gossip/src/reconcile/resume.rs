@@ -14,9 +14,9 @@ const JOURNAL_BYTES: usize = 256 * 1024;
 pub(crate) struct Journal {
     sent: VecDeque<Vec<u8>>,
     bytes: usize,
-    /// The number of messages that were dropped.
+    /// The number of oldest messages that are no longer remembered.
     forgotten: u64,
-    /// The number of received messages, which must be sent to the peer.
+    /// The count of received messages for this side's Resume, until that message is sent.
     greeting: Option<u64>,
     /// Whether the peer's Resume message has not arrived yet.
     waiting: bool,
@@ -44,7 +44,7 @@ impl Journal {
         self.waiting
     }
 
-    /// The peer reports how many messages it received. The others are sent again.
+    /// Handles the peer's Resume: it received `taken` messages. The later ones are sent again.
     pub(crate) fn rewind(&mut self, taken: u64) -> Result<(), PeerFault> {
         let sent = self.forgotten + self.sent.len() as u64;
         if !self.waiting || !(self.forgotten..=sent).contains(&taken) {

@@ -25,7 +25,7 @@ pub enum Mode {
     Quick,
 }
 
-/// The initiator's settings for a session. Those of the responder are ignored.
+/// The initiator's settings for a session. The responder's settings are ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Config {
     /// Whether to save bytes or round trips. Default: bytes.
@@ -34,12 +34,13 @@ pub struct Config {
     /// is no [`Output::Wanted`]. Turn it off if each side just sends what [`Output::Missing`]
     /// lists. Default true.
     pub want_ids: bool,
-    /// Whether to compare hashes with a new salt even if the fingerprints are equal. This finds ids
-    /// that an attacker prepared with great effort, so that the fingerprints match. It costs a hash
-    /// of every id on both sides, so use it only now and then. Default false.
+    /// Whether to compare hashes with a new salt even if the fingerprints are equal. This finds
+    /// differences even if an attacker, with great effort, prepared ids that make the fingerprints
+    /// match. It costs a hash of every id on both sides, so use it only now and then. Default
+    /// false.
     pub verify: bool,
     /// Compares ids from this time on first ([`Index::insert_at`]), if both sides remember them.
-    /// Older ones are only compared if they differ as well. This saves bytes if most of the
+    /// Older ids are only compared if they differ as well. This saves bytes if most of the
     /// difference is recent. Only in [`Mode::Fewest`], and without `verify`. Default none.
     pub since: Option<u64>,
 }
@@ -74,7 +75,8 @@ pub enum PeerFault {
     /// The message is unexpected here, or contradicts earlier ones.
     #[error("the message is unexpected here, or contradicts earlier ones")]
     Unexpected,
-    /// The sums differ although everything was listed. One of the sides is wrong.
+    /// The digests of the common ids differ, although all hashes were compared. One of the sides is
+    /// wrong.
     #[error("the sums differ after all hashes were listed")]
     Disagrees,
     /// The session costs more computation than an honest one (REC-14).
@@ -107,9 +109,10 @@ pub struct Counters {
 /// A hostile peer can cause at most these costs (REC-14):
 ///
 /// - 40 bytes for each id found, 8 MiB for undecoded partitions, and 256 KiB for
-///   [`resume`](Self::resume). From round 1 on, a copy of the local set is added.
-/// - Three hashes of each own id.
-/// - 2^26 multiplications for sketches, and 4,096 for each own id.
+///   [`resume`](Self::resume). Once the search begins again with new hashes, the session also holds
+///   a copy of the local set.
+/// - Three hashes of each local id.
+/// - 2^26 multiplications for sketches, plus 4,096 for each local id.
 /// - 75 million multiplications to decode a message of 30 KiB.
 #[derive(Debug)]
 pub struct Session {
@@ -142,7 +145,8 @@ pub(crate) struct Shared {
     /// The snapshot of the set, from the start of the session.
     pub(crate) index: Index,
     pub(crate) working: Working,
-    /// The initiator's salt is for rounds, and the responder's for filters.
+    /// The initiator salts the hashes of later rounds with this, and the responder salts its
+    /// filters.
     pub(crate) salt: [u8; 8],
     pub(crate) round: u8,
     pub(crate) mode: Mode,
@@ -234,7 +238,7 @@ impl Session {
     }
 
     /// Handles a message of the peer. `index` is the current set, not the snapshot. So ids that
-    /// arrived during the session are not reported as missing.
+    /// arrived during the session are not reported in `Output::Wanted`.
     ///
     /// # Errors
     /// [`PeerFault`]. The session has not changed, but is unlikely to finish. Drop it.
@@ -311,8 +315,8 @@ impl Session {
     /// Continues the session over a new channel, after the old one broke (REC-15). Call it on both
     /// sides, then pass messages as before. Only messages that did not arrive are sent again.
     ///
-    /// At most 256 KiB of sent messages are remembered. If more are needed, the peer's next message
-    /// is a fault, and both sides must begin a new session.
+    /// At most 256 KiB of sent messages are remembered. If the peer lacks older ones,
+    /// `handle_input` refuses its next message, and both sides must begin a new session.
     pub fn resume(&mut self) {
         self.journal.reconnect(self.counters.messages_received);
     }

@@ -13,10 +13,10 @@ use crate::reconcile::field::Field;
 /// hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Spare {
-    /// One syndrome. It is a cheap check.
+    /// One syndrome stays unused, which is a cheap check.
     One,
-    /// None, if there are many syndromes. Too many elements are then noticed because their
-    /// polynomial has too few roots, which costs more computation.
+    /// All syndromes are used, if there are at least `MANY`. With too many elements, the polynomial
+    /// then has too few roots. This check costs more computation.
     None,
 }
 
@@ -33,7 +33,7 @@ pub(crate) fn decode(field: Field, syndromes: &[u32], spare: Spare) -> Option<Ve
     let locator = berlekamp_massey(field, &expand(field, syndromes));
     let degree = locator.len() - 1;
     let most = syndromes.len() - usize::from(spare == Spare::One || syndromes.len() < MANY);
-    // If there are more elements, the recurrence has its full length.
+    // With too many elements, the recurrence is as long as the number of syndromes.
     if degree == 0 || degree > most || *locator.last()? == 0 {
         return None;
     }
@@ -130,7 +130,7 @@ fn find_roots(field: Field, polynomial: &[u32]) -> Option<Vec<u32>> {
 }
 
 /// The trace of `beta * x` as a polynomial. It is zero for half of the field. For any two different
-/// roots, there is a basis element `beta` for which it is zero at exactly one of them.
+/// roots, some basis element `beta` makes the trace zero at exactly one of the two.
 fn trace_of(field: Field, beta: u32, powers: &[Vec<u32>]) -> Vec<u32> {
     let mut trace = vec![0u32; powers[0].len()];
     let mut scale = beta;

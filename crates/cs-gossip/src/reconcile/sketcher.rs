@@ -17,7 +17,7 @@ use crate::reconcile::wire::{
 };
 use crate::reconcile::working::Working;
 
-/// Maximum number of sums that are compared after first sketches. An honest initiator sends fewer.
+/// Maximum number of digests that are compared after a Begin. An honest initiator sends fewer.
 const MAX_CHECKS: u8 = 4;
 /// In this round, all remaining hashes are listed (REC-11).
 pub(crate) const LAST_ROUND: u8 = 3;
@@ -41,7 +41,7 @@ pub(crate) struct Sketcher {
 #[derive(Debug)]
 enum Phase {
     Waiting,
-    /// The whole set as one partition, with the number of syndromes sent and of sums compared.
+    /// The whole set as one partition, with the number of syndromes sent and of digests compared.
     Opening {
         depth: u8,
         checks: u8,
@@ -74,7 +74,7 @@ enum Sent {
         cut: Cut,
         /// All partitions of the sketch message. Names count from the first one.
         all: Range<u32>,
-        /// Those that are not decoded.
+        /// The partitions that are not decoded.
         parts: Vec<u32>,
         depth: u8,
     },
@@ -296,10 +296,10 @@ impl Sketcher {
         Ok(())
     }
 
-    /// Compares the sums over the common ids (REC-10).
+    /// Compares the digests of the common ids (REC-10).
     fn check(&mut self, shared: &mut Shared, sum: [u8; 8], short: bool) -> Result<Step, PeerFault> {
         let opening = matches!(self.phase, Phase::Opening { .. });
-        // An initiator without names to send does not answer the first sketch.
+        // An initiator without names to send does not answer Begin, and sends only Check.
         let answered = opening || self.unanswered.is_empty();
         if !self.may_compare() || self.job.is_some() || !answered || (short && !opening) {
             return Err(PeerFault::Unexpected);
@@ -309,7 +309,7 @@ impl Sketcher {
         self.compare(shared, equal)
     }
 
-    /// Whether the initiator may send a sum now.
+    /// Whether the initiator may send a digest now.
     fn may_compare(&self) -> bool {
         match self.phase {
             Phase::Opening { checks, .. } => checks < MAX_CHECKS,
@@ -399,7 +399,8 @@ impl Sketcher {
     }
 }
 
-/// Excludes the ids that the initiator named: in each bucket, the visible name at `place` (REC-9).
+/// Excludes the ids that the initiator named: in each bucket, the name at `place`. Names that an
+/// even number of ids share are not counted (REC-9).
 fn exclude_named(working: &mut Working, cut: Cut, parts: Range<u32>, names: &Names) {
     if names.list.is_empty() {
         return;
@@ -422,7 +423,7 @@ fn exclude_named(working: &mut Working, cut: Cut, parts: Range<u32>, names: &Nam
             continue;
         };
         let from = ours.partition_point(|(other, _)| *other < found);
-        // Three ids have this name, and only a second sketch can show which one is meant.
+        // If three or more ids have this name, only a second sketch can show which one is meant.
         match ours.get(from..).unwrap_or_default() {
             [(a, _), (b, _), ..] if *a == found && *b == found => {}
             [(a, element), ..] if *a == found && found >> shift == name.bucket + base => named.push(*element),

@@ -1,7 +1,7 @@
 //! Messages of set reconciliation, version 1 (PROTOCOL.md, REC-1 to REC-15).
 //!
-//! The first byte is the kind. In a greeting, its last three bits are the highest version of the
-//! sender. In all other kinds they are zero.
+//! The first byte is the kind. In a *greeting* (Hello), the low three bits of that byte are the
+//! highest version of the sender. In all other kinds they are zero.
 
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]
 
@@ -17,8 +17,8 @@ pub const VERSION: u8 = 1;
 pub const MAX_MESSAGE: usize = 64 * 1024;
 /// Maximum bytes of extensions in a greeting.
 pub const MAX_EXTENSIONS: usize = 64;
-/// Maximum number of syndromes of one partition. It limits the cost of decoding one to about 32 x
-/// 96^2 field multiplications.
+/// Maximum number of syndromes of one partition. It limits the cost of decoding a partition to
+/// about 32 x 96^2 field multiplications.
 pub const MAX_DEPTH: u8 = 96;
 /// Maximum number of syndromes that one request adds.
 pub const MAX_MORE: u8 = 40;
@@ -55,7 +55,8 @@ pub enum Message {
     Hello(Hello),
     /// The sets are equal, except for the differences that were found.
     Same,
-    /// The sets differ. This has the responder's size and the first syndrome of its set (REC-4).
+    /// The sets differ. The message has the responder's size and the first syndrome of its set
+    /// (REC-4).
     Begin {
         /// Whether it covers only recent ids, as the greeting proposed (REC-13).
         recent: bool,
@@ -86,8 +87,8 @@ pub enum Message {
         /// The ids that only the responder has, in the decoded partitions.
         names: Names,
     },
-    /// Answers a first sketch, if the responder lacks no id of the initiator. The fingerprint of
-    /// the greeting is then the sum to compare (REC-10).
+    /// Answers the syndromes of the whole set, if the responder has every id of the initiator. The
+    /// responder then compares with the digest in the greeting (REC-10).
     Settled {
         /// The ids that only the responder has.
         names: Names,
@@ -98,14 +99,14 @@ pub enum Message {
         /// All syndromes, partition by partition.
         packed: Vec<u8>,
     },
-    /// All partitions are decoded. This has the digest of the ids that the initiator believes to be
-    /// common (REC-10).
+    /// All partitions are decoded. The message has the digest of the ids that the initiator
+    /// believes to be common (REC-10).
     Check {
         /// The first eight bytes of the hash of their fingerprint (REC-2).
         sum: [u8; 8],
-        /// Whether only five bytes are sent, after at most four syndromes. A wrong result then has
-        /// a chance of 2^-50, and otherwise of 2^-64. The next session finds a difference that was
-        /// missed.
+        /// Whether only the first five bytes of `sum` are sent. This is done after at most four
+        /// syndromes. A wrong result then has a chance of 2^-50, and otherwise of 2^-64. The next
+        /// session finds a difference that was missed.
         short: bool,
     },
     /// The digests differ, so the search continues (REC-10).
@@ -159,7 +160,7 @@ pub struct Hello {
 /// The data for a plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Estimate {
-    /// The round. From 1 on, each has hashes of its own.
+    /// The round. Each round from 1 on uses new hashes.
     pub round: u8,
     /// The initiator's salt, if the round is not 0.
     pub salt: Option<[u8; 8]>,
@@ -183,8 +184,8 @@ pub struct Filter {
     pub reply: u8,
     /// The salt for the positions.
     pub salt: [u8; 8],
-    /// The bits of the slice. No bits with `hashes` above 0 mean that the sender has no id in this
-    /// slice.
+    /// The bits of the slice. If this is empty and `hashes` is above 0, the sender has no id in
+    /// this slice.
     pub bits: Vec<u8>,
 }
 
@@ -205,8 +206,8 @@ pub struct Sketch {
     pub syndromes: Vec<u32>,
 }
 
-/// The width of short ids in a first sketch of this many elements. One in 4096 collides with
-/// another (REC-4).
+/// The width of short ids in the Begin of a set with `count` elements. Up to a million elements, at
+/// most one short id in 4096 collides with another (REC-4).
 #[must_use]
 pub fn opening_bits(count: u64) -> u8 {
     (64 - count.leading_zeros() as u8 + 12).clamp(16, 32)
@@ -499,7 +500,7 @@ impl Sketch {
     }
 }
 
-/// Reads a count and as many bits, of which at least one is not set.
+/// Reads a count and that many bits. At least one bit must be 0.
 fn take_flags(input: &mut &[u8]) -> Result<Vec<bool>, DecodeError> {
     let count = codec::take_count(input, MAX_PARTS, 0)?;
     let words = unpack(codec::take_slice(input, packed_len(count, 1))?, count, 1)?;

@@ -23,14 +23,14 @@ const WORK_FREE: u64 = 1 << 26;
 #[derive(Debug, Default)]
 pub(crate) struct Working {
     index: Index,
-    /// The sum over everything, for the final check. It covers more than the index while only
-    /// recent ids are compared.
+    /// The fingerprint of the whole set, for the final check. While only recent ids are compared,
+    /// `index` is only a part of that set.
     total: Fingerprint,
     /// The ids that the peer lacks, as far as is known.
     excluded: BTreeSet<Element>,
-    /// The ids that were excluded before this attempt. They are restored if a check fails. A sketch
-    /// may have been wrong about them, so they are also in filters. Otherwise both sides could
-    /// report a common id as missing.
+    /// The ids that were excluded before this attempt. If a check fails, `excluded` is reset to
+    /// these. A sketch may have excluded them by mistake, so this side's filters still include
+    /// them. Otherwise both sides could report a common id as missing.
     kept: BTreeSet<Element>,
     work: u64,
 }
@@ -41,7 +41,7 @@ impl Working {
         Self { index, total, ..Self::default() }
     }
 
-    /// Changes to another index, and keeps the ids that were found.
+    /// Continues with a larger index, and keeps the excluded ids.
     pub(crate) fn widen(&mut self, index: Index) {
         self.total = index.fingerprint();
         self.index = index;
@@ -52,7 +52,7 @@ impl Working {
         self.index.len().saturating_sub(self.excluded.len()) as u64
     }
 
-    /// Whether no id was found that the peer lacks.
+    /// Whether no id is excluded.
     pub(crate) fn is_whole(&self) -> bool {
         self.excluded.is_empty()
     }
@@ -77,7 +77,7 @@ impl Working {
         }
     }
 
-    /// Remembers which ids are excluded now. [`Self::roll_back`] returns to this.
+    /// Remembers which ids are excluded now. [`Self::roll_back`] restores this state.
     pub(crate) fn keep(&mut self) {
         self.kept.clone_from(&self.excluded);
     }
@@ -132,8 +132,9 @@ impl Working {
         sums
     }
 
-    /// The undecided elements whose name starts with one of these ascending `width` bits, sorted by
-    /// name. Costs a binary search for each, or a pass over the set if short ids are the last bits.
+    /// The undecided elements in `buckets`, sorted by name. A bucket is the first `width` bits of a
+    /// name, and `buckets` is ascending. Costs a binary search for each bucket, or a pass over the
+    /// set if short ids are the last bits.
     pub(crate) fn select(&mut self, cut: Cut, width: u8, buckets: &[u64]) -> Vec<(u64, Element)> {
         let shift = cut.width() - width;
         let named = |element: &Element| (cut.name(element.hash), *element);
@@ -212,7 +213,7 @@ impl Working {
         self.exclude(excluded);
     }
 
-    /// The undecided hashes above this one, ascending and without repeats.
+    /// The undecided hashes above `above`, ascending and without repeats.
     pub(crate) fn hashes_above(&self, above: Option<u64>, limit: usize) -> Vec<u64> {
         let Some(from) = above.map_or(Some(0), |above| above.checked_add(1)) else {
             return Vec::new();
@@ -271,7 +272,7 @@ fn near(cut: Cut, shift: u8, buckets: &[u64]) -> impl Fn(u32) -> bool {
     }
 }
 
-/// The key for all hashes of a round (REC-3). With a new one, collisions and false positives do not
+/// The key for all hashes of a round (REC-3). With a new key, collisions and false positives do not
 /// repeat.
 pub(crate) fn round_key(salt: [u8; 8], round: u8) -> [u8; 32] {
     let mut material = [0; 9];

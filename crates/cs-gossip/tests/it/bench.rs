@@ -22,7 +22,7 @@ impl Bench {
         Self { now: EPOCH, gossip, said: Vec::new(), events: Vec::new() }
     }
 
-    /// With peers 1 to `count` as neighbours. Earlier messages are dropped.
+    /// Creates a bench with peers 1 to `count` as neighbours. Earlier messages are dropped.
     pub(crate) fn with_neighbours(config: Config, count: u32) -> Self {
         let mut bench = Self::new(config);
         for peer in 1..=count {
@@ -65,8 +65,8 @@ impl Bench {
         self.drain();
     }
 
-    /// Builds a tree with peer 1 as the parent, with this many links to the root. The peers of
-    /// `below` are children of this node.
+    /// Builds a tree in which peer 1 is the parent, and is `depth` links from the root. The peers
+    /// of `below` are children of this node.
     pub(crate) fn plant(&mut self, depth: u8, below: &[u32]) {
         self.hear(1, &Message::Survey(Word { number: TREE, depth, below: false, pace: 4 })).unwrap();
         for peer in below {

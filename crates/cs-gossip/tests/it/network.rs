@@ -129,7 +129,8 @@ impl Network {
         }
     }
 
-    /// Closes every connection across `place`. None can open until the network is healed.
+    /// Closes every connection between the nodes below index `place` and the others. None can open
+    /// until the network is healed.
     pub(crate) fn split(&mut self, place: usize) {
         self.split_at = Some(place);
         let broken: Vec<(usize, usize)> =

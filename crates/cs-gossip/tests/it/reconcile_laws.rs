@@ -169,8 +169,8 @@ proptest! {
     fn comparing_recent_ids_first_misses_nothing(
         ids in btree_set(any::<[u8; 32]>(), 0..500), since in 0u64..60, seed: u8,
     ) {
-        // The first byte is the time, and the second one decides which side has the id. Most are on
-        // both.
+        // The first byte is the time, and the second byte decides which side has the id. Most ids
+        // are on both sides.
         let has = |bit: u8| ids.iter().filter(move |id| id[1] < 200 || id[1] & 1 == bit);
         let index = |bit: u8| {
             let mut index = Index::new();

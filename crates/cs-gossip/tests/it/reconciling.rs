@@ -92,7 +92,7 @@ pub(crate) fn ids(range: std::ops::Range<u32>) -> impl Iterator<Item = Id> {
     range.map(|number| *blake3::hash(&number.to_le_bytes()).as_bytes())
 }
 
-/// Each side only learns which of its own ids to send.
+/// Settings with which each side learns only which of its own ids the other lacks.
 pub(crate) const LEAN: Config = Config { mode: Mode::Fewest, want_ids: false, verify: false, since: None };
 
 /// Two sets with `shared` common ids, and others that only one side has.
@@ -207,7 +207,7 @@ fn a_session_whose_checks_all_fail_ends_with_a_list_and_is_exact() {
     assert_eq!(fault, PeerFault::Disagrees);
 }
 
-/// REC-8: an undecoded partition gets more syndromes, and is left to the next attempt in the end.
+/// REC-8: an undecoded partition gets more syndromes, and is finally left to the next attempt.
 #[test]
 fn a_partition_that_never_decodes_is_left_to_another_try() {
     let (ours, theirs) = sides(3000, 60, 60);

@@ -440,7 +440,7 @@ fn a_payload_is_served_sixty_four_times_whole_or_in_parts() {
             })
             .count()
     });
-    // Each part counts as 64 KiB of 150,000 bytes.
+    // Each Pull is charged 64 KiB, and the limit is 64 times the 150,000 bytes of the payload.
     assert_eq!(answers, [64, 147]);
 }
 
