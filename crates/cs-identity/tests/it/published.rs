@@ -7,7 +7,7 @@ const OUTSIDE: &str = "credentials_prove_rights_to_a_stranger_and_broken_ones_do
 const ALTERED: &str = "a_chain_with_any_bit_flipped_is_refused";
 const POSSESSION: &str = "a_chain_gives_no_rights_without_the_key_of_its_holder";
 const OVER: &str = "a_chain_that_is_dated_ahead_or_has_ended_gives_no_rights";
-/// Faults in a token's program, which grants do not have.
+/// Marks a case about a token's program. It needs no test, since grants have no programs.
 const NO_PROGRAM: &str = "";
 
 const BISCUIT: &[(&str, &str)] = &[
@@ -51,7 +51,7 @@ const UCAN: &[(&str, &str)] = &[
 /// ID-12, ID-28, ID-29.
 #[test]
 fn every_published_negative_case_has_a_test() {
-    let tests = [include_str!("chains.rs"), include_str!("stories.rs")].concat();
+    let tests = [include_str!("chains.rs"), include_str!("scenarios.rs")].concat();
     for (title, test) in BISCUIT.iter().chain(UCAN).filter(|(_, test)| *test != NO_PROGRAM) {
         assert!(tests.contains(&format!("\nfn {test}()")), "{title}");
     }
