@@ -1,5 +1,5 @@
-//! One node of sixteen is lost. Shows how much a plain code and a local one read to replace its
-//! shard.
+//! One node of sixteen is lost. Shows how much a Reed-Solomon code and a local reconstruction code
+//! read to replace its shard.
 //!
 //! `cargo run -p cs-erasure --example read_less`
 

@@ -34,8 +34,8 @@ enum Kind {
 
 impl AnyCode {
     /// A code of `data` shards, `locals` local parities and `globals` global ones. It is an [`Lrc`]
-    /// if there are local ones, and otherwise a [`Code`]. With 1 data shard and no local parity,
-    /// all shards are copies.
+    /// if `locals` is above 0, and otherwise a [`Code`]. With 1 data shard and no local parity, all
+    /// shards are copies.
     ///
     /// # Errors
     /// The same as [`Code::new`] or [`Lrc::new`].
@@ -46,7 +46,7 @@ impl AnyCode {
         }))
     }
 
-    /// Proposes a code for `nodes` with one shard each.
+    /// Proposes a code for this many nodes, which store one shard each.
     ///
     /// - Up to 2 nodes: 2 copies.
     /// - 3 to 5 nodes: 2 data shards and 1 parity shard.
@@ -114,8 +114,8 @@ impl AnyCode {
     /// Makes a plan to rebuild the shards `wanted` from some of those `available`.
     ///
     /// # Errors
-    /// [`Refused::TooFewShards`] or [`Refused::Unrecoverable`] if they are not enough. Otherwise
-    /// the same as [`Code::repair`].
+    /// [`Refused::TooFewShards`] or [`Refused::Unrecoverable`] if the available shards are not
+    /// enough. Otherwise the same as [`Code::repair`].
     pub fn repair(&self, available: &[usize], wanted: &[usize]) -> Result<Repair, Refused> {
         match &self.0 {
             Kind::Whole(code) => code.repair(available, wanted),

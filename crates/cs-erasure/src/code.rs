@@ -37,7 +37,7 @@ const VERIFY_STRIP: usize = 4096;
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Code {
     shape: Shape,
-    /// One row of coefficients for each parity shard, if no transform computes them.
+    /// One row of coefficients for each parity shard. `None` if a transform computes the parity.
     rows: Option<Vec<u16>>,
 }
 
@@ -81,8 +81,8 @@ impl Code {
         if self.shape.is_wide() { 2 } else { 1 }
     }
 
-    /// The length of each shard if an object of `object_bytes` is one stripe. Fill the last shards
-    /// with zeros, and store the object's length with the shards.
+    /// The length of each shard if an object of `object_bytes` is coded as one stripe. Pad the
+    /// object with zeros to fill the data shards, and store its length with the shards.
     ///
     /// ```
     /// let code = cs_erasure::Code::new(4, 2)?;
@@ -118,8 +118,8 @@ impl Code {
     /// **Cost**, for each byte of a shard: about `(k + m) * log2(min(k, m)) / 2` multiplications,
     /// by a transform (an additive FFT). Some codes of 129 to 256 shards need `k * m` instead.
     /// These are the codes with `min(k, m).next_power_of_two() + max(k, m) > 256`. Allocates a few
-    /// words for each shard. If `k` and `m` are both 17 or more, it also uses up to 560 KiB (above
-    /// 4096 shards, 256 bytes for each of them).
+    /// words for each shard. If `k` and `m` are both 17 or more, it also uses up to 560 KiB. With
+    /// more than 4096 shards, it uses 256 bytes for each shard instead.
     pub fn encode<D: AsRef<[u8]>, P: AsMut<[u8]>>(
         &self,
         data: &[D],
@@ -130,7 +130,7 @@ impl Code {
         Ok(())
     }
 
-    /// The shards must fit the code.
+    /// Encodes without checks. The number and length of the shards must fit the code.
     pub(crate) fn encode_with(&self, kernel: Kernel, sources: &[&[u8]], targets: &mut [&mut [u8]]) {
         match &self.rows {
             Some(rows) => linear::combine(kernel, rows, sources, targets),
@@ -181,9 +181,9 @@ impl Code {
         Ok(())
     }
 
-    /// Whether the parity shards belong to the data shards. `false` does not show which shard is
-    /// wrong; [`reconstruct_checked`](Self::reconstruct_checked) does. Allocates at most 4 KiB for
-    /// each parity shard.
+    /// Whether the parity shards match the data shards. `false` does not show which shard is wrong;
+    /// [`reconstruct_checked`](Self::reconstruct_checked) does. Allocates at most 4 KiB for each
+    /// parity shard.
     pub fn verify<D: AsRef<[u8]>, P: AsRef<[u8]>>(&self, data: &[D], parity: &[P]) -> Result<bool, Refused> {
         count(data.len(), self.data_shards())?;
         count(parity.len(), self.parity_shards())?;
@@ -204,8 +204,8 @@ impl Code {
         Ok(true)
     }
 
-    /// Rebuilds every shard that is `false` in `present`, into its own buffer. All `k + m` buffers
-    /// have the length of a shard, and at least `k` of them are present.
+    /// Rebuilds in place every shard that is `false` in `present`. All `k + m` buffers must have
+    /// the length of a shard, and at least `k` shards must be present.
     pub fn reconstruct<S: AsRef<[u8]> + AsMut<[u8]>>(
         &self,
         shards: &mut [S],
@@ -272,13 +272,13 @@ impl Code {
     }
 
     /// Makes a plan to rebuild the shards `wanted` from those `available`. It can be used for all
-    /// stripes with the same losses. Both lists may be in any order, and each shard may appear only
-    /// once in both together. See [`Repair`].
+    /// stripes with the same losses. Both lists may be in any order. No shard may appear twice in a
+    /// list, or in both lists. See [`Repair`].
     pub fn repair(&self, available: &[usize], wanted: &[usize]) -> Result<Repair, Refused> {
         Repair::plan(self, available, wanted)
     }
 
-    /// Data and parity as [`slices`] of this code.
+    /// Checks that the data and parity fit this code, and returns them as [`slices`].
     pub(crate) fn slices<'s, 't, D: AsRef<[u8]>, P: AsMut<[u8]>>(
         &self,
         data: &'s [D],

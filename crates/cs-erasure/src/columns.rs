@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use crate::kernel::{BLOCK, Line};
 
-/// From this number of columns on, it is faster to begin at the start of a cache line.
+/// From this number of columns on, it is faster to align the writes to cache lines.
 const LONG: usize = 8192;
 
 /// Divides `len >= BLOCK` columns into strips of up to `width` columns. `width` is a multiple of
@@ -59,7 +59,7 @@ pub(crate) fn whole_blocks(
     }
 }
 
-/// Empty shards stay empty, since they stand for missing ones.
+/// The padded length of a short shard. Empty shards stay empty, since they stand for missing ones.
 fn used(len: usize) -> usize {
     if len == 0 { 0 } else { BLOCK }
 }

@@ -3,20 +3,21 @@
 //! Each shard has a *point*, an element of the field, and the first p points are the *base points*
 //! (ERA-2). Let s(x) be the polynomial that is 0 at the base points. The p points with s(x) = b
 //! form *block* b. The inverse transform of a block gives the polynomial through its values. By
-//! Lagrange interpolation, and since s' = 1, this is the sum of v (s(x) + b) / (x + w) over the
-//! block's points w and their values v. There are two cases:
+//! Lagrange interpolation, and since the derivative s' is 1, this polynomial is the sum of
+//! `v (s(x) + b) / (x + w)` over the block's points w and their values v. There are two cases:
 //!
-//! - The parity shards are at the base points. Then these polynomials of all blocks of a stripe add
-//!   up to 0. So the sum over the available shards equals the sum S over the p lost points. Take a
-//!   block c that the code does not use, and the locator L(x), the product of (x + w) over the lost
-//!   points w. At c, S times L(x) is a polynomial of degree below p. Its value at a lost point w is
-//!   the shard times (b + c) L'(w).
+//! - The parity shards are at the base points. Then the polynomials of all blocks add up to 0. So
+//!   the sum over the available shards equals the sum S over the p lost points. Take a block c that
+//!   the code does not use, and the *locator* L(x), the product of (x + w) over the lost points w.
+//!   At c, S times L(x) is a polynomial of degree below p. Its value at a lost point w is the shard
+//!   times (b + c) L'(w).
 //! - The data shards are at the base points. Then all shards are values of one polynomial of degree
 //!   below p. The same works with known points instead of lost ones, and with the factors applied
 //!   before the transforms instead of after.
 //!
 //! So all blocks are transformed first. Their sum is then transformed to the block c, multiplied by
-//! L there, and transformed back. Last comes one transform to each block with a wanted shard.
+//! L there, and transformed back. Finally, the result is transformed to each block that has a
+//! wanted shard.
 //!
 //! If GF(2^8) has no unused block, c is in GF(2^16). Only the lowest layer of the transform at c
 //! then needs elements outside GF(2^8). This layer, the product by L and the inverse layer combine
@@ -41,9 +42,8 @@ pub(crate) struct Decode {
     /// The points of the sources, and those of the targets.
     from: Vec<usize>,
     to: Vec<usize>,
-    /// For each point, the factor of its row, and 0 for the other row of the pair (see
-    /// `Step::Mix`). The points are those of the sources if the data is at the base, and otherwise
-    /// those of the targets.
+    /// For each point, its factor and a 0, in the format of `Step::Mix`. If the data is at the base
+    /// points, the sources get these factors. Otherwise the targets get them.
     weights: Vec<[u16; 2]>,
     /// The factors for the unused block. They combine the lowest layer in both directions with the
     /// product by the locator.
@@ -51,7 +51,7 @@ pub(crate) struct Decode {
 }
 
 impl Decode {
-    /// Whether this is faster than a matrix with `targets` rows.
+    /// Whether transforms are faster than a matrix with one row for each target.
     pub(crate) fn pays(shape: Shape, sources: &[usize], targets: &[usize]) -> bool {
         if shape.base < BASE_MIN || !shape.base.is_power_of_two() {
             return false;
@@ -78,7 +78,7 @@ impl Decode {
         let located = |at: usize| roots.iter().fold(1, |product, root| mul(product, elements[at ^ root]));
         let mut weights = vec![[0; 2]; unused];
         for at in if shape.is_gathered() { &to } else { &from } {
-            // Leaves out the factor that is zero.
+            // The locator's derivative at this root: its product without the factor that is zero.
             let slope = roots
                 .iter()
                 .filter(|root| *root != at)
@@ -145,7 +145,7 @@ fn blocks(shape: Shape) -> usize {
     1 + shape.data.max(shape.parity).div_ceil(shape.base)
 }
 
-/// The points at which the locator is zero: one for each base point.
+/// The points at which the locator is zero: as many as there are base points.
 fn roots(shape: Shape, from: &[usize]) -> Vec<usize> {
     let mut is_source = vec![false; blocks(shape) * shape.base];
     from.iter().for_each(|at| is_source[*at] = true);
@@ -159,8 +159,8 @@ fn roots(shape: Shape, from: &[usize]) -> Vec<usize> {
     roots
 }
 
-/// The lowest layer of the forward transform with the twiddle factor `t`, then the product by the
-/// locator, then the same layer back.
+/// Returns the matrix for one pair of points. It combines three steps: the lowest forward layer
+/// with the twiddle factor `t`, the product by the locator, and the inverse layer.
 fn pair(t: u16, low: u16, high: u16) -> [[u16; 2]; 2] {
     let of_low = low ^ high;
     let of_high = mul(low, t) ^ mul(high, t ^ 1);

@@ -65,7 +65,7 @@ pub enum Refused {
         /// The number of the shard.
         index: usize,
     },
-    /// There are fewer shards than data shards, so nothing can be rebuilt.
+    /// Fewer shards are available than the code has data shards, so nothing can be rebuilt.
     #[error("only {available} shards are available, and {needed} are needed")]
     TooFewShards {
         /// The number of different shards that are available.
@@ -84,7 +84,7 @@ pub enum Refused {
         /// The number of the shard.
         index: usize,
     },
-    /// The object is complete, so there is no further stripe.
+    /// The whole object was read, so there is no further stripe.
     #[error("the object is complete")]
     Complete,
 }

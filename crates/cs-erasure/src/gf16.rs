@@ -6,7 +6,7 @@
 
 use crate::gf8;
 
-/// `b^2 + b`, the last basis element of GF(2^8), so `b` is the next one.
+/// The value of `b^2 + b`. It is the last basis element of GF(2^8), so `b` continues that basis.
 pub(crate) const STEP: u8 = 128;
 
 /// The low bytes of the basis elements 8 to 15. Their high bytes are 1, 2, 4, ..., 128.
@@ -54,7 +54,8 @@ pub(crate) const fn mul(a: u16, b: u16) -> u16 {
 /// Returns `a / b`. `b` must not be 0.
 pub(crate) const fn div(a: u16, b: u16) -> u16 {
     let [b0, b1] = b.to_le_bytes();
-    // The conjugate of b is b + 1; the product of both conjugates lies in GF(2^8).
+    // The conjugate of (low, high) is (low + high, high). An element times its conjugate lies in
+    // GF(2^8).
     let conjugate = u16::from_le_bytes([b0 ^ b1, b1]);
     let norm = gf8::mul(b0, b0 ^ b1) ^ gf8::mul(STEP, gf8::mul(b1, b1));
     mul(mul(a, conjugate), gf8::div(1, norm) as u16)

@@ -1,9 +1,10 @@
 //! GF(2^8) in a Cantor basis.
 //!
-//! A byte `x` is the sum of the basis elements whose bits are set. The basis satisfies `b[0] = 1`
-//! and `b[i] = b[i + 1]^2 + b[i + 1]`. So the polynomial that is zero at the first `2^i` points has
-//! the value `x >> i` at the point `x`. The additive FFT then needs no table of the constants that
-//! it multiplies by, its *twiddle factors* (Lin, Chung and Han 2014; Gao and Mateer 2010).
+//! Each set bit of a byte `x` selects a basis element, and `x` stands for their sum. The basis
+//! satisfies `b[0] = 1` and `b[i] = b[i + 1]^2 + b[i + 1]`. So the polynomial that is zero at the
+//! first `2^i` points has the value `x >> i` at the point `x`. The additive FFT then needs no table
+//! of the constants that it multiplies by, its *twiddle factors* (Lin, Chung and Han 2014; Gao and
+//! Mateer 2010).
 
 /// x^8 + x^4 + x^3 + x^2 + 1 (ERA-1).
 const POLYNOMIAL: u16 = 0x11d;
@@ -19,7 +20,7 @@ pub(crate) static NIBBLES: [Nibbles; 256] = nibbles();
 #[cfg(target_arch = "x86_64")]
 pub(crate) static AFFINE: [u64; 256] = affine();
 
-/// The products of one constant, aligned so that one load reads a half.
+/// The products of one constant, aligned so that one load reads either half.
 #[derive(Clone, Copy, Debug)]
 #[repr(align(16))]
 pub(crate) struct Nibbles([u8; 32]);
@@ -44,7 +45,7 @@ impl Nibbles {
 }
 
 struct Field {
-    /// Powers of the generator x, twice, so that a sum of logarithms needs no reduction.
+    /// Powers of the generator x, listed twice, so that a sum of logarithms needs no reduction.
     exp: [u8; 510],
     log: [u8; 256],
 }
@@ -184,7 +185,7 @@ mod tests {
         }
     }
 
-    /// ERA-1: the property of a Cantor basis, by which the transforms need no tables.
+    /// ERA-1: this property of a Cantor basis is why the transforms need no tables.
     #[test]
     fn squaring_and_adding_halves_a_point() {
         for x in 0..=255 {

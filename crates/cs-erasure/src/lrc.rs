@@ -19,12 +19,12 @@ use crate::{linear, solve};
 /// The code survives every loss of `g + 1` shards, and most losses of up to `g + l`. For example,
 /// (12, 2, 2) survives every loss of 3 shards, and 1538 of the 1820 possible losses of 4.
 ///
-/// Shards are numbered data first, then local parities by group, then global parities. Groups are
-/// data shards in order, and the first `k % l` groups have one more shard.
+/// Shards are numbered data first, then local parities by group, then global parities. Each group
+/// is a run of consecutive data shards, and the first `k % l` groups have one more shard.
 ///
 /// ERA-9 defines the code. It is a pyramid code (Huang, Chen and Li, NCA 2007). It begins with the
-/// parities of a [`Code`](crate::Code) of `g + 1` parities. The first of them is scaled to a plain
-/// sum, and divided into the sums of the groups.
+/// parities of a [`Code`](crate::Code) with m = `g + 1`. The first parity is scaled so that it is
+/// the plain sum of all data. That sum is then split into one sum for each group.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Lrc {
     data: usize,
@@ -63,19 +63,19 @@ impl Lrc {
         Ok(code)
     }
 
-    /// Proposes a code for a cluster of `nodes`, with one shard each, that survives any two losses.
+    /// Proposes a code that survives any two losses, for this many nodes with one shard each.
     /// `None` below 6 nodes, where such a code saves little over three copies or a
     /// [`Code`](crate::Code) with two parities.
     ///
-    /// | nodes | k, l, g | stored | reads to repair one |
+    /// | nodes | k, l, g | bytes stored for each byte of data | shards read to repair one |
     /// |---|---|---|---|
     /// | 6 | 3, 2, 1 | 2.00 | 1 or 2 |
     /// | 7 to 9 | 4, 2, 1 | 1.75 | 2 |
     /// | 10 to 15 | 6, 2, 2 | 1.67 | 3 |
     /// | 16 and more | 12, 2, 2 | 1.33 | 6 |
     ///
-    /// From 10 nodes on, the code survives any three losses. With more nodes than shards, you can
-    /// choose among the nodes.
+    /// From 10 nodes on, the code survives any three losses. With more nodes than shards, you
+    /// choose which nodes get a shard.
     pub fn for_nodes(nodes: usize) -> Option<Self> {
         let (data, locals, globals) = match nodes {
             0..6 => return None,
@@ -197,8 +197,8 @@ impl Lrc {
         others.iter().all(|other| is_available[*other]).then_some(others)
     }
 
-    /// The shards from which all of `wanted` can be computed. Of the independent ones, those with
-    /// low numbers come first.
+    /// The shards from which all of `wanted` can be computed. If there is a choice, shards with low
+    /// numbers are preferred.
     fn globally(&self, wanted: &[usize], available: &[usize]) -> Result<Vec<usize>, Refused> {
         let mut candidates = available.to_vec();
         candidates.sort_unstable();

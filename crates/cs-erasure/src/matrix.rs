@@ -12,8 +12,7 @@ use crate::gf16::{div, mul, point};
 /// The number of points of GF(2^8). Codes with more shards use GF(2^16).
 pub(crate) const NARROW_SHARDS: usize = 256;
 
-/// The numbers of data and parity shards, and the number of base points for the smaller side
-/// (ERA-2, ERA-8).
+/// The numbers of data and parity shards, and the number of base points, p in ERA-2 and ERA-8.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Shape {
     pub(crate) data: usize,
@@ -35,7 +34,7 @@ impl Shape {
         self.data + self.parity > NARROW_SHARDS
     }
 
-    /// Whether the parity is at the base points, and not the data.
+    /// Whether the parity shards are at the base points. Otherwise the data shards are.
     pub(crate) fn is_gathered(self) -> bool {
         self.parity <= self.data
     }
@@ -72,8 +71,8 @@ pub(crate) fn element(x: usize) -> u16 {
     point(x as u16)
 }
 
-/// The rows of the parity shards, which are `parity` times `data` coefficients, for any number of
-/// base points (ERA-2, ERA-3). Takes O(s * (k + m) + k m) for the smaller side s.
+/// Returns one row of `data` coefficients for each parity shard (ERA-2, ERA-3). Works for any
+/// number of base points. Takes O(s * (k + m) + k m), where s = min(k, m).
 pub(crate) fn generator(shape: Shape) -> Vec<u16> {
     let Shape { data, parity, base } = shape;
     let mut rows = vec![0; parity * data];
@@ -89,7 +88,7 @@ pub(crate) fn generator(shape: Shape) -> Vec<u16> {
         }
     }
     if shape.has_plain_sum() {
-        // The sum of both rows is the sum of all data (ERA-3), which is the cheapest repair.
+        // Parity 0 becomes the plain sum of all data (ERA-3), which allows the cheapest repair.
         rows[..data].fill(1);
     }
     rows

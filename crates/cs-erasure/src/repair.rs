@@ -87,7 +87,7 @@ impl Repair {
         Ok(())
     }
 
-    /// The shards must fit the plan.
+    /// Runs the plan without checks. The number and length of the shards must fit it.
     pub(crate) fn run_with(&self, kernel: Kernel, sources: &[&[u8]], targets: &mut [&mut [u8]]) {
         match &self.method {
             _ if targets.is_empty() => {}
@@ -96,7 +96,7 @@ impl Repair {
         }
     }
 
-    /// Sources and targets as [`slices`] of this plan.
+    /// Checks that the sources and targets fit this plan, and returns them as [`slices`].
     pub(crate) fn slices<'s, 't, S: AsRef<[u8]>, T: AsMut<[u8]>>(
         &self,
         sources: &'s [S],
@@ -125,7 +125,8 @@ impl Repair {
     }
 }
 
-/// Checks that each number is valid and appears once, and that `k` shards are available (ERA-4).
+/// Chooses the `k` available shards with the lowest numbers. Fails if there are too few, or if a
+/// number is invalid or repeated (ERA-4).
 fn choose(code: &Code, available: &[usize], wanted: &[usize]) -> Result<Vec<usize>, Refused> {
     let mut seen = vec![false; code.total_shards()];
     for index in available.iter().chain(wanted).copied() {
@@ -159,8 +160,8 @@ fn rows(code: &Code, sources: &[usize], wanted: &[usize]) -> Vec<u16> {
     rows
 }
 
-/// The lost data shards, as sums of the sources. This solves as many equations of parity rows as
-/// there are lost shards.
+/// Expresses the lost data shards as weighted sums of the sources. It solves a linear system with
+/// one parity row for each lost shard.
 fn solve(code: &Code, sources: &[usize], lost: &[usize]) -> Vec<u16> {
     let (k, e) = (code.data_shards(), lost.len());
     let (data, parity) = sources.split_at(k - e);

@@ -1,4 +1,4 @@
-//! Finds how a lost shard of a local code is a linear combination of the available ones.
+//! Expresses a lost shard of a local code as a linear combination of the available shards.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -9,7 +9,7 @@ use crate::gf16::{div, mul};
 /// no such combination. A row that depends on earlier ones gets the factor 0. Takes O(r^2 c) for r
 /// rows of c columns.
 pub(crate) fn express(rows: &[Vec<u16>], target: &[u16]) -> Option<Vec<u16>> {
-    // Each reduced row, with the column of its pivot and its factors of the given rows.
+    // Each reduced row, with the column of its pivot and the factors that make it from `rows`.
     let mut reduced: Vec<(usize, Vec<u16>, Vec<u16>)> = Vec::new();
     for (i, row) in rows.iter().enumerate() {
         let mut row = row.clone();

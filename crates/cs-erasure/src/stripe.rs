@@ -85,7 +85,7 @@ impl<'c> StripeWriter<'c> {
 }
 
 /// Reads an object, stripe by stripe in order (ERA-6). It keeps no data in memory, only the repair
-/// plans for the last losses.
+/// plans for recent sets of losses.
 #[derive(Clone, Debug)]
 pub struct StripeReader<'c> {
     code: &'c Code,

@@ -2,15 +2,16 @@
 //!
 //! Its basis is `X_j(x) = product of s_b(x) over the bits b of j`, where `s_b` is zero at the first
 //! `2^b` points. It computes the values at the points `offset + i` from `2^n` coefficients, in n
-//! layers of `2^(n - 1)` butterflies. The inverse takes as many.
+//! layers of `2^(n - 1)` butterflies. The inverse has the same cost.
 //!
 //! Each shard has a *point*, an element of the field. The side with fewer shards, data or parity,
-//! is at the first points, the *base points* (ERA-2). The other side follows in *blocks* of as many
-//! points.
+//! is at the first points, the *base points* (ERA-2). The other side follows in *blocks*, each with
+//! as many points as the base.
 //!
 //! If the parity is at the base points, the inverse transforms of all blocks of data are added. The
 //! parity is the values of this sum. If the data is at the base points, the parity is the values of
-//! their polynomial at further blocks of points. Both give the bytes of the matrix (ERA-2).
+//! the polynomial through the data, at further blocks of points. Both give the bytes of the matrix
+//! (ERA-2).
 
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -19,12 +20,13 @@ use crate::columns::{strips, whole_blocks};
 use crate::kernel::{BLOCK, Kernel, Pass, Place, Planes, Product, Small, Step, Strip};
 use crate::matrix::Shape;
 
-/// Maximum bytes of a plane of rows, so that two planes stay in the second-level cache.
+/// Maximum bytes of a *plane* (one set of working rows), so that two planes stay in the
+/// second-level cache.
 const PLANE: usize = 256 * 1024;
 /// Maximum number of columns at a time: one page, so that the processor can prefetch each row.
 const WIDTH_MAX: usize = 4096;
 
-/// Some layers: the lowest one, and their number.
+/// A range of layers: the lowest layer, and the number of layers.
 type Layers = (u32, u32);
 
 /// Writes the parity of ERA-2 and ERA-3, if the number of base points is a power of two.
@@ -40,7 +42,8 @@ pub(crate) fn encode(kernel: Kernel, shape: Shape, sources: &[&[u8]], targets: &
     });
 }
 
-/// A single parity is the sum of all data. All parities of a single data shard are copies.
+/// Encodes the trivial codes. With one parity shard, it is the sum of all data. With one data
+/// shard, all parities are copies of it.
 fn replicate(kernel: Kernel, sources: &[&[u8]], targets: &mut [&mut [u8]], len: usize) {
     if let [source] = sources {
         return targets.iter_mut().for_each(|target| target.copy_from_slice(source));
@@ -74,8 +77,8 @@ fn gather(kernel: Kernel, shape: Shape, sources: &[&[u8]], targets: &mut [&mut [
     }
 }
 
-/// Computes the parity if there are fewer data than parity shards. It computes the values of their
-/// polynomial at one block of points after the other.
+/// Computes the parity if there are fewer data than parity shards. It evaluates the polynomial
+/// through the data shards, one block of points at a time.
 fn spread(kernel: Kernel, shape: Shape, sources: &[&[u8]], targets: &mut [&mut [u8]], len: usize) {
     let base = shape.base;
     let width = width(base, len);
@@ -109,8 +112,8 @@ impl<'p> Columns<'p> {
         Self { kernel, is_wide, columns, planes }
     }
 
-    /// The layers of a transform of all rows, from the lowest one, in as few passes as the
-    /// registers allow. There are at least two passes.
+    /// Divides the layers of the transform into as few passes as the registers allow, the lowest
+    /// layers first. There are at least two passes.
     fn passes(&self) -> impl DoubleEndedIterator<Item = Layers> + ExactSizeIterator + use<> {
         let layers = self.planes.rows().ilog2();
         let count = layers.div_ceil(self.kernel.depth_max(self.is_wide)).max(2);
@@ -136,8 +139,9 @@ impl<'p> Columns<'p> {
         self.kernel.pass(&Pass { layer, depth, from, to, steps }, &mut strip);
     }
 
-    /// Adds the coefficients of all blocks (offset, rows), each row times its weight. Then begins
-    /// the forward transform at `offset`, with the top layers only. Returns the place of the sum.
+    /// Adds the coefficients of all blocks, each row times its weight. A block is given as (offset,
+    /// rows). Then begins the forward transform at `offset`, with the top layers only. Returns the
+    /// place of the sum.
     pub(crate) fn sum_of_blocks(
         &mut self,
         blocks: &[(usize, &[&[u8]])],

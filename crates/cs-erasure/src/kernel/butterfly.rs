@@ -3,7 +3,7 @@
 use super::lanes::{Factor, Lanes, Table, mul_wide, unrolled};
 use crate::gf16;
 
-/// The factor of the upper row of a pair.
+/// A twiddle factor: the constant by which a butterfly multiplies the upper row of its pair.
 pub(crate) trait Twist<V>: Copy {
     /// Whether the factor may be outside GF(2^8).
     const MAY_BE_WIDE: bool;
@@ -77,8 +77,8 @@ pub(crate) struct Twists<F, const R: usize> {
 }
 
 impl<F: Copy, const R: usize> Twists<F, R> {
-    /// The factors for the rows from `point` on, counted in steps of their lowest layer. `point`
-    /// must be a multiple of `R`.
+    /// The factors for `R` rows. `point` is the point of the first row, divided by the distance
+    /// between the rows. It must be a multiple of `R`.
     ///
     /// # Safety
     /// The processor has the instructions of `V`.

@@ -119,8 +119,8 @@ unsafe fn columns<V: Lanes, const N: usize, const S: usize, const SUM: bool>(
     }
 }
 
-/// Returns `Some` if the factors of two targets differ by 1 for every source. The last source may
-/// have equal factors instead, and the value is then `true`.
+/// Returns `Some` if the factors of two targets differ by 1 for every source. As an exception, the
+/// two factors of the last source may be equal. The result is then `Some(true)`.
 ///
 /// This happens for two lost shards if one of the parities is the plain sum (ERA-3). The sum of
 /// both lost shards then needs no product.

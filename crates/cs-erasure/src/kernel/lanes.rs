@@ -15,7 +15,7 @@ use crate::gf8::{NIBBLES, Nibbles};
 /// All functions are inlined into a caller that enables the instructions. They use no closures,
 /// which would not be compiled for these instructions.
 pub(crate) trait Lanes: Copy {
-    /// Bytes of a register, which divide [`BLOCK`](super::BLOCK).
+    /// The size of a register in bytes. It divides [`BLOCK`](super::BLOCK).
     const BYTES: usize;
 
     /// The table for products by a constant.
@@ -24,8 +24,8 @@ pub(crate) trait Lanes: Copy {
     /// The table in registers, for products over many columns.
     type Held: Copy;
 
-    /// Whether tables in registers are faster. They are not if the constant is an operand in
-    /// memory.
+    /// Whether it is faster to keep tables in registers. It is not if the instruction can read the
+    /// constant directly from memory.
     const HOLDS: bool;
 
     /// # Safety
@@ -138,8 +138,8 @@ pub(crate) fn is_far(sources: &[&[u8]], columns: usize) -> bool {
     sources.len().saturating_mul(columns) > FAR
 }
 
-/// Repeats a block for each number below a constant of at most 16, without a loop. In a loop, the
-/// compiler would keep the registers in memory.
+/// Repeats `$body` for each `$i` below `$count`, which is at most 16, without a loop. In a loop,
+/// the compiler would keep the registers in memory.
 macro_rules! unrolled {
     ($i:ident in $count:expr, $body:block) => {
         unrolled!(@ $i, $count, $body, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15)

@@ -3,10 +3,10 @@
 //! *targets*.
 //!
 //! This is the only module with unsafe code. It uses instructions that a processor may lack, and
-//! loads and stores by pointer. The functions for other modules check the safety conditions, in
-//! release builds too.
+//! loads and stores by pointer. The functions that other modules call check the safety conditions,
+//! in release builds too.
 //!
-//! The tests compare every kernel of the processor with `scalar`. Those for NEON can run under
+//! The tests compare every kernel of the processor with `scalar`. The tests for NEON can run under
 //! QEMU:
 //!
 //! ```sh
@@ -44,8 +44,8 @@ pub(crate) const BLOCK: usize = 64;
 #[repr(align(64))]
 pub(crate) struct Line(pub(crate) [u8; BLOCK]);
 
-/// Whether the processor has a feature. With `std` this is checked at run time, and otherwise it
-/// follows from the target.
+/// Whether the processor has a feature. With `std` this is checked at run time. Otherwise the
+/// compilation target decides.
 #[cfg(target_arch = "x86_64")]
 macro_rules! has {
     ($feature:tt) => {{
@@ -57,7 +57,7 @@ macro_rules! has {
     }};
 }
 
-/// The instructions of this processor. Only [`Kernel::available`] creates values.
+/// An instruction set that this processor has. Only [`Kernel::available`] creates values.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Kernel(Isa);
 
@@ -109,7 +109,8 @@ impl Isa {
     }
 }
 
-/// The functions that enable the instructions. `deep`: whether 16 rows fit into registers.
+/// Defines the entry functions of one kernel, compiled with its instructions enabled. `deep`:
+/// whether 16 rows fit into registers.
 macro_rules! entries {
     ($name:ident, $lanes:ty, deep $deep:literal $(, $features:literal)?) => {
         mod $name {

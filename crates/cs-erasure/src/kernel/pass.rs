@@ -36,7 +36,7 @@ pub(crate) enum Step<'w> {
         /// Whether this includes the lowest layer of the group.
         whole: bool,
     },
-    /// Replaces each row of a pair by a sum of both rows, with these factors.
+    /// Replaces each row of a pair by a weighted sum of both rows, with these factors as weights.
     Mix(&'w [[u16; 2]]),
 }
 
@@ -105,8 +105,8 @@ pub(crate) struct Planes {
     /// Uninitialised, since every row is written before it is read.
     lines: Box<[MaybeUninit<Line>]>,
     rows: usize,
-    /// The distance between two rows, in cache lines: one more than the width. With a distance of a
-    /// power of two, the rows would share few sets of the cache.
+    /// The distance between two rows, in cache lines: one more than the width. If it were a power
+    /// of two, the rows would compete for a few cache sets.
     pitch: usize,
 }
 
@@ -151,7 +151,7 @@ impl Planes {
 /// The columns of the shards that a pass works on.
 #[derive(Debug)]
 pub(crate) struct Strip<'a, 's, 't> {
-    /// The sources by row. An empty or missing row has zeros.
+    /// The sources by row. An empty or missing row counts as zeros.
     pub(crate) sources: &'a [&'s [u8]],
     /// The targets by row. An empty or missing row is not needed.
     pub(crate) targets: &'a mut [&'t mut [u8]],
@@ -261,10 +261,11 @@ pub(crate) unsafe fn run<V: Lanes, const R: usize, const W: bool>(
     }
 }
 
-/// How far ahead cache lines are requested. The processor itself does not look beyond a page.
+/// How many bytes ahead cache lines are prefetched. The processor itself does not look beyond a
+/// page.
 const AHEAD: usize = 1024;
 
-/// Any steps on the rows of one block. The steps are looked up for each column.
+/// Runs any sequence of steps on the rows of one block. The steps are looked up for each column.
 ///
 /// # Safety
 /// As [`run`].
@@ -296,8 +297,8 @@ unsafe fn any<V: Lanes, const R: usize, const W: bool>(
     }
 }
 
-/// The steps of [`Pass::order`], with factors of GF(2^8) only. The rows are at the points `up` and
-/// `down` (see [`Twists::new`]). With `FAR`, cache lines are requested in advance.
+/// Runs the steps that [`Pass::order`] encodes, with factors of GF(2^8) only. The rows are at the
+/// points `up` and `down` (see [`Twists::new`]). With `FAR`, cache lines are requested in advance.
 ///
 /// # Safety
 /// The processor has the instructions of `V`; `width` bytes, a multiple of `V::BYTES`, may be read

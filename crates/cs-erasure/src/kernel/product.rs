@@ -31,7 +31,7 @@ impl Product<'_, '_, '_> {
     }
 }
 
-/// A factor of a source, stored next to the others.
+/// The factor of a source, in a form that can be stored in an array with the other factors.
 trait Coefficient<V: Lanes>: Copy {
     fn of(element: u16) -> Self;
 
@@ -90,9 +90,9 @@ const SOURCES: usize = 12;
 const SOURCES_FAR: usize = 16;
 /// Bytes of targets that stay in the second-level cache while the sources are read.
 const TARGETS: usize = 64 << 10;
-/// How far ahead cache lines of each source are requested.
+/// How many bytes ahead each source is prefetched.
 const AHEAD: usize = 2048;
-/// With fewer columns, the number of streams does not matter.
+/// Up to this many columns, the number of sources that are read at a time does not matter.
 const SHORT: usize = 8192;
 
 /// # Safety
@@ -143,7 +143,7 @@ unsafe fn by<V: Lanes, F: Coefficient<V>>(job: &mut Product<'_, '_, '_>) {
     }
 }
 
-/// Some columns of several sources, which are read at a time.
+/// A range of columns, for a group of sources that are read together.
 #[derive(Clone, Copy)]
 struct Part {
     start: usize,

@@ -11,24 +11,24 @@ use super::lanes::{Factor, Lanes, is_far, unrolled};
 use super::pass::{ALL, RISE, RISE_FALL, RISE_JOIN, Rows, usual};
 use super::{BLOCK, Line};
 
-/// How far ahead cache lines are requested. Processing a row takes as long as loading several of
-/// them.
+/// How many bytes ahead cache lines are prefetched. Processing a row takes as long as loading
+/// several rows.
 const AHEAD: usize = 2048;
 
-/// Columns of a few shards that are read at a time, if that is faster than one column of all
-/// shards.
+/// The number of columns that `gather_by_block` reads from a few shards, before it continues with
+/// the next shards.
 const STRIP: usize = 1024;
 /// The same for shards that are too large for the caches: one page.
 const STRIP_FAR: usize = 4096;
-/// The distance between two rows of sums, in cache lines: one more than needed. With a distance of
-/// a page, the rows would share few sets of the cache.
+/// The distance between two rows of sums, in cache lines: one more than needed. If it were exactly
+/// a page, the rows would compete for a few cache sets.
 const PITCH: usize = STRIP_FAR / BLOCK + 1;
 static ZEROS: [Line; STRIP_FAR / BLOCK] = [Line([0; BLOCK]); STRIP_FAR / BLOCK];
 
-/// A code of `2^depth` base points, which needs no other memory.
+/// An encoding job for a code with `2^depth` base points. It needs no working planes.
 #[derive(Debug)]
 pub(crate) struct Small<'a, 's, 't> {
-    /// `log2` of the base points, at least 1.
+    /// `log2` of the number of base points, at least 1.
     pub(crate) depth: u32,
     /// ERA-3: whether the first of two parities is the plain sum.
     pub(crate) plain_sum: bool,
@@ -170,6 +170,7 @@ unsafe fn load<V: Lanes, const R: usize>(shards: &[&[u8]], at: usize, is_far: bo
 
 /// The same as [`gather`] without `W`, block by block. It reads a few shards at a time, each for
 /// many columns. This is faster if products are slow compared with loads.
+///
 /// # Safety
 /// As [`gather`].
 #[inline(always)]
@@ -229,8 +230,8 @@ unsafe fn blocks<V: Lanes, const R: usize, const FAR: bool>(job: &mut Small<'_, 
     }
 }
 
-/// Computes the parity if there are fewer data than parity shards. It computes the values of their
-/// polynomial at one block of points after the other.
+/// Computes the parity if there are fewer data than parity shards. It evaluates the polynomial
+/// through the data shards, one block of points at a time.
 ///
 /// # Safety
 /// The processor has the instructions of `V`; the job [is sound](Small::is_sound), and has at most

@@ -32,7 +32,7 @@ fn every_loss_pattern_of_every_small_code_is_rebuilt_or_refused() {
     }
 }
 
-/// ERA-3: with a plain sum, two losses cost one product for each source, and not two. Tries all
+/// ERA-3: with a plain sum, two losses cost one product for each source instead of two. Tries all
 /// pairs and many lengths.
 #[test]
 fn any_two_losses_of_a_code_with_two_parities_are_rebuilt() {
@@ -86,8 +86,8 @@ fn every_code_survives_its_worst_losses() {
     }
 }
 
-/// ERA-8: the same for more than 256 shards, by matrix and by transforms, with the data and with
-/// the parity at the base.
+/// ERA-8: the same for more than 256 shards, by matrix and by transforms. Either the data or the
+/// parity is at the base points.
 #[test]
 fn codes_of_more_than_256_shards_survive_their_worst_losses() {
     for (data, parity) in

@@ -49,7 +49,7 @@ fn impossible_local_codes_are_refused() {
     assert_eq!(code.encode(&uneven, &mut [[0; 2]; 3]), Err(Refused::ShardLength { index: 3 }));
 }
 
-/// ERA-9: the number of shards that a repair reads depends on the place of the losses.
+/// ERA-9: the number of shards that a repair reads depends on which shards are lost.
 #[test]
 fn the_planner_reads_a_group_for_one_loss_and_all_data_for_a_global_parity() {
     let code = Lrc::for_nodes(16).unwrap();
