@@ -2,7 +2,7 @@
 
 /// Divides `total` in proportion to weights, by largest remainders (SHARD-5). Each item is (weight,
 /// maximum), with a weight above 0. If the share of an item exceeds its maximum, the excess goes to
-/// the other items. If every item has its maximum, the rest is not divided.
+/// the other items. If every item has its maximum, the rest is left over.
 ///
 /// If remainders are equal, the earlier item comes first. All numbers are integers, so every
 /// machine gets the same result.

@@ -4,17 +4,17 @@
 //! Zones contain subnets, and subnets contain nodes. A partition has R replicas on distinct nodes:
 //! the configured number, or the number of members with a weight above 0 if that is less.
 //!
-//! - A zone holds at most z replicas of a partition. z is the least number with which the zones
-//!   have room for R. A zone with fewer than z nodes has room for one replica on each node.
-//! - A subnet holds at most s replicas of a partition. s is the least number with which R replicas
-//!   find a place and no zone holds more than z.
+//! - A zone holds at most z replicas of a partition. z is the smallest limit that leaves room for
+//!   all R replicas. A zone with fewer than z nodes has room for one replica on each node.
+//! - A subnet holds at most s replicas of a partition. s is the smallest limit that leaves room for
+//!   all R replicas, with at most z in each zone.
 //!
 //! With enough zones, both limits are 1.
 //!
 //! All replicas of all partitions are divided among the zones by weight. The part of each zone is
 //! divided among its subnets, and the part of each subnet among its nodes. Of each partition, a
-//! zone gets at most z replicas, a subnet s and a node one, or less if it has too few nodes. Any
-//! excess goes to the others by weight.
+//! zone gets at most z replicas, a subnet at most s, and a node at most one. A zone or subnet with
+//! too few nodes gets fewer. Any excess goes to the others by weight.
 //!
 //! The division is done twice. A node's *share* is counted in 65,536ths of a partition, and its
 //! *target* in whole partitions.
@@ -25,7 +25,7 @@ use crate::apportion::apportion;
 use crate::config::Config;
 use crate::table::Located;
 
-/// Units of a fair share in one partition.
+/// Shares are fixed-point numbers, in which this value is one partition.
 pub(crate) const FINE: u64 = 1 << 16;
 
 /// The failure domains of all nodes, their limits, and the fair share of each node.
@@ -34,7 +34,7 @@ pub(crate) struct Domains {
     /// The number of each node's zone and subnet, counted from 0.
     pub(crate) zone: Vec<u16>,
     pub(crate) subnet: Vec<u16>,
-    /// How many replicas of one partition a zone may hold, and how many a subnet.
+    /// The most replicas of one partition that a zone may hold, and the same for a subnet.
     pub(crate) zone_limit: usize,
     pub(crate) subnet_limit: usize,
     /// The fair share of each node, in partitions times [`FINE`].
@@ -42,7 +42,8 @@ pub(crate) struct Domains {
     /// The fair share of each node in whole partitions. The sum of all targets is the number of all
     /// replicas.
     pub(crate) target: Vec<u32>,
-    /// Zones whose target is the limit: they must hold `zone_limit` replicas of every partition.
+    /// Zones that are filled to their limit: they must hold `zone_limit` replicas of every
+    /// partition.
     pub(crate) tight: Vec<u16>,
 }
 
@@ -91,7 +92,8 @@ pub(crate) fn replicas<M: Located>(members: &[M], config: &Config) -> usize {
     usize::from(config.replicas).min(members.iter().filter(|member| !member.weight().is_zero()).count())
 }
 
-/// The least limits of a zone and of a subnet under which all replicas of a partition find a place.
+/// Returns the smallest limits for a zone and a subnet that leave room for all replicas of a
+/// partition.
 fn limits(tree: &Tree, replicas: usize) -> (usize, usize) {
     let nodes = |zone: &Vec<Vec<usize>>| zone.iter().map(Vec::len).sum::<usize>();
     let by_zone = |limit: usize| tree.iter().map(|zone| nodes(zone).min(limit)).sum::<usize>();

@@ -1,5 +1,4 @@
-//! What placement knows of a node: its ID, its weight, and the zone and subnet that it can fail
-//! with.
+//! What placement knows of a node: its ID, its weight, and its failure domains (zone and subnet).
 
 use core::net::IpAddr;
 use std::borrow::Cow;
@@ -19,16 +18,16 @@ pub struct Member {
     pub weight: Weight,
     /// The place whose nodes can fail together: a site, a provider or a region.
     pub zone: Zone,
-    /// The network inside the zone whose nodes can fail together. The same number in two zones
-    /// means two subnets.
+    /// The network inside the zone whose nodes can fail together. Equal numbers in different zones
+    /// are different subnets.
     pub subnet: Subnet,
 }
 
 /// The ID of a member of a [`Placement`](crate::Placement).
 ///
 /// The order of the IDs and their bytes decide where replicas go, so they must be the same on all
-/// machines. Strings, byte strings, unsigned integers and [`NodeId`] implement it. If you implement
-/// it for your own type, return different bytes for different IDs.
+/// machines. Strings, byte strings, unsigned integers and [`NodeId`] implement this trait. If you
+/// implement it for your own type, return different bytes for different IDs.
 ///
 /// ```
 /// use cs_shard::MemberId;

@@ -8,10 +8,10 @@
 //!    loses its replica. The fullest node is the one with the most replicas relative to its fair
 //!    share.
 //! 3. Nodes above their maximum load release replicas, which become *vacant*.
-//! 4. Each vacant replica goes to the first node on the ring that the limits allow. Zones that must
-//!    hold every partition come first. If the map had replicas before, nodes below their minimum
-//!    load come next. Then come nodes below their target, then nodes below their maximum. If there
-//!    is no such node, a chain of moves makes room. The last choice is the least full node.
+//! 4. Each vacant replica goes to the first node on the ring that the limits allow. The order of
+//!    preference is: zones that must hold every partition; nodes below their minimum load (not in a
+//!    first map); nodes below their target; nodes below their maximum. If there is no such node, a
+//!    chain of moves makes room. The last choice is the least full node.
 //! 5. Nodes below their minimum load take replicas from nodes above their target.
 //! 6. Steps 3 to 5 are repeated until nothing changes, at most six times.
 //! 7. `rebalance` undoes moves that were not needed.
@@ -33,9 +33,9 @@ use crate::table::Located;
 
 /// Marks a replica that no node holds.
 pub(crate) const VACANT: u16 = u16::MAX;
-/// Tokens that a walk along the ring visits before all nodes are searched instead.
+/// A walk along the ring visits at most this many tokens. After that, all nodes are searched.
 const WALK_LIMIT: usize = 256;
-/// Nodes that one search for a chain of moves visits.
+/// The most nodes that one search for a chain of moves visits.
 const CHAIN_LIMIT: usize = 64;
 /// How often steps 3 to 5 are repeated at most. One move can allow another. With too few rounds,
 /// the next epoch would move replicas although no member changed.
@@ -45,7 +45,7 @@ const ROUNDS: usize = 6;
 const NOTHING: u64 = FINE / 256;
 /// If at most this many nodes have room, full nodes give their replicas to them directly.
 const FEW: usize = 32;
-/// Nodes with room that a search for a chain starts from.
+/// The number of nodes with room from which a search for a chain starts.
 const CHAIN_STARTS: usize = 4;
 
 /// Places all vacant replicas and balances the loads (SHARD-6). `slots` holds the nodes of each
@@ -245,8 +245,8 @@ impl Placer {
                     .or_else(|| short.as_mut()?.next(self, partition, position))
                     .or_else(|| walk.next(self, partition, position))
                     .or_else(|| self.any(partition, &self.domains.target));
-                // A new map has no data, so a chain of moves costs nothing. In later maps, less
-                // data moves if a node exceeds its share within the slack.
+                // A new map has no data, so a chain of moves costs nothing. In later maps, it moves
+                // less data to let a node exceed its share, within the slack.
                 let node = direct
                     .or_else(|| if fresh { self.make_room(partition) } else { None })
                     .or_else(|| self.any(partition, &self.most))

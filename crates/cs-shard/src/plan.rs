@@ -13,7 +13,7 @@ use crate::table::Step;
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Plan {
     /// The replicas to copy. Those with the fewest sources come first, then the order is by
-    /// partition and target.
+    /// partition and receiving node.
     pub moves: Vec<Move>,
     /// Partitions, and the nodes that may delete them once all moves of that partition are done.
     /// Ascending.

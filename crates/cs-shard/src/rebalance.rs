@@ -16,12 +16,12 @@ const CYCLES_MAX: usize = 512;
 /// The largest number of comparisons of a replica and a node, in all cycles together. It limits the
 /// number of cycles in large maps only.
 const LOOKS_MAX: usize = 1 << 30;
-/// Marks a pair of nodes in which the first has no partition that the second may take.
+/// The cost if the giver has no partition that the taker may hold.
 const NEVER: i8 = i8::MAX;
 
-/// Undoes moves that were not needed. `before` holds the nodes before placing.
+/// Undoes moves that were not needed. `before` is the holder of each slot before placing.
 ///
-/// Cost of each cycle: replicas times members, and at worst the third power of the members.
+/// Cost of each cycle: replicas times members, and at worst the cube of the number of members.
 pub(crate) fn take_back(placer: &mut Placer, before: &[u16]) {
     let nodes = placer.load.len();
     if nodes > MEMBERS_MAX || before.iter().all(|node| *node == VACANT) {
@@ -36,8 +36,8 @@ pub(crate) fn take_back(placer: &mut Placer, before: &[u16]) {
     }
 }
 
-/// For each pair of nodes, the cheapest partition that the first could pass to the second. An
-/// additional last node stands for the slack.
+/// For each pair of nodes, the cheapest partition that the first could pass to the second. One
+/// extra node at the end stands for the slack: a cycle through it is a path between real nodes.
 struct Passes {
     nodes: usize,
     /// The cost for each pair, at index giver * (nodes + 1) + taker. It is -1 if a replica returns
@@ -95,7 +95,7 @@ impl Passes {
             }
             changed?;
         }
-        // After this many steps back, the node is on the cycle.
+        // Going back one step for each node is sure to end on the cycle.
         let mut at = changed?;
         for _ in 0..all {
             at = from[at];

@@ -11,8 +11,8 @@ use crate::table::Located;
 const TOKEN: &[u8; 16] = b"cs-shard token 1";
 const KEY: &str = "CosmicSyncCore 2026 cs-shard key";
 
-/// Maximum number of tokens on a ring, which take 16 MiB. If there would be more, the number for
-/// each weight is halved until they fit, or until it is 1 (SHARD-2).
+/// Maximum number of tokens on a ring, which take 16 MiB. If there would be more, the number of
+/// tokens for weight 1 is halved until they fit, or until it is 1 (SHARD-2).
 const MAX_TOKENS: u64 = 1 << 20;
 
 /// The key of a name: a uniform hash that is the same on every machine (SHARD-1). It does not hide
@@ -23,8 +23,8 @@ pub fn hash_key(name: &[u8]) -> [u8; 32] {
 
 /// A consistent-hash ring of weighted nodes. Each node has several positions on it, its *tokens*.
 ///
-/// The crate `hashring` hashes and sorts the tokens. Each token is one byte string, so all
-/// platforms get the same ring (SHARD-1).
+/// The crate `hashring` hashes and sorts the tokens. Each token is hashed as one byte string, so
+/// all platforms get the same ring (SHARD-1).
 #[derive(Clone, Debug)]
 pub struct Ring {
     /// Sorted by position.

@@ -2,7 +2,8 @@
 //! (SHARD-30).
 //!
 //! A map only decides where new shards go. Each member's *inventory*, its list of stored shards,
-//! shows where shards are. So two nodes with different maps store a shard twice at worst.
+//! shows where shards are. So if two nodes use different maps, the worst result is a shard that is
+//! stored twice.
 
 use cs_identity::NodeId;
 
@@ -19,8 +20,9 @@ impl PartitionMap {
     /// `can_take` returns false for members that are full or unreliable.
     ///
     /// No member gets two shards of an object. Each shard goes to the zone with the fewest shards
-    /// of the object, and there to the subnet with the fewest. If members are equally good, the
-    /// holders of the key come first. If there are too few members, some shards get no place.
+    /// of the object, and within that zone to the subnet with the fewest. If members are equally
+    /// good, the holders of the key come first. If there are too few members, some shards get no
+    /// place.
     ///
     /// Loads follow the weights best if the map has as many replicas as the object has shards.
     ///
@@ -104,11 +106,12 @@ impl PartitionMap {
 /// the lowest result first.
 ///
 /// `held` lists for each shard the members that have it. `survives` is the number of losses that a
-/// complete object survives. This is one less than the number of copies, or the parity shards of a
-/// Reed-Solomon code.
+/// complete object survives. For copies, this is their number minus one. For a Reed-Solomon code,
+/// it is the number of parity shards.
 ///
 /// `None` if more than `survives` shards are missing. The object is then lost, except that a local
-/// code may still rebuild it. `None` sorts before any number, so such objects come first.
+/// reconstruction code may still rebuild it. `None` sorts before any number, so such objects come
+/// first.
 pub fn spare(held: &[Vec<NodeId>], survives: usize) -> Option<usize> {
     survives.checked_sub(held.iter().filter(|holders| holders.is_empty()).count())
 }

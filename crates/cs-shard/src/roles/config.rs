@@ -28,10 +28,10 @@ pub struct RolesConfig {
     pub attachments: usize,
     /// A hub with more leaves than this invites one of them to become a hub. Default 150.
     pub split_at: usize,
-    /// A hub with this many leaves accepts only leaves that have fewer than two other hubs. Default
-    /// 200.
+    /// A hub with this many leaves accepts only further leaves that have fewer than two other hubs.
+    /// Default 200.
     pub capacity: usize,
-    /// A hub with this many leaves accepts no others. Default 400.
+    /// A hub with this many leaves accepts no more. Default 400.
     pub emergency_capacity: usize,
     /// A hub with fewer leaves than this may give up its role. Default 60.
     pub merge_at: usize,
@@ -41,7 +41,7 @@ pub struct RolesConfig {
     /// A hub below the threshold minus the margin gives up its role. Default 50.
     pub margin: u16,
     /// How long the score of a leaf must be high enough before it can become a hub. A hub with too
-    /// few leaves waits equally long before it becomes a leaf. Default 20 min.
+    /// few leaves waits for the same time before it becomes a leaf. Default 20 min.
     pub promote_after: Duration,
     /// How long the score of a hub must be too low before it becomes a leaf. Default 5 min.
     pub demote_after: Duration,
@@ -111,9 +111,9 @@ pub enum RolesConfigError {
     /// `attachments` is not 2 or 3.
     #[error("attachments must be 2 or 3")]
     Attachments,
-    /// `merge_at`, `split_at`, `capacity` and `emergency_capacity` are not ascending or above
-    /// 4,096. Or `merge_at` is more than half of `split_at`, so hubs that split would soon merge
-    /// again.
+    /// `merge_at`, `split_at`, `capacity` and `emergency_capacity` are not ascending, or one is
+    /// above 4,096. Or `merge_at` is more than half of `split_at`, so hubs that split would soon
+    /// merge again.
     #[error("2 * merge_at <= split_at <= capacity <= emergency_capacity <= 4096 must hold")]
     Capacities,
     /// The threshold minus the margin is below 0, or their sum is above 1,000. No score could then

@@ -3,19 +3,19 @@
 //!
 //! The numbers here are the defaults of `RolesConfig`. A hub attaches up to 200 leaves. Between 200
 //! and 400, it attaches only leaves with fewer than two other hubs. Above 200 it also drops leaves
-//! that have two other hubs, unless it is their *home* (their parent in the tree). It attaches only
-//! nodes of lower levels. It forgets leaves that were silent for 75 s, which is 2.5 probe
-//! intervals.
+//! that have two other hubs, unless this hub is their *home* (their parent in the tree). It
+//! attaches only nodes of lower levels. It forgets leaves that were silent for 75 s, which is 2.5
+//! probe intervals.
 //!
 //! Every 4 min, a hub with more than 150 leaves compares itself with the hubs within 25 ms. Let m
 //! be the number of new hubs that they need together, to have 105 leaves each. If c of these hubs
-//! have more than 150 leaves, each of them chooses a new hub with a probability of m / c. So about
-//! m hubs are chosen together.
+//! have more than 150 leaves, each of them chooses a new hub with a probability of m / c. So they
+//! choose about m new hubs in total.
 //!
 //! The new hub is an eligible leaf (see `standing`). It has been attached for 20 min, and has sent
-//! at least 80 % of its probes. It comes from the zone with the most leaves for each hub, counting
-//! the new one. So it is near many leaves, and they can attach to it and still have their hubs in
-//! distinct zones.
+//! at least 80 % of its probes. It comes from the zone with the most leaves per hub, counting the
+//! new hub. So many leaves are near it, and can attach to it while their hubs stay in distinct
+//! zones.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ use crate::member::{Subnet, Zone};
 /// *candidate*.
 const DIALLERS: usize = 5;
 /// A hub accepts at most one candidate in this time, and a leaf dials at most one. This limits the
-/// packets that a candidate can get.
+/// packets that a candidate can cause.
 const DIAL_INTERVAL: Duration = Duration::from_secs(5);
 /// A leaf is forgotten after this many probe intervals without a probe.
 const SILENT_AFTER: f64 = 2.5;
@@ -85,7 +85,7 @@ impl Roles {
         self.probe_back(from);
     }
 
-    /// Probes a hub that sent a probe, unless this hub has reached it before. Only hubs that were
+    /// Probes a hub that sent a probe, unless this node has reached it before. Only hubs that were
     /// reached are named to others (SHARD-22).
     fn probe_back(&mut self, from: NodeId) {
         let is_new = self.hubs.find(&from).is_some_and(|known| known.rtt.is_none());
@@ -95,7 +95,7 @@ impl Roles {
     }
 
     /// Whether the sender may be attached. It must be on a lower level, so that the tree has no
-    /// cycles. A leaf with fewer than two other hubs is accepted up to the higher limit.
+    /// cycles. A leaf with fewer than two other hubs is accepted up to `emergency_capacity`.
     fn accepts(&self, from: &NodeId, probe: &Probe) -> bool {
         if self.standing.role == Role::Leaf || probe.level >= self.level() {
             return false;

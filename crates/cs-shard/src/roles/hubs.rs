@@ -20,8 +20,8 @@ use crate::member::Zone;
 
 /// Hubs that a node remembers. Each takes 100 bytes.
 const KNOWN_MAX: usize = 48;
-/// Maximum number of remembered hubs that were never reached. So names alone cannot displace all
-/// hubs that were reached.
+/// Maximum number of remembered hubs that were never reached. So hubs that others only name cannot
+/// displace all hubs that were reached.
 const UNMEASURED_MAX: usize = KNOWN_MAX / 3;
 /// Half of the hubs that are named to others are chosen among this many nearest ones.
 const NEAR: usize = 12;
@@ -81,7 +81,7 @@ impl Hubs {
     }
 
     /// Remembers a hub that another node named. If there is no room, it replaces another hub, but
-    /// none of `kept` (see the module).
+    /// never one in `kept`.
     pub(crate) fn hear_of(&mut self, hint: Hint, kept: &[NodeId], now: Duration) {
         if self.find(&hint.id).is_some() {
             return;

@@ -12,10 +12,9 @@
 //! Nodes also probe hubs that they are not attached to, one at a time. They begin with *unverified*
 //! hubs, which others named and which they have not reached yet. A leaf does so every 2 min, or
 //! every 30 s while it has unverified hubs. A hub does so every 15 s. Both do so every 10 s in the
-//! first 5 min of a role. Until all of those were probed, a node that knows 16 or more hubs does
-//! not ask for more names. Otherwise names would arrive faster than they are checked. Only the lead
-//! of a region (see `region`) that has no parent always asks, because the answer also names the
-//! root.
+//! first 5 min of a role. Until all unverified hubs were probed, a node that knows 16 or more hubs
+//! does not ask for more names. Otherwise names would arrive faster than they are checked. Only a
+//! root (see `region`) always asks, because the answer may name a second root.
 
 use core::time::Duration;
 
@@ -103,8 +102,8 @@ impl Roles {
         (!self.attached.is_empty()).then_some(self.probe_at)
     }
 
-    /// Probes the attached hub that was not probed for the longest time. A leaf probes at the same
-    /// pace with any number of hubs. So a leaf with only one hub notices its failure just as soon.
+    /// Probes the attached hub that was not probed for the longest time. A leaf sends probes at the
+    /// same rate with any number of hubs. So if it has only one hub, it probes that hub more often.
     pub(crate) fn probe_due(&mut self) {
         if self.next_probe().is_none_or(|at| at > self.now) {
             return;
@@ -202,8 +201,8 @@ impl Roles {
         wanted.saturating_sub(self.attached.len())
     }
 
-    /// Asks as many hubs as are missing, those in new zones first, then by cost. A leaf without any
-    /// hub asks more, also hubs that refused it before.
+    /// Asks as many hubs as are missing, and prefers those in zones where it has no hub, then those
+    /// with a low `cost`. A leaf without any hub asks more, also hubs that refused it before.
     pub(crate) fn seek(&mut self) {
         let lacks = self.lacks();
         if lacks == 0 {
@@ -237,7 +236,7 @@ impl Roles {
         }
     }
 
-    /// No hub is left to ask. Adds the seeds, and tries again soon.
+    /// No hub is left to ask. Adds the hubs from `learn` (the seeds) again, and tries again soon.
     fn start_over(&mut self, is_stranded: bool) {
         if self.seek_at.is_none() {
             self.seek_at = Some(self.now + self.config.probe_interval / 8);
@@ -354,7 +353,7 @@ impl Roles {
     }
 
     /// Detaches from hubs until the wanted number is left. The home stays. Hubs that share a zone
-    /// go first, then the costliest.
+    /// are dropped first, then those with the highest `cost`.
     fn trim(&mut self) {
         while self.attached.len() > self.config.attachments {
             let zone = |id: &NodeId| self.hubs.find(id).map(|known| known.zone);
@@ -388,7 +387,7 @@ impl Roles {
         };
         let stalest = || self.hubs.stalest(|id| self.is_asked(id) || (!asks && self.is_attached(id)));
         if let Some(id) = chosen.or_else(stalest) {
-            // Each new name costs a probe. So while some hubs are not measured, a node asks for
+            // Each new name costs a probe. So while some hubs were never reached, a node asks for
             // names only if it knows few hubs. A root always asks, since there may be a second
             // root.
             let is_root = self.is_lead && self.home.is_none();

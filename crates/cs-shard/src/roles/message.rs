@@ -21,7 +21,7 @@ const DIAL_ME: u8 = 5;
 const DIAL: u8 = 6;
 const VOUCH: u8 = 7;
 
-/// Finds a node ID by its bytes among those that were checked before.
+/// Looks up a node ID by its bytes, among the IDs that were already checked to be valid keys.
 type Names<'a> = &'a dyn Fn(&[u8; 32]) -> Option<NodeId>;
 
 /// The highest level of a node.
@@ -78,7 +78,7 @@ pub enum Attach {
 /// A question to a hub, or to a node that may be a hub.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Probe {
-    /// The answer repeats it.
+    /// Identifies the probe. The reply repeats it.
     pub nonce: u32,
     /// How the sender is attached, or wants to be.
     pub attach: Attach,
@@ -187,8 +187,8 @@ impl RolesMessage {
         Self::decode_among(bytes, &|_| None)
     }
 
-    /// The same as [`decode`](Self::decode), but IDs that `known` finds are not checked again. The
-    /// check takes most of the time.
+    /// The same as [`decode`](Self::decode), but IDs that `known` finds are not checked again to be
+    /// valid keys. That check takes most of the decoding time.
     pub(crate) fn decode_among(bytes: &mut &[u8], known: Names<'_>) -> Result<Self, DecodeError> {
         if take_u8(bytes)? != VERSION {
             return Err(DecodeError::Version);

@@ -1,5 +1,4 @@
-//! Decides which nodes are hubs, and which hubs the other nodes, the leaves, use (SHARD-20 to
-//! SHARD-26).
+//! Decides which nodes are hubs, and which hubs each *leaf* uses (SHARD-20 to SHARD-26).
 //!
 //! `leaf` keeps a node attached to hubs, and `hub` serves attached leaves. `standing` takes and
 //! gives up the role of a hub, and `region` chooses the *lead*, the hub that nearby hubs report to.
@@ -242,8 +241,8 @@ impl Roles {
         self.seek();
     }
 
-    /// Sets the zone of this node, after it learnt its address or moved. The next probes inform
-    /// other nodes.
+    /// Sets the zone of this node, after the node learnt its address or moved. The next probes
+    /// inform other nodes.
     pub fn set_zone(&mut self, zone: Zone) {
         self.config.zone = zone;
     }
@@ -346,8 +345,8 @@ impl Roles {
         self.standing.role
     }
 
-    /// The level of this node (0 leaf, 1 hub, 2 lead of a region, 3 root), and its home hub, lead
-    /// or root.
+    /// The level of this node (0 leaf, 1 hub, 2 lead of a region, 3 root), and its parent: its home
+    /// hub, its lead or the root.
     #[must_use]
     pub fn place(&self) -> (u8, Option<NodeId>) {
         self.place

@@ -2,8 +2,8 @@
 //!
 //! A hub reports to (*follows*) the nearest lead within 25 ms. It changes to another lead only if
 //! that one is nearer by 10 ms and by a third. If there is no lead within 25 ms, the hub becomes a
-//! lead with a probability of 1/4 at each check. Of two leads within half of that distance, the one
-//! with the higher ID follows the other.
+//! lead with a probability of 1/4 at each check. If two leads are within 12.5 ms of each other, the
+//! one with the higher ID follows the other.
 //!
 //! The root is the lead with the lowest ID. Leads learn about the root from the answers of other
 //! hubs. If an answer names a root with a lower ID, they probe it at once. A lead that did not
@@ -57,7 +57,7 @@ impl Roles {
         }
     }
 
-    /// If another lead is within half of the radius and has a lower ID, follows it.
+    /// If another lead is within half of the radius and has a lower ID, this node follows it.
     fn yield_to_lower(&mut self) {
         let (me, radius) = (self.me, self.config.region_radius / 2);
         let lower = self.leads_within(radius).into_iter().find(|(_, id)| *id < me);

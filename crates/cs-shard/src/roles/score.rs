@@ -4,9 +4,9 @@
 //! |---|---|---|
 //! | uptime | a day or more | 250 |
 //! | tenth percentile of the upstream bandwidth | 4 MiB/s or more | 250 |
-//! | headroom | 100 % | 200 |
-//! | median round trip to known hubs | 0, and no points from 200 ms | 150 |
-//! | failures | 0, and no points from 10 % | 150 |
+//! | headroom (unused processor, memory or bandwidth) | 100 % | 200 |
+//! | median round trip to known hubs | 0; 200 ms or more gets no points | 150 |
+//! | failures | 0; 10 % or more gets no points | 150 |
 
 use core::time::Duration;
 
@@ -24,8 +24,8 @@ pub struct Facts {
     pub errors_permille: u16,
 }
 
-/// From these values on, uptime and bandwidth get full points. Round trip and failures get no
-/// points from their values on.
+/// The ends of each scale. Uptime and bandwidth get full points at these values. Round trip and
+/// failures get no points at theirs.
 const UPTIME_BEST: u64 = 24 * 3600;
 const BANDWIDTH_BEST: u64 = 4 << 20;
 const RTT_WORST_MS: u64 = 200;

@@ -1,7 +1,7 @@
 //! How a node takes and gives up the role of a hub (SHARD-20, SHARD-24).
 //!
-//! A leaf becomes a hub when its hub invites it, or by chance if it finds no hub at all. It must be
-//! *eligible*, which takes both of these:
+//! A leaf becomes a hub when its hub invites it, or at random if it finds no hub at all. It must be
+//! *eligible*, which requires both of these:
 //!
 //! - Its score was at least `threshold` plus `margin` (see `RolesConfig`) for 20 min.
 //! - Strangers from three subnets reached it within the last day, which shows that no router blocks
@@ -105,7 +105,7 @@ impl Standing {
         self.opened.push((to, now));
     }
 
-    /// Forgets how reachable and fit this node was.
+    /// After a sleep, forgets how reachable and fit this node was.
     pub(crate) fn wake(&mut self) {
         self.is_asleep = false;
         self.vouched.clear();

@@ -10,8 +10,8 @@ pub struct RouterConfig {
     /// A request without an answer fails after this time. Above 0. Default 10 s.
     pub request_limit: Duration,
     /// A second holder is asked when a request takes longer than this quantile of the last thousand
-    /// requests. Before 100 requests were answered, it is asked after a tenth of `request_limit`.
-    /// Above 0 and at most 1. Default 0.95.
+    /// requests. Until 100 requests were answered, the second holder is asked after a tenth of
+    /// `request_limit`. Above 0 and at most 1. Default 0.95.
     pub hedge_quantile: f64,
     /// A second holder is never asked earlier than this. Above 0. Default 1 ms.
     pub hedge_after_least: Duration,
@@ -56,7 +56,7 @@ pub enum RouterConfigError {
     /// A time is 0.
     #[error("request_limit and hedge_after_least must be positive")]
     Spans,
-    /// `hedge_quantile` is not above 0 and at most 1.
+    /// `hedge_quantile` is 0 or less, above 1, or not a number.
     #[error("hedge_quantile must be above 0 and at most 1")]
     Quantile,
     /// `hedges_percent` is above 100, or `requests_max` is 0.

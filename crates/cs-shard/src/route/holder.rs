@@ -15,7 +15,7 @@ const UNKNOWN: Duration = Duration::from_millis(1);
 /// A latency estimate is halved after this time without an answer, so that the router tries a slow
 /// holder again.
 const HALF_LIFE: Duration = Duration::from_secs(10);
-/// Number of requests in one generation of latencies.
+/// Latencies are recorded in *generations* of this many requests. The last two generations count.
 const GENERATION: u64 = 1000;
 /// Number of requests that are needed before a quantile is known.
 const ENOUGH: u64 = 100;
@@ -93,7 +93,7 @@ pub(crate) struct Latencies {
     current: Quantiles,
     former: Quantiles,
     count: u64,
-    /// The quantile that was asked for last. It is computed once for each generation.
+    /// The last requested quantile, with its value. It is computed once for each generation.
     known: Option<(f64, Duration)>,
 }
 

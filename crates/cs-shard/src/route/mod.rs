@@ -386,7 +386,7 @@ impl Router {
         self.outbox.push_back(RouterOutput::Done { request: attempt.request, by: attempt.to, took });
     }
 
-    /// An attempt failed. Asks another holder, unless a second attempt is still open.
+    /// After a failed attempt, asks another holder, unless a second attempt is still open.
     fn go_on(&mut self, attempt: &Attempt, id: AttemptId) {
         let Some(request) = self.requests.get_mut(&attempt.request) else { return };
         request.under_way.retain(|other| *other != id);

@@ -9,7 +9,8 @@ use crate::wire::{DecodeError, whole};
 const PRECISION: u32 = 12;
 /// Registers of a sketch.
 const REGISTERS: usize = 1 << PRECISION;
-/// Bits of the hash after those that choose the register. A rank is at most one more.
+/// Bits of the hash after those that choose the register. A *rank* is 1 plus the number of leading
+/// zeros in them.
 const TAIL_BITS: u32 = 64 - PRECISION;
 const RANK_MAX: u8 = TAIL_BITS as u8 + 1;
 /// Up to this many set registers are encoded one by one, with three bytes each.
@@ -80,7 +81,7 @@ impl HyperLogLog {
         m * m / (2.0 * core::f64::consts::LN_2) / sum
     }
 
-    /// Whether `items` items can have set these registers (SHARD-15). For that, at most `items`
+    /// Whether `items` items could have set these registers (SHARD-15). For that, at most `items`
     /// registers may be set. High ranks must not be more frequent than random hashes would make
     /// them. An honest sketch fails in less than one case of a million.
     ///

@@ -42,10 +42,10 @@ pub enum Excess {
     /// A distribution has more values than its limit.
     #[error("a distribution has more values than the limit for this number of nodes")]
     Quantiles,
-    /// A table of frequencies has more items than its limit.
+    /// A table of frequencies has counted more items than its limit.
     #[error("a table of frequencies has more items than the limit for this number of nodes")]
     Counts,
-    /// A list of frequent items has more items than its limit.
+    /// A list of frequent items has counted more items than its limit.
     #[error("a list of frequent items has more items than the limit for this number of nodes")]
     Top,
 }

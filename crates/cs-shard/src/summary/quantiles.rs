@@ -13,7 +13,7 @@ const PER_OCTAVE: u16 = 35;
 const MAX_BUCKETS: usize = 64 * PER_OCTAVE as usize + 1;
 
 /// 2^(63 + i/35), rounded down: the lower bounds of the buckets in one doubling. They are
-/// constants, so that all machines use the same.
+/// constants, so that all machines use the same bounds.
 const BOUNDS: [u64; PER_OCTAVE as usize] = [
     0x8000_0000_0000_0000,
     0x828f_69a9_2a6b_d401,

@@ -9,7 +9,7 @@ use crate::wire::{DecodeError, whole};
 
 /// Number of items that a sketch keeps.
 pub const TOP_ITEMS: usize = 64;
-/// Maximum length of an item in bytes. Of longer items, only the first bytes count.
+/// Maximum length of an item in bytes. Longer items are cut to this length.
 pub const MAX_ITEM_BYTES: usize = 48;
 
 /// The items that occur most often, with lower bounds of their counts. This is Misra-Gries with 64

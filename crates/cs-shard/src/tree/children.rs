@@ -84,7 +84,7 @@ impl Children {
     }
 
     /// Handles the message that a child's summary of this version is unchanged. Returns false if
-    /// this node does not have that version.
+    /// this node lacks that summary and should ask for it. Older versions are ignored.
     pub(crate) fn refresh(&mut self, id: &NodeId, version: Version, now: Duration, age: Duration) -> bool {
         let Some(child) = self.0.get_mut(id) else { return true };
         if version < child.version {
@@ -99,7 +99,8 @@ impl Children {
         }
     }
 
-    /// The child now reports to another parent. Its summaries up to this version no longer count.
+    /// Handles a Bye: the child now reports to another parent. Its summaries up to this version no
+    /// longer count.
     pub(crate) fn silence(&mut self, id: &NodeId, version: Version) {
         if let Some(child) = self.0.get_mut(id)
             && version >= child.version

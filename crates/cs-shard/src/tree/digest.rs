@@ -36,8 +36,8 @@ pub struct Aggregate<'a> {
 ///
 /// Sums are exact. Distinct counts have a standard error of 1.6 %
 /// ([`HyperLogLog::STANDARD_ERROR`](crate::HyperLogLog::STANDARD_ERROR)). Quantiles are within 1 %,
-/// and frequent items name their error. The digest covers `nodes` nodes, and its oldest part is
-/// `age_ms` old.
+/// and each list of frequent items states its error. The digest covers `nodes` nodes, and its
+/// oldest part is `age_ms` old.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Digest {
     /// The node that made the digest.

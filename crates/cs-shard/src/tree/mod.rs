@@ -101,8 +101,8 @@ pub struct Tree {
 
 impl Tree {
     /// Creates the state machine of a leaf (level 0) without a parent. `now` is the time since a
-    /// fixed moment that the caller chooses. `seed` is the only source of random numbers. They
-    /// spread the reports of many nodes over the interval.
+    /// fixed moment that the caller chooses. `seed` is the only source of random numbers. These
+    /// numbers spread the reports of many nodes over the interval.
     ///
     /// # Errors
     /// [`TreeConfigError`] names the wrong setting.
@@ -176,7 +176,7 @@ impl Tree {
         self.merge();
     }
 
-    /// Drops the report of a child, and accepts no others from it.
+    /// Drops the report of a child, and accepts no further reports from it.
     pub fn dismiss(&mut self, now: Duration, child: NodeId) {
         self.advance_clock(now);
         self.children.dismiss(&child);

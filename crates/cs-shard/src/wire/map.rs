@@ -44,7 +44,7 @@ impl PartitionMap {
 
     /// Reads a map from the start of `bytes`, and removes it from there. It checks only the format,
     /// not whether the placement is good. So accept maps only from nodes that you trust to make
-    /// them. Cost: one point decompression for each member.
+    /// them. Cost: one Ed25519 point decompression for each member, to check its ID.
     pub fn decode(bytes: &mut &[u8]) -> Result<Self, DecodeError> {
         let [version] = take(bytes)?;
         if version != VERSION {

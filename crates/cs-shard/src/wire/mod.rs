@@ -11,7 +11,7 @@ pub use crate::summary::{MAX_ITEM_BYTES, MAX_SKETCHES, MAX_SUMS, TOP_ITEMS};
 pub use crate::tree::{MAX_TREE_MESSAGE, Report, TreeMessage};
 pub use map::MAX_MEMBERS;
 
-/// Why bytes were refused. Nothing has changed. The sender or the storage made an error.
+/// Why bytes were refused. Nothing has changed. The fault is with the sender or the storage.
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 #[non_exhaustive]
 pub enum DecodeError {

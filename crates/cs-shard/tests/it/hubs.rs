@@ -15,9 +15,9 @@ use crate::sim::roles::World;
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// SHARD-21 to SHARD-24, SHARD-26: several hundred nodes with sessions of four hours choose hubs
-/// near them, and few nodes change their role. When half of the hubs fail at once, no leaf is
-/// without a hub for longer than a probe interval.
+/// SHARD-21 to SHARD-24, SHARD-26: several hundred nodes that stay online for about four hours
+/// choose hubs near them, and few nodes change their role. When half of the hubs fail at once, no
+/// leaf is without a hub for longer than a probe interval.
 #[test]
 fn hundreds_of_nodes_keep_their_hubs_and_recover_when_half_of_the_hubs_fail() {
     let mut world = World::new(400, 4.0, 1);
@@ -149,7 +149,8 @@ impl Few {
     }
 }
 
-/// SHARD-23: a full hub accepts only leaves without another hub, until it reaches the higher limit.
+/// SHARD-23: a full hub accepts only leaves without another hub, until it reaches
+/// `emergency_capacity`.
 #[test]
 fn a_full_hub_accepts_only_leaves_without_another() {
     let mut few = Few::new(6, |config| {

@@ -50,7 +50,7 @@ fn zone_violation(map: &PartitionMap) -> Option<u32> {
     })
 }
 
-/// The member whose load is out of bounds, with its load and its fair share.
+/// The load and the fair share of the first member whose load is out of bounds.
 fn imbalance(map: &PartitionMap, most: f64, least: f64) -> Option<(u32, f64)> {
     let bad = |load: &cs_shard::Load| {
         let held = f64::from(load.partitions);

@@ -9,7 +9,8 @@ use crate::{imbalance, least_movement, member, zone_violation};
 
 const SMALL: Config = Config { partitions: 512, replicas: 3, slack_percent: 5, tokens: 16 };
 
-/// A change of the members between two epochs. The numbers choose a member, modulo their number.
+/// A change of the members between two epochs. A member is chosen by its index, modulo the number
+/// of members.
 #[derive(Clone, Debug)]
 enum Change {
     Join { count: usize, zone: u64, weight: u16 },
@@ -97,7 +98,7 @@ proptest! {
         prop_assert_eq!((zone_violation(&map), imbalance(&map, 1.07, 0.93)), (None, None));
         prop_assert!(map.table_bytes() <= 6 * partitions as usize);
         for change in &changes {
-            // In a large cluster, one of 100 nodes changes.
+            // In a large cluster, one node in every 100 changes.
             (0..1 + size / 100).for_each(|turn| apply(&mut members, &mut number, &change.turned(turn)));
             let next = map.next(&members).unwrap();
             prop_assert_eq!(zone_violation(&next), None);
@@ -153,7 +154,7 @@ proptest! {
         prop_assert_eq!(PartitionMap::new(SMALL, &members), PartitionMap::new(SMALL, &turned));
     }
 
-    /// SHARD-7: a former map with all moves of a plan carried out is the new map.
+    /// SHARD-7: carrying out all moves of a plan turns the old map into the new one.
     #[test]
     fn a_plan_turns_one_map_into_the_other(members in members(), changes in prop::collection::vec(change(), 1..4)) {
         let old = PartitionMap::new(SMALL, &members).unwrap();

@@ -1,4 +1,5 @@
-//! The router compared with random and least-loaded choice, and its behaviour step by step.
+//! Compares the router with choosing a random or the least loaded server, and tests it step by
+//! step.
 
 use std::time::Duration;
 

@@ -46,7 +46,7 @@ fn bytes(summary: &Summary) -> Vec<u8> {
     bytes
 }
 
-/// The value of a quantile may differ from the exact one by 1 %, but its rank may not.
+/// Whether an estimated quantile is within 1 % of the exact value at the same rank.
 fn is_within(estimate: f64, truth: u64) -> bool {
     (estimate - truth as f64).abs() <= Quantiles::RELATIVE_ERROR * truth as f64
 }
@@ -89,8 +89,8 @@ proptest! {
         }
     }
 
-    /// SHARD-9: the order and the grouping of merges do not matter. Distinct counts can be merged
-    /// twice.
+    /// SHARD-9: the order and the grouping of merges do not matter. Merging a distinct count twice
+    /// changes nothing.
     #[test]
     fn merging_is_commutative_and_associative(a in seen(), b in seen(), c in seen()) {
         let [a, b, c] = [summary(&a), summary(&b), summary(&c)];
@@ -177,7 +177,7 @@ fn distinct_counts_are_within_their_standard_error() {
     }
 }
 
-/// SHARD-13: how many of 4,000 items with a skewed distribution have an estimate above the limit.
+/// SHARD-13: few of 4,000 items with a skewed distribution have an error above the limit.
 #[test]
 fn few_frequencies_exceed_their_error_limit() {
     let (mut sketch, mut total) = (CountMin::default(), 0);

@@ -31,7 +31,7 @@ fn index(slot: [u8; 2]) -> usize {
     usize::from(u16::from_le_bytes(slot))
 }
 
-/// Two slots whose exchange changes no load. It also keeps the zones correct if `legal`.
+/// Two slots whose exchange changes no load. If `legal`, the exchange also keeps the zone limits.
 fn exchange(map: &PartitionMap, legal: bool) -> (usize, usize) {
     let zone = |slot: &[u8; 2]| map.members()[index(*slot)].zone;
     let mut bytes = Vec::new();
@@ -100,7 +100,7 @@ fn only_the_check_of_moves_finds_an_unneeded_move() {
     assert_eq!((Plan::between(&map, &bad, |_| 1).bytes(), least_moves(&map, &bad)), (2, 0));
 }
 
-/// SHARD-15, SHARD-17: leaf 25 reports its number twice, and no limit refuses that.
+/// SHARD-15, SHARD-17: leaf 25 reports twice its true value, and no limit refuses that.
 #[test]
 fn the_comparison_with_exact_numbers_finds_a_leaf_that_counts_twice() {
     let mut world = Tree::new(4, 1);

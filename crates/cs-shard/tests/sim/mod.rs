@@ -20,7 +20,7 @@ use rand_chacha::ChaCha8Rng;
 pub(crate) struct Agenda<T> {
     /// Time in nanoseconds, order of adding, and event. The next event is last.
     soon: Vec<(u64, u64, T)>,
-    /// The number of the span of these events, or of an earlier span.
+    /// `soon` has the events up to this span. A *span* is a numbered slice of time (`SPAN_BITS`).
     span: u64,
     /// Later events by span, in the order of adding.
     later: BTreeMap<u64, Vec<(u64, u64, T)>>,
@@ -60,7 +60,7 @@ impl<T> Agenda<T> {
 }
 
 /// Finds the number of a node ID by its first bytes. They are uniform and enough to distinguish
-/// some ten thousand IDs.
+/// tens of thousands of IDs.
 #[derive(Debug)]
 pub(crate) struct Numbers {
     /// The first bytes of each ID with its number, ascending.

@@ -1,5 +1,5 @@
-//! Nodes in several cities, with access networks, routers and sessions. They decide among
-//! themselves which of them are hubs.
+//! Nodes in several cities, behind access networks and routers. Each node is online for a while (a
+//! *session*), then leaves and returns. They decide among themselves which of them are hubs.
 
 use std::time::Duration;
 
@@ -65,7 +65,8 @@ pub(crate) struct Seen {
     /// The fraction of samples in which a hub had 50 to 200 leaves. Each hub is sampled once a
     /// minute.
     pub(crate) within: f64,
-    /// Round trip to the home hub, divided by that to the nearest hub: median and 95th percentile.
+    /// Round trip to the home hub, divided by the round trip to the nearest hub: median and 95th
+    /// percentile.
     pub(crate) rtt_ratio: [f64; 2],
     /// The difference of the same round trips, in milliseconds.
     pub(crate) rtt_excess_ms: [f64; 2],
@@ -164,7 +165,7 @@ impl World {
         self.drain(number);
     }
 
-    /// The node leaves. Half of the nodes announce it.
+    /// The node leaves. In half of the cases, it announces that first.
     fn leave(&mut self, number: u32) {
         if self.rng.random_ratio(1, 2) {
             if let Some(roles) = &mut self.nodes[number as usize].roles {
@@ -207,7 +208,8 @@ impl World {
         self.hubs[self.numbers.of(id) as usize].is_some()
     }
 
-    /// Leaves that have run for a minute, by the number of running hubs that they are attached to.
+    /// Counts the leaves with 0, 1, 2 and 3 running hubs. Only leaves that have run for a minute
+    /// count.
     pub(crate) fn attachments(&self) -> [usize; 4] {
         let mut counts = [0; 4];
         for node in &self.nodes {

@@ -32,7 +32,7 @@ pub(crate) struct Scenario {
     pub(crate) servers: usize,
     pub(crate) clients: usize,
     pub(crate) requests: usize,
-    /// Requests in a second, as a part of what all servers can answer.
+    /// The rate of requests, as a fraction of what all servers can answer.
     pub(crate) load: f64,
     /// How many times slower server 0 is.
     pub(crate) slowness: f64,
@@ -53,9 +53,9 @@ pub(crate) struct Outcome {
     pub(crate) p50_ms: f64,
     pub(crate) p99_ms: f64,
     pub(crate) mean_ms: f64,
-    /// Work for answers that no client needed, as a part of all work.
+    /// Work for answers that no client needed, as a fraction of all work.
     pub(crate) wasted: f64,
-    /// Requests without an answer, as a part of all requests.
+    /// Requests without an answer, as a fraction of all requests.
     pub(crate) failed: f64,
     pub(crate) hedged: f64,
 }

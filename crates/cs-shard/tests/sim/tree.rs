@@ -41,7 +41,7 @@ pub(crate) struct World {
 }
 
 impl World {
-    /// Makes a root with regions, hubs and leaves, `fan_out` of each below one node.
+    /// Makes a root with regions, hubs and leaves, in which each parent has `fan_out` children.
     pub(crate) fn new(fan_out: usize, number: u64) -> Self {
         let count = 1 + fan_out + fan_out.pow(2) + fan_out.pow(3);
         let ids: Vec<NodeId> = (0..count).map(id).collect();
@@ -121,7 +121,7 @@ impl World {
         self.nodes[node].as_ref().expect("it is up")
     }
 
-    /// The exact values: the number and sum of running nodes whose path to the root is running.
+    /// The exact values: the number and sum of running nodes whose ancestors all run.
     pub(crate) fn truth(&self) -> (u64, u64) {
         let way = |node: &usize| {
             std::iter::successors(Some(*node), |node| self.parent(*node)).all(|node| self.is_up(node))
