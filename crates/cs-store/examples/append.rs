@@ -111,7 +111,8 @@ fn reopen(disk: &DirDisk) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Operations of one author, with 100 bytes of ciphertext and a thousand for each document.
+/// Makes operations of one author, with 100 bytes of ciphertext each. Each document gets a thousand
+/// of them.
 fn make_operations(count: usize) -> Vec<Signed<Operation>> {
     let key = SecretKey::from_bytes([1; 32]);
     let space = SpaceId::from_bytes([2; 32]);

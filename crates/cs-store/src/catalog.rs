@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 /// An operation to which no other operation of its document refers.
 const HEAD: u8 = 0;
-/// An ID that an operation refers to, and that is not here.
+/// An ID that an operation refers to, and that is not in this store.
 const MISSING: u8 = 1;
 
 /// The key and value of a local fact.
@@ -239,7 +239,7 @@ impl Catalog {
         self.index.read(&keys::local(key), <[u8]>::to_vec)
     }
 
-    /// Returns up to `most` local facts with this prefix, from the key `from` on.
+    /// Returns up to `most` local facts with this prefix, starting at the key `from`.
     pub(crate) fn local_page(
         &self,
         prefix: &[u8],

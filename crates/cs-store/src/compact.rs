@@ -1,7 +1,7 @@
 //! Rewrites the log without the local facts that were replaced or removed (STORE-13).
 //!
-//! 1. Each segment is copied with its live records, in their order. Opening the store removes
-//!    such copies, so a crash here changes nothing.
+//! 1. Each segment is copied with only its *live* records: signed records, and the present values
+//!    of local facts. Opening the store removes such copies, so a crash here changes nothing.
 //! 2. The index is removed, since the places of all records change.
 //! 3. The copies replace the segments, the oldest first. So the record that removes a fact is
 //!    dropped only after all earlier values of that fact. After a crash, the log has the same
@@ -29,7 +29,7 @@ const BATCH_BYTES: usize = 64 << 10;
 pub(crate) struct Sieve<'a, D> {
     disk: &'a D,
     catalog: &'a Catalog,
-    /// Short hashes of the facts that were copied. The log may set a fact to the same value several
+    /// Short hashes of the keys that were copied. The log may set a fact to the same value several
     /// times.
     passed: BTreeSet<[u8; 16]>,
 }
@@ -80,8 +80,8 @@ impl<'a, D: Disk> Sieve<'a, D> {
         }
     }
 
-    /// Passes on the records of a segment in batches. Each has the number of the last batch that it
-    /// replaces.
+    /// Passes the live records of a segment to `take`, in new batches. Each new batch gets the
+    /// number of the last old batch that it replaces.
     fn sift(
         &mut self,
         segment: &SegmentHeader,

@@ -14,10 +14,10 @@ use std::path::{Path, PathBuf};
 pub trait Disk: Clone + Debug + Send + Sync + 'static {
     /// An open file. Handles to one name see each other's writes at once.
     type File: DiskFile;
-    /// The lock on the disk, held while the store is open. Dropping it frees the disk.
+    /// The lock on the disk, held while the store is open. Dropping it unlocks the disk.
     type Lock: Debug + Send + Sync + 'static;
 
-    /// Locks the disk for this opener. Returns `None` if another one has it. Does not wait.
+    /// Locks the disk. Returns `None` if it is already locked. Does not wait.
     fn lock(&self) -> io::Result<Option<Self::Lock>>;
     /// Opens a file for reading and writing. Creates it if it is missing.
     fn open(&self, name: &str) -> io::Result<Self::File>;
@@ -129,8 +129,8 @@ impl Disk for DirDisk {
         File::open(&self.path)?.sync_all()
     }
 
-    /// Other systems have no handle for a directory, and their file systems protect names
-    /// themselves.
+    /// Systems other than Unix cannot open a directory to sync it. Their file systems make names
+    /// durable themselves.
     #[cfg(not(unix))]
     fn sync_names(&self) -> io::Result<()> {
         Ok(())

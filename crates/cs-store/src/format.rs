@@ -74,8 +74,8 @@ impl SegmentHeader {
         bytes
     }
 
-    /// Returns whether the bytes are a header of a later version. If only the version byte is
-    /// damaged, the check is valid with the known version, and the result is `false`.
+    /// Returns whether the bytes are a header of a later version. A header whose check is valid for
+    /// version 1 only has a damaged version byte, so it gives `false`.
     pub(crate) fn is_newer(bytes: &[u8; SEGMENT_HEADER as usize]) -> bool {
         let (Some(magic), Some(version)) = (bytes.get(..7), bytes.get(7)) else { return false };
         let mut ours = *bytes;
@@ -83,7 +83,7 @@ impl SegmentHeader {
         magic == SEGMENT_MAGIC.split_at(7).0 && *version > 1 && Self::decode(&ours).is_none()
     }
 
-    /// Decodes a header. `None` if the bytes are not one of this version.
+    /// Decodes a header. `None` if the bytes are not a valid header of this version.
     pub(crate) fn decode(bytes: &[u8; SEGMENT_HEADER as usize]) -> Option<Self> {
         let header = Self {
             number: u32::from_le_bytes(field(bytes, 8)?),
@@ -211,7 +211,7 @@ pub(crate) struct Record<'a> {
     pub(crate) payload: &'a [u8],
 }
 
-/// Returns the records of a body. `None` for one whose length does not fit, which ends the
+/// Returns the records of a body. A record whose length does not fit gives `None`, and ends the
 /// iteration.
 pub(crate) fn records(body: &[u8]) -> impl Iterator<Item = Option<Record<'_>>> {
     let mut at = 0;
@@ -247,7 +247,7 @@ pub(crate) fn first_bytes<const N: usize>(hash: &blake3::Hash) -> [u8; N] {
     *hash.as_bytes().first_chunk::<N>().expect("a hash has 32 bytes, and no check is longer")
 }
 
-/// Writes `fields` one after the other. They fit by the layouts above.
+/// Writes `fields` one after the other. The layouts above guarantee that they fit.
 fn put_all(mut out: &mut [u8], fields: &[&[u8]]) {
     for bytes in fields {
         let (head, tail) = out.split_at_mut(bytes.len());

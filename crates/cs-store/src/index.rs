@@ -23,7 +23,7 @@ fn weight(key: &Bytes, value: Option<&Bytes>) -> usize {
     key.len() + value.map_or(0, |value| value.len()) + ENTRY
 }
 
-/// `None` hides an entry of a layer below.
+/// A layer in memory. A value of `None` marks a removed key, and hides its entry in lower layers.
 type Layer = BTreeMap<Bytes, Option<Bytes>>;
 type Table = ReadOnlyTable<&'static [u8], &'static [u8]>;
 
@@ -124,7 +124,8 @@ impl Index {
     /// Moves the staged entries to `pending`, since their batch is durable.
     pub(crate) fn commit_staged(&mut self) {
         for (key, value) in core::mem::take(&mut self.staged) {
-            // Most removed entries are newer than the last checkpoint, so there is nothing to hide.
+            // Most removed entries are newer than the last checkpoint, so the index file has no
+            // entry to hide.
             let replaced = if value.is_none() && self.is_certainly_unstored(&key) {
                 self.pending.remove(&key).map(|old| weight(&key, old.as_ref()))
             } else {
@@ -251,8 +252,8 @@ impl Scan<'_> {
         }
     }
 
-    /// Returns the lower key of the two layers in memory. If both have it, the staged entry wins,
-    /// and both advance.
+    /// Returns the next entry of the two layers in memory. If both have the same key, the staged
+    /// entry wins, and both layers advance.
     fn next_layered(&mut self) -> Option<(&Bytes, Option<&Bytes>)> {
         let order = match (self.pending.peek(), self.staged.peek()) {
             (Some((pending, _)), Some((staged, _))) => pending.cmp(staged),

@@ -1,8 +1,9 @@
 //! The file of the index, in blocks that each have a checksum (STORE-10).
 //!
-//! redb verifies its checksums only when it repairs the file. Damage that comes later could mislead
-//! it, or make it panic. Here every block but redb's own header is verified when it is read. A bad
-//! one is an error that leads to a rebuild. This checksum covers the block and its number.
+//! redb verifies its own checksums only when it repairs the file. At other times, damage could make
+//! it return wrong data or panic. Here every block but redb's own header is verified when it is
+//! read. A bad block is an error that leads to a rebuild. The checksum covers the block and its
+//! number.
 
 use crate::disk::DiskFile;
 use redb::{BackendError, StorageBackend};
@@ -98,9 +99,9 @@ fn blocks_of(offset: u64, length: usize) -> (u64, usize, usize) {
     (offset / BLOCK as u64, skip, (skip + length).div_ceil(BLOCK))
 }
 
-/// Returns whether a block is valid. Block 0 is redb's header, which redb overwrites in place. redb
-/// must be able to read it after a crash in the middle of that, and checks it itself. A block of
-/// zeros was never written.
+/// Returns whether a block is valid. Block 0 is redb's header, which redb overwrites in place. It
+/// always passes, since redb must read it even after an interrupted write, and checks it itself. A
+/// block of zeros was never written.
 fn is_sound(number: u64, data: &[u8], check: &[u8]) -> bool {
     number == 0 || check == checksum(number, data) || (check == [0; 8] && data.iter().all(|byte| *byte == 0))
 }

@@ -1,4 +1,4 @@
-//! The keys of the index. The first letter is the table. The order of keys makes each query a
+//! The keys of the index. The first letter is the table. Keys sort so that each query reads one
 //! range.
 //!
 //! ```text
@@ -12,8 +12,8 @@
 //! m                                       -> position         how far the log is indexed
 //! ```
 //! Integers are big-endian, so they sort by value. Each component of a path is a byte 1 and its
-//! tag, and a byte 0 ends the path. So a path is directly before everything under it, and a prefix
-//! is one range.
+//! tag, and a byte 0 ends the path. So a path sorts directly before everything under it, and
+//! together they are one range.
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]
 
 use crate::format::Place;
@@ -72,18 +72,18 @@ fn put_components(key: &mut Vec<u8>, path: &BlindPath) {
     }
 }
 
-/// Returns the ID at the end of an order key.
+/// Returns the ID at the end of an `o` key.
 pub(crate) fn order_id(key: &[u8]) -> Option<OpId> {
     key.last_chunk::<32>().map(|id| OpId::from_bytes(*id))
 }
 
-/// Returns the clock and ID at the end of an order key.
+/// Returns the clock and ID at the end of an `o` key.
 pub(crate) fn order_clock(key: &[u8]) -> Option<(u64, OpId)> {
     let (rest, id) = key.split_last_chunk::<32>()?;
     Some((u64::from_be_bytes(*rest.last_chunk::<8>()?), OpId::from_bytes(*id)))
 }
 
-/// Returns the path and document of an order key.
+/// Returns the path and document of an `o` key.
 pub(crate) fn order_place(key: &[u8]) -> Option<(BlindPath, DocumentId)> {
     let (path, rest) = split_path(key.get(5..)?)?;
     Some((path, *rest.first_chunk()?))

@@ -33,7 +33,7 @@ pub(crate) enum AppendFault {
     Failed(io::ErrorKind),
 }
 
-/// The append-only log. It has batches and places, and does not interpret the records.
+/// The append-only log. It stores batches, and does not interpret their records.
 #[derive(Debug)]
 pub(crate) struct Log<D: Disk> {
     disk: D,
@@ -101,7 +101,8 @@ impl<D: Disk> Log<D> {
 
     /// Appends an empty batch, the seal, which proves that the previous batch was durable. Invalid
     /// bytes in the previous batch are then damage, not an interrupted write (STORE-7). The seal is
-    /// synced too, since recovery takes the next batch as proof that the seal was durable.
+    /// synced too. Otherwise a crash could keep the next batch and lose the seal, which would look
+    /// like damage.
     pub(crate) fn seal(&mut self) -> Result<(), AppendFault> {
         self.append(&Batch::default())
     }

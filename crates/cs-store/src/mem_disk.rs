@@ -359,8 +359,8 @@ impl Node {
     }
 }
 
-/// Each name refers to its old or new file. File systems rename in one step. So a file that would
-/// have two names keeps the new one.
+/// Returns the names after a crash. Each refers to its old or its new file. File systems rename in
+/// one step. So a file that would have two names keeps the new one.
 fn names_after_crash(state: &State, chance: &mut Chance) -> BTreeMap<String, u64> {
     let mut names = BTreeMap::new();
     let every: BTreeSet<&String> = state.names.keys().chain(state.durable_names.keys()).collect();

@@ -32,8 +32,8 @@ const KNOWN_FLAGS: u8 = 31;
 /// A set of edits to one document, as it is signed (STORE-20).
 ///
 /// Only `sealed` is encrypted. Anybody who has the operation sees its author, time, size and hidden
-/// path. The usual fields take 190 bytes for the owner of the space and 222 for others, and 16 for
-/// each path component.
+/// path. The other fields usually take 190 bytes for the owner of the space and 222 for other
+/// authors. Each path component adds 16.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Operation {
     /// The space it belongs to.
@@ -53,7 +53,8 @@ pub struct Operation {
     /// A hybrid logical clock: milliseconds since 1970 in the upper 48 bits, and a counter in the
     /// lower 16. It should be greater than all clocks that the author had seen in the document.
     pub clock: u64,
-    /// The grant that allows the author to write; the genesis statement for the root.
+    /// The grant that allows the author to write. For the owner of the space, it is the genesis
+    /// statement.
     pub grant: OpId,
     /// The heads of the control graph that the author had seen, ascending, at most
     /// [`MAX_CONTROL_HEADS`].
@@ -91,7 +92,7 @@ impl Operation {
         out
     }
 
-    /// Returns the facts that the control graph needs to judge the operation, which has this `id`.
+    /// Returns the facts that the control graph needs to judge this operation. `id` is its ID.
     #[must_use]
     pub fn facts(&self, id: OpId) -> OpFacts {
         OpFacts {
@@ -194,7 +195,7 @@ impl Signable for Operation {
 
 impl Operation {
     /// Decodes like [`Signable::decode`]. If the operation has the expected author, this skips the
-    /// check of its key, which takes most of the time.
+    /// check that the author's key is valid. That check takes most of the decoding time.
     ///
     /// # Errors
     /// [`DecodeError`] if the bytes are not an operation.
@@ -225,12 +226,12 @@ impl Operation {
         if backlink.is_some() != (seq > 0) {
             return Err(DecodeError::OutOfRange);
         }
-        // Other flags than these would be a second encoding.
+        // Any other flags would be a second encoding of the same operation.
         if operation.flags() == flags { Ok(operation) } else { Err(DecodeError::NotCanonical) }
     }
 }
 
-/// All fields except the author. Its key takes longer to check than everything else.
+/// All fields except the author. The author's key takes longer to check than everything else.
 struct Fields<'a> {
     space: SpaceId,
     path: BlindPath,

@@ -6,8 +6,8 @@
 //! 2. The last segment is synced, since the index must refer only to durable data.
 //! 3. The log is read from the last checkpoint on, and its records are added to the index. An
 //!    unusable index is rebuilt from the whole log.
-//! 4. A torn batch at the end is cut off. Damage stops the start, or goes to `salvage.rs`. A
-//!    missing log is damage too, if the index refers to it.
+//! 4. An interrupted (*torn*) batch at the end is cut off. Damage stops the start, or goes to
+//!    `salvage.rs`. A missing log is damage too, if the index refers to it.
 
 use crate::catalog::{Catalog, ReplayFault};
 use crate::disk::{Disk, DiskFile};
@@ -20,7 +20,6 @@ use crate::salvage;
 use crate::scan::{Next, SegmentReader};
 use std::io;
 
-/// The name of the index file.
 pub(crate) const INDEX_NAME: &str = "index";
 
 /// The result of [`open`].
@@ -34,7 +33,7 @@ pub(crate) struct Opened<D: Disk> {
 /// Why an attempt to open ended.
 #[derive(Debug)]
 enum Stop {
-    /// It cannot be repaired.
+    /// An error that no repair can fix.
     Final(OpenError),
     /// The log is damaged here.
     Damage(Damage),
@@ -110,7 +109,6 @@ impl Findings {
     }
 }
 
-/// An attempt to open.
 #[derive(Debug)]
 struct Opening<'a, D: Disk> {
     disk: &'a D,

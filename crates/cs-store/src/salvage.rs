@@ -3,8 +3,8 @@
 //! 1. The valid batches of the damaged segment are copied to `new-NNNNNNNN`. The damaged segment is
 //!    renamed to `damaged-NNNNNNNN-K`. The copy gets the original name, and the next generation. If
 //!    a crash prevents the last step, the next start does it.
-//! 2. Signed records in the damaged bytes are appended to the log again, since their signatures
-//!    prove them.
+//! 2. Signed records in the damaged bytes are appended to the log again, since a valid signature
+//!    proves that a record is intact.
 //! 3. Local facts have no signature. They are taken from the old index, unless a later batch
 //!    changed them.
 //!
@@ -60,7 +60,7 @@ impl Kept {
         kept.position.is_some()
     }
 
-    /// Reads the index before it is discarded. If that fails, there are no facts.
+    /// Reads the local facts of the index before it is discarded. If that fails, none are kept.
     pub(crate) fn take_from<D: Disk>(&mut self, disk: &D, options: &OpenOptions) {
         // Opening a missing index would create it, and then a new disk would seem to lack its log.
         if !matches!(disk.length(INDEX_NAME), Ok(Some(1..))) {
@@ -85,7 +85,8 @@ pub(crate) fn copy_name(number: u32) -> String {
     format!("{NEW_PREFIX}{number:08}")
 }
 
-/// Completes the replacement of a segment that a crash interrupted. Removes files of earlier steps.
+/// Completes the replacement of a segment that a crash interrupted. Removes copies that were not
+/// ready to replace their segment.
 pub(crate) fn finish_rewrites<D: Disk>(disk: &D) -> io::Result<()> {
     let names = disk.names()?;
     let segments = segment_numbers(&names);
@@ -324,7 +325,7 @@ mod tests {
             epoch: 0,
             sealed: planted(&guessed_salt, 0),
         };
-        // One byte of length is between the envelope and the hidden batch.
+        // One byte of length is between the operation's other fields and the hidden batch.
         let before = BATCH_HEADER + 5 + operation.aad().len() + 1;
         operation.sealed = planted(&guessed_salt, SEGMENT_HEADER + before as u32);
         let mut options =

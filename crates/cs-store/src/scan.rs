@@ -49,7 +49,7 @@ impl<F: DiskFile> SegmentReader<F> {
         Ok((header, Self { file, size, number, salt }))
     }
 
-    /// Sets the salt of the other segments, if this one's header is damaged.
+    /// Sets the salt, taken from another segment. Needed if this segment's header is damaged.
     pub(crate) fn set_salt(&mut self, salt: [u8; 32]) {
         self.salt = salt;
     }
@@ -59,7 +59,7 @@ impl<F: DiskFile> SegmentReader<F> {
     }
 
     /// Reads what is at `offset` (STORE-4). A batch must have the number `expected`, or a higher
-    /// one if salvage has left a gap.
+    /// one if salvage or compaction has left a gap.
     pub(crate) fn next(&self, offset: u32, expected: u64) -> io::Result<Next> {
         if offset == self.size {
             return Ok(Next::End);

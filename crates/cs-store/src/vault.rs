@@ -36,11 +36,11 @@ use std::io;
 use std::path::Path;
 use thiserror::Error;
 
-/// Maximum bytes of an object: those of a copy of the longest segment.
+/// Maximum bytes of an object, enough for a whole segment.
 pub const MAX_OBJECT: usize = MAX_SEGMENT;
-/// The number of directories. With a million files, each has 4,000.
+/// The number of directories. With a million objects, each directory has 4,000 files.
 const SHELVES: usize = 256;
-/// The context of the check, with its version.
+/// The BLAKE3 derive-key context of an object's check. It ends with the version of the format.
 const CHECK: &str = "cosmic-sync 2026 vault object 1";
 const CHECK_LENGTH: u64 = 32;
 /// The unit in which file systems usually allocate, and in which objects are counted.
@@ -48,11 +48,11 @@ const UNIT: u64 = 4096;
 /// The name of a file that is being written.
 const UNFINISHED: &str = "unfinished";
 
-/// Objects with names of 32 bytes, on a [`Disk`] and within a limit of room. They are durable when
-/// the call returns. After a crash, each object is there completely or not at all.
+/// Objects with names of 32 bytes, on a [`Disk`] and within a limit of bytes, the *room*. An object
+/// is durable when `put` returns. After a crash, each object is there completely or not at all.
 #[derive(Debug)]
 pub struct Vault<D: Disk = DirDisk> {
-    /// Each has a range of names, in ascending order.
+    /// The directories. Each holds one range of names, and the ranges ascend.
     shelves: Vec<D>,
     _lock: D::Lock,
     room: u64,
@@ -141,8 +141,8 @@ impl<D: Disk> Vault<D> {
         self.room = room;
     }
 
-    /// Returns the number of bytes used on the disk. Small objects count as a block of the file
-    /// system.
+    /// Returns the number of bytes used on the disk. Each object is rounded up to whole blocks of 4
+    /// KiB.
     #[must_use]
     pub fn used(&self) -> u64 {
         self.used
@@ -167,7 +167,7 @@ impl<D: Disk> Vault<D> {
             return Err(VaultError::Full { needed: after - before, free });
         }
         if let Err(error) = write(shelf, &[bytes, &check(name, bytes)]) {
-            // If this fails, the next object or the next start removes the file.
+            // If this fails, the next `put` or the next start removes the file.
             let _ = shelf.remove(UNFINISHED);
             return Err(error.into());
         }

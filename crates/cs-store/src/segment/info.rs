@@ -13,10 +13,10 @@ pub const MAX_CHUNKS: usize = 4096;
 /// Maximum bytes of an info without its signature. It fits into a message of the transport.
 pub const MAX_INFO: usize = 128 + MAX_CHUNKS * (32 + 32 + 3) + MAX_BLOCKS * 32;
 
-/// A data shard is at most half of the segment.
+/// Maximum number of block hashes. Except for copies, a shard is at most half of the segment.
 const MAX_BLOCKS: usize = MAX_SHARDS * (MAX_SEGMENT / 2 / BLOCK);
 const VERSION: u8 = 1;
-/// The last byte of an info's name, at the place where the name of a shard has its number.
+/// The last byte of an info's name. In the name of a shard, this byte is the shard's number.
 const INFO: u8 = u8::MAX;
 
 /// The description of a segment (STORE-32). Its maker signs it, and every keeper of a shard has it.
@@ -64,8 +64,8 @@ pub struct Piece {
 /// Returns the name under which keepers store a shard of a segment, or its info for `None`
 /// (STORE-34).
 ///
-/// It is the ID of the segment with another last byte. So in a sorted list of names, all shards of
-/// a segment are next to each other, followed by the info.
+/// It is the ID of the segment with the last byte replaced. So in a sorted list of names, all
+/// shards of a segment are next to each other, followed by the info.
 #[must_use]
 pub fn object_name(segment: &OpId, shard: Option<usize>) -> [u8; 32] {
     let mut name = *segment.as_bytes();
@@ -135,8 +135,8 @@ impl SegmentInfo {
         Piece { shard, offset, length: (shard_length - offset).min(BLOCK as u32) }
     }
 
-    /// Returns whether `bytes` are what the shard has from `offset` on. The range must begin and
-    /// end with a block, so it can be a whole shard or an audited block.
+    /// Returns whether `bytes` are what the shard has from `offset` on. The range must consist of
+    /// whole blocks, so it can be a whole shard or an audited block.
     #[must_use]
     pub fn is_intact(&self, shard: usize, offset: u32, bytes: &[u8]) -> bool {
         let (offset, shard_length) = (offset as usize, self.shard_length() as usize);

@@ -6,7 +6,7 @@ use cs_store::{IndexState, MemDisk, OpenError, Operation, Refused, Store, StoreE
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
-/// The number of histories, each with four cuts.
+/// The number of histories, each with four periods of use.
 const HISTORIES: u64 = 400;
 
 /// The expected contents of a store.

@@ -97,7 +97,7 @@ fn every_flipped_bit_of_a_log_is_noticed_or_in_the_last_batch() {
     }
 }
 
-/// STORE-7: the seal.
+/// STORE-7: closing appends a seal, so damage in the last batch cannot look like a crash.
 #[test]
 fn after_a_close_damage_in_the_last_batch_is_reported() {
     let (disk, operations) = three_batches();
@@ -320,7 +320,7 @@ fn a_power_cut_at_the_first_commit_after_a_checkpoint_is_no_damage() {
     for (length, seed) in (0..512).step_by(12).zip(0..) {
         let disk = MemDisk::new();
         let (mut store, _) = open(&disk);
-        // The end of the checkpoint's batch lies in another place of its sector each time.
+        // Each length makes the checkpoint's batch end at another offset in its sector.
         store.put_local(b"key", &vec![1; length]).unwrap();
         store.checkpoint().unwrap();
         store.put_local(b"other", &[2; 600]).unwrap();
@@ -367,7 +367,7 @@ fn a_log_of_a_later_version_is_not_changed() {
     assert_eq!(disk.content(SEGMENT), before);
 }
 
-/// STORE-12: the position names its log.
+/// STORE-12: the position in an index has the salt of its log.
 #[test]
 fn an_index_of_another_log_is_rebuilt() {
     let (disk, operations) = three_batches();

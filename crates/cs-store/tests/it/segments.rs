@@ -178,7 +178,8 @@ fn chunks_that_come_twice_are_stored_once_and_bad_lengths_are_refused() {
     assert_eq!([0, 2, 3].map(|copy| coded.shard(copy)), [&b"chunk"[..], b"chunk", b""]);
 }
 
-/// STORE-33: the hashes of all shards are in one list.
+/// STORE-33: the hashes of all shards are in one list, so a check must stop at the end of its
+/// shard.
 #[test]
 fn a_shard_with_the_next_one_behind_it_is_not_intact() {
     let segment = coded(&[2 * BLOCK], 2);

@@ -150,7 +150,7 @@ fn a_file_that_is_cut_or_has_another_name_is_damaged() {
     let file = folder.join("07").join("07".repeat(32));
     fs::copy(&file, folder.join("09").join("09".repeat(32))).unwrap();
     assert_eq!(vault.get(&[9; 32]), Err(VaultError::Damaged([9; 32])));
-    // The last file is a gap of 1 TiB, for which no memory must be allocated.
+    // The last file is a sparse file of 1 TiB. The vault must not allocate memory for it.
     for length in [131, 31, 0, 1 << 40] {
         fs::OpenOptions::new().write(true).open(&file).unwrap().set_len(length).unwrap();
         assert_eq!(vault.get(&[7; 32]), Err(VaultError::Damaged([7; 32])), "{length}");
