@@ -23,8 +23,8 @@ const STEPS: usize = 400;
 const QUESTION: &[u8] = b"a question of the first flight";
 
 /// Dials with early data. The bytes of the input decide whether the network delivers, drops,
-/// repeats, changes, cuts, delays or returns the next datagram. Accepted if the handshake completes
-/// and the other side has read the question.
+/// repeats, changes, cuts, delays or reflects the next datagram. Accepted if the handshake
+/// completes and the other side has read the question.
 pub fn conversation(bytes: &[u8]) -> bool {
     let mut talk = Talk::new();
     let mut commands = bytes.iter().copied();

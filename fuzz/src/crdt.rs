@@ -11,7 +11,8 @@ pub fn change(bytes: &[u8]) -> bool {
     one_encoding(bytes, Change::from_bytes, |change| bytes_of(|out| change.encode(out)))
 }
 
-/// Applies changes to a document, some of them as hidden ones. The document must then be usable.
+/// Applies changes to a document, some of them with `apply_hidden`. The document must then be
+/// usable.
 pub fn changes(bytes: &[u8]) -> bool {
     let mut document = Document::new([9; 32]);
     let mut is_accepted = false;
@@ -86,7 +87,7 @@ pub fn json(bytes: &[u8]) -> bool {
     true
 }
 
-/// Reads a message of another participant.
+/// Reads a presence message, such as the cursor of another participant.
 pub fn presence(bytes: &[u8]) -> bool {
     let hear = |bytes: &[u8]| Presence::new([9; 32]).hear(0, bytes).is_ok();
     let is_accepted = hear(bytes);
@@ -275,8 +276,8 @@ fn said() -> (Vec<Vec<u8>>, Document) {
     (vec![first, edited, beside, later, undone], phone)
 }
 
-/// Returns changes and a document with undo. Two devices removed a text and brought it back, and
-/// its author undid a part of it.
+/// Returns changes that include undos, and their document. Two devices remove overlapping parts of
+/// a text, and then each undoes twice.
 fn undone() -> (Vec<Vec<u8>>, Document) {
     let (mut phone, mut laptop) = (Document::new([1; 32]), Document::new([2; 32]));
     phone.keep_undo();
@@ -305,7 +306,7 @@ fn undone() -> (Vec<Vec<u8>>, Document) {
     (said, phone)
 }
 
-/// Each change.
+/// Each change that the two devices exchange.
 pub fn change_seeds() -> Vec<Vec<u8>> {
     said().0
 }
@@ -377,7 +378,7 @@ pub fn history_seeds() -> Vec<Vec<u8>> {
     vec![keeping.save_with_history(), whole.save_with_history()]
 }
 
-/// Rules of every form.
+/// Schemas with every kind of rule.
 pub fn schema_seeds() -> Vec<Vec<u8>> {
     let texts = [
         r#"{"rules":[]}"#,

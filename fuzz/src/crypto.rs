@@ -18,7 +18,7 @@ const PREKEY: [u8; 32] = [3; 32];
 const SPACE: [u8; 32] = [8; 32];
 const MEETING: Meeting = Meeting { joiner: [5; 32], inviter: [6; 32], binding: [7; 32] };
 const CHEAP: Cost = Cost { memory_kib: 8, passes: 1, lanes: 1 };
-/// The place of the cost in a sealed key file.
+/// The position of the Argon2 cost parameters in a sealed key file.
 const COST: std::ops::Range<usize> = 8..20;
 
 /// Reads a handshake message: as the responder if the first byte is even, and otherwise as the
@@ -135,8 +135,8 @@ pub fn sealed_chunk_seeds() -> Vec<Vec<u8>> {
     vec![StorageSecret::generate([2; 32]).seal(&ChunkKey::generate([1; 32]), b"chunk").bytes]
 }
 
-/// Runs a join by code. The input has the typed code, the hello to the inviter, its answer to the
-/// joiner, and the joiner's proof.
+/// Runs a join by code. The input has four parts: the typed code, the joiner's hello, the inviter's
+/// answer, and the joiner's proof.
 pub fn invite(bytes: &[u8]) -> bool {
     let [code, hello, answer, proof] = split(bytes)[..] else { return false };
     let typed = str::from_utf8(code).ok().and_then(|code| code.parse::<Code>().ok());
@@ -178,7 +178,7 @@ fn alice() -> Session {
     Session::start(&ALICE, &bundle, &[9; 64]).expect("good keys")
 }
 
-/// Messages in order, and with one that was lost.
+/// Messages in order, and a sequence from which some were lost.
 pub fn ratchet_seeds() -> Vec<Vec<u8>> {
     let mut alice = alice();
     let messages: Vec<Vec<u8>> =

@@ -1,4 +1,4 @@
-//! Decoders of cs-dht, and the machine behind them.
+//! Decoders of cs-dht, and the state machine that handles their messages.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Decoders of cs-gossip, the machine behind them, and whole reconciliations.
+//! Decoders of cs-gossip, the state machine that handles their messages, and whole reconciliations.
 
 use std::time::Duration;
 
@@ -75,7 +75,7 @@ fn reconcile_config(is_quick: bool) -> ReconcileConfig {
     ReconcileConfig { mode, since: Some(1), ..ReconcileConfig::default() }
 }
 
-/// Every third id is recent.
+/// Returns an index of these IDs. Every third ID has a time, and so counts as recent.
 fn index(numbers: std::ops::Range<u16>) -> Index {
     let mut index: Index = numbers.clone().map(id).collect();
     for number in numbers.filter(|number| number % 3 == 0) {
@@ -135,13 +135,14 @@ pub fn message_seeds() -> Vec<Vec<u8>> {
     messages.iter().map(|message| bytes_of(|out| message.encode(out))).collect()
 }
 
-/// All kinds in one order, from changing neighbours.
+/// One message of each kind in a row, each from the next neighbour.
 pub fn machine_seeds() -> Vec<Vec<u8>> {
     let spoken = (0..).zip(message_seeds()).map(|(from, bytes): (u8, _)| [&[from], &bytes[..]].concat());
     vec![join(spoken)]
 }
 
-/// Returns the messages of both sides for sets that differ little, much, and in size.
+/// Returns the messages of both sides for pairs of sets with few or many differences, or of
+/// different sizes.
 fn conversations() -> Vec<[Vec<Vec<u8>>; 2]> {
     let pairs = [(0..64, 2..66), (0..512, 128..640), (0..8, 0..900), (0..64, 0..64), (1..64, 0..64)];
     let both = [false, true].into_iter().flat_map(|is_quick| pairs.clone().map(|pair| (is_quick, pair)));

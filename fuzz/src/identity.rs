@@ -75,7 +75,8 @@ pub fn person(bytes: &[u8]) -> bool {
     one_encoding(bytes, unverified::<PersonStatement>, encoded)
 }
 
-/// Adds statements to a person's log, as if their signatures were valid. Consents are checked.
+/// Adds statements to a person's log, as if their signatures were valid. The consent signatures
+/// inside them are checked.
 pub fn people(bytes: &[u8]) -> bool {
     let mut log = PersonLog::new(founding()).expect("it is a founding");
     let mut is_accepted = false;
@@ -148,7 +149,7 @@ pub fn presentation(bytes: &[u8]) -> bool {
     )
 }
 
-/// A founding, certificates, a succession.
+/// The statements of a person's log: its founding, certificates and a succession.
 pub fn person_seeds() -> Vec<Vec<u8>> {
     person_history().iter().map(|statement| statement.bytes().to_vec()).collect()
 }
@@ -166,13 +167,13 @@ pub fn claim_seeds() -> Vec<Vec<u8>> {
     vec![first.bytes().to_vec(), second.bytes().to_vec()]
 }
 
-/// Two first claims.
+/// A proof of two different claims that both say they are the first.
 pub fn clone_seeds() -> Vec<Vec<u8>> {
     let [a, b] = [1, 2].map(|state| StateClaim::next(&key(1), None, 5, [state; 32]));
     vec![bytes_of(|out| CloneProof::new(&a, &b).expect("they contradict").encode(out))]
 }
 
-/// With and without name and end.
+/// Attestations with and without a name and an expiry.
 pub fn attestation_seeds() -> Vec<Vec<u8>> {
     attestations().iter().map(|one| one.bytes().to_vec()).collect()
 }
@@ -191,12 +192,12 @@ pub fn petnames_seeds() -> Vec<Vec<u8>> {
     vec![empty, bytes_of(|out| names.encode(out))]
 }
 
-/// With and without the genesis.
+/// A chain with and without its genesis statement.
 pub fn chain_seeds() -> Vec<Vec<u8>> {
     [false, true].map(|carries| bytes_of(|out| granted_chain().encode(carries, out))).to_vec()
 }
 
-/// With and without the genesis.
+/// A presentation with and without its genesis statement.
 pub fn presentation_seeds() -> Vec<Vec<u8>> {
     let shown = Presentation::sign(&key(2), &node(9), &[3; 32], granted_chain()).expect("its own chain");
     [false, true].map(|carries| bytes_of(|out| shown.encode(carries, out))).to_vec()
@@ -256,7 +257,7 @@ pub fn path_seeds() -> Vec<Vec<u8>> {
     [0, 1, 3, 255].map(|depth| bytes_of(|out| place(depth).encode(out))).to_vec()
 }
 
-/// Areas with and without an end.
+/// Areas with and without an end time.
 pub fn area_seeds() -> Vec<Vec<u8>> {
     let areas = [(0, 0, u64::MAX), (2, 1_000, 2_000), (1, 7, TIME_END_MS - 1)];
     let area = |(depth, from, until)| Area::new(place(depth), from, until).expect("it is a range");

@@ -1,5 +1,5 @@
-//! Signals, which nodes exchange through a third one to open a direct path, and the machine for
-//! hole punching.
+//! The state machine for hole punching, and *signals*: the messages that two nodes exchange through
+//! a third node to open a direct path.
 
 use std::time::Duration;
 
@@ -39,9 +39,9 @@ fn key() -> CheckKey {
     CheckKey::derive(&[1; 16], &[2; 16])
 }
 
-/// Runs an attempt at hole punching. The first message describes the peer. The others arrive every
-/// 50 ms from its first address. Only packets that the peer has authenticated may open a path, and
-/// the attempt must end within its limits.
+/// Runs an attempt at hole punching. The first message describes the peer. The other messages
+/// arrive every 50 ms from the peer's first address. Only packets that the peer has authenticated
+/// may open a path, and the attempt must end within its limits.
 pub fn punch(bytes: &[u8]) -> bool {
     let messages = split(bytes);
     let Some((first, arrivals)) = messages.split_first() else { return false };
@@ -56,7 +56,8 @@ pub fn punch(bytes: &[u8]) -> bool {
         let now = Duration::from_millis(50 * turn);
         machine.handle_timeout(now);
         is_proven |= machine.handle_input(now, Base::Main, from, bytes).is_ok();
-        // An empty message stands for a valid check of the peer, which only the peer can make.
+        // An empty message stands for an authenticated connectivity check, which the fuzzer could
+        // not make itself.
         let check = key().request(false, [turn as u8; 12]);
         is_proven |= bytes.is_empty() && machine.handle_input(now, Base::Main, from, &check).is_ok();
     }

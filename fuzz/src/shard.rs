@@ -1,4 +1,4 @@
-//! Decoders of cs-shard, and the machines behind them.
+//! Decoders of cs-shard, and the state machines that handle their messages.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -133,7 +133,7 @@ pub fn map_seeds() -> Vec<Vec<u8>> {
     vec![map(1), map(5)]
 }
 
-/// An empty summary and one of every kind.
+/// An empty summary and one with every kind of value.
 pub fn summary_seeds() -> Vec<Vec<u8>> {
     [Summary::of_one(), whole_summary()].map(|summary| bytes_of(|out| summary.encode(out))).into()
 }

@@ -39,8 +39,8 @@ pub fn operation_seeds() -> Vec<Vec<u8>> {
     [first, later].map(|operation| operation.sign(&key(1)).expect("it is valid").bytes().to_vec()).to_vec()
 }
 
-/// Decodes the signed info of a segment. An accepted one must find each of its chunks, and allow an
-/// audit of each shard.
+/// Decodes the signed info of a segment. If it is accepted, locating each chunk and auditing each
+/// shard must work.
 pub fn segment(bytes: &[u8]) -> bool {
     if let Ok(info) = unverified::<SegmentInfo>(bytes) {
         let length = |name| info.pieces(name).map(|pieces| pieces.iter().map(|piece| piece.length).sum());

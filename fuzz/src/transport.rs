@@ -222,7 +222,7 @@ pub fn pcp(bytes: &[u8]) -> bool {
     request.is_ok() || answer.is_ok()
 }
 
-/// A request and an answer of each family, and an announcement.
+/// A request, a success for IPv4, a refusal for IPv6, and an announcement.
 pub fn pcp_seeds() -> Vec<Vec<u8>> {
     let map = PcpMap { nonce: [7; 12], internal_port: 1, external_port: 2, external: [192, 0, 2, 1].into() };
     let six = PcpMap { external: [0x20, 1, 0xd, 0xb8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1].into(), ..map };

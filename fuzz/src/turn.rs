@@ -73,8 +73,8 @@ impl<'a> Script<'a> {
     }
 }
 
-/// Runs a server with steps of clients, peers and the clock. Accepted if it granted an allocation
-/// and relayed something.
+/// Runs a server through a script of client messages, peer datagrams and clock steps. Accepted if
+/// it granted an allocation and relayed something.
 pub fn server(bytes: &[u8]) -> bool {
     let config = ServerConfig { allocations_max: 3, peers_per_allocation_max: 4, ..ServerConfig::default() };
     let max = config.allocations_max;
@@ -255,7 +255,8 @@ pub fn client_seeds() -> Vec<Vec<u8>> {
     vec![begin, whole]
 }
 
-/// Cuts a stream into messages and reads them. It arrives in pieces, whose size is the first byte.
+/// Cuts a stream into messages and reads them. The stream arrives in pieces, and the first input
+/// byte sets their size.
 pub fn frames(bytes: &[u8]) -> bool {
     let Some((piece, stream)) = bytes.split_first() else { return false };
     let (mut frames, mut read) = (Frames::new(), 0);

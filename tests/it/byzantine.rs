@@ -141,7 +141,7 @@ fn the_same_operation_signed_by_a_writer_is_accepted() {
     assert!(directory_exists(&world, 0) && directory_exists(&world, 2), "the forgery itself is sound");
 }
 
-/// Returns every operation of `node`, and whether somebody with every key of `thief` can open it.
+/// Returns every operation of `node`, and whether the keys of `thief` can decrypt it.
 pub(crate) fn opened_by(
     world: &mut World,
     thief: usize,
@@ -237,8 +237,8 @@ fn invalid_gossip_is_not_forwarded_and_its_sender_is_disconnected() {
         })
         .collect();
     let liar = world.id(1);
-    // The fourth fault ends the session (GOS-16), and the rest is not read. Only the first receiver
-    // saw any of it.
+    // The fourth fault ends the session (GOS-16), and the rest is not read. Only node 0 saw the
+    // false messages, so it forwarded none.
     let expected = [false, false, false, true, false].map(|is_end| (0, liar, is_end));
     assert_eq!(faults, expected);
 }
@@ -297,8 +297,8 @@ fn a_device_restored_from_a_backup_is_not_reported_as_a_clone() {
     assert!(!cloned_by_doctor(&mut world, 0) && !cloned_by_doctor(&mut world, 1));
 }
 
-/// NODE-14: two machines that run at the same time claim the same start. The member that meets both
-/// keeps the proof.
+/// NODE-14: two machines with one key sign different claims for the same start number. The member
+/// that meets both keeps the proof.
 #[test]
 fn a_copied_disk_is_reported_and_stays_reported() {
     let (mut world, _) = world_of(27, &[Access::Write]);

@@ -124,7 +124,7 @@ fn in_common() -> u32 {
 #[test]
 fn two_nodes_catch_up_for_little_more_than_reconciliation_and_the_operations() {
     let in_common = in_common();
-    // One operation in a thousand differs, but enough of them for a stable result.
+    // One operation in a thousand differs, but at least 60 on each side, for a stable result.
     let apart = (in_common / 2_000).max(60);
     let mut pair = Pair::sharing();
     for batch in 0..in_common.div_ceil(BATCH) {

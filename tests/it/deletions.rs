@@ -1,5 +1,5 @@
-//! Deletions by others: small ones are applied, and large ones are held back unless the content is
-//! elsewhere.
+//! Deletions by others: small ones are applied, and large ones are held back for the user to
+//! decide, unless the content is elsewhere.
 
 use crate::stories::{file, path, put, world_of};
 use cs_node::api::{Access, HeldDeletion, Reply, Request};

@@ -142,8 +142,8 @@ fn a_renamed_freed_file_stays_freed_and_a_copy_of_it_is_fetched() {
     rename(&mut world, 0, "notes/x", "notes/y");
     assert_eq!((holders(&world, "movies/one"), holders(&world, "notes/y")), (vec![0], vec![0]));
     assert_eq!(world.spaces(1)[0].files_elsewhere, 2);
-    // The directory was freed, so new files in it are only listed. In the other one, only a file
-    // was freed.
+    // `movies` was freed as a whole, so new files in it are listed but not fetched. In `notes`,
+    // only one file was freed.
     put(&mut world, 0, "movies/two", b"new");
     put(&mut world, 0, "notes/z", b"new");
     // A copy is not a renamed file.

@@ -240,8 +240,8 @@ fn a_directory_that_another_device_deletes_is_held_back_for_guests_and_reported(
         write(&mut world, 0, name, b"text");
     }
     world.run_for(10 * SECOND).unwrap();
-    // The directory goes last. The host cannot remove it, since it has the marker of the inner
-    // space.
+    // The directory is deleted last. The host cannot remove it, since the directory contains the
+    // marker of the inner space.
     let files = ["photos/2026/a", "photos/2026/b", "photos/2026/c"];
     for gone in [&files[..], &[PART]] {
         world.edit(1, "/d", gone, |vfs| gone.iter().for_each(|gone| vfs.remove_all(&path(gone))));
@@ -254,7 +254,7 @@ fn a_directory_that_another_device_deletes_is_held_back_for_guests_and_reported(
     let [inner, outer] = ["2026", "d"].map(|name| spaces.iter().find(|space| space.name == name).unwrap());
     assert!(inner.problems.iter().any(|one| one.why.contains("deleted or renamed")), "{:?}", inner.problems);
     assert_eq!((outer.problems.len(), outer.state), (0, SpaceState::UpToDate), "{:?}", outer.problems);
-    // The guest's answer counts for everybody.
+    // The guest refuses the deletions, which restores the files for everybody.
     world.ask(GUEST, Request::Deletions { space: None, accept: false }).unwrap().unwrap();
     world.run_for(20 * SECOND).unwrap();
     assert_eq!(everywhere(&world, "b"), same("text"));
@@ -328,7 +328,8 @@ fn access_ends_by_itself_while_no_manager_is_connected() {
         let access: Vec<&str> = members.iter().map(|member| member.access.as_str()).collect();
         assert_eq!((access.len(), access[2]), (3, "none"), "{access:?}");
     }
-    // It has revoked the guest. So a member whose clock is slow gives the guest nothing either.
+    // The manager has revoked the guest. So a member whose clock is slow gives the guest nothing
+    // either.
     world.skew_clock(1, -600_000);
     world.skew_clock(2, -600_000);
     world.run_for(70 * SECOND).unwrap();
@@ -340,7 +341,7 @@ fn access_ends_by_itself_while_no_manager_is_connected() {
     world.run_for(70 * SECOND).unwrap();
     assert_eq!(file(&world, 0, "late").as_deref(), Some(&b"text"[..]));
     assert_eq!(world.spaces(0)[0].in_sync_with, 1);
-    // With a new invitation, it continues with its folder.
+    // With a new invitation, the guest continues with its folder.
     let invited = invite(&mut world, InviteWith { access: Access::Write, ..Default::default() });
     let join = Request::Join { ticket: invited.invitation, folder: Some("/d".into()), limit_s: None };
     world.ask(2, join).unwrap().unwrap();

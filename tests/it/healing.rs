@@ -1,5 +1,5 @@
 //! Troubles from the list of `doctor healing`: each test causes one, and checks that it is found
-//! and ends without a person.
+//! and ends without help from a person.
 
 use crate::stories::{file, join_all, put, world_of};
 use cs_node::api::{Access, Finding, Level, Reply, Request};

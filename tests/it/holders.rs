@@ -1,4 +1,4 @@
-//! From which device content is fetched if several have it (NODE-35).
+//! Tests from which device content is fetched if several devices have it (NODE-35).
 
 use std::time::Duration;
 

@@ -40,7 +40,7 @@ fn half_of_the_hubs_die(nodes: usize, hubs: usize) {
         assert!(world.now() < 600 * SECOND, "some leaves find no second hub");
         world.run_for(30 * SECOND).unwrap();
     }
-    // The first one is the bootstrap node, the only hub that the others were given.
+    // The first hub is the bootstrap node, the only hub that the others were given.
     (0..hubs / 2).for_each(|hub| world.cut_power(hub));
     let alive: BTreeSet<String> = (hubs / 2..hubs).map(|hub| world.id(hub).to_string()).collect();
     world.run_for(30 * SECOND).unwrap();

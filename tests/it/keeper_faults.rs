@@ -27,7 +27,7 @@ fn world_with_film(seed: u64, keepers: usize) -> (World, Vec<u8>) {
     (world, film)
 }
 
-/// Loses device 0. Returns whether device 1 gets the film from the keepers within this time.
+/// Kills device 0. Returns whether device 1 gets the film from the keepers within this time.
 fn comes_back(world: &mut World, film: &[u8], within: Duration) -> bool {
     world.kill(0);
     world.start_after(1, SECOND);

@@ -13,7 +13,7 @@ use crate::stories::{file, put, world_of};
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(60 * 60);
 
-/// Each file and its name has this text. Keepers must have it nowhere.
+/// Every file has this text in its name and content. It must appear nowhere on a keeper's disk.
 const CANARY: &str = "canary";
 
 struct Swarm {
@@ -35,7 +35,7 @@ impl Swarm {
         Self { world, chance: Chance::new(seed, "keepers"), members, written: Vec::new() }
     }
 
-    /// Returns a random machine that runs, of the members or of the keepers.
+    /// Returns a random running keeper, or a random running member.
     fn one_of(&mut self, is_keeper: bool) -> usize {
         let range = if is_keeper { self.members..self.world.len() } else { 0..self.members };
         let running: Vec<usize> = range.filter(|node| self.world.is_up(*node)).collect();
@@ -72,7 +72,7 @@ impl Swarm {
         }
     }
 
-    /// Disturbs a machine or a network, as happens every day. No content is lost.
+    /// Causes an everyday fault of a machine or the network. No content is lost.
     fn disturb(&mut self) {
         let away = self.chance.span(20 * MINUTE);
         match self.chance.below(5) {

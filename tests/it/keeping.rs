@@ -63,7 +63,7 @@ pub(crate) fn content(seed: u8, len: usize) -> Vec<u8> {
     bytes
 }
 
-/// Returns the number of shards that keepers report to have rebuilt.
+/// Returns the findings of `doctor` in which these keepers report rebuilt shards.
 fn rebuilt(world: &mut World, keepers: &[usize]) -> Vec<String> {
     let said = |keeper: &usize| match world.ask_now(*keeper, Request::Doctor { subject: None }) {
         Some(Ok(Reply::Findings { findings })) => findings,
@@ -84,7 +84,7 @@ fn the_code_of_a_keeper_still_works_after_it_was_used_for_a_join() {
     let join = Request::Join { ticket: invited.code.clone(), folder: Some("/d".into()), limit_s: None };
     let problem = world.ask(node, join).unwrap().unwrap_err();
     assert!(problem.hint.contains("cosync keep"), "{problem:?}");
-    // The node that was started for the command has ended.
+    // Restarts the node, as when it was started for the `join` command alone.
     world.kill(node);
     world.start_after(node, SECOND);
     world.run_for(3 * SECOND).unwrap();
@@ -295,7 +295,7 @@ fn a_folder_that_changes_all_the_time_stays_near_its_size_at_keepers() {
     (0..30).for_each(|n| _ = until_kept(&mut world, &name(n)));
     let mut most = 0;
     for week in 0..14 {
-        // Each week, other files change. Two of the first ones never do.
+        // For seven weeks, four different files change each week. Two of the 30 files never change.
         if week < 7 {
             (0..4)
                 .for_each(|n| put(&mut world, 0, &name(week * 4 + n), &content(100 + week as u8, size - n)));

@@ -15,7 +15,7 @@ fn logs(world: &mut World, node: usize, all: bool) -> Logs {
     }
 }
 
-/// Returns the number of devices with log lines.
+/// Returns the number of devices with a log line that contains `what`.
 fn by_how_many(logs: &Logs, what: &str) -> usize {
     let mut devices: Vec<_> = logs.lines.iter().filter(|line| line.text.contains(what)).collect();
     devices.dedup_by_key(|line| &line.device);

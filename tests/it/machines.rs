@@ -67,8 +67,8 @@ impl Machine for DhtMachine {
         };
     }
 
-    /// The lowest bit of the context marks whether it is an answer or a request. The rest is the
-    /// number of the request.
+    /// The lowest bit of the context marks whether the packet is an answer or a request. The rest
+    /// is the number of the request.
     fn receive(&mut self, now: Duration, packet: &Packet) -> bool {
         let (from, bytes) = (id(1 - self.role), packet.bytes.as_slice());
         let input = if packet.context & 1 == 1 {

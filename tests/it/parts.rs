@@ -50,7 +50,7 @@ fn a_device_that_joined_for_one_part_gets_that_part_and_costs_the_others_nothing
     let space = &world.spaces(node)[0];
     assert_eq!((space.state, space.files_wanted, space.files_elsewhere), (SpaceState::UpToDate, 0, 3));
     assert!(!world.spaces(0)[0].devices[0].complete, "nobody may take it for a copy of everything");
-    // Missing files were not deleted, whatever happens to the device.
+    // Files that the device does not keep never count as deleted, even after a restart.
     world.kill(node);
     world.start_after(node, SECOND);
     world.run_for(20 * SECOND).unwrap();
@@ -79,7 +79,7 @@ fn files_of_a_skipped_part_stay_in_sync_and_no_others_arrive() {
     put(&mut world, 0, "docs/new", b"theirs");
     world.run_for(20 * SECOND).unwrap();
     assert_eq!((has(&world, 1, "docs/old").as_deref(), has(&world, 1, "docs/new")), (Some("edited"), None));
-    // The user who creates a file with the same name has not seen the other one.
+    // This user creates `docs/new` without having seen the other file of that name: a conflict.
     put(&mut world, 1, "docs/new", b"ours");
     world.run_for(20 * SECOND).unwrap();
     assert_eq!((conflicts(&mut world, 0).len(), conflicts(&mut world, 1).len()), (1, 1));

@@ -88,8 +88,8 @@ fn a_bootstrap_node_that_moved_is_found_again_within_minutes() {
     run(&script, LIMIT, false).unwrap();
 }
 
-/// Two managers revoked a member each at the same time, and one of them revoked the other manager.
-/// That one then could not open files that members had written in the epoch of the revoked manager.
+/// Manager 4 revoked a member, and at the same time manager 2 revoked manager 4. Manager 2 then
+/// could not open files that members had written in the epoch that manager 4 began.
 #[test]
 fn files_of_a_revoked_managers_epoch_open_for_the_other_manager() {
     let join = |node| Action::Join { inviter: 0, node, space: 0, means: Means::Invitation };
@@ -142,8 +142,8 @@ fn the_same_network_configuration_from_several_peers_is_not_a_fault() {
     assert_eq!(world.faults(), 0);
 }
 
-/// Kills node 1 when `seen` holds there, before it has stored what it put in its folder. Then node
-/// 0 makes `edit`, which node 1 gets before its folder is open again.
+/// Kills node 1 as soon as `seen` is true, before the node has recorded the files that it wrote.
+/// Then node 0 makes `edit`, which node 1 gets before its folder is open again.
 fn killed_while_placing(world: &mut World, seen: impl FnMut(&World) -> bool, edit: impl FnOnce(&mut World)) {
     let end = world.now() + LIMIT;
     assert!(world.run_until(end, seen).unwrap());

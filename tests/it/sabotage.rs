@@ -6,7 +6,7 @@ use std::marker::PhantomData;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// State of the wrapper.
+/// What the wrapper has observed of the calls so far. Faults depend on it.
 #[derive(Debug, Default)]
 pub(crate) struct Seen {
     now: Duration,

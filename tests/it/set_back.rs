@@ -155,13 +155,13 @@ fn an_old_copy_of_the_folder_undoes_no_edit() {
     assert!(conflicts(&mut world, 0).is_empty());
 }
 
-/// NODE-19: the member that the device meets after the restore knows no more than the backup. So
-/// the log forks.
+/// NODE-19: after the restore, the device meets a member that knows no more than the backup did. So
+/// the device's log forks.
 #[test]
 fn a_log_that_forked_after_a_restore_loses_neither_files_nor_changes_of_documents() {
     let (mut world, space) = world_of(66, &[Access::Write, Access::Write]);
     put(&mut world, 1, "f", b"v1");
-    // The first change of this document by device 1 is made twice.
+    // Device 1 will make its first change of this document twice: before and after the restore.
     assert!(world.put_key(0, &space, "doc", "before"));
     settled(&mut world);
     let backup = world.back_up(1);
@@ -573,7 +573,8 @@ fn a_new_time_alone_undoes_no_edit_and_no_deletion() {
         world.run_for(40 * SECOND).unwrap();
         for node in 0..2 {
             assert_eq!(file(&world, node, "edited").unwrap(), b"new\0", "{is_off}");
-            // A new time that is signed already counts as an edit, which survives a deletion.
+            // If the device had already signed the new modification time, that counts as an edit.
+            // An edit survives a deletion.
             assert_eq!(file(&world, node, "deleted").is_none(), is_off);
             assert!(conflicts(&mut world, node).is_empty());
         }

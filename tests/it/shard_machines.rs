@@ -14,7 +14,7 @@ fn id(role: u8) -> NodeId {
     SecretKey::from_bytes([role + 1; 32]).node_id()
 }
 
-/// A hub with a leaf below it. Each may get the command to follow the other.
+/// A hub with a leaf below it. A command may make either one the parent of the other.
 pub(crate) struct TreeMachine {
     tree: Tree,
     role: u8,

@@ -489,7 +489,7 @@ fn a_put_on_a_full_disk_is_refused_and_one_that_was_acknowledged_survives_the_po
     assert!(value.get("before").is_some());
 }
 
-/// A regression: the node reported a full disk, and that changes were waiting.
+/// A regression: the node blamed the full disk for a command that it refused for lack of rights.
 #[test]
 fn a_refusal_on_a_full_disk_names_its_real_reason() {
     let (mut world, space) = world_of(38, &[Access::Write]);
@@ -516,8 +516,8 @@ fn a_machine_that_slept_for_an_hour_catches_up() {
 /// NODE-8.
 #[test]
 fn a_resumed_device_gets_missed_edits_at_once() {
-    // The node with the lower ID begins a reconciliation anyway. The other one must begin one
-    // without waiting for it.
+    // The node with the lower ID begins a reconciliation anyway. The other one must begin one too,
+    // without waiting for its peer.
     for (node, paused) in [(0, 20), (0, 21), (0, 22), (1, 20), (1, 21), (1, 22)] {
         let (mut world, _) = world_of(16, &[Access::Write]);
         world.ask(node, Request::Pause { space: None }).unwrap().unwrap();

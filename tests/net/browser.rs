@@ -17,7 +17,7 @@ fn open(lab: &Lab, setup: &Setup) -> Option<Page> {
     let output = setup.client(&["--json", "web"]).output().unwrap();
     let printed: Value = serde_json::from_slice(&output.stdout).unwrap();
     let mut page = Page::open(lab, printed["url"].as_str().unwrap_or_else(|| panic!("{output:?}")))?;
-    // Before that, the page has no key, and its layout still changes.
+    // Until the heading appears, the page has no access key, and its layout still changes.
     page.wait("document.querySelector('main h1') !== null");
     Some(page)
 }
@@ -145,7 +145,7 @@ fn every_page_fits_a_phone_asks_no_other_host_and_shows_names_as_text() {
         ("//nav//a[.='Health']", "Health", "Logs"),
         ("//nav//a[.='Network']", "Network", "Addresses of this device"),
         ("//nav//a[.='Devices']", "Devices", "Invite a keeper"),
-        // The answer is above the same page.
+        // The invitation appears at the top of the same page.
         ("//button[.='Invite']", "Devices", "works once"),
     ];
     for (link, heading, text) in pages {

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use crate::lab::{LIMIT, Lab};
 
-/// Chromium itself contacts nobody, and finds no other host than this one.
+/// With these options, Chromium contacts no service by itself, and resolves only the local host.
 const OPTIONS: [&str; 12] = [
     "--headless",
     "--remote-debugging-pipe",

@@ -10,7 +10,7 @@ use crate::lab::{LIMIT, Lab, become_equal};
 
 const MIB: u64 = 1 << 20;
 
-/// Returns `None` and reports that the test is skipped, if this is not allowed.
+/// Returns `None` and reports that the test is skipped, if mounting is not allowed.
 fn small_disk(path: PathBuf, mib: u64) -> Option<SmallDisk> {
     let disk = SmallDisk::new(path, mib).unwrap();
     if disk.is_none() {

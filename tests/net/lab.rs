@@ -35,7 +35,7 @@ impl Lab {
         dir
     }
 
-    /// A state directory of its own.
+    /// Returns the setup of a node with its own state directory.
     pub(crate) fn setup(&self, name: &str) -> Setup {
         Setup::new(self.path(name))
     }

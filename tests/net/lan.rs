@@ -1,4 +1,5 @@
-//! Two devices on a cable that do not know each other: network namespaces with a link between them.
+//! Two devices that do not know each other, connected by a cable: two network namespaces with a
+//! link between them.
 
 use std::process::Command;
 
@@ -13,7 +14,7 @@ struct Cable {
 }
 
 impl Cable {
-    /// Returns `None` and reports that the test is skipped, if this is not allowed.
+    /// Returns `None` and reports that the test is skipped, if creating namespaces is not allowed.
     fn new() -> Option<Self> {
         let ends = ["a", "b"].map(|end| format!("cosync-{end}-{}", std::process::id()));
         let [a, b] = &ends;

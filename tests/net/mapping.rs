@@ -70,7 +70,7 @@ fn scene(internet: &Internet, kind: Kind) -> Option<(Home, Stranger, UdpSocket)>
 }
 
 /// Checks that the port is mapped by this method, that packets from outside get in, and that they
-/// do not after the end.
+/// no longer do after the mapping ends.
 fn maps_and_gives_back(home: &Home, stranger: &Stranger, socket: &UdpSocket, first: Method) {
     within(&home.hosts()[0], async || {
         let (mapping, mut events) = PortMapping::start(MappingConfig { first, ..MappingConfig::new(PORT) });
@@ -190,7 +190,8 @@ fn a_router_without_port_mapping_is_reported() {
     assert_eq!(told, Event::Refused(Refusal::Silent));
 }
 
-/// Answers searches during the test, and every connection with the bytes of `body`.
+/// Acts as a false router during the test. It answers UPnP searches, and sends the bytes of `body`
+/// on every connection.
 fn play_router<T>(
     at: &Netns,
     location: IpAddr,

@@ -13,18 +13,18 @@ use cs_tests::real::{Node, Setup, until_every};
 use crate::lab::{Lab, arrives};
 use crate::nat::PORT;
 
-/// Pairs at a time. This is more than the machine has processors, since most of the time is
-/// waiting.
+/// How many pairs connect at a time. This is more than the machine has processors, since most of
+/// the time is waiting.
 const AT_ONCE: usize = 6;
 /// Time limit for a pair to connect, and then to find its best path.
 const LIMIT: Duration = Duration::from_secs(60);
-/// New pairs at a time.
+/// The same for pairs in new homes.
 const FRESH_AT_ONCE: usize = 2;
-/// Variable with the number of new pairs of each kind that depends on prediction or chance: 1 by
-/// default, 60 at most.
+/// The environment variable that sets how often each pair is repeated if its path depends on port
+/// prediction or chance: 1 by default, 60 at most.
 const REPEATS: &str = "COSYNC_NAT_REPEATS";
-/// Variable with names of kinds, separated by commas, whose pairs are connected. All 15 kinds make
-/// 120 pairs, which take a minute.
+/// The environment variable that lists the kinds of ends to connect, separated by commas. All 15
+/// kinds make 120 pairs, which take a minute.
 const ENDS: &str = "COSYNC_NAT_ENDS";
 
 /// One end of a pair: a public host, or a home.
@@ -56,8 +56,9 @@ impl End {
         }
     }
 
-    /// Returns how hard it is to reach by IPv4. With 0, it lets in an address that it contacted.
-    /// With 1, the port must match too. With 2, it also uses another port each time.
+    /// Returns how hard this end is to reach by IPv4. With 0, it lets in any port of an address
+    /// that it contacted. With 1, the port must match too. With 2, it also uses another port each
+    /// time.
     fn hardness(self) -> u8 {
         match self {
             Self::Public | Self::Behind(Kind::Full | Kind::Addr | Kind::Hair | Kind::Upnp) => 0,
@@ -267,7 +268,7 @@ fn every_pair_of_homes_connects_directly_if_that_is_possible() {
     assert!(failed.is_empty(), "{}", failed.join("\n"));
 }
 
-/// Returns a row for each end, with the way to its path and the seconds until then.
+/// Returns a table with a cell for each pair: how its path was opened, and after how many seconds.
 fn shown(ends: &[End], done: &BTreeMap<(End, End), Result<Outcome, String>>) -> String {
     let mut text = format!("{:9}", "");
     ends.iter().for_each(|end| _ = write!(text, "{:>15}", end.name()));

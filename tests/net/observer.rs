@@ -33,7 +33,7 @@ pub(crate) struct Observer {
 }
 
 impl Observer {
-    /// Starts it on a host with two addresses.
+    /// Starts the observer on a host with two addresses.
     pub(crate) fn start(host: &Host) -> Self {
         let addresses: Vec<Ipv4Addr> = host.v4().to_vec();
         let places: Vec<SocketAddr> =
@@ -48,8 +48,8 @@ impl Observer {
         Self { places, stop: stop.clone(), threads: threads.collect() }
     }
 
-    /// Its places: first address with first port, first address with second port, then the same for
-    /// the second address.
+    /// Returns its four socket addresses (*places*): first address with first port, first address
+    /// with second port, then the same for the second address.
     pub(crate) fn places(&self) -> &[SocketAddr] {
         &self.places
     }

@@ -108,8 +108,8 @@ fn a_read_only_member_changes_nothing_for_others() {
 
     fs::write(dirs[1].join("law.txt"), "forged").unwrap();
     fs::write(dirs[1].join("new.txt"), "smuggled").unwrap();
-    // A later edit by a member with the right to write arrives at all three. So there was enough
-    // time for the forged one.
+    // A later edit by a member with the right to write arrives at all three. So the reader's
+    // forbidden edits had enough time to arrive too.
     let told = until(LIMIT, || reader.space().filter(|s| !s.problems.is_empty()));
     assert!(told.is_some(), "the reader is told: {:?}", reader.space());
     fs::write(dirs[2].join("order.txt"), "after").unwrap();

@@ -65,8 +65,8 @@ fn two_homes_that_let_only_tls_out_sync_over_a_turn_server() {
     let (turn, others) = (internet.public("turn", 1), internet.public("hub", 1));
     let certificate = lab.path("turn.pem");
     let Some(_coturn) = Coturn::start(&lab, &turn, &certificate) else { return };
-    // The hub must only pass signals on. This listener takes the hub's port 443 and never answers,
-    // as these networks would treat a relay without TLS.
+    // The hub must forward signals, but not relay data. So this listener takes the hub's port 443
+    // and never answers. A real TLS-only network would also block a relay without TLS.
     let _silent = others.netns().enter(|| TcpListener::bind(("::", PORT)).unwrap());
     let (_hub, contacts) = hub(&lab, &others);
     let homes = [(); 2].map(|()| internet.home(Kind::Block, 1).expect("it needs no miniupnpd"));

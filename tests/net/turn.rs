@@ -32,7 +32,8 @@ fn program(name: &str) -> Option<PathBuf> {
     found
 }
 
-/// Distance between the ports of tests in this process.
+/// The offset of the next test's ports. It rises, so that tests in this process use different
+/// ports.
 static NEXT: AtomicU16 = AtomicU16::new(0);
 
 /// Returns two successive ports that nobody uses for UDP or TCP.
@@ -42,14 +43,14 @@ fn two_ports() -> u16 {
         TcpListener::bind(loopback(port)).is_ok()
             && others.iter().all(|ip| UdpSocket::bind((*ip, port)).is_ok())
     };
-    // The port depends on the process, so that other runs on this machine use others, and on the
-    // test.
+    // The ports depend on the process ID and on the test, so that parallel runs and tests do not
+    // collide.
     let begin =
         20_000 + (std::process::id() % 400) as u16 * 100 + NEXT.fetch_add(20, Ordering::Relaxed) % 100;
     (begin..begin + 20).step_by(2).find(|port| is_free(*port) && is_free(port + 1)).expect("a port is free")
 }
 
-/// A running coturn. It ends with this value.
+/// A running coturn. It ends when this is dropped.
 struct Coturn {
     child: Child,
     at: SocketAddr,
@@ -163,7 +164,8 @@ struct Relay {
 impl Relay {
     fn start() -> Self {
         let port = two_ports();
-        // Its clients do not release their allocations over UDP, so these must time out.
+        // coturn's clients do not release their allocations over UDP, so many stay until they time
+        // out.
         let limits =
             ServerConfig { allow_private: true, allocations_per_user_max: 64, ..ServerConfig::default() };
         let second = IpAddr::from([127, 0, 0, 2]);
@@ -237,7 +239,7 @@ fn coturns_client_talks_through_our_relay() {
     }
     let counters = relay.endpoint.relay_counters().unwrap();
     // Two clients send 20 datagrams to the peer, which sends them back. Between two clients, each
-    // crosses the relay once.
+    // datagram crosses the relay once.
     assert!(counters.granted >= 20 && counters.relayed >= (8 * 2 + 2) * 2 * 20, "{counters:?}");
 }
 

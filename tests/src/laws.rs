@@ -37,8 +37,8 @@ pub trait Machine: Sized {
     /// Calls a command of the machine, which `kind` selects.
     fn command(&mut self, now: Duration, kind: u8, argument: [u8; 32]);
 
-    /// Passes a packet from the other machine, or a forged one with its name. Returns `false` if
-    /// the machine blamed the sender.
+    /// Passes a packet from the other machine, or a forged one in that machine's name. Returns
+    /// `false` if the machine blamed the sender.
     fn receive(&mut self, now: Duration, packet: &Packet) -> bool;
 
     /// Runs what is due.

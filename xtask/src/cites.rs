@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::report::{Finding, Findings};
 use crate::tree::{Tree, crate_and_rest};
 
-/// The crate of each series of rules. A series that is missing here can neither be defined nor
-/// cited.
+/// The crate of each rule prefix, such as `DHT`. Rules with other prefixes can neither be defined
+/// nor cited.
 const SERIES: &[(&str, &str)] = &[
     ("ID", "cs-identity"),
     ("CRYPTO", "cs-crypto"),
@@ -110,8 +110,8 @@ fn citations<'a>(
     cited
 }
 
-/// Returns the crate for whose rules the citations in a file count. The workspace's `tests/` counts
-/// as cs-node, since the simulator there tests the node.
+/// Returns the crate that a file belongs to. Its citations count only for that crate's rules. The
+/// workspace's `tests/` counts as cs-node, since the simulator there tests the node.
 fn crate_of(path: &str) -> Option<&str> {
     if path.starts_with("tests/") {
         return Some("cs-node");

@@ -3,8 +3,8 @@
 use crate::report::{Finding, Findings};
 use crate::workspace::{DependencyKind, Package};
 
-/// Each crate with the workspace crates that it may depend on, also for tests. The lowest is first,
-/// and no other dependency is allowed. `crates/README.md` shows the same list.
+/// Each crate with the workspace crates that it may depend on, also for tests. The lowest layer is
+/// first. No other dependency is allowed. `crates/README.md` shows the same list.
 const LAYERS: &[(&str, &[&str])] = &[
     ("cs-identity", &[]),
     ("cs-crypto", &[]),

@@ -85,8 +85,8 @@ fn strings(toml: &str, section: &str, key: &str) -> Vec<String> {
     inside.split('"').skip(1).step_by(2).map(str::to_owned).collect()
 }
 
-/// Returns whether the list allows a licence expression: at least one of its alternatives in full.
-/// Text that is not an expression is not allowed.
+/// Returns whether the list allows a licence expression. It must allow every licence of at least
+/// one alternative. Text that is not an expression is not allowed.
 fn is_allowed(expression: &str, allowed: &[Licensee]) -> bool {
     let parsed = Expression::parse_mode(expression, ParseMode::LAX);
     parsed.is_ok_and(|parsed| {

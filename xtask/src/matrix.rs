@@ -1,4 +1,4 @@
-//! Compiles each crate alone, runs the tests of all of them, and all checks. Prints one table.
+//! Compiles each crate alone, then runs all tests and all checks. Prints one table.
 
 use std::process::Command;
 
@@ -50,7 +50,7 @@ pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> Result<(), Fai
 }
 
 /// `cargo xtask ci` runs what is needed before a push: the matrix without the builds of single
-/// crates and for other systems.
+/// crates, and without the builds for other systems.
 pub(crate) fn ci(workspace: &Workspace, _: &[String]) -> Result<(), Failure> {
     let mut steps = quick_checks();
     steps.push(tests_together());
@@ -81,8 +81,8 @@ fn quick_checks() -> Vec<Step> {
 }
 
 /// Returns a step for each published crate and set of its features. The crate is compiled alone, so
-/// this finds features that it only gets from other crates of the workspace. Its tests and examples
-/// are compiled with the default features.
+/// the step fails if it relies on a feature that only another crate turns on. Its tests and
+/// examples are compiled with the default features.
 fn crates_alone(workspace: &Workspace) -> Vec<Step> {
     let mut steps = Vec::new();
     for package in workspace.packages.iter().filter(|package| package.is_published) {

@@ -14,7 +14,8 @@ const PACKAGE: &str = "cs-node";
 /// The arguments that build its program.
 const PROGRAM: [&str; 5] = ["build", "--package", PACKAGE, "--bin", "cosync"];
 
-/// The same with the features that tests and examples turn on, so that nothing is built again.
+/// Arguments that build the program with the features of the tests and examples, so that nothing is
+/// built again.
 const AS_TESTED: [&str; 5] = ["build", "--workspace", "--examples", "--bin", "cosync"];
 
 /// The shells, with the names of the files from which they read completions.

@@ -11,8 +11,8 @@ use crate::lexer::{blank, item_end};
 /// Largest file that is read, in bytes. Larger ones are data.
 const MAX_FILE: u64 = 1 << 20;
 
-/// Names of generated files and directories, which are skipped. In a linked worktree, `.git` is a
-/// file.
+/// Names of generated files and directories, which are skipped. Files count too, since `.git` is a
+/// file in a linked worktree.
 const SKIPPED: &[&str] = &["target", ".git", "artifacts", "corpus", "coverage", "proptest-regressions"];
 
 /// All text files, by their path from the root with `/`.
@@ -117,8 +117,8 @@ pub(crate) fn crate_and_rest(path: &str) -> Option<(&str, &str)> {
     path.strip_prefix("crates/")?.split_once('/')
 }
 
-/// Returns whether a file is a test, an example or a benchmark, or belongs to a package that only
-/// tests.
+/// Returns whether a file is a test, an example or a benchmark, or belongs to a package that has
+/// only test code.
 fn outside_src(path: &str) -> bool {
     match crate_and_rest(path) {
         Some((_, rest)) => !rest.starts_with("src/"),

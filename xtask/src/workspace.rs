@@ -25,7 +25,7 @@ pub(crate) struct Package {
     pub(crate) dependencies: Vec<Dependency>,
     /// Whether the feature `default` turns anything on.
     pub(crate) has_defaults: bool,
-    /// Whether other features turn on more of its code.
+    /// Whether it has features beyond the default ones that turn on more of its code.
     pub(crate) has_optional: bool,
     /// Names of its examples. Programs for developers are examples too, so that
     /// `cargo install --git` finds only `cosync`.

@@ -20,7 +20,7 @@ const TIME: Duration = Duration::from_secs(1);
 const LIMIT: Duration = Duration::from_secs(30);
 
 /// Returns the longest time without a message, for paths with this round trip. Both ends are on
-/// this machine. One uses IPv4 and the other IPv6, so only the two [`Road`]s connect them.
+/// this machine. One end uses IPv4 and the other IPv6, so only the two [`Road`]s connect them.
 pub(crate) fn run(round_trip: Duration) -> Duration {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.expect("the system has timers and sockets");
@@ -45,7 +45,7 @@ async fn stall(round_trip: Duration) -> Duration {
         while began.elapsed() < 2 * TIME {
             if began.elapsed() > TIME {
                 let used = sender.paths(session).first().map(|path| path.addr);
-                // Only the first path is closed. After that, the other one is in use.
+                // Closes the path in use, but only once, so that the second path stays open.
                 let is_whole = roads.iter().all(|road| !road.is_closed.load(Ordering::Relaxed));
                 let road = roads.iter().find(|road| is_whole && Some(road.addr) == used);
                 if let Some(road) = road {

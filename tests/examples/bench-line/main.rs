@@ -1,5 +1,6 @@
-//! Compares a session with a TCP connection on the same line, which is long, lossy or narrow. Also
-//! measures how long a session delivers nothing after its path has died. Needs root.
+//! Compares a session with a TCP connection on the same simulated line, which has a long delay,
+//! packet loss or little bandwidth. Also measures how long a session delivers nothing after its
+//! path has died. Needs root.
 
 mod death;
 mod session;

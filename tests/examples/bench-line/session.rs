@@ -1,4 +1,4 @@
-//! Measures messages in a session between two endpoints.
+//! Measures the throughput of messages in a session between two endpoints.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};

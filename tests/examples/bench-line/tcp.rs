@@ -1,4 +1,4 @@
-//! Measures a TCP connection.
+//! Measures the throughput of a TCP connection.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use cs_tests::internet::{Host, Line};
 
-/// Returns the system's congestion control.
+/// Returns the name of the system's TCP congestion control.
 pub(crate) fn control() -> String {
     let told = std::fs::read_to_string("/proc/sys/net/ipv4/tcp_congestion_control");
     told.expect("this is Linux").trim().to_owned()
@@ -39,7 +39,7 @@ pub(crate) fn run(hosts: [&Host; 2], time: Duration) -> u64 {
             stream.set_write_timeout(Some(time / 8)).expect("it is not zero");
             let (began, bytes) = (Instant::now(), vec![7; 1 << 16]);
             while began.elapsed() < time {
-                // If a write times out, the next one sends these bytes.
+                // A write may time out. The loop then simply writes again.
                 let _ = stream.write(&bytes);
             }
         });

@@ -36,7 +36,7 @@ const COMMANDS: f64 = 2.0;
 /// The number for Syncthing, counted by hand.
 const COMMANDS_OF_SYNCTHING: f64 = 13.0;
 
-/// Maximum number of files of the registry that are used.
+/// Maximum number of files that are taken from cargo's registry.
 const CRATE_FILES: u64 = 20_000;
 
 /// An edit that takes longer to arrive counts as lost.
@@ -45,7 +45,7 @@ const EDIT_LIMIT: Duration = Duration::from_secs(120);
 /// How often the file on the other side is read. This does not load the nodes.
 const LOOK_INTERVAL: Duration = Duration::from_millis(1);
 
-/// The place and size of a run.
+/// The directory of a run, and whether it uses full or quick sizes.
 pub(crate) struct Bench {
     temp: TempDir,
     is_quick: bool,
@@ -72,7 +72,7 @@ impl Bench {
         if self.is_quick { quick } else { full }
     }
 
-    /// The goals are for full sizes only.
+    /// Returns the goal, or `None` in a quick run, since goals apply to full sizes only.
     fn goal(&self, goal: f64) -> Option<f64> {
         (!self.is_quick).then_some(goal)
     }
@@ -295,7 +295,7 @@ fn copy(from: &Path, to: &Path, limit: u64, files: &mut u64) -> Result<(), Failu
 /// Single edits, and then idle nodes.
 fn live(bench: &Bench) -> Result<(), Failure> {
     let ours = live_of(bench, &Cosync, bench.pick(50, 10))?;
-    // If an edit takes ten seconds, a few are enough.
+    // Syncthing gets fewer edits, since each takes it about ten seconds.
     let theirs = bench.peer.as_ref().map(|peer| live_of(bench, peer, bench.pick(5, 2))).transpose()?;
     let print = |row, metric, unit, goal, of: fn(&Life) -> f64| {
         let peer = bench.peer.as_ref().map(System::name).zip(theirs.as_ref().map(of));
@@ -336,7 +336,7 @@ fn live_of(bench: &Bench, system: &dyn System, edits: u64) -> Result<Life, Failu
         fs::write(from.join("notes.txt"), &text)?;
         arrives(&work.join("to/notes.txt"), text.as_bytes())?;
         taken.push(begun.elapsed().as_secs_f64());
-        // A varying pause, so that the edits do not match regular work of the nodes.
+        // A varying pause, so that the edits do not coincide with periodic work of the nodes.
         std::thread::sleep(Duration::from_millis(100 + 37 * number % 200));
     }
     taken.sort_by(f64::total_cmp);

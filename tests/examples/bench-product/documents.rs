@@ -1,4 +1,4 @@
-//! Many small documents, compared with as many files with the same JSON.
+//! Compares syncing many small documents with syncing the same JSON as plain files.
 
 use std::fs;
 use std::time::Duration;
@@ -52,7 +52,7 @@ fn costs(bench: &Bench, as_documents: bool) -> Result<[f64; 3], Failure> {
             space.state == SpaceState::UpToDate && space.files + space.documents == count
         })
     };
-    // Work that follows the sync counts too, so the nodes must have come to rest.
+    // Work that follows the sync counts too, so wait until the nodes are idle.
     let mut used = 0.0;
     let rests = || {
         let before = std::mem::replace(&mut used, cpu(&nodes).ok()?);

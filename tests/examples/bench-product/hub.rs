@@ -1,4 +1,4 @@
-//! A public hub with many idle devices behind routers. Needs root, for networks of its own.
+//! A public hub with many idle devices behind routers. Needs root, to create network namespaces.
 
 use std::time::Duration;
 

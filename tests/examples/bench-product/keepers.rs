@@ -1,8 +1,8 @@
 //! The first upload of a folder to keepers, compared with `restic backup` without compression, and
 //! the repair after a keeper is lost.
 //!
-//! Restic writes through Debian's SFTP server, which it starts itself. So its bytes are not
-//! encrypted for the way, and need no CPU for that. Ours are.
+//! Restic writes through Debian's SFTP server, which it starts itself. So restic spends no
+//! processor time on transport encryption, while cosync does.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -98,8 +98,8 @@ impl Group {
         Ok((share * 1e3, usage.peak as f64 / 1e6))
     }
 
-    /// Replaces the first keeper by a new one. Returns the seconds until that has as much, and the
-    /// bytes that keepers read from their disks for each byte of it.
+    /// Replaces the first keeper by a new one. Returns the seconds until the new keeper stores as
+    /// much as the old one did. Also returns the bytes that keepers read for each lost byte.
     pub(crate) fn repair(mut self) -> Result<(f64, f64), Failure> {
         let (lost, new) = (size(&self.dir("vault", 0))?, self.dir("vault", self.keepers.len()));
         self.add_keeper()?;
@@ -177,7 +177,7 @@ fn ended_children() -> Result<f64, Failure> {
     Ok((both.0 + both.1) / 100.0)
 }
 
-/// Returns the sizes of all files below a directory together, except those of cosync.
+/// Returns the total size of all files below a directory, without `.cosync`.
 pub(crate) fn size(dir: &Path) -> Result<u64, std::io::Error> {
     let mut dirs: Vec<PathBuf> = vec![dir.to_owned()];
     let mut bytes = 0;

@@ -1,8 +1,8 @@
 //! Measures real nodes with real folders from outside, and Syncthing and restic if installed.
 //!
 //! Prints one JSON object for each row on standard output, and progress on standard error.
-//! Everything runs on loopback or in networks of its own, in a directory on a real disk that is
-//! removed at the end.
+//! Everything runs on loopback or in network namespaces. Files are in a directory on a real disk,
+//! which is removed at the end.
 
 mod cases;
 mod cosync;

@@ -39,13 +39,13 @@ pub(crate) struct Cost {
     pub(crate) elapsed: f64,
     /// Seconds of processor time of both together.
     pub(crate) cpu: f64,
-    /// Peak memory of the larger one in MiB.
+    /// Peak memory of the device that needs more, in MiB.
     pub(crate) peak: f64,
-    /// Memory of the larger one at the end in MiB.
+    /// Memory of the device that needs more at the end, in MiB.
     pub(crate) resident: f64,
 }
 
-/// Syncs a folder to an empty one, from the first start on.
+/// Syncs a folder to an empty one, and measures from the first start of the programs.
 pub(crate) fn first_sync(
     system: &dyn System,
     work: &Path,

@@ -43,7 +43,7 @@ pub(crate) struct Metric {
 }
 
 impl Metric {
-    /// Prints the row.
+    /// Prints the row as one line of JSON.
     pub(crate) fn print(self, ours: f64, peer: Option<(&str, f64)>) {
         let rounded = |value: f64| (value * 1000.0).round() / 1000.0;
         let row = json!({

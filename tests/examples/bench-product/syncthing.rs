@@ -40,7 +40,7 @@ impl System for Syncthing {
         let folders = [from, to];
         let mut sides = Vec::new();
         for (name, folder) in ["sa", "sb"].iter().zip(folders) {
-            // The file by which it recognises the folder.
+            // The marker by which Syncthing recognises the folder.
             std::fs::create_dir_all(folder.join(".stfolder"))?;
             sides.push(Side::generate(work.join(name))?);
         }

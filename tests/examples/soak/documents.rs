@@ -41,7 +41,8 @@ fn change(
     let (space, added) = (None, json!(value));
     let way = rng.random_range(0..3_u32);
     // A plain `put` removes keys that arrive meanwhile. So it is only for documents with one
-    // author. If that machine was put back, it must first have all of its own changes again.
+    // author. If the author's machine was restored from a copy, it must first get all of its own
+    // changes back.
     let path = if way == 0 { format!("notes/of-{}", world.machines[at].name) } else { shared };
     if way == 1 {
         let set = Request::Set { space, path: path.clone(), key: key.to_owned(), value: added };

@@ -18,7 +18,7 @@ struct Pending {
     room_at: Option<Duration>,
 }
 
-/// Causes faults until the end of the time, and leaves the last ones as they are.
+/// Causes faults until the time of the run is over. Faults that are active then stay active.
 pub(crate) fn make(world: &World, mut rng: ChaCha8Rng) {
     let mut pending: Vec<Pending> = world.machines.iter().map(|_| Pending::default()).collect();
     while !world.is_over() {

@@ -1,7 +1,7 @@
 //! People who edit files on all machines, and sometimes the same file on two.
 //!
 //! Each edit knows exactly which content it removes. The old file is first moved out of the folder
-//! in one step and read there. A node may have replaced it a moment before.
+//! in one step and read there, because a node may have replaced it a moment before.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -65,7 +65,7 @@ impl<'a> User<'a> {
     }
 
     fn edit_something(&mut self) -> io::Result<()> {
-        // Files of documents are text, and have editors of their own.
+        // Skips the files of documents, which the module `documents` edits.
         let mut files = files_below(&self.folder);
         files.retain(|path| !path.starts_with("notes"));
         let new = self.some_path();
@@ -193,8 +193,8 @@ impl<'a> User<'a> {
         if aside.is_dir() { fs::remove_dir_all(aside) } else { fs::remove_file(aside) }
     }
 
-    /// Decides a conflict for one side, and removes the others from the ledger. Their sizes
-    /// identify them.
+    /// Resolves a conflict by keeping one version, and removes the other versions from the ledger.
+    /// It finds them there by their sizes.
     fn settle(&mut self) -> io::Result<()> {
         let setup = &self.world.machines[self.at].setup;
         let Ok(Reply::Conflicts { conflicts }) = setup.ask(&Request::Conflicts { space: None, path: None })

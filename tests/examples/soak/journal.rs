@@ -1,4 +1,5 @@
-//! The journal: a file with a line for each event, and the part of it that explains a loss.
+//! The journal: a file with a line for each event. The report of a loss quotes the events before
+//! it.
 
 use std::fs::File;
 use std::io::{self, Write};

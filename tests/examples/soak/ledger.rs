@@ -3,14 +3,14 @@
 //!
 //! A file counts as soon as it is complete in a folder, even if no node has seen it. It stops
 //! counting when a user deletes it, overwrites it or decides a conflict against it. The same is
-//! true if a whole machine is restored and no other one had the file.
+//! true if a whole machine is restored and no other machine had the file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Returns a name for a content, from all of its bytes.
+/// The BLAKE3 hash of a file's content.
 pub(crate) type Hash = [u8; 32];
 
 /// A content of a file.
@@ -79,8 +79,8 @@ impl Ledger {
         self.files.iter().filter(|(_, written)| written.given_up.is_none())
     }
 
-    /// Notes that the state directory of a machine was restored to that of the time `then`. Changes
-    /// that only this machine had confirmed since are gone.
+    /// Records that a machine's state directory was restored from a copy made at `then`. Later
+    /// changes that only this machine had are removed from the ledger.
     pub(crate) fn forget_notes(&mut self, machine: usize, then: Duration) {
         for noted in self.notes.values_mut() {
             noted.known.retain(|at, since| *at != machine || *since <= then);

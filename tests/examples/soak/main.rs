@@ -30,7 +30,8 @@ use journal::Journal;
 use ledger::Ledger;
 use machine::Machine;
 
-/// How often all folders and documents are read. A report of a loss is as exact as this.
+/// How often all folders and documents are read. The times in the report of a loss have this
+/// precision.
 pub(crate) const LOOK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A node that takes longer to answer counts as stuck.
@@ -106,8 +107,8 @@ fn main() -> ExitCode {
     }
 }
 
-/// Starts this program again with mounts of its own, if that is allowed. Then none is left after
-/// the end.
+/// Starts this program again in its own mount namespace, if that is allowed. Then no mount is left
+/// behind when it ends.
 fn own_mounts() {
     const DONE: &str = "COSYNC_SOAK_OWN_MOUNTS";
     let unshare = || {

@@ -1,4 +1,4 @@
-//! The end of a run: all faults end, the nodes sync, and everything in the ledger is searched.
+//! The end of a run: all faults end, the nodes sync, and everything in the ledger is looked for.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -48,9 +48,9 @@ pub(crate) fn heal(world: &World) {
 
 /// Waits until all nodes report that they are in sync, and all folders are equal.
 ///
-/// Acts as people would. Accepts deletions that were held back. Writes files again that no device
-/// has any more, since the only machine with them was restored. If such a content is in the ledger,
-/// it counts as lost.
+/// Acts as people would. Accepts deletions that were held back. Overwrites files whose content no
+/// device has any more, because the only machine that had it was restored. If such a content is in
+/// the ledger, it counts as lost.
 pub(crate) fn meet(world: &World, rng: &mut ChaCha8Rng) -> Result<(), String> {
     let mut why = String::new();
     let mut patience = world.journal.now() + PATIENCE;
@@ -65,7 +65,7 @@ pub(crate) fn meet(world: &World, rng: &mut ChaCha8Rng) -> Result<(), String> {
     met.ok_or(why)
 }
 
-/// Writes files again that a node waits for and that no connected node has.
+/// Overwrites files whose content a node waits for, and no connected node has.
 fn write_unavailable(world: &World, at: usize, rng: &mut ChaCha8Rng) {
     let setup = &world.machines[at].setup;
     let all = Request::List { space: None, prefix: String::new() };
@@ -114,7 +114,7 @@ fn apart(world: &World) -> Option<String> {
 /// Describes everything that is lost, in a paragraph each.
 pub(crate) fn losses(world: &World) -> Vec<String> {
     let mut present = contents(&world.machines[0].folder());
-    // Here are the files of documents, and texts of theirs that the nodes kept next to them.
+    // `notes` holds the files of documents, and the copies of them that the nodes kept.
     present.retain(|(path, _)| !path.starts_with("notes"));
     let mut losses = Vec::new();
     for (path, _) in present.iter().filter(|(_, content)| !world.ledger().files.contains_key(content)) {
@@ -196,7 +196,7 @@ fn versions(machine: &Machine, path: &Path) -> Vec<String> {
 }
 
 /// Reads a version of a path and returns its content. `None` if no device has it. Nothing is
-/// restored, since that would settle conflicts, and old versions may go when they are settled.
+/// restored, since that would settle conflicts, and nodes may then delete old versions.
 fn read(machine: &Machine, path: &Path, version: String) -> Option<Hash> {
     let path = path.to_string_lossy().into_owned();
     let ask = Request::Content { space: None, path, version: Some(version) };

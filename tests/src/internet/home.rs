@@ -11,7 +11,8 @@ use super::rules::{Filtering, Mapping, Router, SIX_ONLY};
 use super::{CORE_V4, Host, Internet, Netns, Uplink, attach, host6, prefix6};
 use crate::real::{skipped, until};
 
-/// The kind of router between a home and the internet.
+/// The kind of router between a home and the internet. *Mapping* (how it chooses the outer port)
+/// and *filtering* (which hosts may answer) are the terms of RFC 4787.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     /// Mapping and filtering independent of the endpoint ("full cone").
@@ -117,7 +118,7 @@ impl Kind {
 #[derive(Debug)]
 pub struct Home {
     kind: Kind,
-    /// The first field, so that it ends before its network does.
+    /// Declared before the namespaces, so that it is dropped before its network is.
     daemon: Mutex<Option<Daemon>>,
     hosts: Vec<Host>,
     router: Netns,

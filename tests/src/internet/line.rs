@@ -1,8 +1,8 @@
 //! A line between two hosts with delay, a rate limit or packet loss.
 //!
 //! Both ends are VXLAN devices (RFC 7348). Their frames pass through a socket here, which delays or
-//! drops them. This needs no kernel module for such lines, and no device that only an `ioctl` can
-//! open.
+//! drops them. So this needs neither the kernel's `netem` module nor a TUN device, which only an
+//! `ioctl` can open.
 
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::process::Command;
@@ -24,7 +24,7 @@ pub struct Quality {
     pub delay: Duration,
     /// Maximum random delay in addition. Packets keep their order.
     pub jitter: Duration,
-    /// Packets of 1,000 that are lost at random.
+    /// How many of 1,000 packets are lost at random.
     pub loss_permille: u32,
     /// Bytes a second. A packet that would wait for more than 100 ms is lost.
     pub rate: Option<u64>,

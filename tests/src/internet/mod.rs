@@ -1,6 +1,6 @@
 //! A small internet of network namespaces: public hosts, and homes behind routers of all kinds (RFC
-//! 4787) by nftables. No packet leaves the machine. Several can exist at once, and each is removed
-//! when it is dropped.
+//! 4787), built with nftables. No packet leaves the machine. Several internets can exist at once,
+//! and each is removed when it is dropped.
 //!
 //! It needs root, `ip` (iproute2) and `nft` (nftables). `upnp` homes also need `miniupnpd`.
 
@@ -19,7 +19,8 @@ pub use netns::Netns;
 
 use crate::real::skipped;
 
-/// The address of the core on every link, which is the next hop of every site.
+/// The address of the *core*, the central router, on every link. It is the next hop of every *site*
+/// (a home or a public host).
 const CORE_V4: &str = "62.0.255.254";
 
 /// The rules of the core. It routes between sites, and drops packets between addresses that were
@@ -36,7 +37,7 @@ const CORE_RULES: &str = "table inet core {
   }
 }";
 
-/// The internet. Its homes and hosts end before it.
+/// The internet. Drop its homes and hosts before it.
 #[derive(Debug)]
 pub struct Internet {
     core: Netns,
@@ -71,7 +72,8 @@ impl Host {
 }
 
 impl Internet {
-    /// Creates an internet. Returns `None` and reports a skipped test if this is not allowed.
+    /// Creates an internet. Returns `None` and reports a skipped test if creating namespaces is not
+    /// allowed.
     pub fn new() -> Option<Self> {
         static BUILT: AtomicU32 = AtomicU32::new(0);
         netns::clean_up_after_the_dead();
@@ -137,7 +139,7 @@ impl Internet {
         Netns::add(&format!("{}-{name}", self.prefix)).expect("the core could be made too")
     }
 
-    /// Numbers the sites. Each has a /16 network of its own.
+    /// Returns the number of a new site. Each site has a /16 network of its own.
     fn site(&self) -> u8 {
         self.sites.fetch_add(1, Ordering::Relaxed) + 1
     }

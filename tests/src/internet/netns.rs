@@ -24,14 +24,14 @@ pub struct Netns {
 }
 
 impl Netns {
-    /// Creates one; `None` if this is not allowed.
+    /// Creates a namespace; `None` if this process may not.
     pub(crate) fn add(name: &str) -> Option<Self> {
         let added = Command::new("ip").args(["netns", "add", name]).output();
         if !added.is_ok_and(|output| output.status.success()) {
             return None;
         }
         let netns = Self { name: name.to_owned() };
-        // Addresses work at once, since there can be no duplicates.
+        // Turns off duplicate address detection, so that addresses work at once.
         netns.sysctl("ipv6/conf/all/accept_dad", "0");
         netns.sysctl("ipv6/conf/default/accept_dad", "0");
         netns.ip(&["link set lo up".to_owned()]);
@@ -79,7 +79,7 @@ impl Netns {
         self.enter(|| pipe(Command::new("nft").args(["-f", "-"]), script));
     }
 
-    /// Waits until its links carry packets, which new links do not for a moment.
+    /// Waits until its links carry packets. New links need a moment for that.
     pub(crate) fn settle(&self) {
         let is_up = || {
             let told = Command::new("ip").args(["-n", &self.name, "-brief", "link"]).output().ok()?;

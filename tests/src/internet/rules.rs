@@ -24,7 +24,7 @@ pub(crate) enum Filtering {
     EndpointIndependent,
     /// Addresses that the inner host has contacted.
     Address,
-    /// Addresses with a port that the inner host has contacted.
+    /// Only the exact addresses and ports that the inner host has contacted.
     AddressAndPort,
 }
 
@@ -44,8 +44,8 @@ pub(crate) struct Router {
 const SEQUENCE: (u16, u16) = (30_000, 2_000);
 
 /// A router lets out everything from inside, and lets in answers. It drops other packets to itself
-/// without an answer. Otherwise its own answer would take the port from the flow that a hole is
-/// punched for.
+/// without an answer. An answer would create a flow of its own, and occupy the outer port that hole
+/// punching needs.
 impl Router {
     pub(crate) fn rules(self, outer: Ipv4Addr) -> String {
         let jump = |chain: &str| if self.upnp { format!("jump {chain}") } else { String::new() };

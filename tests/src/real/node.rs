@@ -27,15 +27,15 @@ pub struct Setup {
 }
 
 impl Setup {
-    /// Creates one for a node on a free port of loopback that does not search the local network and
-    /// asks no router.
+    /// Creates the setup of a node on a free loopback port. The node does not search the local
+    /// network, and asks no router for a port mapping.
     pub fn new(home: impl Into<PathBuf>) -> Self {
         let options = ["--no-lan", "--no-port-mapping", "--listen", "127.0.0.1:0"].map(str::to_owned);
         Self { home: home.into(), options: options.into(), variables: Vec::new(), namespace: None }
     }
 
-    /// Creates one for a node in a network namespace with the default options: it uses every
-    /// address and searches the local network.
+    /// Creates the setup of a node in a network namespace. With its default options, the node uses
+    /// every address and searches the local network.
     pub fn within(namespace: &str, home: impl Into<PathBuf>) -> Self {
         Self { namespace: Some(namespace.to_owned()), options: Vec::new(), ..Self::new(home) }
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 pub struct Usage {
     /// Processor time in user and kernel mode, with a resolution of 10 ms.
     pub cpu: Duration,
-    /// Processor time of the present threads in nanoseconds.
+    /// Processor time of the threads that still run, with a resolution of 1 ns.
     pub threads: Duration,
     /// Bytes in memory now.
     pub resident: u64,
@@ -54,7 +54,7 @@ fn on_processor(thread: &Path) -> Option<Duration> {
     told.split(' ').next()?.parse().ok().map(Duration::from_nanos)
 }
 
-/// Each child is listed at the thread that created it.
+/// Returns the child processes. `/proc` lists each under the thread that created it.
 fn children(pid: u32) -> Vec<u32> {
     let threads = threads(pid).into_iter();
     let lists = threads.filter_map(|thread| std::fs::read_to_string(thread.join("children")).ok());

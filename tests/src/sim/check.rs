@@ -1,4 +1,4 @@
-//! Conditions that always hold in a simulated world, and those that hold at its end.
+//! Conditions that must always hold in a simulated world, and those that must hold at its end.
 
 use crate::sim::world::World;
 use cs_identity::SpaceId;
@@ -17,7 +17,8 @@ pub enum Violation {
         /// The number of the node that would loop.
         node: usize,
     },
-    /// A node of the first version got a message that it treats as a protocol violation.
+    /// A node that acts as the first protocol version got a message that it treats as a protocol
+    /// violation.
     #[error("n{node} is of the first version, but got a message of a later one")]
     NotUnderstood {
         /// The number of the node that got the message.
@@ -78,8 +79,8 @@ pub enum Violation {
 /// Everything that nodes have confirmed, and that must not be lost.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
-    /// Contents that a core confirmed to its folder. Contents and not versions, since a draft gets
-    /// another ID when it is signed.
+    /// Contents that a core confirmed to its folder. Version IDs would not do, since a draft (an
+    /// unsigned edit) gets another ID when it is signed.
     confirmed: BTreeMap<(usize, SpaceId), BTreeSet<Said>>,
     /// Keys of documents that were written by a confirmed `put`.
     puts: Vec<Put>,
@@ -191,7 +192,7 @@ impl World {
 
     /// Checks that a node that starts again has everything that it had confirmed.
     pub(crate) fn check_ledger(&mut self, node: usize) {
-        // While its disk is full, it answers no requests.
+        // While its disk is full, the node answers no requests.
         if self.machines[node].disk_is_full || self.ledger.set_back.contains(&node) {
             return;
         }
@@ -417,7 +418,7 @@ impl World {
     }
 }
 
-/// The content of a member, for comparison.
+/// What one member has of a space, for comparison.
 struct Picture {
     operations: u64,
     conflicts: u64,

@@ -82,7 +82,7 @@ impl World {
         self.machines[node].disk = disk;
     }
 
-    /// Cuts the power. Data that was not synced is on the disks in part, torn, or not at all.
+    /// Cuts the power. Data that was not synced may be kept, partly written or lost.
     pub fn cut_power(&mut self, node: usize) {
         let seed = self.chance.bytes();
         let machine = &mut self.machines[node];

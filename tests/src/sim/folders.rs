@@ -1,4 +1,5 @@
-//! Shared folders of a machine. The directories outlive the process, and the agents do not.
+//! Shared folders of a machine. The directories survive a restart of the process. The agents that
+//! sync them do not.
 
 use crate::sim::happening::Happening;
 use crate::sim::world::{World, cut};
@@ -59,7 +60,7 @@ pub(crate) struct Open {
     pub(crate) agent: Agent<MemVfs>,
     pub(crate) dir: PathBuf,
     step_due: bool,
-    /// The time of the last news, since news must reach the core in order.
+    /// When the folder's last event (*news*) reaches the core. Later events must not overtake it.
     news_at: Duration,
 }
 
@@ -205,8 +206,8 @@ impl World {
         self.watch(node, &paths, None);
     }
 
-    /// Lets the watchers of all folders see these changes, except the one that made them: a scan
-    /// finds nothing new there.
+    /// Reports these changes to the watchers of all folders, except the folder `by` that made them.
+    /// A scan would find nothing new there.
     fn watch(&mut self, node: usize, paths: &[PathBuf], by: Option<SpaceId>) {
         let (now, machine) = (self.now(), &self.machines[node]);
         let life = machine.life;
@@ -239,12 +240,12 @@ impl World {
     }
 }
 
-/// Returns the path of a place in a directory, if it is inside.
+/// Returns `place` relative to `dir`, if it is inside.
 fn inside(dir: &Path, place: &Path) -> Option<RelPath> {
     RelPath::new(place.strip_prefix(dir).ok()?.as_os_str().as_bytes()).ok()
 }
 
-/// Returns the directory if another one of the machine contains it.
+/// If another directory of the machine contains `dir`, returns that part of its file system.
 fn inside_another(places: &BTreeMap<PathBuf, Place>, dir: &Path) -> Option<MemVfs> {
     let around = places.iter().filter_map(|(outer, place)| Some((place, inside(outer, dir)?)));
     let (outermost, path) = around.max_by_key(|(_, path)| path.as_bytes().len())?;

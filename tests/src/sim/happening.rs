@@ -9,7 +9,8 @@ use std::collections::BinaryHeap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// An event at one node. `life` is the run of the node's process for which it is meant.
+/// An event at one node. `life` counts the starts of the node's process, so that an event does not
+/// reach a later run.
 #[derive(Debug)]
 pub(crate) enum Happening {
     /// The process starts.
@@ -34,15 +35,15 @@ pub(crate) enum Happening {
     DialFailed { life: u32, dial: u64, peer: NodeId },
     /// A sealed request arrives.
     Request { from: usize, from_life: u32, rpc: u64, bytes: Vec<u8> },
-    /// Its answer arrives.
+    /// The answer to a sealed request arrives.
     Response { life: u32, rpc: u64, from: NodeId, bytes: Vec<u8> },
     /// A sealed request gets no answer in time.
     Unanswered { life: u32, rpc: u64 },
     /// The thread of a folder has work.
     FolderStep { life: u32, space: SpaceId },
-    /// Its news reaches the core.
+    /// An event of a folder reaches the core.
     News { life: u32, space: SpaceId, event: FolderEvent },
-    /// Its watcher saw a change.
+    /// The watcher of a folder saw a change.
     Watched { life: u32, space: SpaceId, path: RelPath },
     /// A full scan is due.
     Rescan { life: u32, space: SpaceId },
@@ -80,7 +81,7 @@ impl Happening {
         }
     }
 
-    /// Returns the run of the process, if the event means nothing to another one.
+    /// Returns the run of the process that the event is for. `None` if it applies to any run.
     pub(crate) fn life(&self) -> Option<u32> {
         match self {
             Self::Boot
@@ -103,8 +104,8 @@ impl Happening {
         }
     }
 
-    /// Returns whether the event waits until a sleeping machine wakes. Packets to it are lost, but
-    /// sessions keep their messages.
+    /// Returns whether the event waits until a sleeping machine wakes. Packets to a sleeping
+    /// machine are lost, but sessions keep their messages.
     pub(crate) fn waits_for_the_sleeping(&self) -> bool {
         !matches!(self, Self::Deliver { .. } | Self::Flush { .. } | Self::Idle { .. } | Self::Request { .. })
     }

@@ -103,7 +103,8 @@ impl World {
         2 * self.network.least_delay(a, b)
     }
 
-    /// Reports the path of each session to a node, as the driver does once a minute.
+    /// Reports to a node the network path of each of its sessions, as the driver does once a
+    /// minute.
     pub(crate) fn report_paths(&mut self, node: usize) {
         let path = |id: u64| {
             let session = &self.network.sessions[&id];
@@ -135,7 +136,7 @@ impl World {
 
     pub(crate) fn send(&mut self, node: usize, session: u64, lane: Lane, bytes: Vec<u8>) {
         if bytes.len() > cs_transport::wire::MAX_MESSAGE {
-            // The transport refuses it.
+            // The real transport would refuse such a long message.
             return self.blame(Violation::Unbounded { node, bytes: bytes.len() });
         }
         let now = self.now();

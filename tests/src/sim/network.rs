@@ -20,7 +20,7 @@ pub(crate) const RPC_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Weather {
     /// Shortest and longest delay of links, one way.
     pub delay: (Duration, Duration),
-    /// Lost datagrams of 1,000. Sessions send them again, which causes a delay.
+    /// How many of 1,000 datagrams are lost. Sessions send them again, which causes a delay.
     pub loss_per_mille: u64,
     /// Bytes a second of a session in one direction.
     pub bandwidth: u64,
@@ -142,7 +142,8 @@ impl Network {
         self.cuts.contains(&(from, to))
     }
 
-    /// Opens a session with an exporter of its own.
+    /// Opens a session with its own random exporter secret, which stands for the result of the
+    /// handshake.
     pub(crate) fn open(&mut self, ends: [usize; 2], lives: [u32; 2]) -> u64 {
         self.next_session += 1;
         let session = Session::new(ends, lives, self.chance.bytes());

@@ -65,8 +65,8 @@ pub(crate) struct Process {
     booted_at: Duration,
     pub(crate) turn_at: Option<Duration>,
     pub(crate) dials: BTreeMap<NodeId, u64>,
-    /// Requests that it is answering: the asking node, the run of its process, and the number
-    /// there.
+    /// Requests that it is answering: the asking node, the run of its process, and that node's
+    /// number for the request.
     pub(crate) tokens: BTreeMap<u64, (usize, u32, u64)>,
 }
 
@@ -125,7 +125,7 @@ impl Machine {
         self.life += 1;
         let place = u64::from_le_bytes(self.id.as_bytes()[..8].try_into().expect("eight bytes"));
         let mut chance = Chance::new(seed ^ place ^ (u64::from(self.life) << 32), "entropy");
-        // An odd start time shows mistakes with rounded times.
+        // A start at an odd number of nanoseconds exposes code that assumes rounded times.
         let booted_at = now.saturating_sub(Duration::from_nanos(chance.below(1_000_000) * 2 + 1));
         let config = Config {
             addrs: vec![self.addr],

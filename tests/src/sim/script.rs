@@ -41,7 +41,7 @@ pub enum Means {
     Code,
 }
 
-/// An action in a world. Spaces, files and documents have small numbers.
+/// An action in a world. Spaces, files and documents are named by small numbers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(
     missing_docs,
@@ -74,8 +74,8 @@ pub enum Action {
     Stop { node: usize, down_ms: u64 },
     /// The disks of the machine are copied.
     BackUp { node: usize },
-    /// The state directory is restored from the last copy, or the whole machine. It starts again
-    /// after a while.
+    /// The state directory, or the whole machine, is restored from the last copy. The process
+    /// starts again after a while.
     SetBack { node: usize, is_whole: bool, down_ms: u64 },
     /// The machine sleeps, or wakes.
     Sleep { node: usize, asleep: bool },
@@ -182,8 +182,8 @@ fn dir(space: usize) -> String {
     format!("/s{space}")
 }
 
-/// Number of files that scripts write in a space. A third of them are in directories, which have
-/// two further numbers.
+/// Number of files that scripts write in a space. A third of them are in two directories, whose
+/// numbers are `FILES` and `FILES + 1`.
 pub(crate) const FILES: usize = 24;
 
 /// Lines of a text that scripts change. Between two of them is a line that never changes.

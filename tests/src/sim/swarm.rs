@@ -45,8 +45,8 @@ fn action(chance: &mut Chance, nodes: usize, spaces: usize) -> Action {
             Action::Write { node, space, file: chance.index(FILES), len }
         }
         34..42 => Action::Delete { node, space, file: chance.index(FILES + 2) },
-        // If one device creates a file and another a directory of the same name, a person has to
-        // choose.
+        // Directories are only renamed to directories. A file and a directory of the same name
+        // would need a person to choose.
         42..43 => {
             let from = FILES + chance.index(2);
             Action::Rename { node, space, from, to: from ^ 1 }

@@ -197,16 +197,16 @@ impl World {
     /// Lets this much virtual time pass.
     ///
     /// # Errors
-    /// The first condition that does not hold.
+    /// The first violation that the world's checks find.
     pub fn run_for(&mut self, span: Duration) -> Result<(), Violation> {
         self.run_until(self.now + span, |_| false).map(drop)
     }
 
-    /// Lets time pass until a condition is true, which is checked after every event. Returns
-    /// `false` if it never was.
+    /// Lets time pass until a condition is true. The condition is checked after every event.
+    /// Returns `false` if it never was true.
     ///
     /// # Errors
-    /// The first condition that does not hold.
+    /// The first violation that the world's checks find.
     pub fn run_until(
         &mut self,
         end: Duration,
@@ -467,7 +467,7 @@ impl World {
     /// Sends a command to a node, and lets time pass until the answer.
     ///
     /// # Errors
-    /// The first condition that does not hold. This includes an answer that is late.
+    /// The first violation that the world's checks find. This includes an answer that is late.
     pub fn ask(&mut self, node: usize, request: Request) -> Result<Result<Reply, Problem>, Violation> {
         let Some(id) = self.command(node, request) else { return Err(Violation::Down { node }) };
         self.answer(node, id)

@@ -3,8 +3,8 @@
 use crate::report::Finding;
 use crate::tree::Tree;
 
-/// Longest line in columns. Longer ones are an error in Rust, where rustfmt leaves long comments
-/// and literals as they are. In Markdown they are a warning.
+/// Longest line in columns. Longer lines are an error in Rust, since rustfmt does not break long
+/// comments and literals. In Markdown they are a warning.
 const MAX_WIDTH: usize = 130;
 
 /// Lines with a word of this length are allowed, since such a word is data or a link.
