@@ -2,7 +2,7 @@
 
 mod any;
 mod properties;
-mod stories;
+mod scenarios;
 mod vectors;
 
 /// Creates `count` shards of `len` bytes without a simple pattern.

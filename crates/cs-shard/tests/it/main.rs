@@ -5,10 +5,10 @@ mod hubs;
 mod ideal;
 mod properties;
 mod routes;
+mod scenarios;
 mod shards;
 #[path = "../sim/mod.rs"]
 mod sim;
-mod stories;
 mod summaries;
 mod trees;
 mod twins;

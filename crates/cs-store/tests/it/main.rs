@@ -5,6 +5,6 @@ mod crashes;
 mod damage;
 mod make;
 mod properties;
+mod scenarios;
 mod segments;
-mod stories;
 mod vaults;
