@@ -133,9 +133,17 @@ impl RecordStore {
             Some(held) if is_same && held.until.is_none() => Held { until: None, ..fresh },
             _ => fresh,
         };
-        if held.is_none() {
-            self.make_room(config, here, &slot, &fresh)?;
-        }
+        let fresh = match held {
+            None => self.make_room(config, here, &slot, &fresh).map(|()| fresh)?,
+            Some(held)
+                if self.bytes - held.record.bytes().len() + fresh.record.bytes().len()
+                    > config.record_bytes_max =>
+            {
+                return Err(StoreRefusal::Full);
+            }
+            // Otherwise two senders could free each other's quotas.
+            Some(held) => Held { charged: held.charged, source: held.source, ..fresh },
+        };
         self.bytes += fresh.record.bytes().len();
         if let Some(old) = self.held.insert(slot, fresh) {
             self.bytes -= old.record.bytes().len();
@@ -311,6 +319,21 @@ mod tests {
         fn total(&self) -> usize {
             self.store.all().map(|record| record.bytes().len()).sum()
         }
+    }
+
+    /// DHT-14.
+    #[test]
+    fn a_record_that_replaces_another_frees_no_quota_and_exceeds_none() {
+        let mut holder = Holder::new();
+        holder.config.records_per_subnet_max = 1;
+        assert_eq!(holder.store(mutable(1, 0, 1)), Ok(()));
+        assert_eq!(holder.store_expecting(mutable(1, 0, 1), None, "9.9.9.9:1"), Ok(()));
+        assert_eq!(holder.store(mutable(2, 0, 1)), Err(StoreRefusal::Full));
+
+        holder.config.record_bytes_max = holder.total();
+        let Record::Mutable(small) = mutable(1, 0, 2) else { unreachable!() };
+        let large = MutableValue { value: vec![0; 700], ..small.value().clone() };
+        assert_eq!(holder.store(Record::Mutable(Signed::sign(&secret(1), large))), Err(StoreRefusal::Full));
     }
 
     /// DHT-14.
