@@ -336,14 +336,14 @@ impl Space {
             progress_at: cx.now,
         });
         cx.trouble(Trouble::Shards, Of::Space(self.id));
-        for (source, (shard, holder)) in sources.into_iter().enumerate() {
+        for (shard, holder) in sources {
             for offset in (0..length).step_by(MAX_PART) {
                 let piece = Piece { shard, offset, length: (length - offset).min(MAX_PART as u32) };
                 if holder == cx.me {
                     let data = self.read_object(shard_name(&segment, shard), offset, piece.length);
-                    self.take_range(cx, holder, source, offset, data);
+                    self.take_range(cx, holder, segment, piece, data);
                 } else {
-                    self.read_shard(cx, holder, &segment, piece, Question::Rebuild { source, offset });
+                    self.read_shard(cx, holder, &segment, piece, Question::Rebuild { segment, piece });
                 }
             }
         }
@@ -355,16 +355,16 @@ impl Space {
         &mut self,
         cx: &mut Context,
         from: NodeId,
-        source: usize,
-        offset: u32,
+        segment: Segment,
+        Piece { shard, offset, .. }: Piece,
         data: Option<Vec<u8>>,
     ) {
         let mending = &mut self.keepers.mending;
-        let Some(job) = &mut mending.job else { return };
-        let shard = job.repair.sources().get(source).copied().unwrap_or_default();
+        // A late answer may belong to a repair that was given up.
+        let Some(job) = mending.job.as_mut().filter(|job| job.segment == segment) else { return };
+        let Some(source) = job.repair.sources().iter().position(|source| *source == shard) else { return };
         let Some(data) = data.filter(|data| job.info.is_intact(shard, offset, data)) else {
             // The keeper does not have the shard that it named. Everything is compared again.
-            let segment = job.segment;
             mending.job = None;
             mending.at = Some(cx.now + SETTLING);
             if from == cx.me {

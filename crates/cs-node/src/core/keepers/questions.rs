@@ -40,7 +40,7 @@ pub(crate) enum Question {
     /// A block of a shard, as a proof that the keeper still has it.
     Audit { segment: Segment, piece: Piece },
     /// A part of a shard, to rebuild another one.
-    Rebuild { source: usize, offset: u32 },
+    Rebuild { segment: Segment, piece: Piece },
 }
 
 #[derive(Default)]
@@ -136,7 +136,7 @@ impl Space {
                 self.take_source(cx, from, chunk, (piece, source), data)
             }
             Question::Audit { segment, piece } => self.audited(cx, from, segment, piece, data),
-            Question::Rebuild { source, offset } => self.take_range(cx, from, source, offset, data),
+            Question::Rebuild { segment, piece } => self.take_range(cx, from, segment, piece, data),
         }
     }
 
