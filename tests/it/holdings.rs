@@ -101,7 +101,7 @@ fn an_old_edit_that_arrives_late_is_not_taken_to_be_on_a_device_that_is_away() {
     let [away] = &safety(&mut world, Some("x")).whole_on[..] else { panic!("one device has it") };
     let away = away.clone();
     world.kill(1);
-    world.partition(|_| false);
+    world.heal();
     let end = world.now() + 300 * SECOND;
     assert!(world.run_until(end, |world| file(world, 0, "late").is_some()).unwrap());
     assert!(!safety(&mut world, Some("late")).whole_on.contains(&away));

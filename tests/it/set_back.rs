@@ -586,7 +586,7 @@ fn a_backup_that_is_copied_over_the_folder_is_named() {
     let (mut world, _) = world_of(74, &[Access::Write]);
     let mut write = |names: &[&str], bytes: &[u8], time_s| {
         names.iter().for_each(|name| put_dated(&mut world, 0, name, bytes, time_s));
-        settled(&mut world);
+        world.run_for(10 * SECOND).unwrap();
         world.spaces(0).remove(0).problems
     };
     write(&["x", "y"], b"first", 1_000);

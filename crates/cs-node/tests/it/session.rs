@@ -80,10 +80,13 @@ fn every_question_about_a_space_has_an_answer_as_text_and_as_json() {
     assert_eq!(a.run(&["device", "add", &id_b, &consent[1..]]).code, 2);
     until("the certificate", || b.run(&["device"]).out.contains(&format!("person     {id_a}")).then_some(()));
     assert!(a.run(&["device"]).out.contains("laptop"));
+    let consent = a.json(&["device", "consent", &id_a])["consent"].as_str().unwrap().to_owned();
+    assert!(b.run(&["device", "add", &id_a, &consent]).err.contains("can add and remove your devices"));
     let recovered = b.json(&["device", "recover", &id_a, recovery.as_str().unwrap()]);
     assert!(recovered["recovery"].is_string());
     let devices = b.json(&["device"])["devices"].clone();
     assert_eq!((&devices[0]["node"], &devices[0]["speaks"]), (&id_b.as_str().into(), &true.into()));
+    assert!(b.run(&["device", "remove", "unknown"]).err.contains("not one of your devices"));
     a.json(&["trust", "Bea", "--withdraw"]);
     assert!(!a.run(&["who"]).out.contains("trusted because"));
     let net = b.json(&["net"]);

@@ -237,8 +237,10 @@ impl Node {
     /// Returns the space with this name, or with this ID prefix. Without a name, returns the only
     /// space.
     pub(crate) fn find(&self, named: Option<&str>) -> Result<SpaceId, Problem> {
-        let fits =
-            |space: &&Space| named.is_none_or(|n| space.name == n || space.id.to_string().starts_with(n));
+        let is_name = self.spaces.values().any(|space| Some(space.name.as_str()) == named);
+        let fits = |space: &&Space| {
+            named.is_none_or(|n| if is_name { space.name == n } else { space.id.to_string().starts_with(n) })
+        };
         let mut found = self.spaces.values().filter(fits);
         match (found.next(), found.next(), named) {
             (Some(space), None, _) => Ok(space.id),

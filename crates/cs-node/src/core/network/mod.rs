@@ -119,8 +119,7 @@ impl Node {
             holders: holders.collect(),
             network: self.discovery.public.count(self.cx.now),
             role: self.role_name().to_owned(),
-            reachable: (!self.discovery.hubs.hidden || self.network.is_open())
-                && self.discovery.addrs.iter().any(|addr| !addr.ip().is_loopback()),
+            reachable: !self.discovery.hubs.hidden || self.network.is_open(),
             mapping: mapping_name(*mapping).to_owned(),
             filtering: filtering_name(*filtering).to_owned(),
             step: *step,

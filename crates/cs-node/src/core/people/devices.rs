@@ -44,6 +44,18 @@ impl Node {
         (person, self.log_of(&person).map(|log| log.state()))
     }
 
+    /// Returns the log of this device's person, to add a statement. `None` if there is no log yet.
+    fn own_log(&self) -> Result<Option<PersonLog>, Problem> {
+        let (person, state) = self.own_person();
+        match state.filter(|state| state.primary != self.cx.me) {
+            Some(state) => Err(wrong(
+                &format!("Only {} can add and remove your devices.", self.cx.called(&state.primary)),
+                "Run the command there. If that device is lost, run `cosync device recover` here.",
+            )),
+            None => Ok(self.log_of(&person)),
+        }
+    }
+
     fn listed(&self, state: Option<&PersonState>) -> Vec<Device> {
         let device = |node: NodeId, label: &str, speaks| Device {
             node: node.to_string(),
@@ -75,7 +87,7 @@ impl Node {
         let bytes: Option<[u8; Signature::LEN]> = bytes.and_then(|bytes| bytes.try_into().ok());
         let Some(bytes) = bytes else { return Err(wrong("This consent is not valid.", CONSENT_HINT)) };
         let consent = Consent::from_signature(Signature::from_bytes(bytes));
-        let (mut log, recovery) = match self.log_of(&self.cx.me) {
+        let (mut log, recovery) = match self.own_log()? {
             Some(log) => (log, None),
             None => self.found()?,
         };
@@ -92,7 +104,7 @@ impl Node {
 
     /// Withdraws the certificate of a device, for `device remove`.
     pub(crate) fn remove_device(&mut self, node: &str) -> Answer {
-        let Some(mut log) = self.log_of(&self.cx.me) else {
+        let Some(mut log) = self.own_log()? else {
             return Err(wrong("This device cannot remove others: none was added here.", LIST_HINT));
         };
         let fits = |one: &&Certificate| one.device.to_string().starts_with(node) || one.label == node;
