@@ -90,6 +90,7 @@ pub(crate) fn merge(base: &[u8], left: &[u8], right: &[u8]) -> Option<Option<Vec
     let by_lines = || three_way::text(base, left, right).ok()?.bytes();
     let (left, right) = (left.min(right), left.max(right));
     let [base, left, right] = [Commented::read(base)?, Commented::read(left)?, Commented::read(right)?];
+    base.value().and(left.value()).and(right.value())?;
     let merged =
         three_way::json(base.plain.as_bytes(), left.plain.as_bytes(), right.plain.as_bytes()).ok()?;
     let with_comments = |plain: Vec<u8>| {
