@@ -86,6 +86,7 @@ mod retention;
 mod reuse;
 mod scan;
 mod source;
+mod spelling;
 mod unsynced;
 mod vfs;
 mod watch;

@@ -8,6 +8,7 @@ use super::content::{ChunkRef, Content, LocalChange, Why};
 use super::ignore::is_reserved;
 use super::record::{Entry, Place};
 use super::source::FullList;
+use super::spelling::respell;
 use super::vfs::{Kind, Stat, Vfs, VfsError, VfsFile};
 use super::{Folder, FolderError, RelPath};
 
@@ -309,7 +310,7 @@ impl<F: Vfs> Folder<F> {
         }
         scan.summary.paths += found.len() as u64;
         if self.folds_names {
-            self.respell(&mut found, &known);
+            respell(&mut found, &known, |path| self.vfs.stat(path).ok());
         }
         let mut work = Vec::new();
         for (path, stat) in found {
@@ -332,22 +333,6 @@ impl<F: Vfs> Folder<F> {
             }
         }
         Ok(())
-    }
-
-    /// If the disk lists a known name in another Unicode form, replaces it by the known spelling.
-    fn respell(&self, found: &mut BTreeMap<RelPath, Stat>, known: &BTreeMap<RelPath, Entry>) {
-        let letters = |path: &RelPath| String::from_utf8_lossy(path.name()).to_lowercase();
-        let unlisted: Vec<&RelPath> = known.keys().filter(|path| !found.contains_key(path)).collect();
-        for path in unlisted {
-            let Ok(stat) = self.vfs.stat(path) else { continue };
-            let is_it = |(listed, other): &(&RelPath, &Stat)| {
-                **other == stat && !known.contains_key(listed) && letters(listed) != letters(path)
-            };
-            if let Some(listed) = found.iter().find(is_it).map(|(listed, _)| listed.clone()) {
-                found.remove(&listed);
-                found.insert(path.clone(), stat);
-            }
-        }
     }
 
     fn note_names(&mut self, path: &RelPath, stat: &Stat) {
