@@ -4,8 +4,10 @@ use alloc::{boxed::Box, vec, vec::Vec};
 
 use crate::{
     actor::{Actor, Dot},
-    change::{Action, Change, Edit, PlaceRef},
+    change::{Action, Change, Edit, Item, PlaceRef},
+    path::Hop,
     state::context::Seen,
+    value::Scalar,
 };
 
 impl Change {
@@ -13,7 +15,8 @@ impl Change {
     /// they have the same effect. A single value above `bytes_max`, such as a scalar string, is not
     /// cut. Takes O(n log n) time for a change of n edits.
     ///
-    /// Other replicas may show the document with only the first ones applied.
+    /// Each cut divides the bytes as evenly as it can. So small edits stay with a long text that
+    /// follows them. Other replicas may show the document with only the first changes applied.
     #[must_use]
     pub fn split(self, bytes_max: usize) -> Vec<Self> {
         let mut waiting = vec![self];
@@ -33,18 +36,40 @@ impl Change {
             return Err(self);
         }
         let mut edits = core::mem::take(&mut self.edits);
-        let rest = match edits.as_mut_slice() {
-            [edit] => edit.cut(self.first).map(|rest| vec![rest]),
-            edits_now => {
-                let middle = edits_now.len() / 2;
-                (middle > 0).then(|| edits.split_off(middle))
-            }
-        };
-        let Some(rest) = rest else { return Err(Self { edits, ..self }) };
+        self.cut_the_heaviest(&mut edits);
+        let weights: Vec<usize> = edits.iter().map(|edit| self.weight(edit)).collect();
+        let Some(middle) = middle(&weights) else { return Err(Self { edits, ..self }) };
+        let rest = edits.split_off(middle);
         edits.shrink_to_fit();
         let width: u64 = edits.iter().map(|edit| edit.action.width()).sum();
         let second = self.part(self.first + width, Seen::default(), rest);
         Ok((self.part(self.first, self.deps.clone(), edits), second))
+    }
+
+    /// Cuts an edit in two if it has more than half of the bytes, and can be cut.
+    fn cut_the_heaviest(&self, edits: &mut Vec<Edit>) {
+        let all: usize = edits.iter().map(|edit| self.weight(edit)).sum();
+        let Some(at) = edits.iter().position(|edit| 2 * self.weight(edit) > all) else { return };
+        let before: u64 = edits.iter().take(at).map(|edit| edit.action.width()).sum();
+        if let Some(rest) = edits.get_mut(at).and_then(|edit| edit.cut(self.first + before)) {
+            edits.insert(at + 1, rest);
+        }
+    }
+
+    /// Estimates the bytes of an edit, with the last key of its place.
+    fn weight(&self, edit: &Edit) -> usize {
+        let key = match edit.place.checked_sub(1).and_then(|at| self.places.get(at as usize)) {
+            Some(PlaceRef { hop: Hop::Key(key), .. }) => key.as_bytes().len(),
+            _ => 0,
+        };
+        let body = match &edit.action {
+            Action::Put(scalar) | Action::Add(scalar) | Action::Discard(scalar) => scalar_weight(scalar),
+            Action::Insert { items, .. } => items.iter().map(item_weight).sum(),
+            Action::Splice { text, .. } => text.len(),
+            Action::Fold { values, .. } => values.iter().map(scalar_weight).sum(),
+            _ => 0,
+        };
+        4 + key + body
     }
 
     /// Some of the edits as a change of their own, with the places and actors that they name.
@@ -119,8 +144,9 @@ impl Edit {
     /// author. Returns the second half, or `None` if there is nothing to cut.
     fn cut(&mut self, first: u64) -> Option<Self> {
         let action = match &mut self.action {
-            Action::Insert { right, items, .. } if items.len() > 1 => {
-                let rest = items.split_off(items.len() / 2);
+            Action::Insert { right, items, .. } => {
+                let weights: Vec<usize> = items.iter().map(item_weight).collect();
+                let rest = items.split_off(middle(&weights)?);
                 let last = Dot::new(0, first + items.len() as u64 - 1);
                 Action::Insert { left: Some(last), right: *right, items: rest }
             }
@@ -137,4 +163,22 @@ impl Edit {
         };
         Some(Self { place: self.place, seen: Seen::default(), action })
     }
+}
+
+/// Returns the index that divides the weights most evenly. `None` if there are fewer than two.
+fn middle(weights: &[usize]) -> Option<usize> {
+    let all: usize = weights.iter().sum();
+    let sums = weights.iter().scan(0, |sum: &mut usize, weight| {
+        *sum += weight;
+        Some(*sum)
+    });
+    (1..weights.len()).zip(sums).min_by_key(|(_, before)| all.abs_diff(2 * before)).map(|(at, _)| at)
+}
+
+fn item_weight(item: &Item) -> usize {
+    if let Item::Scalar(scalar) = item { scalar_weight(scalar) } else { 1 }
+}
+
+fn scalar_weight(scalar: &Scalar) -> usize {
+    if let Scalar::String(string) = scalar { 2 + string.len() } else { 4 }
 }
