@@ -265,10 +265,12 @@ impl Transaction<'_> {
             let shown = |dot: Dot| {
                 text.runs.find(dot).is_some_and(|(run, _)| crate::state::sequence::Items::visible(run) > 0)
             };
-            let (Some(from), Some(to)) = (text.runs.index_of(*first), text.runs.index_of(*last)) else {
+            // The characters may have been removed, and be back as copies.
+            let [first, last] = [first, last].map(|dot| self.name_now(self.returned(hops), *dot));
+            let (Some(from), Some(to)) = (text.runs.index_of(first), text.runs.index_of(last)) else {
                 continue;
             };
-            let range = from..to + usize::from(shown(*last));
+            let range = from..to + usize::from(shown(last));
             if range.start < range.end {
                 self.mark_at(hops, range, key, value.clone(), Expand::None, Some(dot))?;
             }
