@@ -117,7 +117,7 @@ pub enum EditError {
     TooDeep,
     /// A key of more than [`MAX_KEY_BYTES`](crate::wire::MAX_KEY_BYTES), or a transaction whose
     /// change has more than [`MAX_CHANGE_BYTES`](crate::wire::MAX_CHANGE_BYTES).
-    #[error("a key above 4,096 bytes or edits above 4 MiB: make several smaller edits")]
+    #[error("a key above 4,096 bytes or edits above 4 MiB: use a shorter key, or `edit_in_parts`")]
     TooLarge,
     /// A tree's node cannot be put below itself.
     #[error("a node cannot be below itself: choose another parent")]

@@ -28,7 +28,6 @@ impl Transaction<'_> {
     /// Commits the edits as changes of at most `bytes_max` bytes, to be applied in order.
     pub(crate) fn commit_in_parts(&mut self, bytes_max: usize) -> Result<Vec<Vec<u8>>, EditError> {
         let Some(mut change) = self.take_change()? else { return Ok(Vec::new()) };
-        let bytes_max = bytes_max.min(MAX_CHANGE_BYTES);
         let mut parts = Vec::from([change.to_bytes()]);
         let fit = |parts: &[Vec<u8>]| parts.iter().all(|part| part.len() <= bytes_max);
         if fit(&parts) {

@@ -63,7 +63,7 @@ impl Comparison<'_> {
         match new.kind() {
             Some(Kind::Map) => self.maps(old, new),
             Some(Kind::List) => self.lists(old, new),
-            Some(Kind::Text) => self.texts(old, new),
+            Some(Kind::Text) if old.long_strings() + new.long_strings() == 0 => self.texts(old, new),
             Some(Kind::Tree) => {
                 let outline = |slot: &Slot| slot.tree().map(|tree| tree.outline(self.actors));
                 let (before, after) = (outline(old).unwrap_or_default(), outline(new).unwrap_or_default());

@@ -21,11 +21,11 @@ pub struct Candidate {
     pub value: Value,
     /// The kind of the value.
     pub kind: Kind,
-    /// The author, for a register; containers have many authors.
+    /// The author, for a register or one of several long strings. Containers have many authors.
     pub actor: Option<Actor>,
-    /// When, by its author's clock in milliseconds since 1970, for a register.
+    /// When, by its author's clock in milliseconds since 1970, if `actor` is known.
     pub unix_ms: Option<u64>,
-    /// The write's name, for a register.
+    /// The write's name, if `actor` is known.
     pub id: Option<Id>,
 }
 
@@ -197,7 +197,7 @@ impl Slot {
             Kind::List => Value::Array(self.list().map_or_else(Vec::new, |list| {
                 list.live_elements().map(|(_, slot)| slot.to_json(actors)).collect()
             })),
-            Kind::Text => self.text().map_or(Value::NULL, |text| text.to_text().into()),
+            Kind::Text => self.shown_text(actors).map_or(Value::NULL, Value::from),
             Kind::Set => Value::Array(parts.map_or_else(Vec::new, |parts| {
                 parts.set.members().map(|(member, _)| Value::Scalar(member.clone())).collect()
             })),
@@ -232,6 +232,18 @@ impl Slot {
         let mut candidates = Vec::new();
         let containers = self.kinds().into_iter().flatten().filter(|kind| *kind != Kind::Register);
         for kind in containers {
+            let rivals = if kind == Kind::Text { self.rival_strings(actors) } else { Vec::new() };
+            if !rivals.is_empty() {
+                // Equal ones count too: replicas of commit 400f26a show all until one is chosen.
+                candidates.extend(rivals.into_iter().map(|write| Candidate {
+                    value: write.string.into(),
+                    kind,
+                    actor: Some(actors.id(write.dot.actor)),
+                    unix_ms: Some(write.unix_ms),
+                    id: Some(Id::new(write.dot, actors)),
+                }));
+                continue;
+            }
             let value = self.part_to_json(kind, actors);
             candidates.push(Candidate { value, kind, actor: None, unix_ms: None, id: None });
         }
@@ -253,7 +265,7 @@ impl Slot {
     /// Recursion is bounded by `MAX_DEPTH`.
     fn conflicts(&self, path: &mut Path, actors: &Actors, found: &mut Vec<Conflict>) {
         let kinds = self.kinds().into_iter().flatten().count();
-        if kinds > 1 || self.register().len() > 1 {
+        if kinds > 1 || self.register().len() > 1 || self.long_strings() > 1 {
             let candidates = self.candidates(actors);
             if candidates.len() > 1 {
                 found.push(Conflict { path: path.clone(), candidates });

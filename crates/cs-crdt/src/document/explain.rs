@@ -108,6 +108,11 @@ impl Transaction<'_> {
         if !slot.candidates(&self.document.state.actors).contains(winner) {
             return Err(EditError::NotFound);
         }
+        if winner.kind == Kind::Text && winner.id.is_some() {
+            // One of several long strings. If each replica only removed the others, two concurrent
+            // choices could remove all of them.
+            return self.replace(&hops, &winner.value);
+        }
         let losers = kinds.iter().filter(|kind| **kind != winner.kind);
         let losers: Vec<(Kind, Seen)> = losers.map(|kind| (*kind, slot.seen_of(*kind))).collect();
         let register = slot.register().len();

@@ -34,7 +34,11 @@ impl Transaction<'_> {
                 Ok(())
             }
             (Some(Kind::List), Value::Array(values)) => self.merge_list(hops, values),
-            (Some(Kind::Text), Value::Scalar(Scalar::String(text))) => self.merge_text(hops, text),
+            (Some(Kind::Text), Value::Scalar(Scalar::String(text)))
+                if self.slot(hops).is_some_and(|slot| slot.long_strings() == 0) =>
+            {
+                self.merge_text(hops, text)
+            }
             (Some(Kind::Set), Value::Array(values)) if set_members(values).is_some() => {
                 self.merge_set(hops, &set_members(values).unwrap_or_default())
             }

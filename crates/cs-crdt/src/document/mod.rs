@@ -7,6 +7,7 @@ pub(crate) mod conflict;
 pub(crate) mod cursor;
 pub(crate) mod explain;
 pub(crate) mod history;
+mod long_string;
 pub(crate) mod merge_json;
 pub(crate) mod merge_list;
 pub(crate) mod observe;
@@ -158,13 +159,14 @@ impl Document {
     /// cannot send or store longer ones. Other replicas apply them in order, and may show the
     /// document with only the first ones applied.
     ///
-    /// A scalar string is never cut, since no edit appends to one. A [text](Transaction::splice)
-    /// can be cut, but it merges differently. If two devices replace a text concurrently, it shows
-    /// both new texts, concatenated.
+    /// A string that is too long for one change is written as a [text](Kind::Text) with a mark
+    /// (CRDT-27). It still merges as a whole: of concurrent writes, [`value`](Self::value) returns
+    /// the latest, and [`conflicts`](Self::conflicts) lists all. Methods for texts, such as
+    /// [`text`](Self::text), see the characters of all these writes.
     ///
     /// # Errors
-    /// Those of [`edit`](Self::edit), but [`EditError::TooLarge`] only if a single value is longer
-    /// than `bytes_max`. The document is then as it was.
+    /// Those of [`edit`](Self::edit), but [`EditError::TooLarge`] only if one edit cannot be cut
+    /// to `bytes_max`, such as a long member of a set. The document is then as it was.
     pub fn edit_in_parts<F>(
         &mut self,
         unix_ms: u64,
@@ -174,6 +176,11 @@ impl Document {
     where
         F: FnOnce(&mut Transaction<'_>) -> Result<(), EditError>,
     {
+        let bytes_max = bytes_max.min(MAX_CHANGE_BYTES);
+        let edits = |transaction: &mut Transaction<'_>| {
+            transaction.limit_strings(bytes_max);
+            edits(transaction)
+        };
         self.transact(unix_ms, edits, |transaction| transaction.commit_in_parts(bytes_max))
     }
 

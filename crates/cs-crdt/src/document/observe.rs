@@ -143,7 +143,12 @@ pub(crate) fn before(root: &Slot, hops: &[&Hop], edit: &Edit, actors: &Actors) -
 }
 
 fn detail(slot: &Slot, edit: &Edit, actors: &Actors) -> Detail {
+    let ends_a_string = matches!(&edit.action, Action::Mark { mark, .. } if mark.string_clock().is_some());
     match (&edit.action, slot.kind()) {
+        // Of several long strings, one is shown. So an index in the text is not one in the JSON.
+        (_, Some(Kind::Text)) if slot.long_strings() + usize::from(ends_a_string) > 1 => {
+            Detail::Place(Box::new(slot.clone()))
+        }
         (Action::Insert { .. }, _) | (Action::Splice { .. }, _) | (Action::Mark { .. }, _) => Detail::Nothing,
         // A removal with `seen` may remove other characters too (CRDT-23).
         (Action::Remove { first, count }, Some(Kind::Text)) if edit.seen.is_empty() => {
@@ -285,6 +290,11 @@ impl Before {
     fn within(self, slot: &Slot, path: Path, action: &Action, dot: Dot, actors: &Actors) -> Vec<Patch> {
         let mut patches = Vec::new();
         match (action, slot.kind(), self.detail) {
+            (_, _, Detail::Place(old)) => {
+                let mut comparison = Comparison { actors, path, patches };
+                comparison.places(&old, slot);
+                return comparison.patches;
+            }
             (Action::Splice { text, .. }, Some(Kind::Text), _) => {
                 let index = slot.text().and_then(|text| text.runs.index_of(dot));
                 let text = alloc::string::String::from(&**text);
@@ -336,11 +346,6 @@ impl Before {
                 let after = slot.tree().map(|tree| tree.outline(actors)).unwrap_or_default();
                 let mut comparison = Comparison { actors, path, patches };
                 comparison.outlines(&before, &after, slot);
-                return comparison.patches;
-            }
-            (_, _, Detail::Place(old)) => {
-                let mut comparison = Comparison { actors, path, patches };
-                comparison.places(&old, slot);
                 return comparison.patches;
             }
             _ => {}

@@ -49,6 +49,8 @@ pub struct Transaction<'a> {
     pub(crate) replaced: Option<Seen>,
     /// Where the patches of this transaction begin.
     pub(crate) watched: usize,
+    /// A longer string is written as a text (CRDT-27).
+    pub(crate) scalar_bytes_max: usize,
 }
 
 impl<'a> Transaction<'a> {
@@ -73,6 +75,7 @@ impl<'a> Transaction<'a> {
             dropped: alloc::collections::BTreeSet::new(),
             replaced: None,
             watched,
+            scalar_bytes_max: usize::MAX,
         }
     }
 
@@ -346,7 +349,11 @@ impl<'a> Transaction<'a> {
     /// Replaces all that is there by `value`.
     pub(crate) fn replace(&mut self, hops: &[Hop], value: &Value) -> Result<(), EditError> {
         let seen = self.slot(hops).map(Slot::seen).unwrap_or_default();
-        self.emit(hops, seen, write_of(value))?;
+        let action = match self.item_of(value) {
+            Item::Scalar(scalar) => Action::Put(scalar),
+            Item::Made(made) => Action::Make(made),
+        };
+        self.emit(hops, seen, action)?;
         self.fill(hops, value)
     }
 
@@ -366,10 +373,22 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    /// Puts the parts of an object or array into the empty container at `hops`.
+    /// Returns the scalar, or the empty container, that is written first for a value.
+    fn item_of(&self, value: &Value) -> Item {
+        match value {
+            Value::Scalar(scalar) if self.long_string(scalar).is_some() => Item::Made(Made::Text),
+            Value::Scalar(scalar) => Item::Scalar(scalar.clone()),
+            Value::Array(_) => Item::Made(Made::List),
+            Value::Object(_) => Item::Made(Made::Map),
+        }
+    }
+
+    /// Puts the parts of an object, array or long string into the empty container at `hops`.
     fn fill(&mut self, hops: &[Hop], value: &Value) -> Result<(), EditError> {
         match value {
-            Value::Scalar(_) => Ok(()),
+            Value::Scalar(scalar) => {
+                self.long_string(scalar).map_or(Ok(()), |long| self.fill_string(hops, long))
+            }
             Value::Array(values) => self.insert_at(hops, 0, values),
             Value::Object(members) => {
                 for (key, value) in members {
@@ -400,10 +419,10 @@ impl<'a> Transaction<'a> {
         };
         let (left, right) = gap.ok_or(EditError::OutOfRange)?;
         let first = Dot::new(self.me, self.next);
-        let items = values.iter().map(item_of).collect();
+        let items = values.iter().map(|value| self.item_of(value)).collect();
         self.emit(hops, Seen::default(), Action::Insert { left, right, items })?;
         for (at, value) in values.iter().enumerate() {
-            if !matches!(value, Value::Scalar(_)) {
+            if !matches!(value, Value::Scalar(scalar) if self.long_string(scalar).is_none()) {
                 self.fill(&[hops, &[Hop::Element(first.plus(at as u64))]].concat(), value)?;
             }
         }
@@ -528,20 +547,4 @@ pub(crate) fn below(hops: &[Hop], key: &str) -> Result<Vec<Hop>, EditError> {
         return Err(EditError::TooDeep);
     }
     Ok([hops, &[Hop::Key(key.into())]].concat())
-}
-
-fn write_of(value: &Value) -> Action {
-    match value {
-        Value::Scalar(scalar) => Action::Put(scalar.clone()),
-        Value::Array(_) => Action::Make(Made::List),
-        Value::Object(_) => Action::Make(Made::Map),
-    }
-}
-
-fn item_of(value: &Value) -> Item {
-    match value {
-        Value::Scalar(scalar) => Item::Scalar(scalar.clone()),
-        Value::Array(_) => Item::Made(Made::List),
-        Value::Object(_) => Item::Made(Made::Map),
-    }
 }

@@ -169,7 +169,7 @@ impl<'a> View<'a> {
             }
             Kind::Tree => self.tree(slot, max),
             Kind::Text => {
-                let text = slot.text()?.to_text();
+                let text = slot.shown_text(self.actors)?;
                 let Some((cut, _)) = text.char_indices().nth(max) else { return Some(text.into()) };
                 let (shown, rest) = text.split_at(cut);
                 self.refuse(slot, kind, rest.into(), Mismatch::Length);

@@ -9,6 +9,7 @@ mod histories;
 mod hostile;
 mod intentions;
 mod laws;
+mod long_strings;
 mod merging;
 mod ordering;
 mod presence;

@@ -45,10 +45,10 @@ fn a_value_beyond_the_limit_of_a_change_is_written_in_parts() {
     }
     assert_eq!((reader.to_json(), writer.to_json()), (value.clone(), value));
 
-    // One string cannot be cut.
+    // A member of a set cannot be cut.
     let long = "x".repeat(1_000);
     let mut notes = Document::new([3; 32]);
-    assert_eq!(notes.edit_in_parts(0, 900, |tx| tx.set("note", &*long)), Err(EditError::TooLarge));
+    assert_eq!(notes.edit_in_parts(0, 900, |tx| tx.add("notes", &*long)), Err(EditError::TooLarge));
     assert_eq!(notes.to_json(), Value::NULL);
 }
 
@@ -60,6 +60,24 @@ fn a_value_that_is_too_long_leaves_no_trace_in_a_record_of_another_author() {
     let mut second = first.fork([2; 32]);
     let (note, long) = (Path::root().index(0).key("note"), "x".repeat(5 << 20));
     assert_eq!(second.edit(1, |tx| tx.set(&note, &*long)), Err(EditError::TooLarge));
-    assert_eq!(second.edit_in_parts(1, 900, |tx| tx.set(&note, &*long)), Err(EditError::TooLarge));
+    let tags = Path::root().index(0).key("tags");
+    assert_eq!(second.edit_in_parts(1, 900, |tx| tx.add(&tags, &*long)), Err(EditError::TooLarge));
     assert!(second == first);
+}
+
+/// A node counts on this: it takes a change of less than 1 KiB as the end of an edit.
+#[test]
+fn small_edits_next_to_long_strings_do_not_become_a_change_of_their_own() {
+    for length in [235 << 10, 240 << 10, (240 << 10) + 1, 248 << 10, 600 << 10] {
+        let long = Value::from("x".repeat(length));
+        let list = Value::Array(vec![1.into(), long.clone(), 2.into(), 3.into(), long.clone(), 4.into()]);
+        let map = Value::Object(["a", "b", "c", "d", "e", "f"].map(|key| (key.into(), 1.into())).into());
+        let parts = Document::new([1; 32]).edit_in_parts(0, 248 << 10, |tx| {
+            [("a", &map), ("b", &long), ("c", &map), ("d", &list)]
+                .into_iter()
+                .try_for_each(|(key, value)| tx.merge(key, value))
+        });
+        let sizes: Vec<usize> = parts.unwrap().iter().map(Vec::len).collect();
+        assert!(sizes.iter().all(|size| (1 << 10..=248 << 10).contains(size)), "{length}: {sizes:?}");
+    }
 }
