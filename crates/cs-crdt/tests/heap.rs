@@ -9,8 +9,11 @@ static HEAP: PeakAlloc = PeakAlloc;
 
 const COUNT: usize = 40_000;
 
-/// Maximum bytes of an item, with its share of the document.
+/// Maximum bytes of a scalar, with its share of the document.
 const LIMIT: usize = 100;
+
+/// Maximum bytes of a record with three members.
+const RECORD_LIMIT: usize = 450;
 
 /// Returns the bytes that the result of `make` keeps in use.
 fn held<T>(make: impl FnOnce() -> T) -> (T, usize) {
@@ -28,6 +31,11 @@ fn number(n: usize) -> Value {
 
 fn string(n: usize) -> Value {
     Value::from(format!("item {n}"))
+}
+
+fn record(n: usize) -> Value {
+    let members = [("id", number(n)), ("done", false.into()), ("what", string(n))];
+    Value::Object(members.map(|(key, value)| (key.to_owned(), value)).into())
 }
 
 fn merged(item: Item) -> Document {
@@ -88,20 +96,22 @@ fn edited(item: Item) -> Document {
 }
 
 #[test]
-fn a_list_of_scalars_takes_at_most_100_bytes_an_item() {
+fn a_list_takes_at_most_100_bytes_a_scalar_and_450_a_record() {
     for (what, item) in [("numbers", number as Item), ("strings", string)] {
-        check(&format!("{what}, merged"), || merged(item));
-        check(&format!("{what}, pushed"), || pushed(item));
-        check(&format!("{what}, edited"), || edited(item));
+        check(&format!("{what}, merged"), LIMIT, || merged(item));
+        check(&format!("{what}, pushed"), LIMIT, || pushed(item));
+        check(&format!("{what}, edited"), LIMIT, || edited(item));
     }
-    check("numbers, at the front", || inserted(number, |_| 0));
-    check("numbers, anywhere", || inserted(number, anywhere));
+    check("numbers, at the front", LIMIT, || inserted(number, |_| 0));
+    check("numbers, anywhere", LIMIT, || inserted(number, anywhere));
+    check("records, merged", RECORD_LIMIT, || merged(record));
+    check("records, pushed", RECORD_LIMIT, || pushed(record));
 }
 
-fn check(what: &str, make: impl FnOnce() -> Document) {
+fn check(what: &str, limit: usize, make: impl FnOnce() -> Document) {
     let expect = |state: &str, bytes: usize| {
         let each = bytes.div_ceil(COUNT);
-        assert!(each <= LIMIT, "{each} bytes an item: {what}, {state}");
+        assert!(each <= limit, "{each} bytes an item: {what}, {state}");
     };
     let (mut document, made) = held(make);
     assert_eq!(document.len("l"), COUNT);

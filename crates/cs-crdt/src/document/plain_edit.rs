@@ -143,7 +143,7 @@ impl Document {
         let first = self.next_dot(author).filter(|_| is_small(member))?;
         let mut heading = Heading::new(&self.state.actors, &self.state.context, &self.told, author)?;
         let slot = self.state.root.below(path.0.iter().map(key_of))?;
-        let set = if slot.kind() == Some(Kind::Set) { &mut slot.parts_mut()?.set } else { return None };
+        let set = if slot.kind() == Some(Kind::Set) { &mut *slot.parts_mut()?.set } else { return None };
         let seen = set.seen(member);
         heading.mention(&seen)?;
         match is_in {

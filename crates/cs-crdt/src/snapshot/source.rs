@@ -171,9 +171,9 @@ impl<'a> Source<'a> {
             parts.map = map;
             parts.list = list;
             parts.text = text;
-            parts.set = set;
-            parts.counter = counter;
-            parts.flag = flag;
+            parts.set = set.into();
+            parts.counter = counter.into();
+            parts.flag = flag.into();
         });
         if part::of(&slot) != tag {
             return Err(DecodeError::NotCanonical.into());

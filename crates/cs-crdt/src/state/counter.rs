@@ -2,7 +2,7 @@
 
 use alloc::{collections::BTreeMap, vec::Vec};
 
-use crate::{actor::Dot, state::context::Seen, state::join::Join};
+use crate::{actor::Dot, state::boxed::Empty, state::context::Seen, state::join::Join};
 
 /// The increments that no reset has removed. A reset removes exactly those that its author saw, so
 /// each one is kept. Equal increments with consecutive dots are one run.
@@ -21,6 +21,14 @@ impl FromIterator<(Dot, (u64, i64))> for Counter {
         let total =
             runs.values().fold(0, |sum: i128, (count, each)| sum.saturating_add(worth(*count, *each)));
         Self { runs, total }
+    }
+}
+
+impl Empty for Counter {
+    const EMPTY: &'static Self = &Self { runs: BTreeMap::new(), total: 0 };
+
+    fn is_empty(&self) -> bool {
+        Self::is_empty(self)
     }
 }
 

@@ -5,6 +5,7 @@ use core::mem;
 
 use crate::{
     actor::{Dot, ShortDot},
+    state::boxed::Empty,
     state::context::{Context, Seen},
     state::join::Join,
 };
@@ -34,6 +35,14 @@ impl<V: PartialEq> PartialEq for Entries<V> {
 }
 
 impl<V: Eq> Eq for Entries<V> {}
+
+impl Empty for Entries<()> {
+    const EMPTY: &'static Self = &Self::Empty;
+
+    fn is_empty(&self) -> bool {
+        Self::is_empty(self)
+    }
+}
 
 impl<V> Entries<V> {
     pub(crate) fn is_empty(&self) -> bool {

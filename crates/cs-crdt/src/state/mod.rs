@@ -2,6 +2,7 @@
 //! module uses [`Document`](crate::Document).
 
 pub(crate) mod apply;
+pub(crate) mod boxed;
 pub(crate) mod context;
 pub(crate) mod counter;
 pub(crate) mod dots;

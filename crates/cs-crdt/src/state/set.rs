@@ -2,7 +2,10 @@
 
 use alloc::collections::BTreeMap;
 
-use crate::{actor::Dot, state::context::Seen, state::entries::Entries, state::join::Join, value::Scalar};
+use crate::{
+    actor::Dot, state::boxed::Empty, state::context::Seen, state::entries::Entries, state::join::Join,
+    value::Scalar,
+};
 
 /// An observed-remove set: each member with the dots that added it. A removal names the adds that
 /// it saw.
@@ -12,6 +15,14 @@ pub(crate) struct Set(BTreeMap<Scalar, Entries<()>>);
 impl FromIterator<(Scalar, Entries<()>)> for Set {
     fn from_iter<I: IntoIterator<Item = (Scalar, Entries<()>)>>(members: I) -> Self {
         Self(members.into_iter().collect())
+    }
+}
+
+impl Empty for Set {
+    const EMPTY: &'static Self = &Self(BTreeMap::new());
+
+    fn is_empty(&self) -> bool {
+        Self::is_empty(self)
     }
 }
 

@@ -81,9 +81,9 @@ impl Parts {
             text: self.text.as_ref().map(|text| {
                 Text { presence: text.presence.since(base), runs: new_items(&text.runs, base) }.into()
             }),
-            set: self.set.since(base),
-            counter: self.counter.since(base),
-            flag: self.flag.since(base),
+            set: self.set.since(base).into(),
+            counter: self.counter.since(base).into(),
+            flag: self.flag.since(base).into(),
             rare: self.rare.as_ref().map(|rare| rare.since(base).into()),
         }
     }

@@ -7,6 +7,7 @@ use crate::{
     actor::{Actors, Dot},
     change::Kind,
     path::Hop,
+    state::boxed::Boxed,
     state::context::Seen,
     state::counter::Counter,
     state::entries::Entries,
@@ -52,10 +53,10 @@ pub(crate) struct Parts {
     pub(crate) map: Option<Map>,
     pub(crate) list: Option<Box<List>>,
     pub(crate) text: Option<Box<Text>>,
-    pub(crate) set: Set,
-    pub(crate) counter: Counter,
+    pub(crate) set: Boxed<Set>,
+    pub(crate) counter: Boxed<Counter>,
     /// Enabled while any dot is alive.
-    pub(crate) flag: Entries<()>,
+    pub(crate) flag: Boxed<Entries<()>>,
     pub(crate) rare: Option<Box<RareParts>>,
 }
 
@@ -88,7 +89,7 @@ impl Parts {
             self.list.as_deref().map(|list| &list.presence),
             self.text.as_deref().map(|text| &text.presence),
             self.rare.as_ref().map(|rare| &rare.tree.presence),
-            Some(&self.flag),
+            Some(&*self.flag),
         ];
         marks.into_iter().flatten().any(|marks| !marks.is_empty())
             || !self.set.is_empty()
@@ -111,6 +112,9 @@ impl Parts {
         self.map.take_if(|map| map.is_blank());
         self.list.take_if(|list| list.is_blank());
         self.text.take_if(|text| text.is_blank());
+        self.set.prune();
+        self.counter.prune();
+        self.flag.prune();
         self.rare.take_if(|rare| rare.is_blank());
     }
 
@@ -360,9 +364,9 @@ impl Slot {
                 parts.map.iter_mut().for_each(|map| map.clear(seen));
                 parts.list.iter_mut().for_each(|list| list.clear(seen));
                 parts.text.iter_mut().for_each(|text| text.clear(seen));
-                parts.set.clear(seen);
-                parts.counter.clear(seen);
-                parts.flag.clear(seen);
+                parts.set.filled().into_iter().for_each(|set| set.clear(seen));
+                parts.counter.filled().into_iter().for_each(|counter| counter.clear(seen));
+                parts.flag.filled().into_iter().for_each(|flag| flag.clear(seen));
                 parts.rare.iter_mut().for_each(|rare| rare.clear(seen));
                 parts.refresh_moves();
             });
@@ -392,7 +396,7 @@ impl Slot {
                         rare.iter_mut().for_each(|rare| drop(mem::take(&mut rare.marks)));
                     }
                 }
-                parts.counter.compact();
+                parts.counter.filled().into_iter().for_each(Counter::compact);
                 rare.iter_mut().for_each(|rare| rare.tree.compact(actors));
             });
         }
@@ -454,9 +458,15 @@ impl Slot {
             if parts.text.is_some() || others.text.is_some() {
                 parts.text.get_or_insert_default().join(*others.text.unwrap_or_default(), join);
             }
-            parts.set.join(others.set, join);
-            parts.counter.join(&others.counter, join);
-            parts.flag.join(others.flag, join);
+            if !parts.set.is_empty() || !others.set.is_empty() {
+                parts.set.join(others.set.into_inner(), join);
+            }
+            if !parts.counter.is_empty() || !others.counter.is_empty() {
+                parts.counter.join(&others.counter, join);
+            }
+            if !parts.flag.is_empty() || !others.flag.is_empty() {
+                parts.flag.join(others.flag.into_inner(), join);
+            }
             if parts.rare.is_some() || others.rare.is_some() {
                 let (list, text) = (parts.list.get_or_insert_default(), parts.text.get_or_insert_default());
                 let rare = parts.rare.get_or_insert_default();

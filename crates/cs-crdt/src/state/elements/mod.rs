@@ -12,8 +12,8 @@ pub(crate) use packed::RUN_ITEMS_MAX;
 /// Elements with consecutive dots.
 #[derive(Clone, Debug)]
 pub(crate) enum Run {
-    /// A single scalar, which is shown. Insertions at random places make many such runs, so these
-    /// need no allocation.
+    /// A single element, which is shown. Insertions at random places make many such runs, and so
+    /// do records, whose members use the dots between them. These runs need no allocation.
     One(Slot),
     Many(Packed),
 }
@@ -27,7 +27,7 @@ impl PartialEq for Run {
 
 impl From<Packed> for Run {
     fn from(packed: Packed) -> Self {
-        if packed.len() == 1 && packed.get(0).is_some_and(is_scalar) {
+        if packed.len() == 1 && packed.is_shown(0) {
             Self::new(packed.into_slots())
         } else {
             Self::Many(packed)
@@ -35,15 +35,11 @@ impl From<Packed> for Run {
     }
 }
 
-fn is_scalar(slot: &Slot) -> bool {
-    !slot.is_wide() && !slot.is_blank()
-}
-
 impl Run {
     /// Makes a run of at most [`RUN_ITEMS_MAX`] elements.
     pub(crate) fn new(mut slots: Vec<Slot>) -> Self {
         match &mut *slots {
-            [slot] if is_scalar(slot) => Self::One(mem::take(slot)),
+            [slot] if slot.is_shown() => Self::One(mem::take(slot)),
             _ => Self::Many(Packed::new(slots)),
         }
     }
@@ -75,7 +71,12 @@ impl Run {
 
     /// Lets `edit` change one element.
     pub(crate) fn edit<R>(&mut self, at: u32, edit: impl FnOnce(&mut Slot) -> R) -> Option<R> {
-        self.edit_packed(|packed| packed.edit(at, edit))
+        let Self::One(slot) = self else { return self.edit_packed(|packed| packed.edit(at, edit)) };
+        let result = (at == 0).then(|| edit(slot));
+        if !slot.is_shown() {
+            *self = Self::new(Vec::from([mem::take(slot)]));
+        }
+        result
     }
 
     /// Lets `edit` change the elements in `range`, given their offsets.

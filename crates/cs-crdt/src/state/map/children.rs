@@ -90,6 +90,7 @@ impl Children {
         match self {
             Self::Few(few) => {
                 let at = few.binary_search_by(|own| own.0.cmp(&key)).unwrap_or_else(|at| {
+                    few.reserve_exact(1);
                     few.insert(at, (key, Slot::BLANK));
                     at
                 });

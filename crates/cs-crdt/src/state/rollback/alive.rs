@@ -5,6 +5,7 @@ use alloc::{boxed::Box, string::String, vec::Vec};
 
 use crate::{
     actor::Dot,
+    state::boxed::Boxed,
     state::counter::Counter,
     state::entries::Entries,
     state::list::List,
@@ -30,9 +31,9 @@ struct AliveParts {
     map: Filled<Key, Alive>,
     list: Filled<Dot, Alive>,
     text: Filled<Dot, String>,
-    set: Set,
-    counter: Counter,
-    flag: Entries<()>,
+    set: Boxed<Set>,
+    counter: Boxed<Counter>,
+    flag: Boxed<Entries<()>>,
     rare: Option<Box<RareParts>>,
 }
 
