@@ -51,7 +51,7 @@ impl Transaction<'_> {
             return Err(EditError::Schema);
         }
         let draft = mem::take(&mut self.draft);
-        Ok((!draft.edits.is_empty()).then(|| self.bundle(draft, self.first())))
+        Ok((!draft.edits.is_empty()).then(|| self.bundle(draft, self.first)))
     }
 
     /// Returns the places of a refused change to the draft, since the rollback needs them.
@@ -72,7 +72,7 @@ impl Transaction<'_> {
                 change.encode(part);
             }
         }
-        self.document.note_latest(self.me, self.first(), self.unix_ms);
+        self.document.note_latest(self.me, self.first, self.unix_ms);
         self.document.told.clone_from(&self.document.state.context);
         if let Some(history) = &mut self.document.history {
             changes.iter().for_each(|change| history.note(change, false));
@@ -89,16 +89,12 @@ impl Transaction<'_> {
 
     /// Reverses all edits. It must be called if an edit or the commit fails.
     pub(crate) fn roll_back(self) {
-        let first = self.journal.first(self.next);
-        self.journal.undo(
-            &self.draft.places.list,
-            &mut self.document.state.root,
-            &self.document.state.actors,
-        );
+        let journal = self.journal.expect("a transaction without a journal cannot fail");
+        journal.undo(&self.draft.places.list, &mut self.document.state.root, &self.document.state.actors);
         if let Some(watch) = &mut self.document.watch {
             watch.cut(self.watched);
         }
-        self.document.state.context.retreat(self.me, first - 1);
+        self.document.state.context.retreat(self.me, self.first - 1);
     }
 
     /// The edits as a change with its own table of actors and places.

@@ -193,7 +193,7 @@ impl Document {
         let mut transaction = Transaction::new(self, unix_ms);
         match edits(&mut transaction).and_then(|()| commit(&mut transaction)) {
             Ok(changes) => {
-                let (first, reverse) = (transaction.first(), transaction.reverse);
+                let (first, reverse) = (transaction.first, transaction.reverse);
                 self.note_undo(first, reverse);
                 Ok(changes)
             }

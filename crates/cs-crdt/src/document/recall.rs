@@ -63,7 +63,7 @@ impl Document {
         for edit in &change.edits {
             let hops = hops_of(&change.places, edit.place);
             let place: Vec<Hop> = hops.iter().map(|hop| (*hop).clone()).collect();
-            steps.push(Step::of(&self.state.root, &place, edit, dot, self));
+            Step::note(&mut steps, &place, edit, dot, self);
             let width = edit.action.width();
             // An undo inserts copies right after the last character that they stand for (CRDT-23).
             if let (Action::Splice { left: Some(last), .. }, Purpose::Undo(_) | Purpose::Redo(_)) =

@@ -7,7 +7,7 @@ use crate::{
     actor::Dot,
     change::{Action, Draft, Edit, Item, Kind, Made},
     document::Document,
-    document::observe,
+    document::{observe, undo},
     fault::EditError,
     path::{Hop, Path, Step},
     schema::step_of,
@@ -26,6 +26,8 @@ pub struct Transaction<'a> {
     pub(crate) document: &'a mut Document,
     pub(crate) unix_ms: u64,
     pub(crate) me: u32,
+    /// The counters of its first dot, and of the next one.
+    pub(crate) first: u64,
     pub(crate) next: u64,
     /// Tree nodes, by place, that this transaction has kept alive.
     pub(crate) touched: alloc::collections::BTreeSet<Vec<Hop>>,
@@ -33,16 +35,16 @@ pub struct Transaction<'a> {
     /// an undo itself touches each node that it brings back.
     pub(crate) wakes: bool,
     pub(crate) draft: Draft,
-    pub(crate) journal: Journal,
+    /// `None` only for a transaction that cannot fail.
+    pub(crate) journal: Option<Journal>,
     /// The steps that undo this transaction, if the document keeps them.
-    pub(crate) reverse: Vec<crate::document::undo::Step>,
+    pub(crate) reverse: Vec<undo::Step>,
     /// For an undo: the new names of the items that it brought back.
     pub(crate) renamed: alloc::collections::BTreeMap<Dot, Dot>,
     /// For an undo: the entries of `renamed` that it has replaced, to restore them if it fails.
     pub(crate) old_names: Vec<(Dot, Option<Dot>)>,
-    /// For an undo: items that it has removed, each mapped to itself. No change removes one twice
-    /// (CRDT-3).
-    pub(crate) removed: crate::state::stretches::Stretches,
+    /// For an undo: items that it has removed. No change removes one twice (CRDT-3).
+    pub(crate) removed: undo::Removed,
     /// Kinds that it dropped, with their places. No change drops one twice (CRDT-3).
     dropped: alloc::collections::BTreeSet<(Vec<Hop>, Kind)>,
     /// For an undo: the dots that the undone edit had removed. `None` means everything.
@@ -63,15 +65,16 @@ impl<'a> Transaction<'a> {
             document,
             unix_ms,
             me,
+            first: next,
             next,
             touched: alloc::collections::BTreeSet::new(),
             wakes: true,
             draft: Draft::default(),
-            journal: Journal::default(),
+            journal: Some(Journal::default()),
             reverse: Vec::new(),
             renamed: alloc::collections::BTreeMap::new(),
             old_names: Vec::new(),
-            removed: crate::state::stretches::Stretches::default(),
+            removed: undo::Removed::default(),
             dropped: alloc::collections::BTreeSet::new(),
             replaced: None,
             watched,
@@ -486,34 +489,11 @@ impl<'a> Transaction<'a> {
 
     /// Applies one edit here and adds it to the change.
     pub(crate) fn emit(&mut self, hops: &[Hop], seen: Seen, action: Action) -> Result<(), EditError> {
-        let width = action.width();
-        if self.next.saturating_add(width) > MAX_COUNTER {
-            return Err(EditError::Exhausted);
-        }
-        if hops.len() > MAX_DEPTH {
-            return Err(EditError::TooDeep);
-        }
-        self.touch_nodes(hops)?;
-        let action = match action {
-            Action::Drop(kind) if !self.dropped.insert((hops.to_vec(), kind)) => Action::Clear,
-            action => action,
-        };
-        let dot = Dot::new(self.me, self.next);
-        if let Action::Remove { first, count } = action
-            && !self.wakes
-        {
-            self.removed.insert(first, count, first);
-        }
-        let edit = Edit { place: self.draft.places.number(hops), seen, action };
-        self.journal.note(self.document.state.root.at(hops), &edit, dot);
-        let (actors, unix_ms) = (&self.document.state.actors, self.unix_ms);
+        let (edit, dot) = self.begin_edit(hops, seen, action)?;
         if self.document.undo.is_some() {
-            let step =
-                crate::document::undo::Step::of(&self.document.state.root, hops, &edit, dot, self.document);
-            // The steps are kept for long, and most transactions have one.
-            self.reverse.reserve_exact(usize::from(self.reverse.is_empty()));
-            self.reverse.push(step);
+            undo::Step::note(&mut self.reverse, hops, &edit, dot, self.document);
         }
+        let (actors, unix_ms) = (&self.document.state.actors, self.unix_ms);
         let root = &mut self.document.state.root;
         let before = self
             .document
@@ -527,15 +507,44 @@ impl<'a> Transaction<'a> {
             let patches = before.patches(root, &Vec::from_iter(hops), &edit.action, dot, actors);
             self.document.note_patches(patches);
         }
-        self.next += width;
-        self.document.state.context.advance(self.me, self.next - 1);
-        self.draft.push(edit, dot);
+        self.end_edit(edit, dot);
         Ok(())
     }
 
-    /// The counter of its first dot.
-    pub(crate) fn first(&self) -> u64 {
-        self.journal.first(self.next)
+    /// Checks an edit and prepares its rollback. Returns it with its first dot. The caller applies
+    /// it, and calls [`end_edit`](Self::end_edit).
+    #[inline]
+    pub(crate) fn begin_edit(
+        &mut self,
+        hops: &[Hop],
+        seen: Seen,
+        action: Action,
+    ) -> Result<(Edit, Dot), EditError> {
+        if self.next.saturating_add(action.width()) > MAX_COUNTER {
+            return Err(EditError::Exhausted);
+        }
+        if hops.len() > MAX_DEPTH {
+            return Err(EditError::TooDeep);
+        }
+        self.touch_nodes(hops)?;
+        let action = match action {
+            Action::Drop(kind) if !self.dropped.insert((hops.to_vec(), kind)) => Action::Clear,
+            action => action,
+        };
+        let dot = Dot::new(self.me, self.next);
+        let edit = Edit { place: self.draft.places.number(hops), seen, action };
+        if let Some(journal) = &mut self.journal {
+            journal.note(self.document.state.root.at(hops), &edit, dot);
+        }
+        Ok((edit, dot))
+    }
+
+    /// Uses up the dots of an applied edit, and adds it to the change.
+    #[inline]
+    pub(crate) fn end_edit(&mut self, edit: Edit, dot: Dot) {
+        self.next += edit.action.width();
+        self.document.state.context.advance(self.me, self.next - 1);
+        self.draft.push(edit, dot);
     }
 }
 

@@ -198,9 +198,14 @@ impl Returned {
         let Some(copy) = copy.map(|counter| Dot::new(last.actor, counter)) else { return };
         let is_apart = first.actor != copy.actor || first.plus(count) <= copy;
         if last.plus(1) == dot && is_apart && text.has_all(copy, count) && text.has_all(first, count) {
-            self.origins.insert(copy, count, first);
-            self.follow(text, copy, count, first, actors);
+            self.add_copies(text, copy, count, first, actors);
         }
+    }
+
+    /// Records that `count` characters from `copy` on stand for the removed ones from `first` on.
+    pub(crate) fn add_copies(&mut self, text: &mut Text, copy: Dot, count: u64, first: Dot, actors: &Actors) {
+        self.origins.insert(copy, count, first);
+        self.follow(text, copy, count, first, actors);
     }
 
     /// Records copies of characters. Of two copies of one character, the greater one becomes gone.

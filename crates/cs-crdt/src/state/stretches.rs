@@ -24,9 +24,18 @@ impl Stretches {
     }
 
     pub(crate) fn get(&self, dot: Dot) -> Option<Dot> {
-        let (from, (count, to)) = self.0.range(..=dot).next_back()?;
-        let offset = dot.counter.checked_sub(from.counter).filter(|offset| offset < count)?;
+        let (from, count, to) = self.last_before(dot.plus(1))?;
+        let offset = dot.counter.checked_sub(from.counter).filter(|offset| *offset < count)?;
         (from.actor == dot.actor).then(|| to.plus(offset))
+    }
+
+    /// Returns the last stretch that begins before `end`. An undo goes through dots in descending
+    /// order and a redo in ascending order, so both ends of the map are tried before a search.
+    fn last_before(&self, end: Dot) -> Option<(Dot, u64, Dot)> {
+        self.0.first_key_value().filter(|(from, _)| **from < end)?;
+        let last = self.0.last_key_value().filter(|(from, _)| **from < end);
+        let (from, (count, to)) = last.or_else(|| self.0.range(..end).next_back())?;
+        Some((*from, *count, *to))
     }
 
     /// The dots `first .. first + count`, cut into stretches. Each has the dot that its first one
@@ -57,9 +66,9 @@ impl Stretches {
     /// Maps `count` dots from `first` on to those from `to` on, and replaces earlier entries.
     pub(crate) fn insert(&mut self, first: Dot, count: u64, to: Dot) {
         let end = first.plus(count);
-        let mut near = self.0.range(..=end).rev().map(|(from, (count, to))| (*from, *count, *to)).peekable();
-        let next = near.next_if(|(from, ..)| *from == end);
-        let before = near.next();
+        let near = self.last_before(end.plus(1));
+        let next = near.filter(|(from, ..)| *from == end);
+        let before = if next.is_some() { self.last_before(end) } else { near };
         if before.is_some_and(|(from, length, _)| from.plus(length) > first) {
             self.remove(first, count);
             return self.insert(first, count, to);
@@ -79,8 +88,7 @@ impl Stretches {
 
     /// Whether any of `count` dots from `first` on has an entry.
     pub(crate) fn has_any(&self, first: Dot, count: u64) -> bool {
-        let last = self.0.range(..first.plus(count)).next_back();
-        last.is_some_and(|(from, (length, _))| from.plus(*length) > first)
+        self.last_before(first.plus(count)).is_some_and(|(from, length, _)| from.plus(length) > first)
     }
 
     /// Removes the entries of `count` dots from `first` on.

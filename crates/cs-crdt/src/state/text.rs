@@ -358,7 +358,7 @@ impl Text {
             let take = u64::from(run.len() - offset).min(count - at);
             let byte = |at: u32| byte_of(run.bytes(), run.visible(), at);
             if let Some(slice @ [_, ..]) = run.bytes().get(byte(offset)..byte(offset + take as u32)) {
-                slices.push((dot, String::from_utf8_lossy(slice).into_owned()));
+                slices.push((dot, core::str::from_utf8(slice).unwrap_or_default().into()));
             }
             at += take;
         }

@@ -16,12 +16,18 @@ use alloc::{
 
 use crate::{
     actor::Dot, document::Document, document::history::Purpose, document::transaction::Transaction,
-    fault::EditError,
+    fault::EditError, wire::MAX_COUNTER,
 };
+use step::Did;
 pub(crate) use step::Step;
+pub(crate) use turn::Removed;
 
 /// Maximum number of transactions that can be undone. Older ones are forgotten.
 pub const MAX_UNDO: usize = 1000;
+
+/// Maximum number of items, and of authors in the document, for an undo that needs no rollback. Its
+/// change then has less than half of the bytes that a change may have.
+const SMALL_MAX: usize = 256;
 
 /// The effects of this replica's transactions.
 #[derive(Clone, Debug, Default)]
@@ -109,9 +115,12 @@ impl Document {
         let Some(done) = from.pop_back() else { return Ok(None) };
         let renamed = core::mem::take(&mut stack.renamed);
         let mut transaction = Transaction::new(self, unix_ms);
+        if transaction.cannot_fail(&done.steps) {
+            transaction.journal = None;
+        }
         transaction.renamed = renamed;
         transaction.wakes = false;
-        let first = transaction.first();
+        let first = transaction.first;
         let turned = done.steps.iter().rev().try_for_each(|step| transaction.turn_back(step));
         let mut renamed = core::mem::take(&mut transaction.renamed);
         let old_names = core::mem::take(&mut transaction.old_names);
@@ -149,5 +158,25 @@ impl Document {
         if let Some(stack) = &mut self.undo {
             stack.note(Done { first, steps });
         }
+    }
+}
+
+impl Transaction<'_> {
+    /// Whether no error can happen while these steps are reversed. That is so for a few items of
+    /// one text or list, without a schema.
+    fn cannot_fail(&self, steps: &[Step]) -> bool {
+        let items = steps.iter().try_fold(0usize, |sum, step| {
+            let items = match &step.did {
+                Did::Inserted { count, .. } => usize::try_from(*count).ok()?,
+                Did::Characters(slices) => slices.iter().map(|(_, text)| text.len()).sum(),
+                _ => return None,
+            };
+            sum.checked_add(items)
+        });
+        items.is_some_and(|items| items <= SMALL_MAX)
+            && steps.is_sorted_by(|a, b| a.hops == b.hops)
+            && self.document.state.actors.len() <= SMALL_MAX
+            && self.document.schema.is_none()
+            && self.next < MAX_COUNTER / 2
     }
 }

@@ -9,12 +9,13 @@ use crate::{
     document::transaction::Transaction,
     fault::EditError,
     path::Hop,
+    state::State,
     state::context::Seen,
     state::fold::Fold,
     state::marks::Expand,
     state::returned::Returned,
     state::sequence::Items,
-    state::slot::Slot,
+    state::slot::{Parts, Slot},
 };
 
 /// Maximum bytes of a removed text whose characters come back one by one. Each takes about ten
@@ -239,7 +240,9 @@ impl Transaction<'_> {
         let new = Dot::new(self.me, self.next.saturating_sub(count));
         for at in 0..count {
             let old = self.renamed.insert(first.plus(at), new.plus(at));
-            self.old_names.push((first.plus(at), old));
+            if self.journal.is_some() {
+                self.old_names.push((first.plus(at), old));
+            }
         }
         match &mut typist.returned {
             Some((_, _, before)) => *before += count,
@@ -253,11 +256,21 @@ impl Transaction<'_> {
     /// removes characters that are removed already, so replicas of commit 400f26a ignore it.
     fn tell_what_returned(&mut self, hops: &[Hop], typist: &mut Typist) -> Result<(), EditError> {
         let Some((first, new, count)) = typist.returned.take() else { return Ok(()) };
-        if self.removed.has_any(first, count) {
+        if self.removed.by(&self.draft.edits).has_any(first, count) {
             return Ok(());
         }
         let seen = [new.plus(count - 1)].into_iter().collect();
-        self.emit(hops, seen, Action::Remove { first, count })
+        let (edit, dot) = self.begin_edit(hops, seen, Action::Remove { first, count })?;
+        // No character is removed, so there is no patch and nothing to undo.
+        let State { root, actors, .. } = &mut self.document.state;
+        root.edit_at(hops, &mut |slot| {
+            slot.edit_parts(|Parts { text, rare, .. }| {
+                let returned = &mut rare.get_or_insert_default().returned;
+                text.iter_mut().for_each(|text| returned.add_copies(text, new, count, first, actors));
+            });
+        });
+        self.end_edit(edit, dot);
+        Ok(())
     }
 }
 

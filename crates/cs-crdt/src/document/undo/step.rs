@@ -70,14 +70,33 @@ pub(crate) enum Did {
 }
 
 impl Step {
-    /// Records what `edit` will do. It must be called before the edit is applied with `dot`.
-    pub(crate) fn of(root: &Slot, hops: &[Hop], edit: &Edit, dot: Dot, document: &Document) -> Self {
-        let slot = root.at(hops);
+    /// Adds what `edit` will do to `steps`. It must be called before the edit is applied with `dot`.
+    /// Insertions with consecutive dots in one place become one step.
+    pub(crate) fn note(steps: &mut Vec<Self>, hops: &[Hop], edit: &Edit, dot: Dot, document: &Document) {
+        let did = match &edit.action {
+            Action::Insert { .. } | Action::Splice { .. } => {
+                if let Some(Self { hops: own, did: Did::Inserted { first, count } }) = steps.last_mut()
+                    && first.plus(*count) == dot
+                    && own == hops
+                {
+                    return *count += edit.action.width();
+                }
+                Did::Inserted { first: dot, count: edit.action.width() }
+            }
+            _ => Self::changed(document.state.root.at(hops), edit, dot, document),
+        };
+        // The steps are kept for long, and most transactions have one.
+        steps.reserve_exact(usize::from(steps.is_empty()));
+        steps.push(Self { hops: hops.to_vec(), did });
+    }
+
+    /// Returns the effect of an edit that inserts no elements or characters.
+    fn changed(slot: Option<&Slot>, edit: &Edit, dot: Dot, document: &Document) -> Did {
         let rare = slot.and_then(Slot::rare);
         let counter = slot.and_then(Slot::parts).map(|parts| &parts.counter).filter(|c| !c.is_empty());
         let is_alive = |node: Dot| rare.is_some_and(|rare| rare.tree.is_alive(node));
         let replaced = || Did::Replaced(Box::new(slot.cloned().unwrap_or_default()), edit.seen.clone());
-        let did = match &edit.action {
+        match &edit.action {
             Action::Increment(by) => Did::Added { by: *by, made: counter.is_none() },
             Action::Drop(Kind::Counter) => counter.map_or(Did::Nothing, |counter| {
                 let by = counter.total().saturating_neg().clamp(i64::MIN.into(), i64::MAX.into());
@@ -86,9 +105,6 @@ impl Step {
             Action::Add(member) | Action::Discard(member) => {
                 let was_in = slot.and_then(Slot::parts).is_some_and(|parts| parts.set.contains(member));
                 Did::Member { member: member.clone(), was_in }
-            }
-            Action::Insert { .. } | Action::Splice { .. } => {
-                Did::Inserted { first: dot, count: edit.action.width() }
             }
             Action::Remove { first, count } => {
                 match slot.and_then(Slot::text).filter(|text| text.runs.contains(*first)) {
@@ -122,8 +138,7 @@ impl Step {
             Action::Touch(node) if !is_alive(*node) => Did::Woken(*node),
             Action::Touch(_) => Did::Nothing,
             _ => replaced(),
-        };
-        Self { hops: hops.to_vec(), did }
+        }
     }
 
     /// The write of an edit to a fold register, and the writes that it replaces.

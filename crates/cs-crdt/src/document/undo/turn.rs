@@ -5,7 +5,7 @@ use alloc::{boxed::Box, string::String, vec::Vec};
 use super::step::{Did, Step};
 use crate::{
     actor::Dot,
-    change::{Action, Kind},
+    change::{Action, Edit, Kind},
     document::transaction::Transaction,
     fault::EditError,
     path::Hop,
@@ -13,9 +13,33 @@ use crate::{
     state::fold::Fold,
     state::marks::Expand,
     state::slot::Slot,
+    state::stretches::Stretches,
     state::tree::Target,
     value::Scalar,
 };
+
+/// The items that the edits of a transaction have removed. They are listed only when the next
+/// removal needs them, since most transactions have one.
+#[derive(Debug, Default)]
+pub(crate) struct Removed {
+    /// Maps each item to itself.
+    items: Stretches,
+    /// How many edits are listed.
+    edits: usize,
+}
+
+impl Removed {
+    /// Returns the items that `edits` remove. Earlier calls must have had a prefix of them.
+    pub(crate) fn by(&mut self, edits: &[Edit]) -> &Stretches {
+        for edit in edits.iter().skip(self.edits) {
+            if let Action::Remove { first, count } = edit.action {
+                self.items.insert(first, count, first);
+            }
+        }
+        self.edits = edits.len();
+        &self.items
+    }
+}
 
 impl Transaction<'_> {
     pub(crate) fn turn_back(&mut self, step: &Step) -> Result<(), EditError> {
@@ -120,9 +144,9 @@ impl Transaction<'_> {
         }
         self.revive_parts(hops, was)?;
         // A redo must not remove them, so this is not recorded as a step of the undo.
-        let steps = self.reverse.len();
+        let steps = core::mem::take(&mut self.reverse);
         let result = kept.iter().try_for_each(|(hops, first, text)| self.bring_back(hops, *first, text));
-        self.reverse.truncate(steps);
+        self.reverse = steps;
         result
     }
 
@@ -185,8 +209,9 @@ impl Transaction<'_> {
             text.runs.seek_dot(first);
         }
         let mut runs: Vec<(Dot, u64, bool)> = Vec::new();
-        let returned = self.returned(hops);
+        self.removed.by(&self.draft.edits);
         let slot = self.slot(hops);
+        let returned = slot.and_then(Slot::rare).map(|rare| &rare.returned);
         let (text, list) = (slot.and_then(Slot::text), slot.and_then(Slot::list));
         // A compaction may have dropped some.
         let is_there = |dot: &Dot| {
@@ -194,7 +219,7 @@ impl Transaction<'_> {
                 || list.is_some_and(|list| list.runs.contains(*dot))
         };
         let dots = (0..count).map(|at| self.name_now(returned, first.plus(at)));
-        for dot in dots.filter(is_there).filter(|dot| self.removed.get(*dot).is_none()) {
+        for dot in dots.filter(is_there).filter(|dot| self.removed.items.get(*dot).is_none()) {
             let is_copy = returned.is_some_and(|returned| returned.is_copy(dot));
             match runs.last_mut() {
                 Some(last) if last.0.plus(last.1) == dot && last.2 == is_copy => last.1 += 1,

@@ -24,7 +24,6 @@ use alive::{Alive, type_again};
 /// the edits.
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
-    first: Option<u64>,
     /// Each with the number of its place in the change.
     inverses: Vec<(u32, Inverse)>,
 }
@@ -52,15 +51,9 @@ enum Inverse {
 }
 
 impl Journal {
-    /// Returns the first dot of the transaction, or `next` if it has no edits.
-    pub(crate) fn first(&self, next: u64) -> u64 {
-        self.first.unwrap_or(next)
-    }
-
     /// Records what `edit` will change. It must be called before the edit is applied with `dot`.
     pub(crate) fn note(&mut self, slot: Option<&Slot>, edit: &Edit, dot: Dot) {
         let action = &edit.action;
-        self.first.get_or_insert(dot.counter);
         let inverse = match action {
             Action::Insert { .. } | Action::Splice { .. } => {
                 Inverse::Inserted { first: dot, count: action.width() }
