@@ -303,14 +303,29 @@ impl Edit {
     }
 }
 
+/// Maximum number of places and edits whose memory is kept for another draft.
+const RECYCLED_MAX: usize = 16;
+
 /// A transaction's edits with the places they are for, in the document's numbering of authors.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Draft {
     pub(crate) places: Places,
     pub(crate) edits: Vec<Edit>,
 }
 
 impl Draft {
+    /// Returns an empty draft that uses the memory of a small change again.
+    pub(crate) fn recycle(change: Change) -> Self {
+        let Change { mut places, mut edits, .. } = change;
+        let mut draft = Self::default();
+        if places.capacity() + edits.capacity() <= RECYCLED_MAX {
+            places.clear();
+            edits.clear();
+            (draft.places.list, draft.edits) = (places, edits);
+        }
+        draft
+    }
+
     /// Adds an edit. If it inserts right after the text or items of the edit before, it becomes
     /// part of that one. `dot` is the first dot of the new edit.
     pub(crate) fn push(&mut self, edit: Edit, dot: Dot) {

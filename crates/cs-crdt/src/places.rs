@@ -8,7 +8,7 @@ use crate::{change::PlaceRef, path::Hop};
 const FIRST: usize = 8;
 
 /// The places of a change, numbered from 1 in the order in which they are added.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Places {
     pub(crate) list: Vec<PlaceRef>,
     /// The places after the first few.

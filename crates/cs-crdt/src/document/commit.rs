@@ -22,6 +22,7 @@ impl Transaction<'_> {
             return Err(EditError::TooLarge);
         }
         self.record(slice::from_mut(&mut change), slice::from_mut(&mut bytes));
+        self.draft = Draft::recycle(change);
         Ok(Some(bytes))
     }
 

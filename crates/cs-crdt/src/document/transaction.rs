@@ -11,7 +11,7 @@ use crate::{
     fault::EditError,
     path::{Hop, Path, Step},
     schema::step_of,
-    state::apply::apply_edit,
+    state::apply::apply_own,
     state::context::Seen,
     state::fold::Fold,
     state::rollback::Journal,
@@ -468,7 +468,7 @@ impl<'a> Transaction<'a> {
 
     /// Returns the text at `hops`, to move its cursor. `None` if a step is not a key.
     pub(crate) fn text_mut(&mut self, hops: &[Hop]) -> Option<&mut crate::state::text::Text> {
-        self.document.state.root.below(hops.iter().map(step_of))?.lasting_text()
+        self.document.state.root.below_hops(hops)?.lasting_text()
     }
 
     /// Removes the visible elements `range` of the list at `hops`.
@@ -500,8 +500,8 @@ impl<'a> Transaction<'a> {
             .watch
             .is_some()
             .then(|| observe::before(root, &Vec::from_iter(hops), &edit, actors));
-        let effect = root.edit_at(hops, &mut |slot| apply_edit(slot, &edit, dot, unix_ms, actors, None));
-        debug_assert_eq!(effect, Some(true), "a local edit names only what is there");
+        let effect = apply_own(root, hops, &edit, dot, unix_ms, actors);
+        debug_assert!(effect, "a local edit names only what is there");
         if let Some(before) = before {
             let (root, actors) = (&self.document.state.root, &self.document.state.actors);
             let patches = before.patches(root, &Vec::from_iter(hops), &edit.action, dot, actors);

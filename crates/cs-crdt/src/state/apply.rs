@@ -175,6 +175,27 @@ pub(crate) fn apply_edit(
     true
 }
 
+/// Applies an edit of this replica at `hops`. Returns whether it had an effect.
+pub(crate) fn apply_own(
+    root: &mut Slot,
+    hops: &[Hop],
+    edit: &Edit,
+    dot: Dot,
+    unix_ms: u64,
+    actors: &Actors,
+) -> bool {
+    let effect = match &edit.action {
+        Action::Splice { left, right, text } if edit.seen.is_empty() => root.edit_items_at(hops, |parts| {
+            parts.text.get_or_insert_default().insert(dot, *left, *right, text, actors)
+        }),
+        Action::Remove { first, count } => {
+            root.edit_items_at(hops, |parts| remove(parts, dot, (*first, *count), &edit.seen, actors))
+        }
+        _ => root.edit_at(hops, &mut |slot| apply_edit(slot, edit, dot, unix_ms, actors, None)),
+    };
+    effect == Some(true)
+}
+
 /// Applies an action of format 2.
 fn apply_later(
     parts: &mut Parts,
@@ -266,9 +287,10 @@ fn remove(parts: &mut Parts, dot: Dot, (first, count): (Dot, u64), seen: &Seen, 
         }
     }
     if let Some(text) = &mut parts.text {
-        removed |= text.runs.contains(first);
+        let is_here = text.runs.contains(first);
+        removed |= is_here;
         text.remove(first, count);
-        if !seen.is_empty() && text.runs.contains(first) {
+        if !seen.is_empty() && is_here {
             let rare = parts.rare.get_or_insert_default();
             rare.returned.note(text, dot, (first, count), seen, actors);
         }

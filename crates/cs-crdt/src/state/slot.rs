@@ -316,6 +316,32 @@ impl Slot {
         Some(slot)
     }
 
+    /// Does the same as [`below`](Self::below) for steps, which compare faster than strings.
+    pub(crate) fn below_hops(&mut self, hops: &[Hop]) -> Option<&mut Self> {
+        hops.iter().try_fold(self, |slot, hop| match hop {
+            Hop::Key(key) => slot.lasting_map()?.child_at_mut(key),
+            Hop::Element(_) => None,
+        })
+    }
+
+    /// Lets `edit` insert or remove items `hops` further down. Fastest for a text with its own
+    /// mark: it stays live, so the places above it need no update.
+    pub(crate) fn edit_items_at<R>(
+        &mut self,
+        hops: &[Hop],
+        mut edit: impl FnMut(&mut Parts) -> R,
+    ) -> Option<R> {
+        if let Some(slot) = self.below_hops(hops)
+            && slot.lasting_text().is_some()
+        {
+            let parts = slot.parts_mut()?;
+            let result = edit(parts);
+            parts.rare.take_if(|rare| rare.is_blank());
+            return Some(result);
+        }
+        self.edit_at(hops, &mut |slot| slot.edit_parts(&mut edit))
+    }
+
     /// Only for edits that do not change whether a part is live.
     pub(crate) fn parts_mut(&mut self) -> Option<&mut Parts> {
         match self {

@@ -32,9 +32,14 @@ impl Stretches {
     /// Returns the last stretch that begins before `end`. An undo goes through dots in descending
     /// order and a redo in ascending order, so both ends of the map are tried before a search.
     fn last_before(&self, end: Dot) -> Option<(Dot, u64, Dot)> {
-        self.0.first_key_value().filter(|(from, _)| **from < end)?;
-        let last = self.0.last_key_value().filter(|(from, _)| **from < end);
-        let (from, (count, to)) = last.or_else(|| self.0.range(..end).next_back())?;
+        let first = self.0.first_key_value().filter(|(from, _)| **from < end)?;
+        let (from, (count, to)) = match first.0.plus(first.1.0) >= end {
+            true => first,
+            false => {
+                let last = self.0.last_key_value().filter(|(from, _)| **from < end);
+                last.or_else(|| self.0.range(..end).next_back())?
+            }
+        };
         Some((*from, *count, *to))
     }
 

@@ -358,6 +358,8 @@ impl Text {
             let take = u64::from(run.len() - offset).min(count - at);
             let byte = |at: u32| byte_of(run.bytes(), run.visible(), at);
             if let Some(slice @ [_, ..]) = run.bytes().get(byte(offset)..byte(offset + take as u32)) {
+                // An undo keeps them for long, and usually there is one.
+                slices.reserve_exact(usize::from(slices.is_empty()));
                 slices.push((dot, core::str::from_utf8(slice).unwrap_or_default().into()));
             }
             at += take;

@@ -169,7 +169,8 @@ fn write_place(place: &PlaceRef, out: &mut Vec<u8>) {
     match &place.hop {
         Hop::Key(key) => {
             out.push(0);
-            write_str(key, out);
+            put_u64(key.as_bytes().len() as u64, out);
+            out.extend_from_slice(key.as_bytes());
         }
         Hop::Element(dot) => {
             out.push(1);

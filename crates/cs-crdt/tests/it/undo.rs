@@ -473,3 +473,14 @@ fn a_redo_brings_back_nothing_that_others_removed() {
     assert_eq!(a.to_json(), json(r#"{"page":{"notes":{}}}"#));
     assert_eq!(a, b);
 }
+
+#[test]
+fn an_undo_that_is_too_large_for_a_change_leaves_no_trace() {
+    let (text, mut document) = ("😀".repeat(1_100_000), Document::new([1; 32]));
+    document.edit_in_parts(0, 1 << 20, |tx| tx.splice("t", 0..0, &text)).unwrap();
+    document.keep_undo();
+    document.edit(1, |tx| tx.splice("t", 0..1_100_000, "")).unwrap();
+    let before = document.save();
+    assert_eq!(document.undo(2), Err(cs_crdt::EditError::TooLarge));
+    assert!(document.save() == before && document.undoable() == (1, 0));
+}

@@ -15,8 +15,8 @@ use alloc::{
 };
 
 use crate::{
-    actor::Dot, document::Document, document::history::Purpose, document::transaction::Transaction,
-    fault::EditError, wire::MAX_COUNTER,
+    actor::Dot, change::Draft, document::Document, document::history::Purpose,
+    document::transaction::Transaction, fault::EditError, wire::MAX_COUNTER,
 };
 use step::Did;
 pub(crate) use step::Step;
@@ -36,6 +36,8 @@ pub(crate) struct UndoStack {
     pub(crate) redo: VecDeque<Done>,
     /// Maps removed characters to the copies that an undo inserted for them.
     pub(crate) renamed: BTreeMap<Dot, Dot>,
+    /// An empty draft, with the memory that the last undo used.
+    draft: Draft,
 }
 
 /// One transaction: the counter of its first dot, and what its edits did.
@@ -113,12 +115,12 @@ impl Document {
         let Some(stack) = &mut self.undo else { return Ok(None) };
         let from = if is_undo { &mut stack.undo } else { &mut stack.redo };
         let Some(done) = from.pop_back() else { return Ok(None) };
-        let renamed = core::mem::take(&mut stack.renamed);
+        let (renamed, draft) = (core::mem::take(&mut stack.renamed), core::mem::take(&mut stack.draft));
         let mut transaction = Transaction::new(self, unix_ms);
         if transaction.cannot_fail(&done.steps) {
             transaction.journal = None;
         }
-        transaction.renamed = renamed;
+        (transaction.renamed, transaction.draft) = (renamed, draft);
         transaction.wakes = false;
         let first = transaction.first;
         let turned = done.steps.iter().rev().try_for_each(|step| transaction.turn_back(step));
@@ -126,7 +128,11 @@ impl Document {
         let old_names = core::mem::take(&mut transaction.old_names);
         let steps = core::mem::take(&mut transaction.reverse);
         let change = turned.and_then(|()| transaction.commit());
-        if change.is_err() {
+        if change.is_ok() {
+            if let Some(stack) = &mut transaction.document.undo {
+                stack.draft = transaction.draft;
+            }
+        } else {
             transaction.roll_back();
             // The copies do not exist any more.
             for (dot, old) in old_names.into_iter().rev() {

@@ -183,10 +183,9 @@ impl Transaction<'_> {
         let is_long = text.len() > PIECES_MAX;
         let ends = self.mark_ends(hops);
         for (at, character) in text.chars().enumerate() {
-            let Some(sequence) = self.slot(hops).and_then(Slot::text).map(|text| &text.runs) else {
-                return Ok(());
-            };
-            let returned = self.returned(hops);
+            let slot = self.slot(hops);
+            let Some(sequence) = slot.and_then(Slot::text).map(|text| &text.runs) else { return Ok(()) };
+            let returned = slot.and_then(Slot::rare).map(|rare| &rare.returned);
             let now = self.name_now(returned, first.plus(at as u64));
             let is_gone = returned.is_some_and(|returned| returned.is_gone(now));
             let is_own = || self.is_own(returned.map_or(now, |returned| returned.first_of(now)));
@@ -263,11 +262,9 @@ impl Transaction<'_> {
         let (edit, dot) = self.begin_edit(hops, seen, Action::Remove { first, count })?;
         // No character is removed, so there is no patch and nothing to undo.
         let State { root, actors, .. } = &mut self.document.state;
-        root.edit_at(hops, &mut |slot| {
-            slot.edit_parts(|Parts { text, rare, .. }| {
-                let returned = &mut rare.get_or_insert_default().returned;
-                text.iter_mut().for_each(|text| returned.add_copies(text, new, count, first, actors));
-            });
+        root.edit_items_at(hops, |Parts { text, rare, .. }| {
+            let returned = &mut rare.get_or_insert_default().returned;
+            text.iter_mut().for_each(|text| returned.add_copies(text, new, count, first, actors));
         });
         self.end_edit(edit, dot);
         Ok(())

@@ -1,6 +1,7 @@
 //! Reverses each edit, as far as its effect is still there.
 
 use alloc::{boxed::Box, string::String, vec::Vec};
+use core::ops::Range;
 
 use super::step::{Did, Step};
 use crate::{
@@ -208,25 +209,9 @@ impl Transaction<'_> {
         if let Some(text) = self.text_mut(hops) {
             text.runs.seek_dot(first);
         }
-        let mut runs: Vec<(Dot, u64, bool)> = Vec::new();
         self.removed.by(&self.draft.edits);
-        let slot = self.slot(hops);
-        let returned = slot.and_then(Slot::rare).map(|rare| &rare.returned);
-        let (text, list) = (slot.and_then(Slot::text), slot.and_then(Slot::list));
-        // A compaction may have dropped some.
-        let is_there = |dot: &Dot| {
-            text.is_some_and(|text| text.runs.contains(*dot))
-                || list.is_some_and(|list| list.runs.contains(*dot))
-        };
-        let dots = (0..count).map(|at| self.name_now(returned, first.plus(at)));
-        for dot in dots.filter(is_there).filter(|dot| self.removed.items.get(*dot).is_none()) {
-            let is_copy = returned.is_some_and(|returned| returned.is_copy(dot));
-            match runs.last_mut() {
-                Some(last) if last.0.plus(last.1) == dot && last.2 == is_copy => last.1 += 1,
-                _ => runs.push((dot, 1, is_copy)),
-            }
-        }
-        for (first, count, is_copy) in runs {
+        let mut rest = first.counter..first.counter + count;
+        while let Some((first, count, is_copy)) = self.next_run(hops, first.actor, &mut rest) {
             let Some(slot) = self.slot(hops) else { return Ok(()) };
             if let Some(text) = slot.text().filter(|text| text.runs.contains(first)) {
                 if !text.shows_any(first, count) {
@@ -244,6 +229,34 @@ impl Transaction<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Takes items of an author from the front of `counters`, as long as their latest names are
+    /// consecutive. Returns the first name, their number, and whether they are copies.
+    fn next_run(&self, hops: &[Hop], actor: u32, counters: &mut Range<u64>) -> Option<(Dot, u64, bool)> {
+        let slot = (!counters.is_empty()).then(|| self.slot(hops))??;
+        let returned = slot.rare().map(|rare| &rare.returned);
+        let mut run: Option<(Dot, u64, bool)> = None;
+        for counter in counters.clone() {
+            let dot = Dot::new(actor, counter);
+            // A character that is shown has no copy.
+            let is_shown = slot.text().is_some_and(|text| text.shows_any(dot, 1));
+            let dot = if is_shown { dot } else { self.name_now(returned, dot) };
+            // A compaction may have dropped some.
+            let is_there = is_shown
+                || slot.text().is_some_and(|text| text.runs.contains(dot))
+                || slot.list().is_some_and(|list| list.runs.contains(dot));
+            if is_there && self.removed.items.get(dot).is_none() {
+                let is_copy = returned.is_some_and(|returned| returned.is_copy(dot));
+                match &mut run {
+                    Some(run) if run.0.plus(run.1) == dot && run.2 == is_copy => run.1 += 1,
+                    Some(_) => break,
+                    None => run = Some((dot, 1, is_copy)),
+                }
+            }
+            counters.start += 1;
+        }
+        run
     }
 
     /// Puts the writes that `wrote` replaced in a fold register back in its place. This replica's

@@ -78,6 +78,11 @@ impl Map {
         self.children.get_mut(key.as_bytes())
     }
 
+    /// Does the same as [`child_mut`](Self::child_mut), and compares short keys faster.
+    pub(crate) fn child_at_mut(&mut self, key: &Key) -> Option<&mut Slot> {
+        self.children.get_mut(key)
+    }
+
     /// Every child, live or removed, ordered by the bytes of its key.
     pub(crate) fn children(&self) -> impl Iterator<Item = (&str, &Slot)> {
         self.children.iter().map(|(key, slot)| (key.as_str(), slot))
