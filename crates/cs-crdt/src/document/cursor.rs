@@ -117,7 +117,10 @@ impl Document {
         match (slot.kind()?, dot) {
             (Kind::Text, None) => slot.text().map(crate::state::text::Text::len),
             (Kind::List, None) => slot.list().map(crate::state::list::List::len),
-            (Kind::Text, Some(dot)) => slot.text()?.runs.index_of(dot),
+            (Kind::Text, Some(dot)) => {
+                let copy = slot.rare().map_or(dot, |rare| rare.returned.latest_of(dot));
+                slot.text()?.runs.index_of(copy)
+            }
             (Kind::List, Some(dot)) => index_of(slot, dot).or_else(|| slot.list()?.runs.index_of(dot)),
             _ => None,
         }

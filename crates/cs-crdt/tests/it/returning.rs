@@ -321,3 +321,45 @@ proptest! {
         prop_assert_eq!(replicas[1].save(), replicas[2].save());
     }
 }
+
+#[test]
+fn a_mark_of_any_kind_covers_the_same_characters_after_an_undo() {
+    for expand in [Expand::None, Expand::Before, Expand::After, Expand::Both] {
+        for (marked, removed) in [(2..6, 0..8), (2..6, 1..2), (2..6, 5..6), (2..6, 6..7), (2..3, 2..3)] {
+            let (mut one, mut other) = two("a link b");
+            let mark = one.edit(1, |tx| tx.mark("t", marked, "link", true, expand));
+            let before = one.marks("t");
+            let mut changes = vec![mark, one.edit(2, |tx| tx.splice("t", removed.clone(), "")), one.undo(3)];
+            assert_eq!(one.marks("t"), before, "{expand:?}, {removed:?}");
+            changes.extend([one.redo(4), one.undo(5)]);
+            for change in changes {
+                other.apply(&change.unwrap().unwrap()).unwrap();
+            }
+            assert_eq!(other.marks("t"), before, "{expand:?}, {removed:?}");
+            one.undo(6).unwrap();
+            assert_eq!(one.marks("t"), [], "{expand:?}, {removed:?}");
+        }
+    }
+}
+
+#[test]
+fn a_redo_marks_all_characters_that_a_redo_typed_again() {
+    let (mut one, _) = two("a ");
+    one.edit(1, |tx| tx.splice("t", 2..2, "word")).unwrap();
+    one.edit(2, |tx| tx.mark("t", 2..6, "bold", true, Expand::After)).unwrap();
+    let before = one.marks("t");
+    assert!([one.undo(3), one.undo(3), one.redo(4), one.redo(4)].iter().all(Result::is_ok));
+    assert_eq!(one.marks("t"), before);
+}
+
+#[test]
+fn a_removed_book_comes_back_with_its_cursors() {
+    let book = "A line of a book. ".repeat(35_000);
+    let (mut one, _) = two(&book);
+    let places = [7, 300_007, book.len() - 7];
+    let cursors = places.map(|at| one.cursor("t", at).unwrap());
+    one.edit(1, |tx| tx.splice("t", 0..book.len(), "")).unwrap();
+    assert!(one.undo(2).unwrap().unwrap().len() < 2 * book.len());
+    assert!(one.text("t") == Some(book));
+    assert_eq!(cursors.map(|cursor| one.position(&cursor)), places.map(Some));
+}

@@ -16,7 +16,7 @@ use alloc::{
 
 use crate::{
     actor::Dot, change::Draft, document::Document, document::history::Purpose,
-    document::transaction::Transaction, fault::EditError, wire::MAX_COUNTER,
+    document::transaction::Transaction, fault::EditError, state::slot::Slot, wire::MAX_COUNTER,
 };
 use step::Did;
 pub(crate) use step::Step;
@@ -95,7 +95,7 @@ impl Document {
 
     /// Undoes the last transaction of this replica that is not undone yet. Edits of others stay.
     /// Returns the change for the other replicas. `None` if there is nothing to undo, or if others
-    /// have already removed its effect.
+    /// have already removed its effect. An undo is one change, so it brings back at most 4 MiB.
     ///
     /// # Errors
     /// See [`EditError`]; the document is then as it was.
@@ -169,7 +169,7 @@ impl Document {
 
 impl Transaction<'_> {
     /// Whether no error can happen while these steps are reversed. That is so for a few items of
-    /// one text or list, without a schema.
+    /// one text or list, without a schema and without marks.
     fn cannot_fail(&self, steps: &[Step]) -> bool {
         let items = steps.iter().try_fold(0usize, |sum, step| {
             let items = match &step.did {
@@ -181,6 +181,7 @@ impl Transaction<'_> {
         });
         items.is_some_and(|items| items <= SMALL_MAX)
             && steps.is_sorted_by(|a, b| a.hops == b.hops)
+            && !steps.first().and_then(|step| self.slot(&step.hops)).is_some_and(Slot::has_marks)
             && self.document.state.actors.len() <= SMALL_MAX
             && self.document.schema.is_none()
             && self.next < MAX_COUNTER / 2

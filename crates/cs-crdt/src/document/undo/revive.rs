@@ -1,7 +1,7 @@
 //! Bringing back what an edit removed: places with everything in them, and characters at their old
 //! positions.
 
-use alloc::{collections::BTreeSet, string::String, vec::Vec};
+use alloc::{boxed::Box, collections::BTreeSet, string::String, vec::Vec};
 
 use crate::{
     actor::Dot,
@@ -12,15 +12,15 @@ use crate::{
     state::State,
     state::context::Seen,
     state::fold::Fold,
-    state::marks::Expand,
+    state::marks::{Anchor, Expand, Mark},
     state::returned::Returned,
     state::sequence::Items,
     state::slot::{Parts, Slot},
 };
 
-/// Maximum bytes of a removed text whose characters come back one by one. Each takes about ten
-/// bytes.
-const PIECES_MAX: usize = 256;
+/// Removed characters come back one by one until the change has this many edits, of about ten bytes
+/// each. The others come back in longer pieces, so that the change is not much longer than the text.
+const SINGLES_MAX: usize = 1 << 14;
 
 /// Kinds that can exist while empty.
 const CONTAINERS: [(Kind, Made); 4] =
@@ -180,7 +180,7 @@ impl Transaction<'_> {
             text.runs.seek_dot(first);
         }
         let mut typist = Typist::default();
-        let is_long = text.len() > PIECES_MAX;
+        let is_long = self.draft.edits.len() > SINGLES_MAX;
         let ends = self.mark_ends(hops);
         for (at, character) in text.chars().enumerate() {
             let slot = self.slot(hops);
@@ -212,7 +212,35 @@ impl Transaction<'_> {
             }
         }
         self.type_again(hops, &mut typist)?;
-        self.tell_what_returned(hops, &mut typist)
+        self.tell_what_returned(hops, &mut typist)?;
+        if ends.is_empty() { Ok(()) } else { self.move_mark_ends(hops) }
+    }
+
+    /// Moves each end of a mark that lies after a character to after its copy. Otherwise the copy
+    /// would be on the other side of that end. The mark keeps its rank.
+    fn move_mark_ends(&mut self, hops: &[Hop]) -> Result<(), EditError> {
+        let Some((text, rare)) = self.slot(hops).and_then(|slot| slot.text().zip(slot.rare())) else {
+            return Ok(());
+        };
+        let moved = |end: Anchor| match end {
+            Anchor::After(dot) => {
+                let copy = self.name_now(Some(&rare.returned), dot);
+                if text.runs.contains(copy) { Anchor::After(copy) } else { end }
+            }
+            Anchor::Before(_) | Anchor::Edge => end,
+        };
+        let action = |(dot, mark): (Dot, &Mark)| {
+            let (from, to) = (moved(mark.from), moved(mark.to));
+            let new = || Box::new(Mark { from, to, ..mark.clone() });
+            ((from, to) != (mark.from, mark.to))
+                .then(|| Action::Mark { mark: new(), replaced: Vec::from([dot]) })
+        };
+        let actions: Vec<Action> = rare.marks.iter().filter_map(action).collect();
+        // A redo removes the copies, and need not move the ends back.
+        let steps = core::mem::take(&mut self.reverse);
+        let result = actions.into_iter().try_for_each(|action| self.emit(hops, Seen::default(), action));
+        self.reverse = steps;
+        result
     }
 
     /// Characters at which a mark begins or ends.
