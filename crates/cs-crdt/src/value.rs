@@ -88,6 +88,26 @@ impl Value {
         }
     }
 
+    /// The number, if this is one. An integer becomes the nearest float.
+    ///
+    /// ```
+    /// use cs_crdt::Value;
+    /// let values = [Value::from(2usize), Value::from(2.5), Value::from(&String::from("2"))];
+    /// assert_eq!(values.map(|value| value.as_f64()), [Some(2.0), Some(2.5), None]);
+    /// ```
+    pub fn as_f64(&self) -> Option<f64> {
+        match self {
+            Self::Scalar(Scalar::Int(number)) => Some(*number as f64),
+            Self::Scalar(Scalar::Float(number)) => Some(number.to_f64()),
+            _ => None,
+        }
+    }
+
+    /// The boolean, if this is one.
+    pub fn as_bool(&self) -> Option<bool> {
+        if let Self::Scalar(Scalar::Bool(value)) = self { Some(*value) } else { None }
+    }
+
     /// The member `key`, if this is an object that has it.
     pub fn member(&self, key: &str) -> Option<&Self> {
         match self {
@@ -154,6 +174,12 @@ impl From<u64> for Scalar {
     }
 }
 
+impl From<usize> for Scalar {
+    fn from(value: usize) -> Self {
+        Self::from(value as u64)
+    }
+}
+
 impl From<u32> for Scalar {
     fn from(value: u32) -> Self {
         Self::Int(value.into())
@@ -195,6 +221,12 @@ impl From<&str> for Scalar {
 impl From<String> for Scalar {
     fn from(value: String) -> Self {
         Self::String(value.into())
+    }
+}
+
+impl From<&String> for Scalar {
+    fn from(value: &String) -> Self {
+        Self::from(value.as_str())
     }
 }
 
