@@ -16,11 +16,11 @@ use crate::{
 };
 
 /// Members that may name a record, the best first.
-const KEYS: [&str; 3] = ["id", "key", "name"];
+const KEYS: [&str; 7] = ["id", "key", "_id", "uuid", "ID", "Id", "name"];
 
 impl Transaction<'_> {
-    /// Matches records by `id`, `key` or `name`, if each has a different one, and other elements by
-    /// value.
+    /// Matches records by one of [`KEYS`], if no two have the same value there, and other elements
+    /// by value.
     pub(crate) fn merge_list(&mut self, hops: &mut Vec<Hop>, want: &[Value]) -> Result<(), EditError> {
         let (dots, have) = self.shown_elements(hops);
         let pairs = pair(&have, want);
@@ -119,36 +119,52 @@ impl Transaction<'_> {
 /// Finds, for each wanted value, the present element that it stands for, if any.
 fn pair(have: &[Value], want: &[Value]) -> Vec<Option<usize>> {
     let mut pairs = vec![None; want.len()];
-    let named = KEYS.iter().find_map(|key| Some((*key, names(have, key)?, names(want, key)?)));
-    if let Some((key, have_names, want_names)) = &named {
-        for (name, new) in want_names {
-            if let Some(pair) = pairs.get_mut(*new) {
-                *pair = have_names.get(name).copied();
-            }
-        }
-        // A record with another `name` may be a renamed one; with another `id` or `key` it is
-        // another record.
-        if *key == "name" {
-            pair_neighbours(have, want, &mut pairs);
-        }
-        return pairs;
+    let named = best_names(have, want);
+    if named.as_ref().is_none_or(|(_, _, new)| new.len() < want.len()) {
+        pair_equals(have, want, &mut pairs);
     }
-    pair_equals(have, want, &mut pairs);
-    pair_neighbours(have, want, &mut pairs);
+    let mut is_free = vec![true; have.len()];
+    if let Some((key, old, new)) = &named {
+        for (name, at) in new {
+            pairs.get_mut(*at).into_iter().for_each(|pair| *pair = old.get(name).copied());
+        }
+        // A record with another `name` may be a renamed one. With another ID it is another record.
+        for at in old.values().filter(|_| *key != "name") {
+            is_free.get_mut(*at).into_iter().for_each(|free| *free = false);
+        }
+    }
+    pair_neighbours(is_free, &mut pairs);
     pairs
 }
 
-/// The index of each record by its name, if all are records with different names.
-fn names<'a>(values: &'a [Value], key: &str) -> Option<BTreeMap<Worth<'a>, usize>> {
+/// The index of each record, by its name.
+type Names<'a> = BTreeMap<Worth<'a>, usize>;
+
+/// Returns the key that names the most records, with the present names and the wanted ones.
+fn best_names<'a>(have: &'a [Value], want: &'a [Value]) -> Option<(&'static str, Names<'a>, Names<'a>)> {
+    let (mut best, mut most) = (None, 0);
+    for key in KEYS {
+        if most < have.len() + want.len()
+            && let Some(old) = names(have, key)
+            && let Some(new) = names(want, key)
+            && old.len() + new.len() > most
+        {
+            most = old.len() + new.len();
+            best = Some((key, old, new));
+        }
+    }
+    best
+}
+
+/// Returns the names that records have at `key`. `None` if there are none, or if two are equal.
+fn names<'a>(values: &'a [Value], key: &str) -> Option<Names<'a>> {
     let mut names = BTreeMap::new();
     for (at, value) in values.iter().enumerate() {
-        match value.member(key) {
-            Some(name @ Value::Scalar(scalar)) if *scalar != Scalar::Null => {
-                if names.insert(Worth(name), at).is_some() {
-                    return None;
-                }
-            }
-            _ => return None,
+        if let Some(name @ Value::Scalar(scalar)) = value.member(key)
+            && *scalar != Scalar::Null
+            && names.insert(Worth(name), at).is_some()
+        {
+            return None;
         }
     }
     (!names.is_empty()).then_some(names)
@@ -177,13 +193,13 @@ fn pair_equals(have: &[Value], want: &[Value], pairs: &mut [Option<usize>]) {
 }
 
 /// Pairs other values by their place: one between the same two neighbours as before was edited.
-fn pair_neighbours(have: &[Value], want: &[Value], pairs: &mut [Option<usize>]) {
-    let mut is_free = vec![true; have.len()];
+/// Only elements that are marked in `is_free` can get a pair.
+fn pair_neighbours(mut is_free: Vec<bool>, pairs: &mut [Option<usize>]) {
     for old in pairs.iter().flatten() {
         is_free.get_mut(*old).into_iter().for_each(|free| *free = false);
     }
     let mut next = 0;
-    for pair in pairs.iter_mut().take(want.len()) {
+    for pair in pairs {
         match pair {
             Some(old) => next = *old + 1,
             None if is_free.get(next) == Some(&true) => {

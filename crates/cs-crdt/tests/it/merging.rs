@@ -95,3 +95,25 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn records_are_matched_by_usual_keys_also_among_elements_without_one() {
+    for key in ["id", "_id", "uuid", "ID", "Id"] {
+        for between in ["", r#""-","#, r#"{"a":9},"#] {
+            let list =
+                |first: &str, last: &str| format!("[{{{first}}},{between}{{{last}}}]").replace('K', key);
+            let document = merged(
+                &list(r#""K":1,"a":0"#, r#""K":2,"a":0"#),
+                &list(r#""K":2,"a":1"#, r#""K":1,"a":1"#),
+                &list(r#""K":1,"a":0,"b":7"#, r#""K":2,"a":0"#),
+            );
+            assert_eq!(document.to_json(), json(&list(r#""K":2,"a":1"#, r#""K":1,"a":1,"b":7"#)));
+        }
+    }
+}
+
+#[test]
+fn a_new_record_without_a_key_does_not_get_the_edits_of_a_removed_one() {
+    let document = merged(r#"[{"id":1},{"id":2}]"#, r#"[{"a":5},{"id":2}]"#, r#"[{"id":1,"b":7},{"id":2}]"#);
+    assert_eq!(document.to_json(), json(r#"[{"a":5},{"id":2}]"#));
+}
