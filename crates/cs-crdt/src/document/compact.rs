@@ -12,6 +12,10 @@
 //!
 //! A moved element keeps its original item, and the *carrier*: the item at its new position. Trees
 //! in which a move was skipped stay as they are, and so do lists in which a carrier was moved.
+//!
+//! The document must be at exactly the floor. All replicas whose edits must not be lost must have
+//! reached it. All replicas that compact at one version get the same document. Every replica must
+//! do so before it applies later changes, or it may ignore their insertions (CRDT-4).
 
 use alloc::vec::Vec;
 

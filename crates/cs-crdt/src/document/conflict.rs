@@ -1,4 +1,9 @@
 //! Reads a document: its values, and the conflicts between concurrent ones (CRDT-7).
+//!
+//! If a place holds several kinds, the first of these is shown: map, list, text, tree, set,
+//! counter, flag, least, greatest, sum, union, register. If a register holds several values, the
+//! latest is shown: by its author's clock, then by author and counter. All others are listed as a
+//! conflict, unless they are equal.
 
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
 

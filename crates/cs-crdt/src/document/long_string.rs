@@ -6,6 +6,9 @@
 //! A text keeps the characters of all concurrent writes, one write after the other. So the last
 //! edit of a write puts a mark on its characters. The marks separate the writes again, and the
 //! place behaves as a register: the latest write is shown, and the others are a conflict.
+//!
+//! The latest write is chosen as in CRDT-7. Equal strings are a conflict too, since replicas of
+//! commit 400f26a show all of them until one is chosen.
 
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
 

@@ -9,6 +9,8 @@
 //! and the content of a stub are forgotten. So a change is refused if it inserts after a stub,
 //! moves one or edits in one. No flag identifies a stub: each blank item from before the trimming
 //! counts as a stub.
+//!
+//! If a change needs what was forgotten, the replica builds the document again from all changes.
 
 use crate::{actor::Dot, document::Document, state::slot::Slot};
 

@@ -1,5 +1,17 @@
 //! The content that a document shows under its schema, and the content that the schema hides
 //! (CRDT-15).
+//!
+//! The first rule whose path matches a place applies to it. A document does not show
+//!
+//! - another kind than the rule names,
+//! - a scalar of another type or out of bounds,
+//! - elements beyond the greatest length (the first ones stay), or
+//! - members of a closed map that have no rule.
+//!
+//! Of concurrent writes the latest valid one is shown. A rule may say that removing wins. Then a
+//! map, list, text or tree is not shown once its own mark was removed. Concurrent edits in it do
+//! not change that. Tree nodes follow CRDT-14. So the result depends only on the document and the
+//! schema.
 
 use alloc::{boxed::Box, collections::BTreeMap, string::String, vec::Vec};
 

@@ -1,4 +1,8 @@
 //! Applies changes and edits to a document.
+//!
+//! A hidden change applies in causal order and uses up its dots (CRDT-10). Its items count as
+//! removed, and its other edits have no effect. Edits that others made inside or next to its items
+//! stay.
 
 use alloc::{
     collections::{BTreeMap, BTreeSet},

@@ -1,4 +1,8 @@
 //! Registers whose concurrent writes make one value: least, greatest, sum, union (CRDT-11).
+//!
+//! Numbers compare by value, and an integer is less than an equal float. A sum of integers is exact
+//! and shown as the nearest `i64`. If floats are among them, all are added as floats in the order
+//! of authors, then counters.
 
 use alloc::{boxed::Box, collections::BTreeSet, vec::Vec};
 use core::cmp::Ordering;

@@ -2,6 +2,9 @@
 //!
 //! Each kind of value has its own `join`. This module answers what all of these need to know, such
 //! as whether the other state has removed a dot. It also inserts missing items into a sequence.
+//!
+//! A dot stays alive if both states have it alive. It also does if one has it alive, and the other
+//! has not seen it.
 
 use alloc::vec::Vec;
 use core::cell::Cell;

@@ -1,4 +1,15 @@
 //! Lists whose elements are whole documents.
+//!
+//! An element is there while it has a scalar, a set, a counter, a flag or a fold register
+//! (CRDT-17). It is also there while it has the own mark of a map, list, text or tree. So an edit
+//! inside an element does not bring it back after a concurrent removal. There are two exceptions:
+//!
+//! - An edit that writes the only member of a record (a map in a list) also writes the record's own
+//!   mark again. So this record stays.
+//! - In an element that a hidden change inserted (CRDT-10), edits by others are shown.
+//!
+//! In maps, edits inside a removed member do bring it back, unless the schema says that removing
+//! wins (CRDT-15).
 
 use alloc::{
     collections::{BTreeMap, BTreeSet},

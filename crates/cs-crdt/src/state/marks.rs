@@ -5,6 +5,10 @@
 //! mark gets it, and text that is typed at an end gets it if the mark [expands](Expand) there.
 //! Marks never change. Where two marks of one key overlap, the later one counts, and a mark with
 //! the value `null` removes the key.
+//!
+//! A mark covers removed characters too, in the order of CRDT-6. The later mark is the one with the
+//! higher rank, then by author and counter. A rank is one more than every rank that the author had
+//! seen in this text. Marks alone do not keep a text alive.
 
 use alloc::{
     boxed::Box,

@@ -1,5 +1,8 @@
 //! The content of a document: places, and the kinds of values that each can hold. Nothing in this
 //! module uses [`Document`](crate::Document).
+//!
+//! A document keeps nothing of removed values. Of removed characters and list elements, it keeps
+//! the positions until it is compacted (CRDT-20).
 
 pub(crate) mod apply;
 pub(crate) mod boxed;

@@ -6,6 +6,9 @@
 //! latest write wins. So if two people move an element at the same time, it ends up in one place,
 //! not in two. The element's own item and all other carriers show nothing. A carrier never shows a
 //! value of its own.
+//!
+//! The latest carrier is chosen by clock, then by author and counter. It shows the element only
+//! while the element is there. So a removal wins over a concurrent move.
 
 use alloc::{
     collections::{BTreeMap, BTreeSet},

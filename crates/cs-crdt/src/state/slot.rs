@@ -1,4 +1,7 @@
 //! A place in a document, with everything that concurrent edits may have put there.
+//!
+//! A removal takes every dot that its `seen` covers, here and below, shown or not (CRDT-22). This
+//! includes marks of a text without characters, and edits in a removed element.
 
 use alloc::boxed::Box;
 use core::{borrow::Borrow, mem};

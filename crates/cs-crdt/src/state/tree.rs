@@ -13,6 +13,9 @@
 //! This is the method of [Wallace](https://madebyevan.com/algos/crdt-mutable-tree-hierarchy/). The
 //! result is that of [Kleppmann et al. 2021](https://doi.org/10.1109/TPDS.2021.3118603): of moves
 //! that close a cycle, the latest has no effect.
+//!
+//! A node is at the latest of its spots that no later move replaced: by clock, then by author and
+//! counter. A removal keeps the content of the nodes, since others may have moved or edited them.
 
 use alloc::{
     collections::{BTreeMap, BTreeSet},

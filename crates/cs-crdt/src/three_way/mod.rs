@@ -17,6 +17,12 @@
 //! assert_eq!(merged.settle(|_| Keep::Right)?, br#"{"n": 3, "a": 0}"#);
 //! # Ok::<(), three_way::MergeError>(())
 //! ```
+//!
+//! Every choice depends on content. If both sides changed the formatting differently, the text that
+//! sorts first is taken. If both put entries at one place, the entry that sorts first comes first.
+//! The edits between two versions are those that the search in the module `script` finds. With
+//! another search, or other bounds in it, devices would disagree. So a new search needs a new merge
+//! rule next to the old one.
 
 mod fault;
 mod json;

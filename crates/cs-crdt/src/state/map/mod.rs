@@ -1,4 +1,7 @@
 //! Maps whose values are whole documents.
+//!
+//! A map is identified by its place alone. So two replicas that create `a.b` at the same time
+//! create one map.
 
 mod children;
 mod key;

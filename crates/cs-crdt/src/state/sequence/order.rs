@@ -19,6 +19,9 @@
 //!
 //! So an insertion takes logarithmic time, however many items were inserted there before. The
 //! children of an item are listed only if there are many: such a list is a *crowd*.
+//!
+//! Authors are compared by their bytes. The result is the order of `FugueMax` ([arXiv
+//! 2305.00583](https://arxiv.org/abs/2305.00583)).
 
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::cmp::Ordering;
