@@ -149,3 +149,23 @@ fn an_edit_that_is_larger_than_an_operation_is_one_edit_for_people() {
     world.converge(LIMIT).unwrap();
     assert_eq!((get(&mut world, 0).0, edits(&mut world, 0)), (rows("second"), 4));
 }
+
+#[test]
+fn a_string_of_several_megabytes_is_one_value() {
+    let (mut world, _) = world_of(60, &[Access::Write]);
+    let with = |picture: &str| json!({"name": "cat", "picture": picture.repeat(1 << 20)});
+    put(&mut world, 0, with("old"));
+    assert!(get(&mut world, 1).0 == with("old"));
+    assert_eq!(edits(&mut world, 1), 1);
+
+    world.partition(|node| node == 1);
+    for (node, picture) in [(0, "one"), (1, "two")] {
+        let put = Request::Put { space: None, path: "doc".into(), value: with(picture) };
+        world.ask(node, put).unwrap().unwrap();
+    }
+    world.heal();
+    world.converge(LIMIT).unwrap();
+    let shown = get(&mut world, 0).0;
+    assert!(shown == get(&mut world, 1).0);
+    assert!(shown == with("one") || shown == with("two"), "the two are not joined");
+}
