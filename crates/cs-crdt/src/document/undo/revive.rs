@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// Removed characters come back one by one until the change has this many edits, of about ten bytes
-/// each. The others come back in longer pieces, so that the change is not much longer than the text.
+/// each. The others come back in longer pieces, so that the change stays near the text's size.
 const SINGLES_MAX: usize = 1 << 14;
 
 /// Kinds that can exist while empty.

@@ -70,8 +70,8 @@ pub(crate) enum Did {
 }
 
 impl Step {
-    /// Adds what `edit` will do to `steps`. It must be called before the edit is applied with `dot`.
-    /// Insertions with consecutive dots in one place become one step.
+    /// Adds what `edit` will do to `steps`. It must be called before the edit is applied with
+    /// `dot`. Insertions with consecutive dots in one place become one step.
     pub(crate) fn note(steps: &mut Vec<Self>, hops: &[Hop], edit: &Edit, dot: Dot, document: &Document) {
         let did = match &edit.action {
             Action::Insert { .. } | Action::Splice { .. } => {
