@@ -7,11 +7,11 @@ use crate::{
     actor::Dot,
     change::{Action, Draft, Edit, Item, Kind, Made},
     document::Document,
-    document::observe,
+    document::{observe, undo},
     fault::EditError,
     path::{Hop, Path, Step},
     schema::step_of,
-    state::apply::apply_edit,
+    state::apply::apply_own,
     state::context::Seen,
     state::fold::Fold,
     state::rollback::Journal,
@@ -26,6 +26,8 @@ pub struct Transaction<'a> {
     pub(crate) document: &'a mut Document,
     pub(crate) unix_ms: u64,
     pub(crate) me: u32,
+    /// The counters of its first dot, and of the next one.
+    pub(crate) first: u64,
     pub(crate) next: u64,
     /// Tree nodes, by place, that this transaction has kept alive.
     pub(crate) touched: alloc::collections::BTreeSet<Vec<Hop>>,
@@ -33,22 +35,24 @@ pub struct Transaction<'a> {
     /// an undo itself touches each node that it brings back.
     pub(crate) wakes: bool,
     pub(crate) draft: Draft,
-    pub(crate) journal: Journal,
+    /// `None` only for a transaction that cannot fail.
+    pub(crate) journal: Option<Journal>,
     /// The steps that undo this transaction, if the document keeps them.
-    pub(crate) reverse: Vec<crate::document::undo::Step>,
+    pub(crate) reverse: Vec<undo::Step>,
     /// For an undo: the new names of the items that it brought back.
     pub(crate) renamed: alloc::collections::BTreeMap<Dot, Dot>,
     /// For an undo: the entries of `renamed` that it has replaced, to restore them if it fails.
     pub(crate) old_names: Vec<(Dot, Option<Dot>)>,
-    /// For an undo: items that it has removed, each mapped to itself. No change removes one twice
-    /// (CRDT-3).
-    pub(crate) removed: crate::state::stretches::Stretches,
+    /// For an undo: items that it has removed. No change removes one twice (CRDT-3).
+    pub(crate) removed: undo::Removed,
     /// Kinds that it dropped, with their places. No change drops one twice (CRDT-3).
     dropped: alloc::collections::BTreeSet<(Vec<Hop>, Kind)>,
     /// For an undo: the dots that the undone edit had removed. `None` means everything.
     pub(crate) replaced: Option<Seen>,
     /// Where the patches of this transaction begin.
     pub(crate) watched: usize,
+    /// A longer string is written as a text (CRDT-27).
+    pub(crate) scalar_bytes_max: usize,
 }
 
 impl<'a> Transaction<'a> {
@@ -61,18 +65,20 @@ impl<'a> Transaction<'a> {
             document,
             unix_ms,
             me,
+            first: next,
             next,
             touched: alloc::collections::BTreeSet::new(),
             wakes: true,
             draft: Draft::default(),
-            journal: Journal::default(),
+            journal: Some(Journal::default()),
             reverse: Vec::new(),
             renamed: alloc::collections::BTreeMap::new(),
             old_names: Vec::new(),
-            removed: crate::state::stretches::Stretches::default(),
+            removed: undo::Removed::default(),
             dropped: alloc::collections::BTreeSet::new(),
             replaced: None,
             watched,
+            scalar_bytes_max: usize::MAX,
         }
     }
 
@@ -346,7 +352,11 @@ impl<'a> Transaction<'a> {
     /// Replaces all that is there by `value`.
     pub(crate) fn replace(&mut self, hops: &[Hop], value: &Value) -> Result<(), EditError> {
         let seen = self.slot(hops).map(Slot::seen).unwrap_or_default();
-        self.emit(hops, seen, write_of(value))?;
+        let action = match self.item_of(value) {
+            Item::Scalar(scalar) => Action::Put(scalar),
+            Item::Made(made) => Action::Make(made),
+        };
+        self.emit(hops, seen, action)?;
         self.fill(hops, value)
     }
 
@@ -366,10 +376,22 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    /// Puts the parts of an object or array into the empty container at `hops`.
+    /// Returns the scalar, or the empty container, that is written first for a value.
+    fn item_of(&self, value: &Value) -> Item {
+        match value {
+            Value::Scalar(scalar) if self.long_string(scalar).is_some() => Item::Made(Made::Text),
+            Value::Scalar(scalar) => Item::Scalar(scalar.clone()),
+            Value::Array(_) => Item::Made(Made::List),
+            Value::Object(_) => Item::Made(Made::Map),
+        }
+    }
+
+    /// Puts the parts of an object, array or long string into the empty container at `hops`.
     fn fill(&mut self, hops: &[Hop], value: &Value) -> Result<(), EditError> {
         match value {
-            Value::Scalar(_) => Ok(()),
+            Value::Scalar(scalar) => {
+                self.long_string(scalar).map_or(Ok(()), |long| self.fill_string(hops, long))
+            }
             Value::Array(values) => self.insert_at(hops, 0, values),
             Value::Object(members) => {
                 for (key, value) in members {
@@ -400,10 +422,10 @@ impl<'a> Transaction<'a> {
         };
         let (left, right) = gap.ok_or(EditError::OutOfRange)?;
         let first = Dot::new(self.me, self.next);
-        let items = values.iter().map(item_of).collect();
+        let items = values.iter().map(|value| self.item_of(value)).collect();
         self.emit(hops, Seen::default(), Action::Insert { left, right, items })?;
         for (at, value) in values.iter().enumerate() {
-            if !matches!(value, Value::Scalar(_)) {
+            if !matches!(value, Value::Scalar(scalar) if self.long_string(scalar).is_none()) {
                 self.fill(&[hops, &[Hop::Element(first.plus(at as u64))]].concat(), value)?;
             }
         }
@@ -446,7 +468,7 @@ impl<'a> Transaction<'a> {
 
     /// Returns the text at `hops`, to move its cursor. `None` if a step is not a key.
     pub(crate) fn text_mut(&mut self, hops: &[Hop]) -> Option<&mut crate::state::text::Text> {
-        self.document.state.root.below(hops.iter().map(step_of))?.lasting_text()
+        self.document.state.root.below_hops(hops)?.lasting_text()
     }
 
     /// Removes the visible elements `range` of the list at `hops`.
@@ -467,8 +489,38 @@ impl<'a> Transaction<'a> {
 
     /// Applies one edit here and adds it to the change.
     pub(crate) fn emit(&mut self, hops: &[Hop], seen: Seen, action: Action) -> Result<(), EditError> {
-        let width = action.width();
-        if self.next.saturating_add(width) > MAX_COUNTER {
+        let (edit, dot) = self.begin_edit(hops, seen, action)?;
+        if self.document.undo.is_some() {
+            undo::Step::note(&mut self.reverse, hops, &edit, dot, self.document);
+        }
+        let (actors, unix_ms) = (&self.document.state.actors, self.unix_ms);
+        let root = &mut self.document.state.root;
+        let before = self
+            .document
+            .watch
+            .is_some()
+            .then(|| observe::before(root, &Vec::from_iter(hops), &edit, actors));
+        let effect = apply_own(root, hops, &edit, dot, unix_ms, actors);
+        debug_assert!(effect, "a local edit names only what is there");
+        if let Some(before) = before {
+            let (root, actors) = (&self.document.state.root, &self.document.state.actors);
+            let patches = before.patches(root, &Vec::from_iter(hops), &edit.action, dot, actors);
+            self.document.note_patches(patches);
+        }
+        self.end_edit(edit, dot);
+        Ok(())
+    }
+
+    /// Checks an edit and prepares its rollback. Returns it with its first dot. The caller applies
+    /// it, and calls [`end_edit`](Self::end_edit).
+    #[inline]
+    pub(crate) fn begin_edit(
+        &mut self,
+        hops: &[Hop],
+        seen: Seen,
+        action: Action,
+    ) -> Result<(Edit, Dot), EditError> {
+        if self.next.saturating_add(action.width()) > MAX_COUNTER {
             return Err(EditError::Exhausted);
         }
         if hops.len() > MAX_DEPTH {
@@ -480,43 +532,19 @@ impl<'a> Transaction<'a> {
             action => action,
         };
         let dot = Dot::new(self.me, self.next);
-        if let Action::Remove { first, count } = action
-            && !self.wakes
-        {
-            self.removed.insert(first, count, first);
-        }
         let edit = Edit { place: self.draft.places.number(hops), seen, action };
-        self.journal.note(self.document.state.root.at(hops), &edit, dot);
-        let (actors, unix_ms) = (&self.document.state.actors, self.unix_ms);
-        if self.document.undo.is_some() {
-            let step =
-                crate::document::undo::Step::of(&self.document.state.root, hops, &edit, dot, self.document);
-            // The steps are kept for long, and most transactions have one.
-            self.reverse.reserve_exact(usize::from(self.reverse.is_empty()));
-            self.reverse.push(step);
+        if let Some(journal) = &mut self.journal {
+            journal.note(self.document.state.root.at(hops), &edit, dot);
         }
-        let root = &mut self.document.state.root;
-        let before = self
-            .document
-            .watch
-            .is_some()
-            .then(|| observe::before(root, &Vec::from_iter(hops), &edit, actors));
-        let effect = root.edit_at(hops, &mut |slot| apply_edit(slot, &edit, dot, unix_ms, actors, None));
-        debug_assert_eq!(effect, Some(true), "a local edit names only what is there");
-        if let Some(before) = before {
-            let (root, actors) = (&self.document.state.root, &self.document.state.actors);
-            let patches = before.patches(root, &Vec::from_iter(hops), &edit.action, dot, actors);
-            self.document.note_patches(patches);
-        }
-        self.next += width;
-        self.document.state.context.advance(self.me, self.next - 1);
-        self.draft.push(edit, dot);
-        Ok(())
+        Ok((edit, dot))
     }
 
-    /// The counter of its first dot.
-    pub(crate) fn first(&self) -> u64 {
-        self.journal.first(self.next)
+    /// Uses up the dots of an applied edit, and adds it to the change.
+    #[inline]
+    pub(crate) fn end_edit(&mut self, edit: Edit, dot: Dot) {
+        self.next += edit.action.width();
+        self.document.state.context.advance(self.me, self.next - 1);
+        self.draft.push(edit, dot);
     }
 }
 
@@ -528,20 +556,4 @@ pub(crate) fn below(hops: &[Hop], key: &str) -> Result<Vec<Hop>, EditError> {
         return Err(EditError::TooDeep);
     }
     Ok([hops, &[Hop::Key(key.into())]].concat())
-}
-
-fn write_of(value: &Value) -> Action {
-    match value {
-        Value::Scalar(scalar) => Action::Put(scalar.clone()),
-        Value::Array(_) => Action::Make(Made::List),
-        Value::Object(_) => Action::Make(Made::Map),
-    }
-}
-
-fn item_of(value: &Value) -> Item {
-    match value {
-        Value::Scalar(scalar) => Item::Scalar(scalar.clone()),
-        Value::Array(_) => Item::Made(Made::List),
-        Value::Object(_) => Item::Made(Made::Map),
-    }
 }

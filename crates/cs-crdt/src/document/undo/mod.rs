@@ -15,13 +15,19 @@ use alloc::{
 };
 
 use crate::{
-    actor::Dot, document::Document, document::history::Purpose, document::transaction::Transaction,
-    fault::EditError,
+    actor::Dot, change::Draft, document::Document, document::history::Purpose,
+    document::transaction::Transaction, fault::EditError, state::slot::Slot, wire::MAX_COUNTER,
 };
+use step::Did;
 pub(crate) use step::Step;
+pub(crate) use turn::Removed;
 
 /// Maximum number of transactions that can be undone. Older ones are forgotten.
 pub const MAX_UNDO: usize = 1000;
+
+/// Maximum number of items, and of authors in the document, for an undo that needs no rollback. Its
+/// change then has less than half of the bytes that a change may have.
+const SMALL_MAX: usize = 256;
 
 /// The effects of this replica's transactions.
 #[derive(Clone, Debug, Default)]
@@ -30,6 +36,8 @@ pub(crate) struct UndoStack {
     pub(crate) redo: VecDeque<Done>,
     /// Maps removed characters to the copies that an undo inserted for them.
     pub(crate) renamed: BTreeMap<Dot, Dot>,
+    /// An empty draft, with the memory that the last undo used.
+    draft: Draft,
 }
 
 /// One transaction: the counter of its first dot, and what its edits did.
@@ -87,7 +95,7 @@ impl Document {
 
     /// Undoes the last transaction of this replica that is not undone yet. Edits of others stay.
     /// Returns the change for the other replicas. `None` if there is nothing to undo, or if others
-    /// have already removed its effect.
+    /// have already removed its effect. An undo is one change, so it brings back at most 4 MiB.
     ///
     /// # Errors
     /// See [`EditError`]; the document is then as it was.
@@ -107,17 +115,24 @@ impl Document {
         let Some(stack) = &mut self.undo else { return Ok(None) };
         let from = if is_undo { &mut stack.undo } else { &mut stack.redo };
         let Some(done) = from.pop_back() else { return Ok(None) };
-        let renamed = core::mem::take(&mut stack.renamed);
+        let (renamed, draft) = (core::mem::take(&mut stack.renamed), core::mem::take(&mut stack.draft));
         let mut transaction = Transaction::new(self, unix_ms);
-        transaction.renamed = renamed;
+        if transaction.cannot_fail(&done.steps) {
+            transaction.journal = None;
+        }
+        (transaction.renamed, transaction.draft) = (renamed, draft);
         transaction.wakes = false;
-        let first = transaction.first();
+        let first = transaction.first;
         let turned = done.steps.iter().rev().try_for_each(|step| transaction.turn_back(step));
         let mut renamed = core::mem::take(&mut transaction.renamed);
         let old_names = core::mem::take(&mut transaction.old_names);
         let steps = core::mem::take(&mut transaction.reverse);
         let change = turned.and_then(|()| transaction.commit());
-        if change.is_err() {
+        if change.is_ok() {
+            if let Some(stack) = &mut transaction.document.undo {
+                stack.draft = transaction.draft;
+            }
+        } else {
             transaction.roll_back();
             // The copies do not exist any more.
             for (dot, old) in old_names.into_iter().rev() {
@@ -149,5 +164,26 @@ impl Document {
         if let Some(stack) = &mut self.undo {
             stack.note(Done { first, steps });
         }
+    }
+}
+
+impl Transaction<'_> {
+    /// Whether no error can happen while these steps are reversed. That is so for a few items of
+    /// one text or list, without a schema and without marks.
+    fn cannot_fail(&self, steps: &[Step]) -> bool {
+        let items = steps.iter().try_fold(0usize, |sum, step| {
+            let items = match &step.did {
+                Did::Inserted { count, .. } => usize::try_from(*count).ok()?,
+                Did::Characters(slices) => slices.iter().map(|(_, text)| text.len()).sum(),
+                _ => return None,
+            };
+            sum.checked_add(items)
+        });
+        items.is_some_and(|items| items <= SMALL_MAX)
+            && steps.is_sorted_by(|a, b| a.hops == b.hops)
+            && !steps.first().and_then(|step| self.slot(&step.hops)).is_some_and(Slot::has_marks)
+            && self.document.state.actors.len() <= SMALL_MAX
+            && self.document.schema.is_none()
+            && self.next < MAX_COUNTER / 2
     }
 }

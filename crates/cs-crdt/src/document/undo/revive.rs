@@ -1,7 +1,7 @@
 //! Bringing back what an edit removed: places with everything in them, and characters at their old
 //! positions.
 
-use alloc::{collections::BTreeSet, string::String, vec::Vec};
+use alloc::{boxed::Box, collections::BTreeSet, string::String, vec::Vec};
 
 use crate::{
     actor::Dot,
@@ -9,17 +9,18 @@ use crate::{
     document::transaction::Transaction,
     fault::EditError,
     path::Hop,
+    state::State,
     state::context::Seen,
     state::fold::Fold,
-    state::marks::Expand,
+    state::marks::{Anchor, Expand, Mark},
     state::returned::Returned,
     state::sequence::Items,
-    state::slot::Slot,
+    state::slot::{Parts, Slot},
 };
 
-/// Maximum bytes of a removed text whose characters come back one by one. Each takes about ten
-/// bytes.
-const PIECES_MAX: usize = 256;
+/// Removed characters come back one by one until the change has this many edits, of about ten bytes
+/// each. The others come back in longer pieces, so that the change stays near the text's size.
+const SINGLES_MAX: usize = 1 << 14;
 
 /// Kinds that can exist while empty.
 const CONTAINERS: [(Kind, Made); 4] =
@@ -179,13 +180,12 @@ impl Transaction<'_> {
             text.runs.seek_dot(first);
         }
         let mut typist = Typist::default();
-        let is_long = text.len() > PIECES_MAX;
+        let is_long = self.draft.edits.len() > SINGLES_MAX;
         let ends = self.mark_ends(hops);
         for (at, character) in text.chars().enumerate() {
-            let Some(sequence) = self.slot(hops).and_then(Slot::text).map(|text| &text.runs) else {
-                return Ok(());
-            };
-            let returned = self.returned(hops);
+            let slot = self.slot(hops);
+            let Some(sequence) = slot.and_then(Slot::text).map(|text| &text.runs) else { return Ok(()) };
+            let returned = slot.and_then(Slot::rare).map(|rare| &rare.returned);
             let now = self.name_now(returned, first.plus(at as u64));
             let is_gone = returned.is_some_and(|returned| returned.is_gone(now));
             let is_own = || self.is_own(returned.map_or(now, |returned| returned.first_of(now)));
@@ -212,7 +212,35 @@ impl Transaction<'_> {
             }
         }
         self.type_again(hops, &mut typist)?;
-        self.tell_what_returned(hops, &mut typist)
+        self.tell_what_returned(hops, &mut typist)?;
+        if ends.is_empty() { Ok(()) } else { self.move_mark_ends(hops) }
+    }
+
+    /// Moves each end of a mark that lies after a character to after its copy. Otherwise the copy
+    /// would be on the other side of that end. The mark keeps its rank.
+    fn move_mark_ends(&mut self, hops: &[Hop]) -> Result<(), EditError> {
+        let Some((text, rare)) = self.slot(hops).and_then(|slot| slot.text().zip(slot.rare())) else {
+            return Ok(());
+        };
+        let moved = |end: Anchor| match end {
+            Anchor::After(dot) => {
+                let copy = self.name_now(Some(&rare.returned), dot);
+                if text.runs.contains(copy) { Anchor::After(copy) } else { end }
+            }
+            Anchor::Before(_) | Anchor::Edge => end,
+        };
+        let action = |(dot, mark): (Dot, &Mark)| {
+            let (from, to) = (moved(mark.from), moved(mark.to));
+            let new = || Box::new(Mark { from, to, ..mark.clone() });
+            ((from, to) != (mark.from, mark.to))
+                .then(|| Action::Mark { mark: new(), replaced: Vec::from([dot]) })
+        };
+        let actions: Vec<Action> = rare.marks.iter().filter_map(action).collect();
+        // A redo removes the copies, and need not move the ends back.
+        let steps = core::mem::take(&mut self.reverse);
+        let result = actions.into_iter().try_for_each(|action| self.emit(hops, Seen::default(), action));
+        self.reverse = steps;
+        result
     }
 
     /// Characters at which a mark begins or ends.
@@ -239,7 +267,9 @@ impl Transaction<'_> {
         let new = Dot::new(self.me, self.next.saturating_sub(count));
         for at in 0..count {
             let old = self.renamed.insert(first.plus(at), new.plus(at));
-            self.old_names.push((first.plus(at), old));
+            if self.journal.is_some() {
+                self.old_names.push((first.plus(at), old));
+            }
         }
         match &mut typist.returned {
             Some((_, _, before)) => *before += count,
@@ -253,11 +283,19 @@ impl Transaction<'_> {
     /// removes characters that are removed already, so replicas of commit 400f26a ignore it.
     fn tell_what_returned(&mut self, hops: &[Hop], typist: &mut Typist) -> Result<(), EditError> {
         let Some((first, new, count)) = typist.returned.take() else { return Ok(()) };
-        if self.removed.has_any(first, count) {
+        if self.removed.by(&self.draft.edits).has_any(first, count) {
             return Ok(());
         }
         let seen = [new.plus(count - 1)].into_iter().collect();
-        self.emit(hops, seen, Action::Remove { first, count })
+        let (edit, dot) = self.begin_edit(hops, seen, Action::Remove { first, count })?;
+        // No character is removed, so there is no patch and nothing to undo.
+        let State { root, actors, .. } = &mut self.document.state;
+        root.edit_items_at(hops, |Parts { text, rare, .. }| {
+            let returned = &mut rare.get_or_insert_default().returned;
+            text.iter_mut().for_each(|text| returned.add_copies(text, new, count, first, actors));
+        });
+        self.end_edit(edit, dot);
+        Ok(())
     }
 }
 

@@ -1,4 +1,7 @@
 //! Maps whose values are whole documents.
+//!
+//! A map is identified by its place alone. So two replicas that create `a.b` at the same time
+//! create one map.
 
 mod children;
 mod key;
@@ -76,6 +79,11 @@ impl Map {
     /// For edits after which a child is live if and only if it was before.
     pub(crate) fn child_mut(&mut self, key: &str) -> Option<&mut Slot> {
         self.children.get_mut(key.as_bytes())
+    }
+
+    /// Does the same as [`child_mut`](Self::child_mut), and compares short keys faster.
+    pub(crate) fn child_at_mut(&mut self, key: &Key) -> Option<&mut Slot> {
+        self.children.get_mut(key)
     }
 
     /// Every child, live or removed, ordered by the bytes of its key.
