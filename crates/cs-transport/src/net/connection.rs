@@ -4,7 +4,8 @@
 use core::time::Duration;
 use std::sync::{Arc, OnceLock};
 
-use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use noq::{Connection, ConnectionError, RecvStream, SendDatagramError, VarInt};
 use tokio::sync::{Notify, SetOnce};
 use tokio::task::{JoinSet, consume_budget};
@@ -198,15 +199,18 @@ fn open(shared: &Shared, connection: Connection, dialled: bool) -> Option<Arc<Li
 async fn serve(shared: Arc<Shared>, link: Arc<Link>, tasks: JoinSet<()>) {
     // One task does everything that lasts as long as the connection. Each task takes memory, and
     // most connections are idle.
-    tokio::join!(
-        monitor::run(&shared, &link),
-        read_streams(&shared, &link, tasks),
-        read_datagrams(&shared, &link),
-        ask::serve(shared.clone(), link.connection.clone(), false),
-        parking::when_idle(&shared, &link),
-        meet::renew_on_demand(&shared, &link),
-        report_observed(&shared, &link),
-    );
+    let parts = [
+        monitor::run(&shared, &link).boxed(),
+        read_streams(&shared, &link, tasks).boxed(),
+        read_datagrams(&shared, &link).boxed(),
+        ask::serve(shared.clone(), link.connection.clone(), false).boxed(),
+        parking::when_idle(&shared, &link).boxed(),
+        meet::renew_on_demand(&shared, &link).boxed(),
+        report_observed(&shared, &link).boxed(),
+    ];
+    // This polls only the part that was woken. `join!` would poll all, and each poll of a part that
+    // accepts streams also wakes the task of noq.
+    FuturesUnordered::from_iter(parts).collect::<()>().await;
     let end = link.connection.closed().await;
     shared.peers().closed(&link, may_be_parked(&end));
     shared.sessions_changed();

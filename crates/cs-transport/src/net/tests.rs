@@ -2,13 +2,16 @@
 //! (TP-59, TP-60).
 
 use core::net::SocketAddr;
+use core::pin::Pin;
 use std::sync::{Arc, Mutex};
 
 use cs_identity::SecretKey;
+use noq::{Runtime, TokioRuntime};
 use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 use tokio::time::{Duration, Instant, sleep, sleep_until, timeout};
 
+use super::counters::Count;
 use super::*;
 use crate::turn::ServerConfig;
 use crate::wire::SignalMessage;
@@ -262,4 +265,59 @@ async fn tp_38_only_a_long_silence_starts_hole_punching() {
         sleep(5 * SECOND).await;
         assert_eq!(two.endpoint.counters().punches > 0, punches);
     }
+}
+
+/// Counts how often its tasks are polled.
+#[derive(Debug, Default)]
+struct Counting(Arc<Count>);
+
+impl Runtime for Counting {
+    fn spawn(&self, mut future: Pin<Box<dyn Future<Output = ()> + Send>>) {
+        let polls = self.0.clone();
+        tokio::spawn(core::future::poll_fn(move |cx| {
+            polls.add();
+            future.as_mut().poll(cx)
+        }));
+    }
+
+    fn new_timer(&self, at: std::time::Instant) -> Pin<Box<dyn noq::AsyncTimer>> {
+        TokioRuntime.new_timer(at)
+    }
+
+    fn wrap_udp_socket(&self, socket: std::net::UdpSocket) -> std::io::Result<Box<dyn noq::AsyncUdpSocket>> {
+        TokioRuntime.wrap_udp_socket(socket)
+    }
+
+    fn now(&self) -> std::time::Instant {
+        TokioRuntime.now()
+    }
+}
+
+/// Opens a session by `quic`, and waits until it is idle. Returns the count of polls of its task.
+async fn counted_session(quic: &noq::Endpoint, from: &Node, to: &Node, addr: SocketAddr) -> Arc<Count> {
+    let (shared, runtime) = (from.endpoint.shared(), Counting::default());
+    let dial = quic.connect_with(shared.client.clone(), addr, &to.endpoint.node_id().to_string());
+    runtime.spawn(Box::pin(connection::run(shared.clone(), dial.unwrap().await.unwrap(), true)));
+    until(|| from.link(to).is_some()).await;
+    sleep(3 * SECOND).await;
+    runtime.0
+}
+
+#[tokio::test(start_paused = true)]
+async fn tp_38_reading_the_counters_of_a_path_does_not_wake_noq() {
+    advance_in_steps();
+    let (one, two) = (Node::new(1, V4).await, Node::new(2, V4).await);
+    let (shared, runtime) = (one.endpoint.shared(), Arc::new(Counting::default()));
+    let socket = std::net::UdpSocket::bind(V4).unwrap();
+    let quic = noq::Endpoint::new(settings::quic(&shared.secret), None, socket, runtime.clone()).unwrap();
+    let polls = counted_session(&quic, &one, &two, two.addr).await;
+    // The first report shows the monitor the packets of the handshake, which it then probes.
+    shared.routes.note_sent(two.addr, &[]);
+    sleep(2 * SECOND).await;
+    let before = (polls.read(), runtime.0.read());
+    for _ in 0..10 {
+        shared.routes.note_sent(two.addr, &[]);
+        sleep(10 * MS).await;
+    }
+    assert_eq!((polls.read() - before.0, runtime.0.read() - before.1), (10, 0));
 }
