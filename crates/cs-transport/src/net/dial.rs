@@ -55,11 +55,12 @@ pub(crate) fn again(shared: &Arc<Shared>, link: &Link) {
     start(shared, peer, link.ways.remotes(), shared.reach.vias(&peer));
 }
 
-/// Dials a peer from which nothing is heard. Usually the peer is gone. If this machine is cut off,
-/// all peers are silent at once. So only some are dialled at a time. The other peers may dial this
-/// node, or their sessions time out.
+/// Dials a peer from which nothing is heard, and sends it candidates. Usually the peer is gone. If
+/// this machine is cut off or overloaded, all peers are silent at once. So only some are dialled at
+/// a time. The other peers may dial this node, or their sessions time out.
 pub(crate) fn after_silence(shared: &Arc<Shared>, link: &Link) {
     if let Ok(place) = shared.redials.clone().try_acquire_owned() {
+        link.renew.notify_one();
         again(shared, link);
         let limit = shared.dial_timeout;
         tokio::spawn(async move {

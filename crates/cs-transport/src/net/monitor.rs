@@ -1,5 +1,12 @@
 //! Watches the paths of one session: which exist, which answer, and which one data takes (TP-37,
 //! TP-38).
+//!
+//! While a session waits for an answer, the monitor reads the counters of its paths every few
+//! milliseconds. That finds a dead path early, so that another path can take over.
+//!
+//! A session is *calm* if it has one path, and knows no node that forwards signals. Nothing could
+//! take over, so its counters are read only twice a second. Most sessions of a hub are calm. A busy
+//! hub reads answers late, and frequent reads and probes would delay them further.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -25,6 +32,8 @@ use crate::quic::{Answers, path_number};
 /// Shortest interval at which the counters of a path are read. Each read takes a lock, and a
 /// shorter interval gains nothing.
 const LOOK: Duration = Duration::from_millis(10);
+/// The same interval for a calm session.
+const LOOK_CALM: Duration = Duration::from_millis(500);
 
 /// After this silence on the only path, a node looks for others. Shorter silences are common in
 /// wireless networks and with overloaded peers. Hole punching would add to their load.
@@ -174,13 +183,15 @@ impl Monitor<'_> {
                 self.alert.arm();
             }
             self.step().await;
-            let look = self.paths.look_again_after().map(|after| Instant::now() + after.max(LOOK));
+            let is_calm = self.is_calm();
+            let least = if is_calm { LOOK_CALM } else { LOOK };
+            let look = self.paths.look_again_after().map(|after| Instant::now() + after.max(least));
             if look.is_none() && !is_armed {
                 // The last answer has just come. From now on, only the alert reports that something
                 // was sent.
                 continue;
             }
-            let due = self.paths.poll_timeout().map(|at| self.started + at);
+            let due = self.paths.poll_timeout().filter(|_| !is_calm).map(|at| self.started + at);
             let silent = self.silent.as_ref().map(|silent| silent.until);
             let wake = [look, due, silent].into_iter().flatten().min();
             tokio::select! {
@@ -190,7 +201,7 @@ impl Monitor<'_> {
                     Some(Err(_)) => self.sweep(),
                     None => return,
                 },
-                () = self.alert.sent() => {}
+                () = self.alert.sent(), if !is_calm || look.is_none() => {}
                 () = sleep_until(wake.unwrap_or_else(Instant::now)), if wake.is_some() => {}
                 _ = self.link.connection.closed() => return,
             }
@@ -199,6 +210,10 @@ impl Monitor<'_> {
 
     fn now(&self) -> Duration {
         self.started.elapsed()
+    }
+
+    fn is_calm(&self) -> bool {
+        self.open.iter().nth(1).is_none() && self.shared.reach.vias(&self.link.peer.node).is_empty()
     }
 
     /// Reads all counters, and carries out what [`Paths`] decides.
@@ -228,12 +243,14 @@ impl Monitor<'_> {
                 Output::Stranded(path) => {
                     self.shared.tally.paths_died.add();
                     // Without another node, candidates could only take the silent path.
-                    if !self.shared.reach.vias(&self.link.peer.node).is_empty() {
+                    let is_calm = self.is_calm();
+                    if !is_calm {
                         self.link.renew.notify_one();
                     }
+                    // A calm session has been silent for two intervals already.
+                    let left = if is_calm { SILENCE.saturating_sub(LOOK_CALM * 2) } else { SILENCE };
                     let heard = self.open.get(path).map_or(0, |watched| watched.sample().heard);
-                    let silent = Silent { path, heard, until: Instant::now() + SILENCE };
-                    self.silent = Some(silent);
+                    self.silent = Some(Silent { path, heard, until: Instant::now() + left });
                 }
             }
         }
@@ -249,11 +266,10 @@ impl Monitor<'_> {
             return;
         }
         self.silent = None;
-        if is_silent {
+        if is_silent && self.link.dialled {
             self.link.renew.notify_one();
-            if !self.link.dialled && self.link.is_up() {
-                dial::after_silence(self.shared, self.link);
-            }
+        } else if is_silent && self.link.is_up() {
+            dial::after_silence(self.shared, self.link);
         }
     }
 

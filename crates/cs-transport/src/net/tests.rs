@@ -303,6 +303,21 @@ async fn counted_session(quic: &noq::Endpoint, from: &Node, to: &Node, addr: Soc
     runtime.0
 }
 
+/// An overloaded hub reads all answers late. If that caused more work, it would never catch up.
+#[tokio::test(start_paused = true)]
+async fn tp_38_a_late_answer_on_the_only_path_causes_no_more_work() {
+    advance_in_steps();
+    let (one, two) = (Node::new(1, V6).await, Node::new(2, V4).await);
+    let line = Line::to(&two, MS).await;
+    let polls = counted_session(&one.endpoint.shared().quic, &one, &two, line.addr).await;
+    let before = polls.read();
+    line.set(Some(200 * MS));
+    one.link(&two).unwrap().connection.path(noq::PathId::ZERO).unwrap().ping().unwrap();
+    sleep(600 * MS).await;
+    assert_eq!(polls.read() - before, 2, "one for the keep-alive, and one for its answer");
+    assert_eq!(one.endpoint.counters().paths_died, 0);
+}
+
 #[tokio::test(start_paused = true)]
 async fn tp_38_reading_the_counters_of_a_path_does_not_wake_noq() {
     advance_in_steps();
@@ -320,4 +335,24 @@ async fn tp_38_reading_the_counters_of_a_path_does_not_wake_noq() {
         sleep(10 * MS).await;
     }
     assert_eq!((polls.read() - before.0, runtime.0.read() - before.1), (10, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn tp_50_an_acceptor_looks_for_a_limited_number_of_silent_peers() {
+    advance_in_steps();
+    for (taken, signals) in [(dial::REDIALS, 0), (dial::REDIALS - 1, 1)] {
+        let (client, hub) = (Node::new(1, V6).await, Node::new(2, V4).await);
+        let line = Line::to(&hub, MS).await;
+        client.connect(&hub, vec![line.addr], vec![]).await;
+        sleep(3 * SECOND).await;
+        hub.endpoint.shared().redials.forget_permits(taken);
+        line.set(None);
+        let link = hub.link(&client).unwrap();
+        link.connection.path(noq::PathId::ZERO).unwrap().ping().unwrap();
+        sleep(2900 * MS).await;
+        assert_eq!(link.sent.read(), 0, "the silence is still short");
+        // Before the signal, the hub waits 600 ms for its outside address.
+        sleep(900 * MS).await;
+        assert_eq!(link.sent.read(), signals);
+    }
 }
