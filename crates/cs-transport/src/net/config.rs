@@ -22,7 +22,8 @@ pub struct EndpointConfig {
     /// counts. 1 s to 10 min, default 30 s.
     pub idle_timeout: Duration,
     /// Interval of packets on an idle session, which also keep NAT mappings open. At most half of
-    /// `idle_timeout`; zero sends none. Default 12 s.
+    /// `idle_timeout`; zero sends none. The side that accepted the session waits a quarter longer.
+    /// Default 12 s.
     pub keep_alive: Duration,
     /// Time limit of a dial. Default 10 s.
     pub dial_timeout: Duration,

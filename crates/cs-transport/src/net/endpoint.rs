@@ -197,7 +197,7 @@ impl Endpoint {
         let early_client = client(crypto().with_early(Arc::new(unix_ms)), &Arc::new(silent));
         let client = client(crypto(), &transport);
         let server = ServerCrypto::new(local_key.clone(), incarnation, source).with_early(ask::gate());
-        let server = settings::server(server, &transport)?;
+        let server = settings::server(server, (*transport).clone(), config.keep_alive)?;
         let (endpoint, runtime) = (quic(&config.secret), Arc::new(TokioRuntime));
         let quic = noq::Endpoint::new_with_abstract_socket(endpoint, Some(server), Box::new(socket), runtime);
         let quic = quic.map_err(|source| BindError::Socket { address: first(&local), source })?;

@@ -71,13 +71,21 @@ pub(crate) fn client(crypto: ClientCrypto, transport: &Arc<noq::TransportConfig>
     config
 }
 
+/// Returns the settings of accepted connections.
+///
+/// An acceptor waits a quarter longer before a keep-alive, so the dialler usually sends them all. A
+/// hub then only acknowledges. Otherwise a hub that reads late would repeat thousands of its own
+/// keep-alives, and read even later.
 pub(crate) fn server(
     crypto: ServerCrypto,
-    transport: &Arc<noq::TransportConfig>,
+    mut transport: noq::TransportConfig,
+    keep_alive: Duration,
 ) -> Result<noq::ServerConfig, BindError> {
+    let later = Some(keep_alive + keep_alive / 4).filter(|interval| !interval.is_zero());
+    transport.keep_alive_interval(later).default_path_keep_alive_interval(later);
     let mut config = noq::ServerConfig::new(Arc::new(crypto), Arc::new(TokenKey::new(entropy()?)));
     config
-        .transport_config(transport.clone())
+        .transport_config(Arc::new(transport))
         .max_incoming(HANDSHAKES_MAX)
         .incoming_buffer_size(16 << 10)
         .incoming_buffer_size_total(8 << 20);

@@ -356,3 +356,20 @@ async fn tp_50_an_acceptor_looks_for_a_limited_number_of_silent_peers() {
         assert_eq!(link.sent.read(), signals);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn tp_50_an_acceptor_sends_keep_alives_only_if_the_dialler_does_not() {
+    advance_in_steps();
+    let (client, hub) = (Node::new(1, V6).await, Node::new(2, V4).await);
+    let line = Line::to(&hub, 10 * MS).await;
+    client.connect(&hub, vec![line.addr], vec![]).await;
+    sleep(3 * SECOND).await;
+    let links = [client.link(&hub).unwrap(), hub.link(&client).unwrap()];
+    let pings = || links.each_ref().map(|link| link.connection.stats().frame_tx.ping);
+    let before = pings();
+    sleep(36 * SECOND).await;
+    assert_eq!(pings(), [before[0] + 3, before[1]]);
+    line.set(None);
+    sleep(15 * SECOND).await;
+    assert!(pings()[1] > before[1]);
+}
