@@ -4,7 +4,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use cs_identity::NodeId;
 use noq::{Connection, RecvStream, SendStream};
 use tokio::sync::{Mutex as AsyncMutex, mpsc, watch};
@@ -282,7 +282,7 @@ impl Reader {
                 let mut rest: &[u8] = chunk;
                 let message = self.buffer.read(&mut rest)?;
                 let left = rest.len();
-                let _ = chunk.split_to(chunk.len() - left);
+                chunk.advance(chunk.len() - left);
                 if left == 0 {
                     self.unread.start += 1;
                 }
@@ -290,6 +290,9 @@ impl Reader {
                     return Ok(Some(message.into()));
                 }
             }
+            // Releasing a chunk is an atomic operation, which waits until earlier copies are
+            // complete. So all are released together. A waiting reader must not hold their buffer.
+            self.chunks.iter_mut().take(self.unread.end).for_each(|chunk| *chunk = Bytes::new());
             match self.stream.read_many_chunks(&mut self.chunks).await {
                 Ok(Some(count)) => self.unread = 0..count,
                 Ok(None) | Err(_) => return Ok(None),
