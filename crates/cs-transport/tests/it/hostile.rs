@@ -4,7 +4,7 @@
 use std::net::UdpSocket;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use cs_transport::quic::{ClientCrypto, Entropy, QUIC_VERSION, ServerCrypto};
@@ -129,18 +129,32 @@ impl Dawdler {
     }
 }
 
-// TP-2
-#[tokio::test]
+// TP-2. The node gives up a handshake after 10 s. So the clock stands still until all places are
+// taken, however long that takes on a busy machine.
+#[tokio::test(start_paused = true)]
 async fn while_a_few_sources_leave_all_handshakes_half_open_others_still_connect() {
     const SOURCES: usize = 8;
     const PLACES: usize = 1024;
     let (mut node, mut honest) = (Node::new(1).await, Node::new(2).await);
+    // A paused clock does not advance while a blocking task runs. Only a failure reaches its limit.
+    let (hold_clock, held) = std::sync::mpsc::channel::<()>();
+    tokio::task::spawn_blocking(move || held.recv_timeout(10 * PATIENCE));
+    // All sockets stay open. On the loopback, a port that is used again is the same source.
+    let mut dawdlers = Vec::new();
     for seed in 0..SOURCES {
         let mut dawdler = Dawdler::new(seed as u64).await;
         for _ in 0..PLACES / SOURCES {
             dawdler.begin(&node).await;
         }
+        dawdlers.push(dawdler);
     }
+    // A dial needs timers. Without small steps, the clock would jump to the next time-out.
+    tokio::spawn(async {
+        loop {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    });
+    drop(hold_clock);
     connected(&mut honest, &mut node).await;
     let counters = node.endpoint.counters();
     assert_eq!((counters.ignored, counters.displaced), (0, 1), "{counters:?}");
