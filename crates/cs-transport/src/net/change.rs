@@ -218,6 +218,33 @@ mod tests {
         assert!(!slept.has_slept());
     }
 
+    /// The test runs itself again in a network namespace, where it may add an address.
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn the_kernel_reports_a_new_address() {
+        use std::io::Write;
+        use std::process::Command;
+        const INSIDE: &str = "CS_TRANSPORT_TEST_IN_NAMESPACE";
+        if std::env::var_os(INSIDE).is_some() {
+            let mut news = News::listen();
+            assert!(news.0.is_some(), "without netlink, the addresses are read at intervals");
+            let added = Command::new("ip").args(["address", "add", "192.0.2.1/32", "dev", "lo"]).status();
+            assert!(added.unwrap().success());
+            assert!(news.came_within(Duration::from_secs(20)).await);
+            return;
+        }
+        let can_run = Command::new("unshare").args(["-rn", "ip", "link", "set", "lo", "up"]).output();
+        if !can_run.is_ok_and(|run| run.status.success()) {
+            // The harness would hide a `println!`.
+            let _ = writeln!(std::io::stdout(), "\nskipped: no network namespaces on this machine");
+            return;
+        }
+        let mut again = Command::new("unshare");
+        again.arg("-rn").arg(std::env::current_exe().unwrap()).arg("the_kernel_reports_a_new_address");
+        let report = String::from_utf8(again.env(INSIDE, "1").output().unwrap().stdout).unwrap();
+        assert!(report.contains("ok. 1 passed"), "{report}");
+    }
+
     #[test]
     fn paths_from_a_lost_address_cannot_continue() {
         let here = IpAddr::from([192, 0, 2, 7]);

@@ -207,7 +207,7 @@ mod tests {
         choice.set(udp.into_iter().chain([known(5, RelayTransport::Tcp)]).collect());
         assert_eq!(picked(&choice, now, &[]), [1, 2, 5]);
         assert_eq!(choice.failed(now, of(1), None), Duration::from_secs(2));
-        choice.failed(now, of(2), Some(486));
+        assert_eq!(choice.failed(now, of(2), Some(486)), Duration::from_secs(60));
         assert_eq!(picked(&choice, now, &[]), [3, 4, 5]);
         // A relay that has given an address stays, even when the first one is allowed again.
         let later = now + Duration::from_secs(3);
@@ -216,7 +216,7 @@ mod tests {
         choice.gave(of(1));
         assert_eq!(choice.failed(later, of(1), None), Duration::from_secs(2));
         assert_eq!(picked(&choice, now + FULL, &[]), [1, 2, 5]);
-        choice.failed(now, of(1), Some(508));
+        assert_eq!(choice.failed(now, of(1), Some(508)), Duration::from_secs(60));
         choice.forget();
         assert_eq!(picked(&choice, now, &[]), [1, 2, 5]);
     }

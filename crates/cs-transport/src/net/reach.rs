@@ -480,4 +480,14 @@ mod tests {
         assert!(!reach.is_outside(given) && !reach.is_outside(routes.show(exit, outside)));
         assert!(reach.is_outside(outside));
     }
+
+    #[test]
+    fn tp_39_a_refusal_stays_in_the_report_while_the_relay_is_asked_again() {
+        let (reach, credentials) = (Reach::default(), RelayCredentials::Node(peer(0)));
+        let relay = Relay { addr: ([192, 0, 2, 1], 1).into(), transport: RelayTransport::Udp, credentials };
+        reach.set_relays(vec![relay.clone()]);
+        reach.relay_state(&relay, RelayState::Refused(401));
+        reach.relay_state(&relay, RelayState::Connecting);
+        assert_eq!(reach.nat().relays[0].state, RelayState::Refused(401));
+    }
 }

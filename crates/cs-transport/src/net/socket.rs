@@ -458,6 +458,24 @@ mod tests {
         assert!(segments > NonZeroUsize::MIN || !cfg!(target_os = "linux"), "the test needs batches");
     }
 
+    /// An address can be lost just before the node learns of it. Only Linux has batches here.
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn batches_are_sent_again_after_a_change_of_network() {
+        let listen = [([0u16; 8], 0).into()];
+        let (socket, _side) = SharedSocket::bind(&listen, Arc::default()).expect("a port is free");
+        let mut sender = socket.sender();
+        let segments = sender.max_transmit_segments();
+        let peer = UdpSocket::bind("[::1]:0").expect("the loopback is there");
+        let (destination, src_ip) = (peer.local_addr().expect("it is bound"), "2a0e::dead".parse().ok());
+        let transmit = Transmit { destination, ecn: None, contents: b"hi", segment_size: None, src_ip };
+        poll_fn(|cx| sender.ways[0].1.as_mut().poll_send(&transmit, cx)).await.expect("it is lost");
+        assert!(sender.max_transmit_segments() < segments);
+        socket.outlets.renew();
+        poll_fn(|cx| Pin::new(&mut sender).poll_send(&transmit, cx)).await.expect("it is sent");
+        assert_eq!(sender.max_transmit_segments(), segments);
+    }
+
     #[test]
     fn tp_1_a_machine_without_ipv6_listens_on_all_of_ipv4() {
         let without = |address: SocketAddr| match address {

@@ -88,14 +88,16 @@ struct Line {
     addr: SocketAddr,
     /// The delay in each direction. With `None`, all datagrams are lost.
     delay: Arc<Mutex<Option<Duration>>>,
+    /// The socket that is connected to the node with IPv4.
+    back: Arc<UdpSocket>,
 }
 
 impl Line {
     async fn to(node: &Node, delay: Duration) -> Self {
         let (front, back) = (UdpSocket::bind(V6).await.unwrap(), UdpSocket::bind(V4).await.unwrap());
         back.connect(node.addr).await.unwrap();
-        let delay = Arc::new(Mutex::new(Some(delay)));
-        let line = Self { addr: front.local_addr().unwrap(), delay: delay.clone() };
+        let (delay, back) = (Arc::new(Mutex::new(Some(delay))), Arc::new(back));
+        let line = Self { addr: front.local_addr().unwrap(), delay: delay.clone(), back: back.clone() };
         tokio::spawn(async move {
             front.connect(front.peek_sender().await.unwrap()).await.unwrap();
             tokio::join!(forward(&front, &back, &delay), forward(&back, &front, &delay));
@@ -265,6 +267,27 @@ async fn tp_38_only_a_long_silence_starts_hole_punching() {
         sleep(5 * SECOND).await;
         assert_eq!(two.endpoint.counters().punches > 0, punches);
     }
+}
+
+/// TP-49.
+#[tokio::test(start_paused = true)]
+async fn tp_49_a_client_learns_of_a_restart_within_2_s_of_its_next_packet() {
+    advance_in_steps();
+    let (mut client, hub) = (Node::new(1, V6).await, Node::new(2, V4).await);
+    let line = Line::to(&hub, 10 * MS).await;
+    let session = client.connect(&hub, vec![line.addr], vec![]).await;
+    sleep(3 * SECOND).await;
+    let restarted = Node::new(2, V4).await;
+    line.back.connect(restarted.addr).await.unwrap();
+    client.endpoint.send(session, Lane::Normal, "an edit".into()).unwrap();
+    let end = async {
+        loop {
+            if let Event::Down { why, .. } = client.events.recv().await.unwrap() {
+                return why;
+            }
+        }
+    };
+    assert_eq!(timeout(2 * SECOND, end).await, Ok(SessionEnd::Reset));
 }
 
 /// Counts how often its tasks are polled.

@@ -39,10 +39,14 @@ pub(crate) async fn map(
     external_port: u16,
     lifetime_s: u32,
 ) -> UpnpAnswer {
+    map_by_any(&find(gateway, *client.ip()).await, client, external_port, lifetime_s).await
+}
+
+async fn map_by_any(controls: &[Control], client: SocketAddrV4, wished: u16, lifetime_s: u32) -> UpnpAnswer {
     let mut answer = UpnpAnswer::Silent;
     // A line that is not connected has no address, and cannot map ports.
-    for control in find(gateway, *client.ip()).await {
-        answer = match map_by(&control, client, external_port, lifetime_s).await {
+    for control in controls {
+        answer = match map_by(control, client, wished, lifetime_s).await {
             Ok(mapped) => return mapped,
             Err(UpnpFault::Refused(code)) => UpnpAnswer::Refused(code),
             Err(_) => UpnpAnswer::Refused(0),
@@ -215,5 +219,38 @@ mod tests {
         });
         let found = search_at(&[target], here, here).await;
         assert_eq!(found.first().map(|control| &*control.path), Some("/map"));
+    }
+
+    /// Answers as a router whose first line is not connected, and whose port 7 is taken.
+    async fn play_router(web: tokio::net::TcpListener) {
+        loop {
+            let ((mut stream, _), mut bytes) = (web.accept().await.unwrap(), Vec::new());
+            while !bytes.trim_ascii_end().ends_with(b"Envelope>") {
+                assert_ne!(stream.read_buf(&mut bytes).await.unwrap(), 0);
+            }
+            let (status, body) = match String::from_utf8(bytes).unwrap() {
+                to if to.starts_with("POST /down") => {
+                    (200, "<NewExternalIPAddress>0.0.0.0</NewExternalIPAddress>")
+                }
+                to if to.contains("<NewExternalPort>7<") => (500, "<errorCode>729</errorCode>"),
+                _ => (200, "<NewExternalIPAddress>192.0.2.1</NewExternalIPAddress>"),
+            };
+            stream.write_all(format!("HTTP/1.1 {status} X\r\n\r\n{body}").as_bytes()).await.unwrap();
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn tp_44_the_connected_line_maps_a_free_port() {
+        crate::net::tests::advance_in_steps();
+        let web = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let at = SocketAddrV4::new(Ipv4Addr::LOCALHOST, web.local_addr().unwrap().port());
+        tokio::spawn(play_router(web));
+        let kind = "<serviceType>urn:schemas-upnp-org:service:WANIPConnection:1</serviceType>";
+        let service = |path| format!("<service>{kind}<controlURL>/{path}</controlURL></service>");
+        let lines = controls(at, &["down", "up"].map(service).concat());
+        let answer = map_by_any(&lines, SocketAddrV4::new(*at.ip(), 7), 7, 60).await;
+        let UpnpAnswer::Mapped { external, .. } = answer else { panic!("{answer:?}") };
+        assert_eq!(external.ip(), Ipv4Addr::new(192, 0, 2, 1));
+        assert_ne!(external.port(), 7);
     }
 }
