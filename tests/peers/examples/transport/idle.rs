@@ -1,16 +1,16 @@
 //! Measures the memory and the keep-alive traffic of a node with ten thousand idle peers.
 //!
 //! The node is a real endpoint in a process of its own. The peers are connections of this process
-//! with different keys. They send the first messages of a session, and then nothing.
+//! with different keys. They send the first messages of a session, and then only keep-alives.
 //! `transport idle 1000` uses fewer peers, for a slow or busy machine.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cs_identity::NodeId;
-use cs_peers::{Better, Row};
+use cs_peers::{Better, Row, cpu_time};
 use cs_transport::net::Event;
 use cs_transport::wire::{LinkMessage, StreamKind, encode_length};
 
@@ -24,6 +24,8 @@ const PEERS: usize = 10_000;
 const ON_A_SOCKET: usize = 16;
 /// Number of dials at the same time. With more, the node would require a proof of address.
 const AT_ONCE: usize = 32;
+/// The default of an endpoint.
+const KEEP_ALIVE: Duration = Duration::from_secs(12);
 /// Duration of the measurement: two and a half intervals of keep-alives.
 const IDLE: Duration = Duration::from_secs(30);
 
@@ -48,7 +50,7 @@ fn measure(count: usize, paths: u32) {
     let empty: f64 = line().parse().expect("a number");
     let mut sent = 0;
     let mut received = 0;
-    let mut full = 0.0;
+    let (mut full, mut load) = (0.0, 0.0);
     runtime().block_on(async {
         let clients: Vec<_> = (0..count / ON_A_SOCKET).map(|_| ours::bare_client()).collect();
         let mut peers = Vec::with_capacity(count);
@@ -61,7 +63,10 @@ fn measure(count: usize, paths: u32) {
             }
         }
         peers.extend(dials.join_all().await);
-        assert_eq!(line(), "all");
+        // The peers must go on answering while the node catches up.
+        let read = tokio::task::spawn_blocking(move || (line(), line));
+        let (all, mut line) = read.await.expect("the node lives");
+        assert_eq!(all, "all");
         let before: Vec<_> = peers.iter().map(|peer| peer.stats()).collect();
         tokio::time::sleep(IDLE).await;
         for (peer, before) in peers.iter().zip(before) {
@@ -72,7 +77,7 @@ fn measure(count: usize, paths: u32) {
         }
         let mut input = child.stdin.take().expect("it is piped");
         input.write_all(b"\n").expect("the node lives");
-        full = line().parse().expect("a number");
+        [full, load] = [(); 2].map(|()| line().parse().expect("a number"));
     });
     let _ = child.kill();
     let _ = child.wait();
@@ -80,13 +85,14 @@ fn measure(count: usize, paths: u32) {
     let memory = Row::new(row, "resident memory of the node", "MB", Better::Less, full / 1e6);
     Row { goal: (count == PEERS).then_some(300.0), ..memory }.print();
     Row::new(row, "of that, a session", "kB", Better::Less, (full - empty) / count as f64 / 1e3).print();
+    Row::new(row, "CPU of the node", "% of a core", Better::Less, load * 100.0).print();
     let per_peer = |bytes: u64| bytes as f64 / count as f64 / IDLE.as_secs_f64() * 60.0;
     Row::new(row, "keep-alives to the node, a peer", "B/min", Better::Less, per_peer(sent)).print();
     Row::new(row, "keep-alives from the node, a peer", "B/min", Better::Less, per_peer(received)).print();
 }
 
 /// Runs the node. It prints its address, its ID and its memory, then `all` when all peers are
-/// connected. When it reads a byte, it prints its memory again.
+/// connected. When it reads a byte, it prints its memory again, and its share of a core since.
 pub(crate) fn hold(mut arguments: impl Iterator<Item = String>) {
     let expected: usize = arguments.next().and_then(|count| count.parse().ok()).expect("how many");
     runtime().block_on(async {
@@ -98,6 +104,7 @@ pub(crate) fn hold(mut arguments: impl Iterator<Item = String>) {
             up += usize::from(matches!(event, Some(Event::Up { .. })));
         }
         println!("all");
+        let (began, before) = (Instant::now(), cpu_time());
         let asked = tokio::task::spawn_blocking(|| std::io::stdin().read_exact(&mut [0]));
         tokio::pin!(asked);
         loop {
@@ -108,7 +115,7 @@ pub(crate) fn hold(mut arguments: impl Iterator<Item = String>) {
                 _ = &mut asked => break,
             }
         }
-        println!("{}", resident());
+        println!("{}\n{}", resident(), (cpu_time() - before).div_duration_f64(began.elapsed()));
     });
 }
 
@@ -118,18 +125,18 @@ async fn peer(client: &noq::Endpoint, address: SocketAddr, id: NodeId, paths: u3
     let local = ours::fresh_key();
     let me = local.node_id();
     let (mut config, mut transport) = (ours::bare_config(local, false), noq::TransportConfig::default());
-    transport.max_concurrent_multipath_paths(paths);
+    transport.max_concurrent_multipath_paths(paths).keep_alive_interval(Some(KEEP_ALIVE));
     config.transport_config(transport.into());
-    let connection = ours::bare_connect(client, &config, id, address).await;
     let message = if me < id { LinkMessage::Decide { number: 1 } } else { LinkMessage::Offer { seen: 0 } };
     let mut bytes = Vec::new();
     message.encode(&mut bytes);
     let framed = [&[StreamKind::Link.to_byte()][..], &encode_length(bytes.len()), &bytes].concat();
+    let connection = ours::bare_connect(client, &config, id, address).await;
     let mut stream = connection.open_uni().await.expect("a stream");
     stream.write_all(&framed).await.expect("the node reads");
     stream.finish().expect("it is open");
     // Waits until the node has received the message.
-    let _ = stream.stopped().await;
+    stream.stopped().await.expect("the node keeps the connection");
     connection
 }
 
