@@ -80,9 +80,11 @@ pub(crate) fn streams() {
             }
         });
         // The first round warms up.
-        let [chacha, aes, bare, node] = costs.map(|costs| median_cost(&costs[1..]));
+        let costs = costs.each_ref().map(|costs| &costs[1..]);
+        let [chacha, aes, bare, node] = costs.map(median_cost);
         let plural = if streams == 1 { "" } else { "s" };
         let name = |what| format!("{streams} stream{plural}, {what}");
+        multiples(&name("endpoint, messages of 256 KiB"), costs[3], costs[1]);
         let rows = [
             (name("bare QUIC with Noise"), bare, aes, AES),
             (name("endpoint, messages of 256 KiB"), node, aes, AES),
@@ -92,6 +94,18 @@ pub(crate) fn streams() {
             throughput(&row, ours, theirs, peer, total);
         }
     }
+}
+
+/// Prints the median of the multiples of each round. Load on the machine changes little within one.
+fn multiples(row: &str, ours: &[Cost], quinn: &[Cost]) {
+    let of = |part: fn(&Cost) -> f64| {
+        median(ours.iter().zip(quinn).map(|(ours, quinn)| part(ours) / part(quinn)).collect())
+    };
+    let unit = "x quinn with AES";
+    let rate = Row::new(row, "throughput", unit, Better::More, 1.0 / of(|cost| cost.wall));
+    Row { goal: Some(0.95), ..rate }.print();
+    let cpu = Row::new(row, "CPU of both", unit, Better::Less, of(|cost| cost.client + cost.server));
+    Row { goal: Some(1.1), ..cpu }.print();
 }
 
 fn throughput(row: &str, ours: Cost, theirs: Cost, peer: &str, total: usize) {
