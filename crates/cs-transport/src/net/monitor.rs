@@ -5,8 +5,9 @@
 //! milliseconds. That finds a dead path early, so that another path can take over.
 //!
 //! A session is *calm* if it has one path, and knows no node that forwards signals. Nothing could
-//! take over, so its counters are read only twice a second. Most sessions of a hub are calm. A busy
-//! hub reads answers late, and frequent reads and probes would delay them further.
+//! take over, so its counters are read only twice a second, and not after acknowledgements. Most
+//! sessions of a hub are calm. A busy hub reads answers late, and frequent reads and probes would
+//! delay them further.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -178,11 +179,14 @@ impl Monitor<'_> {
         let mut events = self.link.connection.path_events();
         self.opened(PathId::ZERO);
         loop {
-            let is_armed = self.paths.look_again_after().is_none();
+            let (is_armed, is_calm) = (self.paths.look_again_after().is_none(), self.is_calm());
             if is_armed {
+                let only = self.open.iter().next().filter(|_| is_calm);
+                self.alert.ignore_acknowledgements(only.map(|(_, watched)| &watched.answers));
                 self.alert.arm();
             }
             self.step().await;
+            // The step may have closed a path.
             let is_calm = self.is_calm();
             let least = if is_calm { LOOK_CALM } else { LOOK };
             let look = self.paths.look_again_after().map(|after| Instant::now() + after.max(least));
@@ -286,6 +290,7 @@ impl Monitor<'_> {
             watched.remote = remote;
             // Congestion control starts again at the new address.
             watched.answers = answers(&self.link.connection, &watched.path);
+            self.alert.ignore_acknowledgements(None);
             if let Some(way) = self.link.ways.lock().open.get_mut(number) {
                 let moved = describe(self.shared, &self.link.peer.node, self.link.dialled, remote);
                 *way = Way { how: way.how, ..moved };

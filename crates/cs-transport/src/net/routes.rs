@@ -13,6 +13,7 @@ use tokio::sync::{Notify, mpsc};
 
 use super::addresses::canonical;
 use super::tail::Tails;
+use crate::quic::Answers;
 
 /// The upper half of all addresses that stand for a route. It is unique local (RFC 4193), and the
 /// bytes after the first one spell "cosync".
@@ -26,6 +27,9 @@ const WATCHERS_MAX: usize = 16;
 const EXIT_QUEUE: usize = 512;
 /// Datagrams from exits that may wait for noq.
 const ARRIVALS: usize = 1024;
+/// Most bytes of a datagram that may be only an acknowledgement. When a peer moves, QUIC sends a
+/// longer one to its old address (RFC 9000 section 9.3.3), which the monitor must notice.
+const ACKNOWLEDGEMENT_MAX: usize = 100;
 
 /// A way to send in addition to the bound sockets: an allocation on a relay, or a socket of the
 /// birthday method.
@@ -69,6 +73,8 @@ struct Way {
 #[derive(Debug, Default)]
 pub(crate) struct SendAlert {
     is_armed: AtomicBool,
+    /// The counters of the only path, and its count of packets that need an answer.
+    only_path: Mutex<Option<(Answers, u64)>>,
     notify: Notify,
     pub(crate) tails: Tails,
 }
@@ -82,8 +88,19 @@ impl SendAlert {
         self.notify.notified().await;
     }
 
-    fn trigger(&self) {
-        if self.is_armed.swap(false, Ordering::AcqRel) {
+    /// Ignores acknowledgements on the path with these counters. `None` ignores nothing.
+    pub(crate) fn ignore_acknowledgements(&self, on: Option<&Answers>) {
+        *self.only_path() = on.map(|answers| (answers.clone(), answers.awaited()));
+    }
+
+    fn only_path(&self) -> MutexGuard<'_, Option<(Answers, u64)>> {
+        self.only_path.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn trigger(&self, last: &[u8]) {
+        let is_acknowledgement = last.len() <= ACKNOWLEDGEMENT_MAX
+            && self.only_path().as_ref().is_some_and(|(answers, before)| answers.awaited() == *before);
+        if !is_acknowledgement && self.is_armed.swap(false, Ordering::AcqRel) {
             self.notify.notify_one();
         }
     }
@@ -203,7 +220,7 @@ impl Routes {
         }
         let alerts = self.alerts.read().unwrap_or_else(PoisonError::into_inner);
         let Some(watchers) = alerts.get(&canonical(to)) else { return };
-        watchers.iter().for_each(|alert| alert.trigger());
+        watchers.iter().for_each(|alert| alert.trigger(last));
         // A peer that claims the address of another session must not get its packets (TP-59).
         if let [only] = &watchers[..] {
             only.tails.sent(canonical(to), last);

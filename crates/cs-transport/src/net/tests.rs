@@ -342,6 +342,19 @@ async fn tp_38_a_late_answer_on_the_only_path_causes_no_more_work() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn tp_38_a_keep_alive_of_the_peer_does_not_wake_the_session() {
+    advance_in_steps();
+    let (one, two) = (Node::new(1, V4).await, Node::new(2, V4).await);
+    let polls = counted_session(&one.endpoint.shared().quic, &one, &two, two.addr).await;
+    let link = one.link(&two).unwrap();
+    let counts = || (polls.read(), link.connection.stats().udp_tx.datagrams);
+    let before = counts();
+    two.link(&one).unwrap().connection.path(noq::PathId::ZERO).unwrap().ping().unwrap();
+    sleep(400 * MS).await;
+    assert_eq!(counts(), (before.0, before.1 + 1));
+}
+
+#[tokio::test(start_paused = true)]
 async fn tp_38_reading_the_counters_of_a_path_does_not_wake_noq() {
     advance_in_steps();
     let (one, two) = (Node::new(1, V4).await, Node::new(2, V4).await);
@@ -350,11 +363,11 @@ async fn tp_38_reading_the_counters_of_a_path_does_not_wake_noq() {
     let quic = noq::Endpoint::new(settings::quic(&shared.secret), None, socket, runtime.clone()).unwrap();
     let polls = counted_session(&quic, &one, &two, two.addr).await;
     // The first report shows the monitor the packets of the handshake, which it then probes.
-    shared.routes.note_sent(two.addr, &[]);
+    shared.routes.note_sent(two.addr, &[0; 1200]);
     sleep(2 * SECOND).await;
     let before = (polls.read(), runtime.0.read());
     for _ in 0..10 {
-        shared.routes.note_sent(two.addr, &[]);
+        shared.routes.note_sent(two.addr, &[0; 1200]);
         sleep(10 * MS).await;
     }
     assert_eq!((polls.read() - before.0, runtime.0.read() - before.1), (10, 0));
