@@ -98,15 +98,20 @@ pub(crate) fn hold(mut arguments: impl Iterator<Item = String>) {
     runtime().block_on(async {
         let (endpoint, mut events) = ours::node(|_| {}).await;
         println!("{}\n{}\n{}", endpoint.local_addrs()[0], endpoint.node_id(), resident());
+        let asked = tokio::task::spawn_blocking(|| std::io::stdin().read_exact(&mut [0]));
+        tokio::pin!(asked);
         let mut up = 0;
         while up < expected {
-            let event = tokio::time::timeout(2 * IDLE, events.recv()).await.expect("peers arrive");
-            up += usize::from(matches!(event, Some(Event::Up { .. })));
+            tokio::select! {
+                event = tokio::time::timeout(2 * IDLE, events.recv()) => {
+                    up += usize::from(matches!(event.expect("peers arrive"), Some(Event::Up { .. })));
+                }
+                // The process of the peers has failed.
+                _ = &mut asked => return,
+            }
         }
         println!("all");
         let (began, before) = (Instant::now(), cpu_time());
-        let asked = tokio::task::spawn_blocking(|| std::io::stdin().read_exact(&mut [0]));
-        tokio::pin!(asked);
         loop {
             tokio::select! {
                 event = events.recv() => {
@@ -136,7 +141,7 @@ async fn peer(client: &noq::Endpoint, address: SocketAddr, id: NodeId, paths: u3
     stream.write_all(&framed).await.expect("the node reads");
     stream.finish().expect("it is open");
     // Waits until the node has received the message.
-    stream.stopped().await.expect("the node keeps the connection");
+    stream.stopped().await.expect("the node gets enough CPU time to end a handshake in 10 s");
     connection
 }
 
