@@ -1,10 +1,14 @@
 //! The texts of UPnP IGD (UPnP Device Architecture 1.1, WANIPConnection:2): builds requests, and
 //! scans answers in place, within limits. Rule TP-44.
 //!
+//! The search is for gateways and for root devices, since some routers announce only those. A page
+//! may be in Latin-1 or in chunks, and its connection may stay open. URLs may be relative to
+//! `URLBase`.
+//!
 //! If the answer names several services, the caller uses the first one that has an outside address
 //! and maps the port. After a refusal, it changes the request: another port (501, 718, 729), the
-//! same port as inside (724), or a mapping without an end (402, 725). It sends at most four
-//! requests.
+//! same port as inside (724), or a mapping without an end (402, 725). Other refusals, such as
+//! 727, end the attempt.
 //!
 //! The crate igd-next is not used, because it trusts the first host that answers, and reads a
 //! megabyte of XML into a tree.

@@ -1,5 +1,11 @@
 //! Connects two nodes through a common one: they exchange candidates by signals (TP-31, TP-32), and
 //! both punch holes. Each address that answers becomes a path of the session.
+//!
+//! A node sends its addresses on relays as candidates, and the peer dials them at once. Before it
+//! answers a Connect, a node asks its relays to permit the peer's addresses. The path through the
+//! relay stays open next to a direct one (TP-39).
+//!
+//! A session has paths through two relays if it can, and chooses by TP-37 (TP-60).
 
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;

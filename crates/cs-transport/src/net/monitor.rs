@@ -8,6 +8,11 @@
 //! take over, so its counters are read only twice a second, and not after acknowledgements. Most
 //! sessions of a hub are calm. A busy hub reads answers late, and frequent reads and probes would
 //! delay them further.
+//!
+//! If the peer is silent on the only path, an acceptor dials it. The router of the acceptor may
+//! have a new address (TP-50).
+//!
+//! When a path dies, the session uses another one, and exchanges candidates again (TP-31).
 
 use core::net::SocketAddr;
 use core::time::Duration;

@@ -1,4 +1,10 @@
 //! Parks idle sessions and resumes them, and drives their registrations (TP-55 to TP-58).
+//!
+//! A node parks only a session whose path in use is direct, and on which it waits for no answer
+//! (TP-18). The counts in Park show that no message is under way.
+//!
+//! The client resumes when it has something to send, when its network changes, or when it receives
+//! Wake. It dials the last address of the hub, and the source of the Wake.
 
 use core::net::SocketAddr;
 use core::time::Duration;

@@ -1,4 +1,7 @@
 //! Asks by sealed RPC, and seals the request again for each repetition (TP-10, TP-11).
+//!
+//! If the responder reports that the clock is wrong, the request is sealed again with the
+//! responder's time. That happens only once.
 
 use core::net::SocketAddr;
 use core::time::Duration;

@@ -2,7 +2,8 @@
 //!
 //! - All addresses are checked at 0, 100, 250, 500, 1000, 1750, 2750 and 4000 ms, 5 ms apart, until
 //!   they answer. Relayed ones are dialled, and not checked (TP-39).
-//! - An address from which the peer's check came is checked every 100 ms.
+//! - An address from which the peer's check came is checked at once, and then every 100 ms
+//!   (peer-reflexive, RFC 8445 section 7.3.1.4).
 //! - Checks continue for 1.5 s after the first success, because the peer may need them.
 //!
 //! If exactly one NAT has random ports, and nothing answers for 1.5 s, the birthday method begins

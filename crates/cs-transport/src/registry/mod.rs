@@ -2,6 +2,14 @@
 //!
 //! The client renews its registration, which keeps its NAT mapping open, and the hub answers. If
 //! either side needs a connection again, the client dials. Every operation is O(log n).
+//!
+//! - The client sends Alive at its keep-alive interval, at most half of the lifetime. Without an
+//!   answer, it repeats it after 0.4 s, and after growing pauses of up to 3 s.
+//! - A hub with something to send repeats Wake with the same pauses, and answers renewals with it.
+//!   It also does so after a renewal from a new address.
+//!
+//! The hub derives the token of a reset from its secret key and the ID. So it needs no stored
+//! state.
 
 mod entry;
 #[cfg(test)]

@@ -1,5 +1,8 @@
 //! Protects the responder of sealed RPC by a replay window, and by a rate limit for each source
 //! (TP-12, TP-13).
+//!
+//! The window remembers a limited number of keys. It refuses requests from before its start, and
+//! from times whose keys it has forgotten. If the clock is set back, these limits move back too.
 
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;

@@ -18,6 +18,9 @@
 //!
 //! After a refusal, or without an answer, the mapper tries again after 30 s, and then after growing
 //! pauses of up to 10 minutes. A refusal by PCP may state another pause, from 30 s to 30 minutes.
+//!
+//! If others see another address, the mapper first renews, because the provider may have changed
+//! it.
 
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use core::time::Duration;

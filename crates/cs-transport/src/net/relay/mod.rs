@@ -1,5 +1,8 @@
 //! The relay of an endpoint: connects the TURN server to sockets, streams and a clock (TP-24 to
 //! TP-28).
+//!
+//! A relay on a private address may send a Binding request to its first client, to learn its own
+//! outside address (TP-47).
 
 mod config;
 mod corners;
