@@ -1,5 +1,18 @@
 //! Watches the paths of one session: which exist, which answer, and which one data takes (TP-37,
 //! TP-38).
+//!
+//! While a session waits for an answer, the monitor reads the counters of its paths every few
+//! milliseconds. That finds a dead path early, so that another path can take over.
+//!
+//! A session is *calm* if it has one path, and knows no node that forwards signals. Nothing could
+//! take over, so its counters are read only twice a second, and not after acknowledgements. Most
+//! sessions of a hub are calm. A busy hub reads answers late, and frequent reads and probes would
+//! delay them further.
+//!
+//! If the peer is silent on the only path, an acceptor dials it. The router of the acceptor may
+//! have a new address (TP-50).
+//!
+//! When a path dies, the session uses another one, and exchanges candidates again (TP-31).
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -25,6 +38,8 @@ use crate::quic::{Answers, path_number};
 /// Shortest interval at which the counters of a path are read. Each read takes a lock, and a
 /// shorter interval gains nothing.
 const LOOK: Duration = Duration::from_millis(10);
+/// The same interval for a calm session.
+const LOOK_CALM: Duration = Duration::from_millis(500);
 
 /// After this silence on the only path, a node looks for others. Shorter silences are common in
 /// wireless networks and with overloaded peers. Hole punching would add to their load.
@@ -169,18 +184,23 @@ impl Monitor<'_> {
         let mut events = self.link.connection.path_events();
         self.opened(PathId::ZERO);
         loop {
-            let is_armed = self.paths.look_again_after().is_none();
+            let (is_armed, is_calm) = (self.paths.look_again_after().is_none(), self.is_calm());
             if is_armed {
+                let only = self.open.iter().next().filter(|_| is_calm);
+                self.alert.ignore_acknowledgements(only.map(|(_, watched)| &watched.answers));
                 self.alert.arm();
             }
             self.step().await;
-            let look = self.paths.look_again_after().map(|after| Instant::now() + after.max(LOOK));
+            // The step may have closed a path.
+            let is_calm = self.is_calm();
+            let least = if is_calm { LOOK_CALM } else { LOOK };
+            let look = self.paths.look_again_after().map(|after| Instant::now() + after.max(least));
             if look.is_none() && !is_armed {
                 // The last answer has just come. From now on, only the alert reports that something
                 // was sent.
                 continue;
             }
-            let due = self.paths.poll_timeout().map(|at| self.started + at);
+            let due = self.paths.poll_timeout().filter(|_| !is_calm).map(|at| self.started + at);
             let silent = self.silent.as_ref().map(|silent| silent.until);
             let wake = [look, due, silent].into_iter().flatten().min();
             tokio::select! {
@@ -190,7 +210,7 @@ impl Monitor<'_> {
                     Some(Err(_)) => self.sweep(),
                     None => return,
                 },
-                () = self.alert.sent() => {}
+                () = self.alert.sent(), if !is_calm || look.is_none() => {}
                 () = sleep_until(wake.unwrap_or_else(Instant::now)), if wake.is_some() => {}
                 _ = self.link.connection.closed() => return,
             }
@@ -199,6 +219,10 @@ impl Monitor<'_> {
 
     fn now(&self) -> Duration {
         self.started.elapsed()
+    }
+
+    fn is_calm(&self) -> bool {
+        self.open.iter().nth(1).is_none() && self.shared.reach.vias(&self.link.peer.node).is_empty()
     }
 
     /// Reads all counters, and carries out what [`Paths`] decides.
@@ -228,12 +252,14 @@ impl Monitor<'_> {
                 Output::Stranded(path) => {
                     self.shared.tally.paths_died.add();
                     // Without another node, candidates could only take the silent path.
-                    if !self.shared.reach.vias(&self.link.peer.node).is_empty() {
+                    let is_calm = self.is_calm();
+                    if !is_calm {
                         self.link.renew.notify_one();
                     }
+                    // A calm session has been silent for two intervals already.
+                    let left = if is_calm { SILENCE.saturating_sub(LOOK_CALM * 2) } else { SILENCE };
                     let heard = self.open.get(path).map_or(0, |watched| watched.sample().heard);
-                    let silent = Silent { path, heard, until: Instant::now() + SILENCE };
-                    self.silent = Some(silent);
+                    self.silent = Some(Silent { path, heard, until: Instant::now() + left });
                 }
             }
         }
@@ -249,11 +275,10 @@ impl Monitor<'_> {
             return;
         }
         self.silent = None;
-        if is_silent {
+        if is_silent && self.link.dialled {
             self.link.renew.notify_one();
-            if !self.link.dialled && self.link.is_up() {
-                dial::after_silence(self.shared, self.link);
-            }
+        } else if is_silent && self.link.is_up() {
+            dial::after_silence(self.shared, self.link);
         }
     }
 
@@ -270,6 +295,7 @@ impl Monitor<'_> {
             watched.remote = remote;
             // Congestion control starts again at the new address.
             watched.answers = answers(&self.link.connection, &watched.path);
+            self.alert.ignore_acknowledgements(None);
             if let Some(way) = self.link.ways.lock().open.get_mut(number) {
                 let moved = describe(self.shared, &self.link.peer.node, self.link.dialled, remote);
                 *way = Way { how: way.how, ..moved };

@@ -2,13 +2,16 @@
 //! (TP-59, TP-60).
 
 use core::net::SocketAddr;
+use core::pin::Pin;
 use std::sync::{Arc, Mutex};
 
 use cs_identity::SecretKey;
+use noq::{Runtime, TokioRuntime};
 use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 use tokio::time::{Duration, Instant, sleep, sleep_until, timeout};
 
+use super::counters::Count;
 use super::*;
 use crate::turn::ServerConfig;
 use crate::wire::SignalMessage;
@@ -85,14 +88,16 @@ struct Line {
     addr: SocketAddr,
     /// The delay in each direction. With `None`, all datagrams are lost.
     delay: Arc<Mutex<Option<Duration>>>,
+    /// The socket that is connected to the node with IPv4.
+    back: Arc<UdpSocket>,
 }
 
 impl Line {
     async fn to(node: &Node, delay: Duration) -> Self {
         let (front, back) = (UdpSocket::bind(V6).await.unwrap(), UdpSocket::bind(V4).await.unwrap());
         back.connect(node.addr).await.unwrap();
-        let delay = Arc::new(Mutex::new(Some(delay)));
-        let line = Self { addr: front.local_addr().unwrap(), delay: delay.clone() };
+        let (delay, back) = (Arc::new(Mutex::new(Some(delay))), Arc::new(back));
+        let line = Self { addr: front.local_addr().unwrap(), delay: delay.clone(), back: back.clone() };
         tokio::spawn(async move {
             front.connect(front.peek_sender().await.unwrap()).await.unwrap();
             tokio::join!(forward(&front, &back, &delay), forward(&back, &front, &delay));
@@ -262,4 +267,145 @@ async fn tp_38_only_a_long_silence_starts_hole_punching() {
         sleep(5 * SECOND).await;
         assert_eq!(two.endpoint.counters().punches > 0, punches);
     }
+}
+
+/// TP-49.
+#[tokio::test(start_paused = true)]
+async fn tp_49_a_client_learns_of_a_restart_within_2_s_of_its_next_packet() {
+    advance_in_steps();
+    let (mut client, hub) = (Node::new(1, V6).await, Node::new(2, V4).await);
+    let line = Line::to(&hub, 10 * MS).await;
+    let session = client.connect(&hub, vec![line.addr], vec![]).await;
+    sleep(3 * SECOND).await;
+    let restarted = Node::new(2, V4).await;
+    line.back.connect(restarted.addr).await.unwrap();
+    client.endpoint.send(session, Lane::Normal, "an edit".into()).unwrap();
+    let end = async {
+        loop {
+            if let Event::Down { why, .. } = client.events.recv().await.unwrap() {
+                return why;
+            }
+        }
+    };
+    assert_eq!(timeout(2 * SECOND, end).await, Ok(SessionEnd::Reset));
+}
+
+/// Counts how often its tasks are polled.
+#[derive(Debug, Default)]
+struct Counting(Arc<Count>);
+
+impl Runtime for Counting {
+    fn spawn(&self, mut future: Pin<Box<dyn Future<Output = ()> + Send>>) {
+        let polls = self.0.clone();
+        tokio::spawn(core::future::poll_fn(move |cx| {
+            polls.add();
+            future.as_mut().poll(cx)
+        }));
+    }
+
+    fn new_timer(&self, at: std::time::Instant) -> Pin<Box<dyn noq::AsyncTimer>> {
+        TokioRuntime.new_timer(at)
+    }
+
+    fn wrap_udp_socket(&self, socket: std::net::UdpSocket) -> std::io::Result<Box<dyn noq::AsyncUdpSocket>> {
+        TokioRuntime.wrap_udp_socket(socket)
+    }
+
+    fn now(&self) -> std::time::Instant {
+        TokioRuntime.now()
+    }
+}
+
+/// Opens a session by `quic`, and waits until it is idle. Returns the count of polls of its task.
+async fn counted_session(quic: &noq::Endpoint, from: &Node, to: &Node, addr: SocketAddr) -> Arc<Count> {
+    let (shared, runtime) = (from.endpoint.shared(), Counting::default());
+    let dial = quic.connect_with(shared.client.clone(), addr, &to.endpoint.node_id().to_string());
+    runtime.spawn(Box::pin(connection::run(shared.clone(), dial.unwrap().await.unwrap(), true)));
+    until(|| from.link(to).is_some()).await;
+    sleep(3 * SECOND).await;
+    runtime.0
+}
+
+/// An overloaded hub reads all answers late. If that caused more work, it would never catch up.
+#[tokio::test(start_paused = true)]
+async fn tp_38_a_late_answer_on_the_only_path_causes_no_more_work() {
+    advance_in_steps();
+    let (one, two) = (Node::new(1, V6).await, Node::new(2, V4).await);
+    let line = Line::to(&two, MS).await;
+    let polls = counted_session(&one.endpoint.shared().quic, &one, &two, line.addr).await;
+    let before = polls.read();
+    line.set(Some(200 * MS));
+    one.link(&two).unwrap().connection.path(noq::PathId::ZERO).unwrap().ping().unwrap();
+    sleep(600 * MS).await;
+    assert_eq!(polls.read() - before, 2, "one for the keep-alive, and one for its answer");
+    assert_eq!(one.endpoint.counters().paths_died, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn tp_38_a_keep_alive_of_the_peer_does_not_wake_the_session() {
+    advance_in_steps();
+    let (one, two) = (Node::new(1, V4).await, Node::new(2, V4).await);
+    let polls = counted_session(&one.endpoint.shared().quic, &one, &two, two.addr).await;
+    let link = one.link(&two).unwrap();
+    let counts = || (polls.read(), link.connection.stats().udp_tx.datagrams);
+    let before = counts();
+    two.link(&one).unwrap().connection.path(noq::PathId::ZERO).unwrap().ping().unwrap();
+    sleep(400 * MS).await;
+    assert_eq!(counts(), (before.0, before.1 + 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn tp_38_reading_the_counters_of_a_path_does_not_wake_noq() {
+    advance_in_steps();
+    let (one, two) = (Node::new(1, V4).await, Node::new(2, V4).await);
+    let (shared, runtime) = (one.endpoint.shared(), Arc::new(Counting::default()));
+    let socket = std::net::UdpSocket::bind(V4).unwrap();
+    let quic = noq::Endpoint::new(settings::quic(&shared.secret), None, socket, runtime.clone()).unwrap();
+    let polls = counted_session(&quic, &one, &two, two.addr).await;
+    // The first report shows the monitor the packets of the handshake, which it then probes.
+    shared.routes.note_sent(two.addr, &[0; 1200]);
+    sleep(2 * SECOND).await;
+    let before = (polls.read(), runtime.0.read());
+    for _ in 0..10 {
+        shared.routes.note_sent(two.addr, &[0; 1200]);
+        sleep(10 * MS).await;
+    }
+    assert_eq!((polls.read() - before.0, runtime.0.read() - before.1), (10, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn tp_50_an_acceptor_looks_for_a_limited_number_of_silent_peers() {
+    advance_in_steps();
+    for (taken, signals) in [(dial::REDIALS, 0), (dial::REDIALS - 1, 1)] {
+        let (client, hub) = (Node::new(1, V6).await, Node::new(2, V4).await);
+        let line = Line::to(&hub, MS).await;
+        client.connect(&hub, vec![line.addr], vec![]).await;
+        sleep(3 * SECOND).await;
+        hub.endpoint.shared().redials.forget_permits(taken);
+        line.set(None);
+        let link = hub.link(&client).unwrap();
+        link.connection.path(noq::PathId::ZERO).unwrap().ping().unwrap();
+        sleep(2900 * MS).await;
+        assert_eq!(link.sent.read(), 0, "the silence is still short");
+        // Before the signal, the hub waits 600 ms for its outside address.
+        sleep(900 * MS).await;
+        assert_eq!(link.sent.read(), signals);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn tp_50_an_acceptor_sends_keep_alives_only_if_the_dialler_does_not() {
+    advance_in_steps();
+    let (client, hub) = (Node::new(1, V6).await, Node::new(2, V4).await);
+    let line = Line::to(&hub, 10 * MS).await;
+    client.connect(&hub, vec![line.addr], vec![]).await;
+    sleep(3 * SECOND).await;
+    let links = [client.link(&hub).unwrap(), hub.link(&client).unwrap()];
+    let pings = || links.each_ref().map(|link| link.connection.stats().frame_tx.ping);
+    let before = pings();
+    sleep(36 * SECOND).await;
+    assert_eq!(pings(), [before[0] + 3, before[1]]);
+    line.set(None);
+    sleep(15 * SECOND).await;
+    assert!(pings()[1] > before[1]);
 }
