@@ -28,8 +28,8 @@ const MOVE_AFTER: Duration = Duration::from_secs(1);
 const MOVE_LIMIT: Duration = Duration::from_secs(30);
 
 /// Shown for an edit that no document can hold.
-const TOO_LARGE: &str = "this edit stays here: a document has at most 16 MiB, and each text in it 248 KiB. Under another name \
-                         it is a file, and may be larger";
+const TOO_LARGE: &str =
+    "this edit stays here: a document has at most 16 MiB. Under another name it is a file, and may be larger";
 
 /// The longest file that is read as a document, in bytes. It is above the limit for a document,
 /// since most of such a file may be indentation.

@@ -120,7 +120,7 @@ pub(crate) enum Fault {
     Report,
     #[error("no key of this space is known here yet")]
     NoKey,
-    #[error("it is too large: a text in a document has at most 248 KiB, and a path 255 names")]
+    #[error("it is too large: a document has at most 16 MiB, and a path 255 names")]
     TooLarge,
     #[error("cosync cannot write to the disk")]
     Disk,
