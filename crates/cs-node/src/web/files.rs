@@ -126,8 +126,8 @@ pub(crate) async fn versions(node: &Shared, space: String, path: String) -> Resu
         @for (place, entry) in entries.iter().enumerate() {
             section.card data-key=(entry.id) {
                 p.sentence {
-                    (entry.what) " " (when(entry.unix_ms, now_ms())) ", by "
-                    (show::called(entry.by.as_deref(), &entry.author)) " "
+                    (when(entry.unix_ms, now_ms())) ", by "
+                    (show::called(entry.by.as_deref(), &entry.author)) ": " (entry.what) ". "
                     span.faint { code { (short(&entry.id)) } @if place == 0 { ", the newest version" } }
                 }
                 @if has_content(&entry) { div.actions {
