@@ -61,7 +61,8 @@ impl Transaction<'_> {
         self.draft.places.list = change.places;
     }
 
-    /// Records committed changes, whose bytes are `parts`. A new actor gets its final name in both.
+    /// Records committed changes, whose bytes are `parts`. A new actor gets its final name, in
+    /// `changes` and in `parts`.
     fn record(&mut self, changes: &mut [Change], parts: &mut [Vec<u8>]) {
         if self.document.writer.is_shared() {
             let mut edits = changes.iter().flat_map(|change| &change.edits);

@@ -1,4 +1,5 @@
-//! Compaction: forgets removed content after every replica has seen the removal (CRDT-20).
+//! Compaction: forgets removed content after every replica has seen the removal (CRDT-20). The
+//! version at which a document is compacted is its *floor*.
 //!
 //! These are dropped:
 //!
@@ -167,8 +168,8 @@ impl Document {
     }
 }
 
-/// Whether the author of an insertion between these neighbours can have seen the document as it was
-/// at `floor`.
+/// Whether an insertion between these neighbours is still valid after a compaction at `floor`.
+/// Neither may be forgotten. If both are old, no other old item may be between them.
 pub(crate) fn admits<C: Items>(
     sequence: Option<&Sequence<C>>,
     left: Option<Dot>,

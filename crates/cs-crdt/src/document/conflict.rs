@@ -3,7 +3,7 @@
 //! If a place holds several kinds, the first of these is shown: map, list, text, tree, set,
 //! counter, flag, least, greatest, sum, union, register. If a register holds several values, the
 //! latest is shown: by its author's clock, then by author and counter. All others are listed as a
-//! conflict, unless they are equal.
+//! conflict, unless all values are equal.
 
 use alloc::{collections::BTreeMap, string::String, vec::Vec};
 
@@ -28,9 +28,10 @@ pub struct Candidate {
     pub kind: Kind,
     /// The author, for a register or one of several long strings. Containers have many authors.
     pub actor: Option<Actor>,
-    /// When, by its author's clock in milliseconds since 1970, if `actor` is known.
+    /// When the value was written, by its author's clock in milliseconds since 1970, if `actor` is
+    /// known.
     pub unix_ms: Option<u64>,
-    /// The write's name, if `actor` is known.
+    /// The name of the edit that wrote the value, if `actor` is known.
     pub id: Option<Id>,
 }
 
@@ -45,9 +46,9 @@ pub struct Conflict {
 }
 
 impl Document {
-    /// The whole document. An empty one is `null`. Counters are numbers (beyond `i64`, its nearest
-    /// bound), flags are `true`, and sets are arrays in order of value. Of concurrent values, the
-    /// winner is shown (CRDT-7).
+    /// The whole document. An empty one is `null`. Counters are numbers (clamped to `i64`), flags
+    /// are `true`, and sets are arrays in order of value. Of concurrent values, the winner is shown
+    /// (CRDT-7).
     pub fn to_json(&self) -> Value {
         self.shown(&self.state.root, Path::root()).unwrap_or(Value::NULL)
     }
@@ -87,15 +88,15 @@ impl Document {
         self.slot(&path.into())?.text().filter(|text| text.is_live()).map(crate::state::text::Text::to_text)
     }
 
-    /// The marks of the text at `path`: for each key, stretches that do not overlap, in order of
-    /// place.
+    /// The marks of the text at `path`: for each key, ranges that do not overlap, in the order of
+    /// the text.
     pub fn marks(&self, path: impl Into<Path>) -> Vec<MarkSpan> {
         let slot = self.slot(&path.into());
         let found = slot.and_then(|slot| Some((slot.text()?, &slot.rare()?.marks)));
         found.map(|(text, marks)| marks.resolve(text, &self.state.actors)).unwrap_or_default()
     }
 
-    /// The text at `path`, cut where its marks change. Empty if there is none.
+    /// The text at `path`, cut where its marks change. Empty if no text is there.
     pub fn rich_text(&self, path: impl Into<Path>) -> Vec<RichRun> {
         let path = path.into();
         let text = self.text(&path).unwrap_or_default();
@@ -144,8 +145,8 @@ impl Document {
         !self.state.root.is_live()
     }
 
-    /// Every place where concurrent edits disagree, in document order. Equal values are no
-    /// conflict. Takes time in proportion to the document.
+    /// Every place where concurrent edits disagree, in document order. Equal values are not a
+    /// conflict, except for long strings (CRDT-27). Takes time in proportion to the document.
     pub fn conflicts(&self) -> Vec<Conflict> {
         let mut conflicts = Vec::new();
         self.state.root.conflicts(&mut Path::root(), &self.state.actors, &mut conflicts);
@@ -239,7 +240,8 @@ impl Slot {
         for kind in containers {
             let rivals = if kind == Kind::Text { self.rival_strings(actors) } else { Vec::new() };
             if !rivals.is_empty() {
-                // Equal ones count too: replicas of commit 400f26a show all until one is chosen.
+                // Equal strings are candidates too: replicas of commit 400f26a show all until one
+                // is chosen.
                 candidates.extend(rivals.into_iter().map(|write| Candidate {
                     value: write.string.into(),
                     kind,

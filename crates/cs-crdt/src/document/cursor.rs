@@ -21,9 +21,9 @@ use crate::{
 /// element.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cursor {
-    /// The text or list, with elements by name.
+    /// The path of the text or list. It names list elements by their IDs, not by their indexes.
     pub place: Path,
-    /// The character or element that it is at; `None` is the end.
+    /// The character or element that the cursor is before; `None` is the end.
     pub at: Option<Id>,
 }
 
@@ -35,7 +35,7 @@ pub struct Blame {
     /// The name of the first one: its author and number.
     pub id: Id,
     /// When they were made, by the author's clock in milliseconds since 1970. Known only if the
-    /// document has the history of them.
+    /// document's history has their change.
     pub unix_ms: Option<u64>,
 }
 
@@ -105,9 +105,9 @@ impl Document {
         Ok(Cursor { place: Path(steps.collect()), at })
     }
 
-    /// Returns where a cursor is now: before its character or element. If that was removed, it is
-    /// at the former place. `None` if the text or list is gone, or if the character or element has
-    /// not arrived yet. Takes logarithmic time.
+    /// Returns where a cursor is now: before its character or element. If that was removed, the
+    /// cursor is where it used to be. `None` if the text or list is gone, or if the character or
+    /// element has not arrived yet. Takes logarithmic time.
     pub fn position(&self, cursor: &Cursor) -> Option<usize> {
         let slot = self.slot(&cursor.place)?;
         let dot = match cursor.at {

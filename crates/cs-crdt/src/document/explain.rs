@@ -1,5 +1,5 @@
-//! Explanations of conflicts: the author, time and known version of each value; and how to resolve
-//! them.
+//! Explains and resolves conflicts. An explanation has the authors and the time of a value, and the
+//! version that its author had seen.
 
 use alloc::vec::Vec;
 
@@ -35,8 +35,8 @@ pub struct Explanation {
 
 impl Document {
     /// Explains a conflict: for each candidate, in the same order, its authors, its time and what
-    /// they had seen. With a history ([`keep_history`](Self::keep_history)) it replays the history
-    /// for each candidate.
+    /// the authors had seen. If the document [keeps a history](Self::keep_history), this replays
+    /// the history once for each candidate.
     pub fn explain(&self, conflict: &Conflict) -> Vec<Explanation> {
         let Some(slot) = self.slot(&conflict.path) else { return Vec::new() };
         conflict.candidates.iter().map(|candidate| self.explain_one(conflict, candidate, slot)).collect()

@@ -18,12 +18,12 @@ pub struct Entry<'a> {
     pub author: Actor,
     /// The counters of its first and its last dot.
     pub counters: (u64, u64),
-    /// When, by its author's clock, in milliseconds since 1970.
+    /// When the change was made, by its author's clock, in milliseconds since 1970.
     pub unix_ms: u64,
     /// Whether it was applied as a hidden change ([`Document::apply_hidden`]).
     pub is_hidden: bool,
     /// Whether it is an edit, an undo or a redo. Known only for this replica's own changes, since
-    /// it is not sent to others.
+    /// the purpose is not sent to others.
     pub purpose: Purpose,
     /// The encoded change, as [`Document::apply`] takes it.
     pub bytes: &'a [u8],
@@ -48,7 +48,7 @@ struct Kept {
     unix_ms: u64,
     is_hidden: bool,
     purpose: Purpose,
-    /// The dots of others that it mentions, so its author had seen them.
+    /// The dots of others that the change mentions. Its author had seen them.
     mentions: Box<[(Actor, u64)]>,
     bytes: Box<[u8]>,
 }
@@ -73,7 +73,7 @@ impl History {
         }
     }
 
-    /// Notes a change that was just applied; its dots are in its own numbering.
+    /// Records a change that was just applied. Its dots refer to its own table of authors.
     pub(crate) fn note(&mut self, change: &Change, is_hidden: bool) {
         let mut mentions: BTreeMap<Actor, u64> = BTreeMap::new();
         for Dot { actor, counter } in change.references().filter(|dot| dot.actor > 0) {

@@ -1,7 +1,8 @@
 //! Strings that do not fit into one change (CRDT-27).
 //!
-//! No edit appends to a scalar, and replicas of commit 400f26a refuse a new kind of edit. So a long
-//! string is written as a text, which they can read and which can be cut into several changes.
+//! No edit appends to a scalar, and the first release (commit 400f26a) refuses new kinds of edits.
+//! So a long string is written as a text, which that release can read and which can be cut into
+//! several changes.
 //!
 //! A text keeps the characters of all concurrent writes, one write after the other. So the last
 //! edit of a write puts a mark on its characters. The marks separate the writes again, and the
@@ -26,7 +27,7 @@ use crate::{
 /// The key of the mark on the characters of one write. Its value is the author's clock.
 const KEY: &str = "\0string";
 
-/// The bytes of a change that are left for its authors and its path, next to a scalar string.
+/// The bytes that a change with a scalar string reserves for its authors and its path.
 const HEADING_BYTES: usize = 8 << 10;
 
 /// One of several concurrent writes of a long string.

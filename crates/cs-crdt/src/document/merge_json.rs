@@ -80,7 +80,8 @@ impl Transaction<'_> {
         let children = self.slot(hops).and_then(Slot::map).into_iter().flat_map(|map| map.live_children());
         let mut gone: Vec<(String, Seen)> = Vec::new();
         for (key, slot) in children.filter(|(key, _)| unwanted(key)) {
-            // The JSON never had what the schema hides, so its absence there is no removal.
+            // The program never saw content that the schema hides. So that content is missing from
+            // its JSON, and must not be removed.
             if self.shown(slot, &below(hops, key)?).is_some() {
                 gone.push((key.into(), slot.seen()));
             }
@@ -127,7 +128,8 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Writes to the register if it then shows the value, and otherwise resets it first.
+    /// Writes to a fold register. If the register does not show `want` afterwards, resets it and
+    /// writes again.
     fn merge_fold(
         &mut self,
         hops: &[Hop],

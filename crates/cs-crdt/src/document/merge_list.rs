@@ -15,7 +15,7 @@ use crate::{
     value::{Scalar, Value, Worth},
 };
 
-/// Members that may name a record, the best first.
+/// Members that may identify a record (a map in a list), in order of preference.
 const KEYS: [&str; 7] = ["id", "key", "_id", "uuid", "ID", "Id", "name"];
 
 impl Transaction<'_> {
@@ -76,7 +76,8 @@ impl Transaction<'_> {
         shown
     }
 
-    /// Removes the elements without a pair, the last ones first, and neighbours together.
+    /// Removes the elements that match no wanted value, the last ones first. Neighbours are removed
+    /// together.
     fn remove_unpaired(
         &mut self,
         hops: &[Hop],
@@ -192,8 +193,9 @@ fn pair_equals(have: &[Value], want: &[Value], pairs: &mut [Option<usize>]) {
     }
 }
 
-/// Pairs other values by their place: one between the same two neighbours as before was edited.
-/// Only elements that are marked in `is_free` can get a pair.
+/// Pairs the remaining values by position. A value between the same two neighbours as an old
+/// element counts as an edit of that element. Only elements that are marked in `is_free` can get a
+/// pair.
 fn pair_neighbours(mut is_free: Vec<bool>, pairs: &mut [Option<usize>]) {
     for old in pairs.iter().flatten() {
         is_free.get_mut(*old).into_iter().for_each(|free| *free = false);

@@ -88,6 +88,13 @@ pub struct Applied {
 /// assert_eq!(laptop.to_json().to_string(), r#"{"bread":false,"milk":true}"#);
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
+///
+/// # Costs
+/// - A scalar in a list takes 40 to 100 bytes of memory, plus the text of a string
+///   (`tests/heap.rs`). A removed element takes up to 100 bytes, and a moved one about 1,000. The
+///   crate's table of benchmarks has the figure for records.
+/// - An edit inside a tree takes time in proportion to the depth of the tree.
+/// - Reading an earlier version replays the history.
 #[derive(Clone, Debug)]
 pub struct Document {
     pub(crate) writer: Writer,
@@ -109,13 +116,14 @@ pub struct Document {
 }
 
 impl Document {
-    /// Makes an empty document that edits as `actor`. No two devices may begin a document under one
-    /// actor.
+    /// Makes an empty document that edits as `actor`. An actor is 32 bytes that name the device,
+    /// such as its public key. Two devices must not both begin a document with the same actor: they
+    /// get an error when they exchange edits.
     ///
     /// A device that has lost its document must not begin again with `new` and the same actor. It
     /// loads a snapshot of another replica, or takes a new actor. You may load an old snapshot, or
     /// copy a document. The copy makes its edits under a new actor, which is derived from this one
-    /// ([`Actor::is_of`]).
+    /// ([`Actor::is_of`]). Each new actor adds about 35 bytes to the document.
     pub fn new(actor: impl Into<Actor>) -> Self {
         Self {
             writer: Writer::new(actor.into()),
@@ -208,6 +216,9 @@ impl Document {
     /// Makes the document equal to `value` by few edits, so that concurrent edits of other places
     /// survive. Existing containers keep their kind. So an array updates a list or a set, a string
     /// updates a text, and a number updates a counter.
+    ///
+    /// Records (objects in an array) are matched by their member `id`, `key`, `_id`, `uuid`, `ID`,
+    /// `Id` or `name`.
     ///
     /// # Errors
     /// [`EditError::TooDeep`], [`EditError::TooLarge`].
@@ -316,7 +327,7 @@ impl Document {
         if change.references().all(met) { Standing::Ready } else { Standing::Early }
     }
 
-    /// Applies a change that is next in turn. Returns `false`, without any effect, if it refers to
+    /// Applies a change that need not wait. Returns `false`, without any effect, if it refers to
     /// forgotten content.
     fn integrate(&mut self, mut change: Change, is_hidden: bool, applied: &mut Applied) -> bool {
         let original = self.history.is_some().then(|| change.clone());
@@ -394,8 +405,9 @@ impl Document {
         }
     }
 
-    /// Joins a snapshot of another replica, as if all its changes had been applied. Snapshots,
-    /// updates and changes may arrive in any order.
+    /// Joins a snapshot of another replica, as if all its changes had been applied. Snapshots and
+    /// changes may arrive in any order. Also joins an update from `save_since`, once this replica
+    /// has reached the version that the update was made for.
     ///
     /// # Errors
     /// See [`LoadError`]; the document is then as it was.
@@ -465,8 +477,8 @@ impl Document {
         self.state.context.iter().map(|(actor, counter)| (self.state.actors.id(actor), counter)).collect()
     }
 
-    /// The authors whose changes are missing, each with the first missing dot, as far as the
-    /// waiting changes show.
+    /// The authors whose changes the waiting changes need, each with the counter of the first
+    /// missing dot.
     pub fn missing(&self) -> Version {
         let mut missing = Version::new();
         for change in self.pending.iter() {
@@ -512,8 +524,8 @@ impl Document {
         Ok(hops)
     }
 
-    /// The path that a JSON pointer (RFC 6901) names here: `/items/0/done`. A number is an index
-    /// where there is a list now, and a key elsewhere. Inverse of a path's `to_string`.
+    /// The path that a JSON pointer (RFC 6901) names here: `/items/0/done`. A number is an index if
+    /// a list is at that place now, and a key otherwise. Inverse of a path's `to_string`.
     ///
     /// # Errors
     /// [`EditError::NotFound`] if it is not a pointer, or if a step into a list is not an index.

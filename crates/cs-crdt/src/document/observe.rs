@@ -23,11 +23,11 @@ use crate::{
 /// with the whole document replaces them.
 pub const MAX_PATCHES: usize = 4096;
 
-/// Patches not yet taken.
+/// The patches that the program has not taken yet.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Watch {
     pub(crate) patches: VecDeque<Patch>,
-    /// There were too many: the next patch is the whole document.
+    /// There were too many patches: the next patch is the whole document.
     is_behind: bool,
 }
 
@@ -56,8 +56,8 @@ impl Watch {
 
 impl Document {
     /// Starts to collect patches for [`poll_patch`](Self::poll_patch). Each edit then takes about
-    /// twice the time. In a tree, or if it clears a place, it takes time in proportion to that tree
-    /// or place.
+    /// twice the time. An edit of a tree takes time in proportion to the tree. An edit that clears
+    /// a place takes time in proportion to its content.
     pub fn observe(&mut self) {
         self.close_typing();
         self.watch.get_or_insert_default();
@@ -124,9 +124,9 @@ enum Detail {
     Nothing,
     /// The shown parts of the text that the edit removes, first to last: index and length.
     Ranges(Vec<(usize, usize)>),
-    /// Elements, where each is shown and what it shows.
+    /// The removed elements, each with its index and its value.
     Elements(Vec<(Dot, usize, Value)>),
-    /// Where the element is.
+    /// The index of the moved element.
     Index(usize),
     Outline(Vec<(Dot, Option<Dot>)>),
     HasMember(bool),

@@ -13,7 +13,7 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Obstacle {
-    /// Where: the place of the edit, or one on the way to it.
+    /// The path of the obstacle: the place of the edit, or a place above it.
     pub path: Path,
     /// The kind that is there.
     pub found: Kind,
@@ -55,7 +55,7 @@ impl fmt::Display for Obstacle {
     }
 }
 
-/// In one word: `map`, `minimum`.
+/// Prints one word, such as `map`, `minimum`.
 impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {

@@ -1,5 +1,5 @@
 //! The fast path for changes of a few simple edits in one place, such as a keystroke, a key that is
-//! set, or an increment. Most changes are of this kind.
+//! set, or an increment. Most changes are of this kind, which we call *plain*.
 //!
 //! They are applied straight from their bytes. Every other change, and each one that is invalid or
 //! must wait, takes the general path. Both paths have the same effect.
@@ -23,8 +23,8 @@ pub(crate) const ACTORS_MAX: usize = 6;
 const STEPS_MAX: usize = 6;
 const EDITS_MAX: usize = 4;
 
-/// A plain change after reading. It is valid and next in turn, it names only known dots, and these
-/// use the document's numbering of authors.
+/// A plain change after reading. It is valid, need not wait, and names only known dots. These use
+/// the document's numbering of authors.
 #[derive(Default)]
 pub(crate) struct Plain<'a> {
     pub(crate) author: u32,
@@ -44,8 +44,8 @@ pub(crate) enum Stroke<'a> {
 }
 
 impl Document {
-    /// Applies a plain change that is next in turn. Returns `None` for any other, without an
-    /// effect.
+    /// Applies a plain change that need not wait. For any other change, returns `None` and does
+    /// nothing.
     pub(crate) fn apply_plain(&mut self, bytes: &[u8]) -> Option<Applied> {
         if self.is_attended() {
             return None;
@@ -150,7 +150,7 @@ impl Stroke<'_> {
 struct Parser<'a, 'd> {
     from: Reader<'a>,
     document: &'d Document,
-    /// The change's table of authors, in the document's numbering, and which were mentioned.
+    /// For each author in the change's table, its number in the document.
     table: [u32; ACTORS_MAX],
     authors: usize,
     mentioned: [bool; ACTORS_MAX],
@@ -197,7 +197,7 @@ impl<'a, 'd> Parser<'a, 'd> {
         self.from.u64().ok()
     }
 
-    /// The author, then the others, ascending.
+    /// Reads the table of actors: the author, then the others, ascending.
     fn actors(&mut self) -> Option<()> {
         self.authors = self.from.count(32).ok().filter(|count| (1..=ACTORS_MAX).contains(count))?;
         let mut ids = [Actor([0; 32]); ACTORS_MAX];
@@ -210,8 +210,8 @@ impl<'a, 'd> Parser<'a, 'd> {
         (others.is_sorted_by(|a, b| a < b) && !others.contains(author)).then_some(())
     }
 
-    /// Reads the counter of a dot whose author has the index `actor`. The dot must be known. One of
-    /// the change's own author must be before `dot`; if `dot` is 0, it is refused.
+    /// Reads the counter of a dot whose author has the index `actor`. The dot must be known. A dot
+    /// of the change's own author must be before `dot`, so `dot` = 0 allows none.
     fn dot(&mut self, actor: u64, dot: u64) -> Option<Dot> {
         let at = usize::try_from(actor).ok().filter(|at| *at < self.authors)?;
         let raw = self.number()?;

@@ -160,8 +160,8 @@ impl Document {
         Some(Some(change))
     }
 
-    /// Returns the number of this replica's actor if its edits may take the fast path. First makes
-    /// a change of what was typed before.
+    /// Returns the number of this replica's actor if its edits may take the fast path. First turns
+    /// the recorded keystrokes into a change.
     pub(crate) fn plain_author(&mut self) -> Option<u32> {
         self.close_typing();
         let is_plain = !self.is_attended() && !self.writer.is_shared();
@@ -199,8 +199,8 @@ pub(crate) struct Heading<'a> {
 }
 
 impl<'a> Heading<'a> {
-    /// Mentions the authors of the dots that are new since this replica's last change. `None` if
-    /// there are too many.
+    /// Adds to the table the authors of the dots that are new since this replica's last change.
+    /// `None` if there are too many.
     pub(crate) fn new(
         actors: &'a Actors,
         context: &'a Context,
@@ -224,7 +224,8 @@ impl<'a> Heading<'a> {
         news.into_iter().flatten().filter(move |(actor, c)| *actor != author && *c > self.told.last(*actor))
     }
 
-    /// Mentions the authors of the dots that an edit replaces. `None` if there are too many.
+    /// Adds to the table the authors of the dots that an edit replaces. `None` if there are too
+    /// many.
     fn mention(&mut self, seen: &Seen) -> Option<()> {
         seen.iter().try_for_each(|(actor, _)| self.table.mention(actor, self.actors))
     }
@@ -352,7 +353,7 @@ impl Table {
         self.locals.iter().position(|local| *local == actor).unwrap_or(0) as u64
     }
 
-    /// Writes a dot. One of the change's own author is a distance back from `base`.
+    /// Writes a dot. A dot of the change's own author is written as the distance back from `base`.
     fn dot(&self, dot: Dot, base: u64, out: &mut Vec<u8>) {
         let index = self.index(dot.actor);
         put_u64(index, out);

@@ -12,9 +12,9 @@ use crate::{
 };
 
 impl Document {
-    /// The maps and lists that were removed, and are there only because of concurrent edits in
-    /// them. They have lost everything that the removal had seen. A program that wants such a
-    /// record whole writes it again, from a version before the removal.
+    /// Returns the paths of maps and lists that were removed, and still exist only because of
+    /// concurrent edits in them. They have lost everything that the removal had seen. A program
+    /// that wants such a record whole writes it again, from a version before the removal.
     ///
     /// A path names list elements by their IDs, so it also fits other versions of the document.
     /// Outer places come first. Takes time in proportion to the document.

@@ -25,15 +25,15 @@ impl Document {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     ///
-    /// This is a state and not a list of changes. It lacks values that were written and replaced
-    /// since `version`, and a history that the other replica keeps starts again. For the changes
-    /// themselves see [`changes_since`](Self::changes_since).
+    /// The result, an *update*, is a state and not a list of changes. It lacks values that were
+    /// written and replaced since `version`, and a history that the other replica keeps starts
+    /// again. For the changes themselves see [`changes_since`](Self::changes_since).
     ///
-    /// It has everything new, and lists which of the old values, elements and characters are left.
-    /// This list takes a few bytes for each gap that a removal or an overwritten value ever left.
-    /// If `version` lacks something that was there when this document was compacted last, it is a
-    /// whole snapshot. Replicas of commit 400f26a read snapshots only. Takes time in proportion to
-    /// the document, on both replicas.
+    /// An update has everything new, and lists which of the old values, elements and characters are
+    /// left. This list takes a few bytes for each gap that a removal or an overwritten value ever
+    /// left. If `version` has not reached this document's last compaction, the result is a whole
+    /// snapshot. The first release (commit 400f26a) can read such a snapshot, but not an update.
+    /// Takes time in proportion to the document, on both replicas.
     pub fn save_since(&self, version: &Version) -> Vec<u8> {
         self.typing.show();
         let seen = |actor: &Actor| version.get(actor).copied().unwrap_or(0);

@@ -45,7 +45,8 @@ pub struct Transaction<'a> {
     pub(crate) old_names: Vec<(Dot, Option<Dot>)>,
     /// For an undo: items that it has removed. No change removes one twice (CRDT-3).
     pub(crate) removed: undo::Removed,
-    /// Kinds that it dropped, with their places. No change drops one twice (CRDT-3).
+    /// The kinds that the transaction dropped, with their places. No change drops one twice
+    /// (CRDT-3).
     dropped: alloc::collections::BTreeSet<(Vec<Hop>, Kind)>,
     /// For an undo: the dots that the undone edit had removed. `None` means everything.
     pub(crate) replaced: Option<Seen>,
@@ -110,7 +111,9 @@ impl<'a> Transaction<'a> {
         self.merge_at(&mut hops, value)
     }
 
-    /// Removes what is at `path`. Edits that others make there at the same time survive.
+    /// Removes what is at `path`. Edits that others make there at the same time survive, unless the
+    /// schema has `delete_wins`. A list element is removed as a whole, and `Document::quarantine`
+    /// lists concurrent edits inside it.
     ///
     /// # Errors
     /// [`EditError::NotFound`].
@@ -328,7 +331,8 @@ impl<'a> Transaction<'a> {
         Ok(hops)
     }
 
-    /// The kind of value in a place, if it was not removed permanently (CRDT-15).
+    /// The kind of value in a place. Ignores a removed value whose rule has `delete_wins`
+    /// (CRDT-15).
     pub(crate) fn kind(&self, hops: &[Hop]) -> Option<Kind> {
         let slot = self.slot(hops)?;
         let rule = self.document.schema.as_ref().and_then(|schema| {
@@ -360,8 +364,8 @@ impl<'a> Transaction<'a> {
         self.fill(hops, value)
     }
 
-    /// Writes the presence mark of a record (a map in a list) again, if this edit wrote its only
-    /// member. So the record stays, even if others remove it at the same time (CRDT-17).
+    /// Writes the own mark of a record (a map in a list) again, if this edit wrote its only member.
+    /// So the record stays, even if others remove it at the same time (CRDT-17).
     pub(crate) fn make_record_again(&mut self, hops: &[Hop]) -> Result<(), EditError> {
         let Some((Hop::Key(_), record)) = hops.split_last() else { return Ok(()) };
         let Some((Hop::Element(element), list)) = record.split_last() else { return Ok(()) };

@@ -39,7 +39,7 @@ impl Transaction<'_> {
         self.mark_at(&hops, range, key, value.into(), expand, None)
     }
 
-    /// Takes the marks `key` off the characters `range`.
+    /// Removes the mark `key` from the characters `range`.
     ///
     /// # Errors
     /// As for [`mark`](Self::mark).

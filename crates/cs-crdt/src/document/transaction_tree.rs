@@ -117,8 +117,8 @@ impl Transaction<'_> {
         Some((*dot, place))
     }
 
-    /// Before an edit inside a node of a tree: keeps the node if others remove it at the same time.
-    /// Recursion is bounded by the length of `hops`.
+    /// Keeps the tree nodes on the way to `hops` alive, even if others remove them at the same
+    /// time. Call it before an edit inside a node. Recursion is bounded by the length of `hops`.
     pub(crate) fn touch_nodes(&mut self, hops: &[Hop]) -> Result<(), EditError> {
         for length in 1..=hops.len() {
             let node = hops.get(..length).unwrap_or_default();

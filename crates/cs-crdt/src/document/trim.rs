@@ -18,9 +18,9 @@ impl Document {
     /// Frees the memory of removed list elements on this replica alone, at any version. It also
     /// forgets the history and the steps for undo. Takes time in proportion to the document.
     ///
-    /// This is for programs that store all changes. Own edits stay valid for all replicas. But a
-    /// late change may need what was forgotten. Then [`apply`](Self::apply) returns
-    /// [`Forgotten`](crate::ChangeFault::Forgotten), or counts
+    /// This is for programs that store all changes, for as long as they use the trimmed document.
+    /// Own edits stay valid for all replicas. But a late change may need what was forgotten. Then
+    /// [`apply`](Self::apply) returns [`Forgotten`](crate::ChangeFault::Forgotten), or counts
     /// [`ineffective`](crate::Applied::ineffective) edits. In both cases, build a new document from
     /// the stored changes.
     ///

@@ -25,7 +25,7 @@ use crate::{
     wire::MAX_COUNTER,
 };
 
-/// Maximum bytes that one keystroke inserts. A longer text is a transaction.
+/// Maximum bytes that one keystroke inserts. A longer text needs a transaction.
 const PRESS_MAX: usize = u16::MAX as usize;
 /// After about this many bytes of edits, a new change begins: far below the limit of readers.
 const CHANGE_BYTES: usize = 1 << 20;
@@ -49,8 +49,8 @@ pub(crate) struct Typing {
     /// All typed characters, concatenated.
     text: String,
     changes: VecDeque<Vec<u8>>,
-    /// A copy or a snapshot may have part of what was typed. Then a new change begins, since
-    /// replicas refuse a change that they have in part.
+    /// A copy or a snapshot may have part of what was typed. Then a new change begins, since a
+    /// replica refuses a change if it has only some of its dots.
     is_shown: AtomicBool,
 }
 
@@ -125,7 +125,7 @@ impl Typing {
 impl Document {
     /// Replaces the characters `range` of the text at `path`. An editor calls this at every
     /// keystroke. The edit takes effect here at once, as [`edit`](Self::edit) with
-    /// [`splice`](crate::Transaction::splice) would. Others get it from
+    /// [`splice`](crate::Transaction::splice) would. Other replicas get the edit from
     /// [`take_typed`](Self::take_typed), in one change with what is typed before and after it.
     ///
     /// # Errors
@@ -203,7 +203,7 @@ impl Document {
         let author = self.state.actors.intern(self.writer.current);
         self.state.context.advance(author, 0);
         let next = self.state.context.last(author) + 1;
-        // Leaves more dots than one change can use.
+        // Checks that more dots are left than one change can use.
         let has_dots = next < MAX_COUNTER / 2;
         if !has_dots || path.0.iter().any(|step| !matches!(step, Step::Key(_))) {
             return None;
@@ -265,7 +265,7 @@ impl Document {
         {
             return change;
         }
-        // It names too many authors for the fast path.
+        // The change names too many authors for the fast path.
         let hops: Vec<Hop> = path.0.iter().filter_map(key_of).map(|key| Hop::Key(key.into())).collect();
         let mut draft = Draft::default();
         let place = draft.places.number(&hops);
@@ -402,8 +402,8 @@ mod tests {
         }
     }
 
-    /// CRDT-5: replicas refuse a change that they have in part, so no change repeats what a
-    /// snapshot had.
+    /// CRDT-5: a replica refuses a change if it has only some of its dots. So no change repeats
+    /// what a snapshot had.
     #[test]
     fn a_snapshot_taken_during_typing_joins_with_the_changes() {
         let path = Path::from("t");

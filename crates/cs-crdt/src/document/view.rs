@@ -69,13 +69,14 @@ impl Document {
         self.schema = schema.map(Box::new);
     }
 
-    /// The schema in force.
+    /// The schema that was set last, if any.
     pub fn schema(&self) -> Option<&Schema> {
         self.schema.as_deref()
     }
 
-    /// All content that is not shown. The schema does not allow it, or others wrote it in a list's
-    /// element while that was removed (CRDT-17). Takes time in proportion to the document.
+    /// All content that is not shown. Either the schema does not allow it, or it was written into a
+    /// list element that another device removed at the same time (CRDT-17). Takes time in
+    /// proportion to the document.
     pub fn quarantine(&self) -> Vec<Quarantined> {
         let any = Schema::default();
         let schema = self.schema.as_deref().unwrap_or(&any);
@@ -214,7 +215,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Lists edits that others made in elements while these were removed.
+    /// Lists edits that others made in elements that were removed at the same time.
     fn removed_elements(&mut self, slot: &Slot) {
         for (dot, child) in slot.list().into_iter().flat_map(|list| list.remains()) {
             let Some(kind) = child.kind() else { continue };

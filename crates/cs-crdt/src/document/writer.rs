@@ -75,7 +75,8 @@ impl Document {
     }
 
     /// Gives a new actor its final name, which depends on its first change. If the program already
-    /// has names of dots in that change (`is_named`), the actor keeps its name.
+    /// got an `Id` from that change (`is_named`), the actor keeps its name, so that the `Id` stays
+    /// valid.
     pub(crate) fn settle_author(&mut self, author: u32, parts: &[Vec<u8>], is_named: bool) {
         if !self.writer.is_shared {
             return;
@@ -113,7 +114,7 @@ impl Document {
             && self.state.actors.find(actor).is_some_and(|number| self.state.context.last(number) > 0)
     }
 
-    /// Takes note of the latest change of an author: its first dot, and when it was made.
+    /// Records the latest change of an author: its first dot, and when it was made.
     #[inline]
     pub(crate) fn note_latest(&mut self, author: u32, first: u64, unix_ms: u64) {
         let at = author as usize;
@@ -125,7 +126,8 @@ impl Document {
         }
     }
 
-    /// Whether a change whose dots were all applied differs from the change that had them.
+    /// Whether a change whose dots were all applied differs from the change that was applied with
+    /// these dots.
     pub(crate) fn contradicts(&self, change: &Change) -> bool {
         let latest =
             self.state.actors.find(&change.author()).and_then(|author| self.latest.get(author as usize));
@@ -193,7 +195,7 @@ impl Actor {
         stem
     }
 
-    /// The first bytes that a derived actor shares with all others of the same name.
+    /// The first bytes that this derived actor shares with all others of the same name.
     fn family(self) -> [u8; PREFIX + 4] {
         let mut family = [0; PREFIX + 4];
         family.iter_mut().zip(self.0).for_each(|(to, from)| *to = from);

@@ -1,8 +1,8 @@
 //! Undo and redo of this replica's own edits, while the edits of others stay.
 //!
-//! An undo is an edit like any other. It reverses the effect of a transaction, as far as that is
-//! still there. Removed characters come back as copies at their old positions, and name the
-//! characters that they stand for (CRDT-23).
+//! An undo is an edit like any other. It reverses those effects of a transaction that are still
+//! there. Removed characters come back as copies at their old positions, and name the characters
+//! that they stand for (CRDT-23).
 
 mod revive;
 mod step;

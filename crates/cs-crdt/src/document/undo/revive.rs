@@ -123,7 +123,7 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// The copies in the text at `hops`.
+    /// The copies that undos have inserted into the text at `hops`.
     pub(crate) fn returned(&self, hops: &[Hop]) -> Option<&Returned> {
         self.slot(hops).and_then(Slot::rare).map(|rare| &rare.returned)
     }
@@ -216,8 +216,8 @@ impl Transaction<'_> {
         if ends.is_empty() { Ok(()) } else { self.move_mark_ends(hops) }
     }
 
-    /// Moves each end of a mark that lies after a character to after its copy. Otherwise the copy
-    /// would be on the other side of that end. The mark keeps its rank.
+    /// If an end of a mark lies right after a character, moves that end behind the character's
+    /// copy. Otherwise the copy would be on the other side of that end. The mark keeps its rank.
     fn move_mark_ends(&mut self, hops: &[Hop]) -> Result<(), EditError> {
         let Some((text, rare)) = self.slot(hops).and_then(|slot| slot.text().zip(slot.rare())) else {
             return Ok(());
@@ -303,7 +303,7 @@ impl Transaction<'_> {
 #[derive(Default)]
 struct Typist {
     piece: Option<Piece>,
-    /// The first removed character, its copy, and how many follow each other.
+    /// The first removed character, its copy, and the number of consecutive such pairs.
     returned: Option<(Dot, Dot, u64)>,
 }
 

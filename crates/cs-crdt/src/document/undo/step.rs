@@ -57,7 +57,7 @@ pub(crate) enum Did {
         pieces: Vec<(Dot, Dot, Scalar)>,
     },
     Planted(Dot),
-    /// `woken`: the node was removed before, and came back by the move.
+    /// `woken`: the node had been removed, and the move brought it back.
     Grafted {
         node: Dot,
         spot: Dot,

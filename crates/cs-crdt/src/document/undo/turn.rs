@@ -114,7 +114,8 @@ impl Transaction<'_> {
         self.document.is_own(dot.actor)
     }
 
-    /// Whether a place is there or can be made: maps on the way can, elements and nodes cannot.
+    /// Whether a place exists or can be created. Missing maps on the way can be created, but
+    /// elements and nodes cannot.
     fn is_reachable(&self, hops: &[Hop]) -> bool {
         let elements = (1..=hops.len()).filter_map(|length| hops.get(..length));
         let mut elements = elements.filter(|hops| matches!(hops.last(), Some(Hop::Element(_))));
@@ -259,9 +260,9 @@ impl Transaction<'_> {
         run
     }
 
-    /// Puts the writes that `wrote` replaced in a fold register back in its place. This replica's
-    /// other writes stay: an undo may have inserted them for other authors. Of equal writes, any
-    /// one is removed.
+    /// Reverses a write to a fold register: removes `wrote`, and restores the writes `gone` that it
+    /// replaced. This replica's other writes stay: an undo may have inserted them for other
+    /// authors. Of equal writes, any one is removed.
     fn unfold(
         &mut self,
         hops: &[Hop],
