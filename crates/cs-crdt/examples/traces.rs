@@ -77,7 +77,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     if equal { Ok(()) } else { Err("the final text differs from the recorded one".into()) }
 }
 
-/// The steps that a step builds on and that its agent has not received yet, oldest first.
+/// The steps that a step builds on and that its author has not received yet, oldest first.
 fn news(steps: &[Step], step: &Step, heard: &mut [bool]) -> Vec<usize> {
     let mut found = Vec::new();
     let mut open = step.parents.clone();

@@ -69,7 +69,7 @@ impl ShortDot {
     }
 }
 
-/// Authors that `find` compares one by one before it searches the index.
+/// How many authors `find` compares one by one before it searches the index.
 const FIRST: usize = 4;
 
 /// A document's authors, in the order in which this replica met them. Dots in the document are
@@ -77,7 +77,7 @@ const FIRST: usize = 4;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Actors {
     ids: Vec<Actor>,
-    /// The authors after the first few.
+    /// The index of each author, except the first `FIRST` ones.
     index: BTreeMap<Actor, u32>,
 }
 

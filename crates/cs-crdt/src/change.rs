@@ -49,7 +49,7 @@ pub enum Kind {
 pub struct Change {
     /// The author, then the others it mentions, ascending.
     pub(crate) actors: Vec<Actor>,
-    /// Counter of the first dot. Dots of an author have no gaps.
+    /// The counter of the first dot. The counters of an author have no gaps.
     pub(crate) first: u64,
     /// The author's wall clock, in milliseconds since 1970. Of concurrent values, the one with the
     /// latest clock is shown. Nothing proves that the clock was right.
@@ -83,7 +83,8 @@ pub(crate) enum Action {
     Put(Scalar),
     /// Removes what it has seen, and writes nothing.
     Clear,
-    /// Marks the place as a map, list or text, so that an empty one can exist.
+    /// Writes the *own mark* of a map, list, text or tree. This records that the container exists,
+    /// even if it is empty.
     Make(Made),
     Increment(i64),
     Enable,
@@ -119,9 +120,10 @@ pub(crate) enum Action {
         mark: Box<Mark>,
         replaced: Vec<Dot>,
     },
-    /// Makes a tree's node.
+    /// Creates a node of a tree.
     Plant(Target),
-    /// Moves a tree's node. `seen` has its earlier spots, and the dots that kept it alive.
+    /// Moves a node of a tree. `seen` has its earlier positions (*spots*), and the dots that kept
+    /// it alive.
     Graft {
         node: Dot,
         from: Option<Dot>,
@@ -129,7 +131,8 @@ pub(crate) enum Action {
     },
     /// Removes nodes, listed in ascending order. `seen` has the dots that kept them alive.
     Prune(Vec<Dot>),
-    /// Keeps a node that is edited. `seen` has the dots that kept it alive before.
+    /// Keeps an edited node alive, even if others remove it at the same time. `seen` has the dots
+    /// that kept it alive before.
     Touch(Dot),
     /// Removes the values of one kind from the place, but only those that `seen` covers.
     Drop(Kind),
@@ -151,7 +154,7 @@ pub(crate) enum Item {
 }
 
 impl Action {
-    /// How many dots it takes.
+    /// How many dots the action uses.
     pub(crate) fn width(&self) -> u64 {
         match self {
             Self::Insert { items, .. } => items.len() as u64,
@@ -160,7 +163,7 @@ impl Action {
         }
     }
 
-    /// Whether only changes of version 2 can have it (CRDT-2).
+    /// Whether the action needs a change of version 2 (CRDT-2).
     pub(crate) fn is_later(&self) -> bool {
         match self {
             Self::Move { .. } | Self::Fold { .. } | Self::Mark { .. } | Self::Plant(_) => true,
@@ -248,25 +251,26 @@ impl Change {
         }
     }
 
-    /// The author's wall clock when it was made, in milliseconds since 1970. Nothing proves it.
+    /// The author's wall clock when the change was made, in milliseconds since 1970. The clock may
+    /// have been wrong.
     pub fn unix_ms(&self) -> u64 {
         self.unix_ms
     }
 
-    /// Whether it removes all of a document that its author had seen, and does nothing else.
+    /// Whether the change only clears the whole document, as far as its author had seen it.
     #[must_use]
     pub fn removes_all(&self) -> bool {
         matches!(self.edits.as_slice(), [Edit { place: 0, action: Action::Clear, .. }])
     }
 
-    /// Counters of its first dot and of the last.
+    /// The counters of the first and the last dot of the change.
     pub fn counters(&self) -> (u64, u64) {
         let width = self.edits.iter().map(|edit| edit.action.width()).fold(0, u64::saturating_add);
         (self.first, self.first.saturating_add(width).saturating_sub(1))
     }
 
-    /// All dots that it refers to. These dots must be applied before the change. Entries may repeat
-    /// an actor.
+    /// All dots that the change refers to. They must be applied before the change. An actor may
+    /// occur several times.
     pub(crate) fn references(&self) -> impl Iterator<Item = Dot> + '_ {
         let deps = self.deps.iter().map(|(actor, counter)| Dot::new(actor, counter));
         let places = self.places.iter().filter_map(|place| match place.hop {
@@ -314,7 +318,7 @@ pub(crate) struct Draft {
 }
 
 impl Draft {
-    /// Returns an empty draft that uses the memory of a small change again.
+    /// Returns an empty draft. It reuses the memory of `change`, if that is small.
     pub(crate) fn recycle(change: Change) -> Self {
         let Change { mut places, mut edits, .. } = change;
         let mut draft = Self::default();

@@ -4,7 +4,7 @@ use alloc::{vec, vec::Vec};
 use core::ops::Range;
 
 /// Maximum number of edits that the search finds; if there are more, one hunk replaces everything
-/// between the common ends. Bounds the work to the square of this, plus the length.
+/// between the common prefix and the common suffix. This bounds the search.
 const EDITS_MAX: usize = 256;
 
 /// Replaces a range of the old items by a range of the new ones.
@@ -16,7 +16,7 @@ pub(crate) struct Hunk {
 
 /// Returns the hunks that turn `old` into `new`, in order. They have the fewest insertions and
 /// deletions (Myers 1986, the greedy algorithm). If these are more than `EDITS_MAX`, one hunk
-/// replaces everything between the common ends.
+/// replaces everything between the common prefix and the common suffix.
 pub(crate) fn diff<T: PartialEq>(old: &[T], new: &[T]) -> Vec<Hunk> {
     let head = old.iter().zip(new).take_while(|(a, b)| a == b).count();
     let (old_rest, new_rest) = (old.get(head..).unwrap_or_default(), new.get(head..).unwrap_or_default());

@@ -82,9 +82,9 @@ pub enum LoadError {
     /// document again there.
     #[error("another writer uses the same actor: load the snapshot by itself, under another actor")]
     Overlap,
-    /// One of the two documents was compacted at a version that the other has not reached, or has
-    /// passed. So one has forgotten something that the other still refers to. Load the compacted
-    /// snapshot by itself, and apply the later changes.
+    /// The two documents were compacted at different versions, or only one was compacted. One may
+    /// have forgotten something that the other still refers to. Load the compacted snapshot by
+    /// itself, and apply the later changes.
     #[error("one document has forgotten what the other refers to: load the compacted snapshot by itself")]
     Forgotten,
 }
@@ -165,8 +165,7 @@ pub enum JsonError {
     /// Not JSON at this byte offset.
     #[error("not JSON at byte {0}")]
     Syntax(usize),
-    /// A number, at this byte offset, that neither `i64` nor a finite `f64` holds without changing
-    /// an integer's value.
+    /// The number at this byte offset is an integer beyond `i64`, or too large for a finite `f64`.
     #[error("number out of range at byte {0}")]
     Number(usize),
     /// An object names a key twice; the second is at this byte offset.

@@ -16,7 +16,7 @@ use crate::{
 pub struct Id {
     /// The actor that made the edit.
     pub actor: Actor,
-    /// The author's number for it, from 1.
+    /// The author's number for the edit, from 1.
     pub counter: u64,
 }
 

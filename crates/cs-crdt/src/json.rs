@@ -227,7 +227,7 @@ impl Parser<'_> {
     }
 }
 
-/// As compact JSON, keys in order of their bytes.
+/// Prints compact JSON, with keys in order of their bytes.
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

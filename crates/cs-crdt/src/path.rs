@@ -12,7 +12,8 @@ pub enum Step {
     Key(String),
     /// An index into a list, from 0.
     Index(usize),
-    /// A tree's node or a list's element, by its name. The path stays valid when it moves.
+    /// A tree's node or a list's element, by its name. The path stays valid when the node or
+    /// element moves.
     Node(Id),
 }
 
@@ -67,7 +68,7 @@ impl From<&Self> for Path {
     }
 }
 
-/// As a JSON pointer (RFC 6901): `/todo/0/done`; the root is the empty string.
+/// Prints a JSON pointer (RFC 6901): `/todo/0/done`; the root is the empty string.
 impl fmt::Display for Path {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for step in &self.0 {

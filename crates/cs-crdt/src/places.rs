@@ -11,7 +11,7 @@ const FIRST: usize = 8;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Places {
     pub(crate) list: Vec<PlaceRef>,
-    /// The places after the first few.
+    /// The number of each place, except the first `FIRST` ones.
     numbers: BTreeMap<PlaceRef, u32>,
 }
 

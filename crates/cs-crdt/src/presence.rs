@@ -18,7 +18,7 @@ pub const PRESENCE_MS: u64 = 30_000;
 pub const MAX_PRESENCE_BYTES: usize = 16 << 10;
 
 /// Maximum number of participants that a replica keeps track of, so that an attacker who invents
-/// some cannot fill its memory.
+/// participants cannot fill its memory.
 pub const MAX_PRESENT: usize = 1024;
 
 /// The participants who are present, each with a value that they show: a name, a colour, a
@@ -48,9 +48,9 @@ pub struct Presence {
 #[derive(Clone, Debug)]
 struct Seen {
     clock: u64,
-    /// When it came, by this replica's clock.
+    /// When the message arrived, by this replica's clock.
     heard_at: u64,
-    /// `None` if they have left.
+    /// `None` if the participant has left.
     shown: Option<Value>,
 }
 

@@ -118,8 +118,8 @@ impl Schema {
         !parent.is_some_and(|rule| rule.closed) || self.rule(trail).is_some()
     }
 
-    /// Whether the place with this trail, on the way to `hops`, was removed for good. That is so if
-    /// others edited it at the same time, and its rule has `delete_wins`.
+    /// Whether the place with this trail, on the way to `hops`, stays removed although others
+    /// edited it at the same time. That is so if its rule has `delete_wins`.
     fn has_removed(&self, root: &Slot, hops: &[&Hop], trail: &[Option<&str>]) -> bool {
         let Some(rule) = self.rule(trail).filter(|rule| rule.delete_wins) else { return false };
         let way: Vec<Hop> = hops.iter().take(trail.len()).map(|hop| (*hop).clone()).collect();
@@ -138,8 +138,7 @@ impl Schema {
         self.rule(&trail).is_some_and(|rule| rule.last_writer)
     }
 
-    /// How many edits of a change, applied already, break a rule. Checks each edit against all
-    /// rules.
+    /// Counts the edits of an applied change that break a rule. Checks each edit against all rules.
     pub(crate) fn count_mismatches(&self, root: &Slot, change: &Change, actors: &Actors) -> usize {
         let breaks = |edit: &&crate::change::Edit| {
             self.breaks(root, &hops_of(&change.places, edit.place), &edit.action, actors)
@@ -147,7 +146,7 @@ impl Schema {
         change.edits.iter().filter(breaks).count()
     }
 
-    /// Whether an edit, applied already, puts something in its place that may not be there.
+    /// Whether an applied edit wrote something that the schema does not allow at its place.
     pub(crate) fn breaks(&self, root: &Slot, hops: &[&Hop], action: &Action, actors: &Actors) -> bool {
         let Some(kind) = kind_of(action) else { return false };
         let trail: Trail<'_> = hops.iter().map(|hop| step_of(hop)).collect();
@@ -180,7 +179,7 @@ pub(crate) fn step_of(hop: &Hop) -> Option<&str> {
 }
 
 impl Rule {
-    /// The kinds of value in a place, without those that were removed for good.
+    /// The kinds of value in a place, without those that stay removed because of `delete_wins`.
     pub(crate) fn kinds(&self, slot: &Slot) -> impl Iterator<Item = Kind> {
         slot.kinds().into_iter().flatten().filter(|kind| !(self.delete_wins && slot.was_removed(*kind)))
     }

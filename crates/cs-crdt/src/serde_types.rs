@@ -60,7 +60,7 @@ pub fn from_value<T: for<'de> Deserialize<'de>>(value: Value) -> Result<T, Value
 #[derive(Clone, Copy)]
 struct ToValue;
 
-/// The members of a container, as far as they are written.
+/// The members of a container that were serialized so far.
 struct Members<C> {
     members: C,
     /// The key of the next member of a map.

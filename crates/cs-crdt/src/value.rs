@@ -53,7 +53,7 @@ pub enum Scalar {
     Int(i64),
     /// Any other finite number.
     Float(Float),
-    /// A string that is replaced as a whole; for one that people edit together use text.
+    /// A string that is replaced as a whole. If people edit a string together, use a text instead.
     String(Box<str>),
 }
 

@@ -8,7 +8,7 @@ use crate::{
     wire::{Reader, put_i64, put_u64},
 };
 
-/// The fewest equal values in a row that are written as one.
+/// Minimum number of equal values in a row that are written as one value and a count.
 const ALIKE_MIN: u64 = 3;
 
 pub(crate) fn write(values: &[i64]) -> Vec<u8> {

@@ -43,12 +43,12 @@ impl Forms {
 }
 
 impl Form {
-    /// The key that the last map had at this place.
+    /// The key that the last map had at the index `at`.
     pub(crate) fn known(&self, at: usize) -> Option<&str> {
         self.last.get(at).map(Key::as_str)
     }
 
-    /// Records a key. Returns whether the last map had it at this place.
+    /// Records a key. Returns whether the last map had it at the same index.
     pub(crate) fn visit(&mut self, at: usize, key: &str) -> bool {
         if at != self.own.len() || at >= KEYS_MAX || key.len() > KEY_BYTES_MAX {
             return false;

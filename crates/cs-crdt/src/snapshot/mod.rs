@@ -33,7 +33,7 @@ use crate::{
 use sink::Sink;
 use source::Source;
 
-/// Columns of a snapshot.
+/// Number of columns of a snapshot.
 const COLUMNS: usize = 11;
 
 /// The formats of snapshots. Each has all parts of those before it.
@@ -150,8 +150,8 @@ fn encode(actors: &Actors, context: &Context, floor: &Context, root: &Slot) -> V
     out
 }
 
-/// Writes each author with its last counter, now and in earlier versions. Returns the local numbers
-/// of authors as their numbers in the snapshot.
+/// Writes each author with its last counter, now and in earlier versions. Returns a table that maps
+/// the local number of each author to its number in the snapshot.
 fn write_authors(actors: &Actors, context: &Context, earlier: &[&Context], out: &mut Vec<u8>) -> Vec<u32> {
     let mut authors: Vec<(Actor, u32, u64)> =
         context.iter().map(|(actor, counter)| (actors.id(actor), actor, counter)).collect();
@@ -240,8 +240,8 @@ fn read_columns(from: &mut Reader<'_>, count: usize) -> Result<Vec<Vec<u8>>, Dec
     (0..count).map(|_| unpack(from)).collect()
 }
 
-/// Reads the waiting changes. They must ascend by author and first dot, and none may be applied
-/// yet.
+/// Reads the waiting changes. They must ascend by author and first dot, and none may have been
+/// applied.
 fn read_pending(
     from: &mut Reader<'_>,
     actors: &Actors,

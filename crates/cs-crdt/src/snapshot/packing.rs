@@ -114,8 +114,8 @@ impl Code {
     }
 }
 
-/// How often each byte occurs. Uses four tables in turn: in one table, equal neighbours would wait
-/// for each other's result.
+/// How often each byte occurs. Uses four tables in turn. With a single table, the processor could
+/// not count equal bytes in a row in parallel.
 fn counts(bytes: &[u8]) -> [u64; 256] {
     let mut lanes = [[0u64; 256]; 4];
     for neighbours in bytes.chunks(4) {
@@ -295,7 +295,8 @@ struct Step {
     bits: u8,
 }
 
-/// The table of steps, by the next bits: as many as the longest code has.
+/// Builds the decoding table. Its index is the next bits of the input, as many as the longest code
+/// has.
 fn steps(lengths: &[u8; 256]) -> Result<Vec<Step>, DecodeError> {
     let longest = lengths.iter().copied().max().unwrap_or_default();
     if !(1..=BITS_MAX).contains(&longest.into()) {

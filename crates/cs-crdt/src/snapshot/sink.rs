@@ -175,7 +175,8 @@ impl Sink {
         self.integer = number;
     }
 
-    /// Writes marks: their number, one byte for each, and their dots.
+    /// Writes dots without values, such as own marks: their number, one byte for each, and their
+    /// dots.
     pub(crate) fn marks(&mut self, marks: &Entries<()>) {
         put_u64(marks.len() as u64, &mut self.shape);
         for (dot, ()) in self.in_order(marks) {

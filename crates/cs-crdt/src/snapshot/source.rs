@@ -113,8 +113,8 @@ impl<'a> Source<'a> {
         self.items.check(self.context)
     }
 
-    /// Reads `count` consecutive dots, which must be within the context. The next step of their
-    /// author counts from the first dot plus `past`.
+    /// Reads `count` consecutive dots, which must be within the context. The next dot of their
+    /// author is read as a difference from the first dot plus `past`.
     pub(crate) fn dots(&mut self, count: u64, past: u64) -> Result<Dot, LoadError> {
         let number = usize::try_from(self.actors.next()?).map_err(|_| DecodeError::Invalid)?;
         let step = self.counters.next()?;
@@ -347,7 +347,7 @@ impl<'a> Source<'a> {
     fn body(&mut self) -> Result<Text, LoadError> {
         let presence = self.marks()?;
         let claims = self.claims()?;
-        // Removed characters divide most runs.
+        // Most runs are split into several spans, since some of their characters are removed.
         let mut missing = Vec::with_capacity(2 * claims.len());
         let (mut alive, mut left_alike) = (true, self.length()? as u64);
         for Claim { id, count, gap } in claims {

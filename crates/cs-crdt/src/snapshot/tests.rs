@@ -1,5 +1,5 @@
-//! Snapshots with damaged columns that are packed again, so that packing does not reveal the
-//! damage.
+//! Tests snapshots with damaged columns. The columns are packed again after the damage, so that
+//! they pass the checks of unpacking.
 
 use super::*;
 use alloc::format;
@@ -80,7 +80,7 @@ proptest! {
     }
 }
 
-/// CRDT-9: second encodings that random damage hardly produces.
+/// CRDT-9: bytes that encode a valid state in a second way. Random damage rarely produces them.
 #[test]
 fn second_encodings_are_refused() {
     let refused = |document: &Document, old: &[(usize, &[u8])], new: &[(usize, &[u8])]| {

@@ -4,7 +4,8 @@ use alloc::{vec, vec::Vec};
 
 use crate::{actor::Dot, fault::LoadError, state::context::Context};
 
-/// Maximum number of bits of a table for each run of dots. With more, sorting the runs is faster.
+/// The check uses a bitmap if that needs at most this many bits for each run of dots. Otherwise
+/// sorting the runs is faster.
 const BITS_PER_STRETCH: u64 = 16;
 
 /// Runs of dots: the first dot and the length of each.
@@ -33,7 +34,7 @@ impl Used {
         if self.0.windows(2).any(overlap) { Err(LoadError::Inconsistent) } else { Ok(()) }
     }
 
-    /// Checks the same with a table of bits for all `dots`.
+    /// Does the same check with a bitmap of `dots` bits.
     fn tick_off(&self, context: &Context, dots: usize) -> Result<(), LoadError> {
         let mut starts = Vec::new();
         let mut sum = 0;

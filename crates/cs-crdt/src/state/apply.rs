@@ -244,8 +244,8 @@ fn apply_later(
     }
 }
 
-/// Removes what `seen` covers of one kind in a place, and leaves the other kinds. Registers are not
-/// in `parts`.
+/// Removes the values of one kind that `seen` covers, and leaves the other kinds in the place.
+/// Registers are not in `parts`.
 fn drop_kind(parts: &mut Parts, kind: Kind, seen: &Seen) {
     match (kind, Fold::of(kind)) {
         (_, Some(fold)) => {

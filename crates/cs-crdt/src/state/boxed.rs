@@ -17,7 +17,7 @@ pub(crate) trait Empty: Default + 'static {
 pub(crate) struct Boxed<T>(Option<Box<T>>);
 
 impl<T: Empty> Boxed<T> {
-    /// Returns the value for an edit that has no effect on an empty one. Does not allocate.
+    /// Returns the value if it is allocated. Use it for edits that would not change an empty value.
     pub(crate) fn filled(&mut self) -> Option<&mut T> {
         self.0.as_deref_mut()
     }

@@ -38,8 +38,8 @@ impl Context {
         self.last.get(actor as usize).copied().unwrap_or(0)
     }
 
-    /// Whether it has new dots of authors other than `actor` since `earlier`, its earlier state.
-    /// Takes constant time.
+    /// Whether authors other than `actor` have new dots since `earlier`, an earlier state of this
+    /// context. Takes constant time.
     pub(crate) fn has_news(&self, earlier: &Self, actor: u32) -> bool {
         let of_others = |context: &Self| context.sum.wrapping_sub(context.last(actor));
         of_others(self) != of_others(earlier)

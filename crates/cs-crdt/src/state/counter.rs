@@ -15,7 +15,7 @@ pub(crate) struct Counter {
 }
 
 impl FromIterator<(Dot, (u64, i64))> for Counter {
-    /// Makes a counter of runs that cannot be joined.
+    /// Makes a counter from runs, which must already be as long as possible.
     fn from_iter<I: IntoIterator<Item = (Dot, (u64, i64))>>(runs: I) -> Self {
         let runs: BTreeMap<Dot, (u64, i64)> = runs.into_iter().collect();
         let total =
@@ -42,8 +42,8 @@ impl Counter {
         self.total
     }
 
-    /// Adds a run of `count` increments that follows every dot of its author that this counter
-    /// holds.
+    /// Adds a run of `count` increments. Its dots must be higher than all dots of its author in
+    /// this counter.
     pub(crate) fn add(&mut self, first: Dot, count: u64, each: i64) {
         self.total = self.total.saturating_add(worth(count, each));
         if let Some((start, run)) = self.runs.range_mut(..first).next_back()

@@ -29,8 +29,8 @@ impl Dots {
         self.0.is_empty()
     }
 
-    /// Returns whether the set has `first`, and for how many dots from it on the answer is the
-    /// same, at most `count`. Takes O(log n) time.
+    /// Returns whether the set has `first`. Also returns how many consecutive dots from `first` on
+    /// have the same answer, at most `count`. Takes O(log n) time.
     pub(crate) fn stretch(&self, first: Dot, count: u64) -> (bool, u64) {
         let next = self.0.partition_point(|(start, _)| *start <= first);
         if let Some((start, own)) = next.checked_sub(1).and_then(|at| self.0.get(at))

@@ -10,8 +10,8 @@ use crate::{
     state::join::Join,
 };
 
-/// Maximum number of entries in a list. More go to a tree, whose smallest node has room for as
-/// many.
+/// Maximum number of entries in a list. More entries go to a B-tree, whose smallest node has room
+/// for about this many.
 const FEW_MAX: usize = 8;
 
 /// Live dots of one place, each with what it wrote. One entry needs no allocation. Concurrent edits
@@ -22,7 +22,7 @@ pub(crate) enum Entries<V> {
     #[default]
     Empty,
     One(ShortDot, V),
-    /// Ascending. Also a single entry whose dot is not short.
+    /// Ascending by dot. Also used for a single entry whose dot does not fit a `ShortDot`.
     Few(Vec<(Dot, V)>),
     Many(BTreeMap<Dot, V>),
 }
@@ -225,7 +225,7 @@ mod tests {
         ) {
             let (mut entries, mut map) = (Entries::default(), BTreeMap::new());
             for (at, (what, actor, counter)) in steps.into_iter().enumerate() {
-                // One author has dots that are not short.
+                // The dots of one author do not fit a `ShortDot`.
                 let counter = if actor == 2 { counter << 32 } else { counter };
                 let dot = Dot::new(actor, counter);
                 match what {

@@ -108,8 +108,8 @@ impl Folds {
         })
     }
 
-    /// The writes that an undo makes again, out of those for which `is_meant` is true. The writer's
-    /// own ones are separate, and those of others become one write with the same value.
+    /// Returns the writes that an undo must make to restore those that `is_meant` selects. Own
+    /// writes stay separate. The writes of others are folded into one.
     pub(crate) fn again(
         &self,
         fold: Fold,

@@ -44,10 +44,11 @@ impl Kept {
     }
 }
 
-/// The further parts of an update, whose state holds only what is new.
+/// The parts of an update other than its state, which holds only what is new.
 #[derive(Clone, Debug)]
 pub(crate) struct Update {
-    /// The version after which the state is new. A replica that joins it must have reached that.
+    /// The update holds what is new since this version. A replica that joins the update must have
+    /// reached this version.
     pub(crate) base: Context,
     pub(crate) kept: Kept,
 }
@@ -58,12 +59,14 @@ impl Join<'_> {
         !self.ours.contains(dot)
     }
 
-    /// Whether a dot is removed if the other state does not hold it.
+    /// Whether the other state has removed `dot`, given that it does not hold it. That is so if it
+    /// has seen the dot, unless it is an update that lists the dot as kept.
     pub(crate) fn settles(&self, dot: Dot) -> bool {
         self.settles_run(dot, 1).0
     }
 
-    /// Answers the same for `first`, and for how many dots from there on, at most `count`.
+    /// Returns `settles(first)`, and how many consecutive dots have the same answer, at most
+    /// `count`.
     pub(crate) fn settles_run(&self, first: Dot, count: u64) -> (bool, u64) {
         self.run(first, count, self.kept.map(|kept| &kept.alive))
     }
@@ -85,8 +88,8 @@ impl Join<'_> {
         }
     }
 
-    /// Records a failure if an update needs a property that our state does not have. Snapshots are
-    /// checked when they are read.
+    /// Records a failure if the other state is an update and `is_true` returns `false`. Snapshots
+    /// are checked when they are read.
     pub(crate) fn expect(&self, is_true: impl FnOnce() -> bool) {
         if self.kept.is_some() && !is_true() {
             self.has_failed.set(true);

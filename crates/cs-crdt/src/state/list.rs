@@ -1,4 +1,4 @@
-//! Lists whose elements are whole documents.
+//! Lists, whose elements can hold values of any kind.
 //!
 //! An element is there while it has a scalar, a set, a counter, a flag or a fold register
 //! (CRDT-17). It is also there while it has the own mark of a map, list, text or tree. So an edit
@@ -27,14 +27,14 @@ use crate::{
     state::slot::Slot,
 };
 
-/// A list. Like a map, it is identified by its place. It exists while its mark or any element is
-/// alive.
+/// A list. Like a map, it is identified by its place. It exists while its own mark or any element
+/// is alive.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct List {
     pub(crate) presence: Entries<()>,
     pub(crate) runs: Sequence<Run>,
     /// Elements that hold something and are not shown at their own position. They were moved, or
-    /// were removed while others edited them. With this list, a removal need not walk through all
+    /// were removed while others edited them. With this set, a removal need not walk through all
     /// removed elements.
     aside: BTreeSet<Dot>,
 }
@@ -90,7 +90,7 @@ impl List {
         Some(self.element_of(self.runs.dot_of_visible(index)?))
     }
 
-    /// The element that an item shows: one that was moved there, or itself.
+    /// The element that an item shows: an element that was moved there, or the item's own.
     pub(crate) fn element_of(&self, item: Dot) -> Dot {
         match self.position(item) {
             Position::Carrier { element, .. } => element,

@@ -170,7 +170,7 @@ impl Marks {
         self.0.note(seen);
     }
 
-    /// `text` must be joined before.
+    /// Join `text` first.
     pub(crate) fn join(&mut self, text: &Text, other: Self, join: Join<'_>) {
         join.expect(|| {
             let mut ends = other.iter().flat_map(|(_, mark)| [mark.from.dot(), mark.to.dot()]).flatten();
@@ -184,7 +184,7 @@ impl Marks {
     pub(crate) fn compact(&mut self, text: &Text, actors: &Actors) {
         let beside = self.kept_beside(text);
         let place = |dot: Dot| text.runs.index_of(dot).map_or(-1, |index| 2 * index as i64);
-        // Places count characters and the gaps between them: the start is -1.
+        // `place` counts both characters and the gaps between them. The start of the text is -1.
         let mut kept: Vec<(Dot, Box<Mark>)> = Vec::new();
         for (dot, mark) in self.iter() {
             let stay = |anchor: Anchor| match anchor {

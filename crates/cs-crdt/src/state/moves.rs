@@ -75,7 +75,8 @@ impl Moves {
         Self(new.map(|(element, entries)| (element, Claims { entries, winner: None })).collect())
     }
 
-    /// Adds a register of an update, whose list may not have the items.
+    /// Adds a register that was read from an update. The update's list may lack the items that it
+    /// names.
     pub(crate) fn note(&mut self, element: Dot, entries: Entries<u64>) {
         self.0.insert(element, Claims { entries, winner: None });
     }

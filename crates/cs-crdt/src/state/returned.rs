@@ -41,8 +41,9 @@ pub(crate) struct Returned {
 /// The data that reverses one [`Returned::note`], for a transaction that fails.
 #[derive(Debug)]
 pub(crate) enum Before {
-    /// The usual case: the `count` characters from `first` on had no copies and were not gone. As
-    /// many from `named` on were not copies. The edit then changes only these entries.
+    /// The usual case: the `count` characters from `first` on had no copies and were not gone. The
+    /// `count` characters from `named` on were not copies. The edit then changes only these
+    /// entries.
     Unlisted {
         first: Dot,
         count: u64,
@@ -82,7 +83,7 @@ impl Returned {
         [&self.origins, &self.gone]
     }
 
-    /// Makes it from the parts that a snapshot has. `None` if they do not fit the text.
+    /// Builds the sets from the parts that a snapshot has. `None` if they do not fit the text.
     pub(crate) fn of([origins, gone]: [Stretches; 2], text: &mut Text, actors: &Actors) -> Option<Self> {
         let is_dead = |first, count| text.slices(first, count).is_empty();
         let is_true =
@@ -98,7 +99,7 @@ impl Returned {
         (returned.gone == gone).then_some(returned)
     }
 
-    /// Makes it from the parts of an update, whose text may not have the characters.
+    /// Builds the sets from the parts of an update, whose text may not have the characters.
     pub(crate) fn unsettled([origins, gone]: [Stretches; 2]) -> Self {
         Self { origins, gone, ..Self::default() }
     }
@@ -125,7 +126,7 @@ impl Returned {
         self.origins.get(dot).is_some()
     }
 
-    /// The original characters of `count` ones from `first` on, in runs of consecutive dots.
+    /// The originals of `count` characters from `first` on, in runs of consecutive dots.
     pub(crate) fn typed_first(&self, first: Dot, count: u64) -> Vec<(Dot, u64)> {
         let mut runs: Vec<(Dot, u64)> = Vec::new();
         for (first, count, origin) in self.origins.pieces(first, count) {
@@ -247,7 +248,7 @@ impl Returned {
         }
     }
 
-    /// Joins the sets of two states. `text` must be joined before. Both sets only grow.
+    /// Joins the sets of two states. Join `text` first. Both sets only grow.
     pub(crate) fn join(&mut self, text: &mut Text, other: Self, join: Join<'_>) {
         for (copy, count, first) in other.origins.iter() {
             join.expect(|| text.has_all(copy, count) && text.slices(first, count).is_empty());

@@ -25,8 +25,9 @@ use crate::{
 };
 
 impl Slot {
-    /// The content that was written here after `base`. An old element of a list is included,
-    /// without its neighbours, if it has new content. Recursion is bounded by the document's depth.
+    /// Returns the content that was written here after `base`. An old element of a list is
+    /// included, without its neighbours, if it has new content. Recursion is bounded by the
+    /// document's depth.
     pub(crate) fn since(&self, base: &Context) -> Self {
         let mut new = Self::Plain(self.register().since(base));
         if let Some(parts) = self.parts() {

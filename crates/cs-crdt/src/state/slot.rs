@@ -34,8 +34,9 @@ pub(crate) struct Written {
     pub(crate) scalar: Scalar,
 }
 
-/// A place: the root, a map's value or a list's element. It can hold a value of each kind, and
-/// usually only one of them is alive. Several are a conflict, which the document lists.
+/// A place: the root, a map's value, a list's element or the content of a tree's node. It can hold
+/// a value of each kind, and usually only one of them is alive. Several are a conflict, which the
+/// document lists.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Slot {
     /// Only a register, as most places have, or nothing. It is a multi-value register, which keeps
@@ -151,9 +152,9 @@ impl Slot {
         !self.register().is_empty() || self.parts().is_some_and(Parts::is_live)
     }
 
-    /// Whether a removal may have to remove something here, shown or not. Marks of a removed text
-    /// and edits in a removed element are not shown, but a removal must find them too (CRDT-22). A
-    /// replica that misses some would keep content that the others have removed.
+    /// Whether this place may hold something that a removal must remove, shown or not. Marks of a
+    /// removed text and edits in a removed element are not shown, but a removal must find them too
+    /// (CRDT-22). A replica that misses some would keep content that the others have removed.
     pub(crate) fn holds_any(&self) -> bool {
         !self.register().is_empty() || self.parts().is_some_and(Parts::holds_any)
     }
@@ -353,7 +354,8 @@ impl Slot {
         }
     }
 
-    /// The map here, if it is live, so that a new key does not change that.
+    /// The map here, if it is live. It stays live when a key is added, so the places above need no
+    /// update.
     pub(crate) fn lasting_map(&mut self) -> Option<&mut Map> {
         self.parts_mut()?.map.as_mut().filter(|map| map.is_live())
     }
@@ -547,7 +549,7 @@ impl RareParts {
         self.is_saved_blank() && self.position == Position::Home
     }
 
-    /// Whether a snapshot needs nothing of it.
+    /// Whether a snapshot has nothing to store for these parts.
     pub(crate) fn is_saved_blank(&self) -> bool {
         !self.is_hidden
             && self.folds.is_blank()
@@ -570,7 +572,7 @@ impl RareParts {
         self.tree.note(seen);
     }
 
-    /// `list` and `text` are the place's own, and must be joined before.
+    /// `list` and `text` are the place's own, and must be joined first.
     pub(crate) fn join(&mut self, list: &mut List, text: &mut Text, other: Self, join: Join<'_>) {
         self.is_hidden |= other.is_hidden;
         self.folds.join(other.folds, join);

@@ -103,7 +103,7 @@ impl Run {
                 *bytes -= drop_char(text.get_mut(..usize::from(*bytes)).unwrap_or_default(), end) as u8;
                 *chars -= 1;
             }
-            // A run that stays too long for `Short`.
+            // The run is still too long for `Short` after the removal.
             Self::Long { bytes, chars, text } if usize::from(*bytes) > SHORT_MAX + 4 => {
                 *bytes -= drop_char(text.get_mut(..usize::from(*bytes)).unwrap_or_default(), end) as u16;
                 *chars -= 1;
@@ -319,8 +319,8 @@ impl Items for Run {
     }
 }
 
-/// A text. Like a map, it is identified by its place. It exists while its mark or any character is
-/// alive.
+/// A text. Like a map, it is identified by its place. It exists while its own mark or any character
+/// is alive.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Text {
     pub(crate) presence: Entries<()>,

@@ -148,11 +148,11 @@ pub(crate) struct Tree {
     pub(crate) strays: BTreeSet<Dot>,
     /// Whether the shape is out of date, to be computed once after many edits.
     pub(crate) is_loose: bool,
-    /// How many nodes edits have walked through since the whole shape was computed last.
+    /// The number of nodes that edits have visited since the whole shape was computed last.
     pub(crate) climbed: Climbed,
 }
 
-/// A count that does not matter when trees are compared.
+/// A count of visited nodes. It is ignored when trees are compared.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Climbed(pub(crate) usize);
 
@@ -267,7 +267,7 @@ impl Tree {
         true
     }
 
-    /// Makes a node. Returns whether it had an effect. A node that is not `alive` only takes a
+    /// Creates a node. Returns whether it had an effect. A node that is not `alive` only takes a
     /// position.
     pub(crate) fn plant(
         &mut self,
@@ -314,7 +314,7 @@ impl Tree {
         true
     }
 
-    /// Keeps a node that is edited: removals that have not seen this edit do not remove the node.
+    /// Keeps an edited node alive: removals that have not seen this edit do not remove the node.
     pub(crate) fn touch(&mut self, dot: Dot, node: Dot, seen: &Seen) -> bool {
         let Some(entry) = self.nodes.get_mut(&node) else { return false };
         entry.alive.clear(seen);

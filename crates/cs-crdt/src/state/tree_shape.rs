@@ -27,8 +27,8 @@ use crate::{
 
 /// How many earlier spots of a node are tried.
 const FORMER_SPOTS_MAX: usize = 16;
-/// After edits have walked through this many times the number of nodes, the whole shape is computed
-/// once instead. That takes about as long.
+/// When edits have visited each node this many times on average, they stop updating the shape. The
+/// whole shape is then computed once, which takes about as long as these visits.
 const CLIMBS_MAX: usize = 16;
 /// How many nodes whose moves were skipped look for another spot. The others go to the top level.
 /// Honest histories have one or two at a time, and each adds time in proportion to the depth of the
@@ -47,7 +47,8 @@ impl Tree {
             return;
         }
         let mut changed = self.astray.clone();
-        // Only for this cycle: if it still exists, the search below finds the node to skip again.
+        // Clears `astray` only for the nodes of this cycle. If the cycle still exists, the search
+        // below finds the node to skip again.
         let (cycle, depth) = self.cycle(id);
         for member in cycle {
             self.astray.remove(&member);
@@ -66,7 +67,7 @@ impl Tree {
 
     /// Limits the work of many edits, each of which may walk the depth of the tree. If the walks
     /// were long, further edits leave the shape as it is until [`rebuild`](Self::rebuild). Returns
-    /// whether they do. Call it between the edits.
+    /// whether that is now the case. Call it between the edits.
     pub(crate) fn loosen(&mut self) -> bool {
         self.is_loose |= self.climbed.0 > CLIMBS_MAX * self.nodes.len();
         self.is_loose

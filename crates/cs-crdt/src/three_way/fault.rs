@@ -6,8 +6,8 @@ use thiserror::Error;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum MergeError {
-    /// A version is larger than [`MAX_SIZE`](super::MAX_SIZE), or has more lines or values than are
-    /// merged.
+    /// A version is larger than [`MAX_SIZE`](super::MAX_SIZE), or has too many lines or values, or
+    /// is nested too deeply.
     #[error("a version is too large to be merged: keep one of them")]
     TooLarge,
     /// A version has a zero character: it is not text, or it is UTF-16 without a byte order mark.

@@ -15,10 +15,12 @@ use super::{
 /// item.
 ///
 /// Records of a list are matched by `id`, `key` or `name`, the first of these that all of them
-/// have. Items that both sides added at one place both stay. A list of numbers, booleans and
-/// nulls that keeps its length merges place by place, since it may be a point or a size. Numbers compare by value: 1
-/// equals 1.0. A conflict is a value that both sides changed differently, or that one changed and
-/// the other removed. A list that both reordered differently is also a conflict.
+/// have. If both sides added items at one place, all of them stay. A list of numbers, booleans and
+/// nulls that keeps its length merges index by index, since it may be a point or a size. Numbers
+/// compare by value: 1 equals 1.0.
+///
+/// A conflict is a value that both sides changed differently, or that one changed and the other
+/// removed. A list that both reordered differently is also a conflict.
 ///
 /// Indentation, the order of keys and the way numbers are written stay. Swapping the sides gives
 /// the same bytes.
@@ -62,7 +64,8 @@ struct Merge {
     parts: Vec<Part>,
 }
 
-/// Returns the side that changed. If both did, or if there is no base, returns the lower text.
+/// Returns the side that changed. If both did, or if there is no base, returns the text that sorts
+/// first.
 fn agreed<T: Ord>(base: Option<T>, left: T, right: T) -> T {
     match base {
         Some(base) => changed(&base, left, right),

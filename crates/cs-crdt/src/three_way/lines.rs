@@ -23,8 +23,8 @@ enum Ends {
     Mixed,
 }
 
-/// The properties of a text that are not in its lines. They merge apart from the lines, so a device
-/// that changes all line ends edits no line.
+/// The encoding, byte order mark, line ends and last newline of a text. They merge separately from
+/// the lines, so a change of all line ends is not an edit of any line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Frame {
     pub(crate) encoding: Encoding,
@@ -47,7 +47,7 @@ pub(crate) fn changed<T: PartialEq + Ord>(base: &T, left: T, right: T) -> T {
 }
 
 impl Frame {
-    /// Finds the frame of a text. Also returns the text without the mark of its encoding.
+    /// Finds the frame of a text. Also returns the text without its byte order mark.
     pub(crate) fn of(text: &[u8]) -> Result<(Self, &[u8]), MergeError> {
         let marks: [(&[u8], Encoding); 3] = [
             (b"\xef\xbb\xbf", Encoding::Bytes),
@@ -119,7 +119,8 @@ impl Frame {
         self.encoding.write(if is_long { "\r\n" } else { "\n" }, text);
     }
 
-    /// Makes a file of lines that all have an end.
+    /// Turns lines that all have an end into a file, with the byte order mark and last newline of
+    /// this frame.
     pub(crate) fn close(&self, mut lines: Vec<u8>) -> Vec<u8> {
         if self.is_open {
             let last = self.encoding.lines(&lines).last().unwrap_or_default();
@@ -143,7 +144,7 @@ impl Encoding {
         if self == Self::Bytes { 1 } else { 2 }
     }
 
-    /// Whether a unit is this character of ASCII.
+    /// Whether a code unit is this ASCII character.
     fn is(self, unit: &[u8], character: u8) -> bool {
         match self {
             Self::Bytes => unit == [character],
@@ -167,7 +168,7 @@ impl Encoding {
         })
     }
 
-    /// How many bytes end this line.
+    /// The length of this line's end, in bytes.
     fn end_of(self, line: &[u8]) -> usize {
         let mut units = line.rchunks_exact(self.width());
         match (units.next(), units.next()) {

@@ -22,8 +22,8 @@ pub struct Merged {
 pub struct Conflict {
     /// The lines of a text, or the pointer to a JSON value.
     pub place: Place,
-    /// The text of the common version there, for people to read. This and the next two are empty if
-    /// the version has nothing there.
+    /// The text of the common version there, for people to read. Like `left` and `right`, it is
+    /// empty if the version has nothing there.
     pub base: String,
     /// The text of the left side there.
     pub left: String,
@@ -37,11 +37,11 @@ pub struct Conflict {
 pub enum Place {
     /// Lines, counted from 0, in each version.
     Lines {
-        /// In the common version.
+        /// The lines in the common version.
         base: Range<usize>,
-        /// In the left one.
+        /// The lines in the left version.
         left: Range<usize>,
-        /// In the right one.
+        /// The lines in the right version.
         right: Range<usize>,
     },
     /// A JSON pointer (RFC 6901) into the left version, or into the right one if the left has

@@ -10,7 +10,7 @@ use super::{
     tree::{Body, Entries, Entry, Node},
 };
 
-/// Members that name a record, in this order.
+/// Members that may identify a record, in order of preference.
 const NAMES: [&str; 3] = ["id", "key", "name"];
 
 /// For each version, a number for each entry: the same number means the same entry.
@@ -24,13 +24,12 @@ pub(crate) struct Row {
     pub(crate) right: Option<usize>,
 }
 
-/// Members are named by their keys.
+/// Names the members of objects by their keys.
 pub(crate) fn by_key(versions: [&Entries<'_>; 3]) -> Names {
     versions.map(|entries| entries.all.iter().filter_map(|entry| Some(entry.key.as_ref()?.1)).collect())
 }
 
-/// Records are named by a member that all of them have, with a different value in each record of a
-/// version.
+/// Names records by a member that all of them have. Its value must be unique within each version.
 pub(crate) fn by_record(versions: [&Entries<'_>; 3]) -> Option<Names> {
     let named = |name: &str, entry: &Entry<'_>| match &entry.value.body {
         Body::Object(members) => members.all.iter().find_map(|member| {
@@ -53,14 +52,14 @@ pub(crate) fn by_record(versions: [&Entries<'_>; 3]) -> Option<Names> {
     })
 }
 
-/// Other items are named by their place in the base. `None` if both sides put an equal item at
+/// Names other items by their index in the base. `None` if both sides put an equal item at
 /// different places: both may have moved the same one.
 pub(crate) fn by_place(versions: [&Entries<'_>; 3], search: &mut Search) -> Option<Names> {
     let [base, left, right] = versions.map(|entries| &entries.all);
     let is_plain = |entry: &Entry<'_>| !entry.value.text.starts_with(['"', '[', '{']);
     let all = || base.iter().chain(left).chain(right);
     if base.len() == left.len() && base.len() == right.len() && all().all(is_plain) {
-        // This may be a point, a colour or the days of a week, in which each place has its own meaning.
+        // The list may be a point, a colour or the days of a week: each index has its own meaning.
         let places: Vec<u32> = (0..base.len() as u32).collect();
         return Some([places.clone(), places.clone(), places]);
     }
@@ -131,8 +130,8 @@ fn names(script: &[Hunk], count: usize, fresh: &mut impl Iterator<Item = u32>) -
 /// the order in different ways.
 ///
 /// An entry that one side moved is where that side put it. An entry that only one side has follows
-/// the same entry as on that side. If both sides put entries after the same one, the lower text is
-/// first.
+/// the same entry as on that side. If both sides put entries after the same one, the entry whose
+/// text sorts first comes first.
 pub(crate) fn rows(versions: [&Entries<'_>; 3], names: &Names) -> (Vec<Row>, bool) {
     let [base, left, right] = names.each_ref().map(|names| -> BTreeMap<u32, usize> {
         names.iter().enumerate().map(|(at, name)| (*name, at)).collect()

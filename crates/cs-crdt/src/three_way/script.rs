@@ -8,8 +8,8 @@
 use alloc::{vec, vec::Vec};
 use core::ops::Range;
 
-/// How often a part is divided at items that occur once. Deeper parts are only matched with few
-/// edits.
+/// How many times, recursively, a part is divided at items that occur once. Deeper parts are only
+/// matched with few edits.
 const LEVELS_MAX: usize = 24;
 /// After this many edits, the search keeps the path that came furthest, and starts again from
 /// there. Bounds its memory to 2 MiB.
@@ -34,12 +34,12 @@ pub(crate) struct Search {
 }
 
 impl Search {
-    /// Makes a search for items below `kinds`.
+    /// Makes a search for items that are numbers less than `kinds`.
     pub(crate) fn new(kinds: usize) -> Self {
         Self { once: vec![Occurrence::default(); kinds], steps: STEPS_MAX }
     }
 
-    /// Makes room for items below `kinds`.
+    /// Makes room for items that are numbers less than `kinds`.
     pub(crate) fn widen(&mut self, kinds: usize) {
         self.once.resize(self.once.len().max(kinds), Occurrence::default());
     }
@@ -122,7 +122,7 @@ impl<'a> Pair<'a, '_> {
         }
     }
 
-    /// Finds items that occur once in both parts: as many as are in the same order.
+    /// Finds the longest sequence of items that occur once in each part, in the same order.
     fn anchors(&mut self, old: &Range<usize>, new: &Range<usize>) -> Vec<(usize, usize)> {
         let (a, b) = (self.old_items(old), self.new_items(new));
         for (at, item) in (0u32..).zip(a) {
@@ -264,7 +264,7 @@ fn runs(rows: &[Row], mut x: usize, y: usize, old: usize, new: usize) -> Vec<(us
     runs
 }
 
-/// Moves insertions and deletions down as far as they can be, so that equal edits are equal hunks.
+/// Moves insertions and deletions down as far as possible, so that equal edits are equal hunks.
 fn slide(hunks: Vec<Hunk>, old: &[u32], new: &[u32]) -> Vec<Hunk> {
     let mut done: Vec<Hunk> = Vec::with_capacity(hunks.len());
     for mut hunk in hunks.into_iter().rev() {

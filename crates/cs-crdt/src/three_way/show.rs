@@ -23,7 +23,7 @@ pub struct Change {
     pub lines: Vec<(Edit, String)>,
 }
 
-/// The texts that have a line.
+/// Which of the two texts has a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Edit {
     /// It is in both texts.
@@ -34,8 +34,7 @@ pub enum Edit {
     Added,
 }
 
-/// The difference of two texts. They may have different encodings, each one that
-/// [`text`](super::text) takes.
+/// The difference of two texts. Each may have any encoding that [`text`](super::text) accepts.
 ///
 /// # Errors
 /// [`MergeError::TooLarge`] and [`MergeError::NotText`], as for [`text`](super::text).

@@ -10,7 +10,7 @@ use super::{
     script::{Hunk, Search},
 };
 
-/// How often the rest of a region is merged again.
+/// Maximum depth of the recursion that merges the rest of a region again.
 const LEVELS_MAX: usize = 8;
 
 /// Merges two versions of a text that both come from `base`.
@@ -19,11 +19,11 @@ const LEVELS_MAX: usize = 8;
 /// conflict. Two insertions at one place merge if one of them begins or ends with all lines of the
 /// other. Swapping the sides gives the same bytes.
 ///
-/// The encoding stays: UTF-8, UTF-16 with its mark, or anything in which `\n` is a byte of its own.
-/// Line ends, the mark at the start and a missing last newline merge apart from the lines. So one
-/// device may change all line ends while another one writes.
+/// The encoding stays: UTF-8, UTF-16 with a byte order mark, or anything in which `\n` is a byte of
+/// its own. Line ends, the byte order mark and a missing last newline merge separately from the
+/// lines. So one device may change all line ends while another one edits lines.
 ///
-/// Versions of 4 MiB take 0.15 s if few lines differ, about 1 s at most, and 100 MB.
+/// Versions of 4 MiB take 100 MB. They take 0.15 s if few lines differ, and about 1 s at most.
 ///
 /// # Errors
 /// Nothing was merged. [`MergeError::TooLarge`] above [`MAX_SIZE`] or [`MAX_LINES`],
@@ -114,10 +114,11 @@ impl<'h> Side<'h> {
         self.hunks.peek().map(|hunk| hunk.old.start)
     }
 
-    /// Takes the next hunk if it begins at `end` of the base or before, and returns its end. An
-    /// insertion further down may have the same effect at `end`. It is also taken if the other side
-    /// has the same lines at `end`. Otherwise the result would have them twice. In this case, also
-    /// returns where these lines begin in the other text.
+    /// Takes the next hunk if it begins at `end` of the base or before, and returns its end.
+    ///
+    /// Also takes a later insertion that could as well be at `end`, if the other side has the same
+    /// lines there. The result would otherwise have these lines twice. For such an insertion, also
+    /// returns where the lines begin in the other text.
     fn take(&mut self, end: usize, base: &[u32], other: &[u32]) -> Option<(usize, Option<usize>)> {
         let hunk = self.hunks.peek()?;
         let same = || {

@@ -14,8 +14,8 @@ const MAX_VALUES: usize = 1 << 18;
 #[derive(Debug)]
 pub(crate) struct Node<'a> {
     pub(crate) text: &'a str,
-    /// The number of the value. Equal values have the same one in all trees of one `Kinds`, also
-    /// `1` and `1.0`.
+    /// A number that identifies the value. Equal values, such as `1` and `1.0`, have the same
+    /// number in all trees of one `Kinds`.
     pub(crate) kind: u32,
     pub(crate) body: Body<'a>,
 }

@@ -75,8 +75,8 @@ impl<'a> Reader<'a> {
         Ok((raw >> 1) as i64 ^ -((raw & 1) as i64))
     }
 
-    /// A count of things that take at least `bytes_each` bytes each: more than are left is refused
-    /// before anything is allocated.
+    /// Reads a count of things that take at least `bytes_each` bytes each. Refuses it if too few
+    /// bytes are left, so the caller can safely allocate for it.
     pub(crate) fn count(&mut self, bytes_each: usize) -> Result<usize, DecodeError> {
         let count = usize::try_from(self.u64()?).map_err(|_| DecodeError::TooLarge)?;
         match count.checked_mul(bytes_each) {

@@ -101,8 +101,9 @@ impl Change {
     }
 }
 
-/// Writes a dot. One of the change's author is a distance back from `base`, the dot of the edit
-/// that names it, unless `base` is 0. Other dots are written as they are.
+/// Writes a dot that the edit with the counter `base` names. A dot of the change's author is
+/// written as the distance back from `base`, unless `base` is 0. Other dots are written as they
+/// are.
 fn write_dot(dot: Dot, base: u64, out: &mut Vec<u8>) {
     put_u64(dot.actor.into(), out);
     put_u64(relative(dot, base), out);
@@ -124,7 +125,7 @@ fn read_counter(from: &mut Reader<'_>, actor: u32, base: u64) -> Result<Dot, Dec
     Ok(Dot::new(actor, counter))
 }
 
-/// Writes a neighbour: a dot with its actor one higher, or 0 for none.
+/// Writes a neighbour: a dot with 1 added to its actor's index, or 0 for none.
 fn write_origin(dot: Option<Dot>, base: u64, out: &mut Vec<u8>) {
     match dot {
         None => out.push(0),
@@ -263,7 +264,7 @@ fn read_edit(from: &mut Reader<'_>, dot: u64) -> Result<Edit, DecodeError> {
         }
         11 => {
             let (first, count) = (read_dot(from, dot)?, from.u64()?);
-            // Code that runs before `check` relies on a last item.
+            // Code that runs before `check` assumes that there is at least one item.
             if count == 0 {
                 return Err(DecodeError::Invalid);
             }
@@ -351,7 +352,7 @@ const KINDS: [Kind; 12] = [
     Kind::Union,
 ];
 
-/// Moves, folds, marks and trees, which format 2 added.
+/// Writes the edits that format 2 added: moves, folds, marks and trees.
 fn write_structure(action: &Action, dot: u64, out: &mut Vec<u8>) {
     match action {
         Action::Move { element, left, right } => {

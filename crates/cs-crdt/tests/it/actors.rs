@@ -68,8 +68,8 @@ proptest! {
     #![proptest_config(crate::cases(64))]
 
     /// A writer may be copied, restored from an old state or replayed from a log, any number of
-    /// times. In the end, a replica that receives everything has each of its edits. Clocks stand
-    /// still.
+    /// times. In the end, a replica that receives everything has each of its edits. All edits have
+    /// the same clock.
     #[test]
     fn copies_and_restored_states_of_a_writer_erase_no_edit(steps in vec((0u8..6, any::<u16>(), any::<u16>()), 1..40)) {
         let mut lives = vec![Document::new(NAME)];

@@ -196,7 +196,8 @@ fn an_edit_inside_a_list_element_survives_a_shift() {
     assert_eq!(a.to_json(), json(want));
 }
 
-/// CRDT-17: an edit does not bring back a part of a removed record. The edit is listed instead.
+/// CRDT-17: an edit does not bring back a part of a removed record. `quarantine` lists the edit
+/// instead.
 #[test]
 fn an_edit_does_not_bring_back_a_part_of_a_removed_element() {
     let (mut a, mut b) = pair(r#"[{"t":"a"},{"t":"b"},3]"#);

@@ -16,7 +16,7 @@ enum Step {
     Add(usize, u8),
     Discard(usize, u8),
     Increment(usize, i8),
-    /// The first joins the state of the second.
+    /// The first replica joins the state of the second.
     Join(usize, usize),
 }
 

@@ -71,7 +71,7 @@ fn records_with_the_same_keys_store_them_once() {
     assert!(long - short < 60, "{short} bytes became {long}");
 }
 
-/// CRDT-9: keys and numbers that continue from one another are saved as short steps.
+/// CRDT-9: consecutive keys and numbers are saved as small differences.
 #[test]
 fn a_map_that_two_authors_fill_takes_three_bytes_an_edit() {
     let mut authors = [1, 2].map(|id| Document::new([id; 32]));

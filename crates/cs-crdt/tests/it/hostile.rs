@@ -242,7 +242,7 @@ fn whole(header: &[u8], columns: &[Vec<u8>], waiting: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// `{"a":1,"b":1}` by one author: a mark and two writes, dots 1 to 3.
+/// `{"a":1,"b":1}` by one author: the map's own mark and two writes, dots 1 to 3.
 fn small() -> Document {
     let mut document = Document::new([7; 32]);
     document.merge_json(0, &Value::from_json(r#"{"a":1,"b":1}"#).unwrap()).unwrap();

@@ -28,7 +28,8 @@ fn candidates(document: &Document) -> Vec<Value> {
     document.conflicts().into_iter().flat_map(|conflict| conflict.candidates).map(|one| one.value).collect()
 }
 
-/// Returns two replicas that have replaced one string at the same time, and have met.
+/// Returns two replicas that have replaced one string at the same time, and have exchanged their
+/// changes.
 fn rivals(earlier: Value, later: Value) -> [Document; 2] {
     let mut one = Document::new([2; 32]);
     put(&mut one, 0, &with(long("old")));

@@ -65,7 +65,7 @@ fn a_value_that_is_too_long_leaves_no_trace_in_a_record_of_another_author() {
     assert!(second == first);
 }
 
-/// A node counts on this: it takes a change of less than 1 KiB as the end of an edit.
+/// cs-node relies on this: it treats a change of less than 1 KiB as the last part of an edit.
 #[test]
 fn small_edits_next_to_long_strings_do_not_become_a_change_of_their_own() {
     for length in [235 << 10, 240 << 10, (240 << 10) + 1, 248 << 10, 600 << 10] {

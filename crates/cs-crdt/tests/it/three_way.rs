@@ -159,7 +159,7 @@ fn json_merges_key_by_key_and_keeps_how_it_is_written() {
 #[test]
 fn json_merges_match_the_cases_checked_by_hand() {
     for [base, left, right, both] in [
-        // Both add a key: the lower one is first.
+        // Both add a key: the key that sorts first comes first.
         [r#"{"a":1}"#, r#"{"a":1,"c":2}"#, r#"{"a":1,"b":3}"#, r#"{"a":1,"b":3,"c":2}"#],
         // One side removes the first key, and the other adds one.
         [r#"{"a": 1, "b": 2}"#, r#"{"b": 2}"#, r#"{"a": 1, "b": 2, "c": 3}"#, r#"{"b": 2, "c": 3}"#],
@@ -169,7 +169,7 @@ fn json_merges_match_the_cases_checked_by_hand() {
         [r#"{"a":100}"#, r#"{"a":1e2}"#, r#"{"a":7}"#, r#"{"a":7}"#],
         // A list of numbers may be a point, so each number merges separately.
         ["[0, 0]", "[5, 0]", "[0, 7]", "[5, 7]"],
-        // Lists item by item, also adjacent ones.
+        // Lists merge item by item, even if the edited items are adjacent.
         [r#"["a", "b"]"#, r#"["A", "b"]"#, r#"["a", "B"]"#, r#"["A", "B"]"#],
         [r#"["a", "b"]"#, r#"["b"]"#, r#"["a", "b", "c"]"#, r#"["b", "c"]"#],
         [r#"["a"]"#, r#"["a","c"]"#, r#"["a","b"]"#, r#"["a","b","c"]"#],

@@ -16,7 +16,7 @@ fn texts_merge_as_in_git_with_no_more_conflicts() {
     assert!((CASES / 10..CASES / 2).contains(&conflicts), "{conflicts} conflicts: one outcome is too rare");
 }
 
-/// One side takes a commit back, and the other one makes the next commit.
+/// One side reverts a commit, and the other one makes the next commit.
 #[test]
 fn the_history_of_a_real_text_merges_as_in_git() {
     const FILE: &str = "../cs-node/README.md";

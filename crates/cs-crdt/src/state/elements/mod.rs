@@ -84,7 +84,7 @@ impl Run {
         self.edit_packed(|packed| packed.edit_each(range, edit));
     }
 
-    /// Frees the room for more elements.
+    /// Frees unused capacity.
     pub(crate) fn fit(&mut self) {
         if let Self::Many(packed) = self {
             packed.fit();

@@ -5,11 +5,11 @@ use core::{mem, ops::Range};
 
 use crate::{state::sequence::Items, state::slot::Slot};
 
-/// Maximum number of elements of a run in memory. A mask has a bit for each, and one that marks the
-/// end.
+/// Maximum number of elements of a run in memory. A 32-bit mask has a bit for each element, and one
+/// bit that marks the end.
 pub(crate) const RUN_ITEMS_MAX: usize = 31;
 
-/// What a removed element holds.
+/// The content of a removed element.
 static BLANK: Slot = Slot::BLANK;
 
 /// Elements with consecutive dots. A removed element has no live content, and keeps its position.
@@ -18,7 +18,7 @@ static BLANK: Slot = Slot::BLANK;
 /// Most removed elements are blank. These take only a bit.
 #[derive(Clone, Debug)]
 pub(crate) struct Packed {
-    /// The elements that are not blank, in order. Blank ones may follow, as room for more.
+    /// The elements that are not blank, in order. Blank slots may follow, as spare capacity.
     slots: Box<[Slot]>,
     /// Has a bit for each element that is not blank, and one after the last element.
     held: u32,
@@ -126,7 +126,7 @@ impl Packed {
         }
     }
 
-    /// Frees the memory of blank elements, and the room for more.
+    /// Frees the memory of blank elements, and unused capacity.
     pub(crate) fn fit(&mut self) {
         if self.slots.len() > self.held_before(self.len()) {
             let mut slots = mem::take(&mut self.slots).into_vec();
@@ -156,7 +156,8 @@ impl Items for Packed {
         tail
     }
 
-    /// Doubles the room for a run that grows element by element, so that this takes constant time.
+    /// Doubles the capacity when it is used up, so that appending an element takes amortized
+    /// constant time.
     fn append(&mut self, next: &mut Self) -> bool {
         let count = self.len();
         if count + next.len() > RUN_ITEMS_MAX as u32 {

@@ -9,7 +9,8 @@ use crate::state::slot::Slot;
 /// Maximum number of children in a list. The smallest node of a tree takes about as much memory.
 const FEW_MAX: usize = if cfg!(test) { 3 } else { 12 };
 
-/// Most maps are records with a few members. They take memory only for these.
+/// A list for a few children, and a B-tree for many. Most maps are small records, for which a list
+/// takes less memory.
 #[derive(Clone, Debug)]
 pub(crate) enum Children {
     Few(Vec<(Key, Slot)>),

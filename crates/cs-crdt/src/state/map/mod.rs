@@ -1,4 +1,4 @@
-//! Maps whose values are whole documents.
+//! Maps, whose members can hold values of any kind.
 //!
 //! A map is identified by its place alone. So two replicas that create `a.b` at the same time
 //! create one map.
@@ -22,7 +22,7 @@ pub(crate) use key::Key;
 /// is alive.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Map {
-    /// Marks that a map is here, so that an empty one can exist.
+    /// The map's own mark: it records that the map exists, even if it is empty.
     pub(crate) presence: Entries<()>,
     children: Children,
     /// How many children are live, and how many hold something.
@@ -76,7 +76,7 @@ impl Map {
         self.children.get(key)
     }
 
-    /// For edits after which a child is live if and only if it was before.
+    /// Use it only for edits that do not change whether the child is live.
     pub(crate) fn child_mut(&mut self, key: &str) -> Option<&mut Slot> {
         self.children.get_mut(key.as_bytes())
     }

@@ -23,7 +23,7 @@ pub(crate) struct Alive {
     parts: Option<Box<AliveParts>>,
 }
 
-/// A container's marks and its live content.
+/// A container's own marks and its live content.
 type Filled<K, V> = Option<(Entries<()>, Vec<(K, V)>)>;
 
 #[derive(Debug, Default)]
@@ -43,7 +43,7 @@ impl Alive {
         Self { register: slot.register().clone(), parts: slot.parts().map(|parts| Box::new(parts_of(parts))) }
     }
 
-    /// Restores the content. Later writes must be undone before.
+    /// Restores the content. Undo later writes first.
     pub(crate) fn put_back(self, slot: &mut Slot) {
         *slot.register_mut() = self.register;
         if self.parts.is_none() && slot.parts().is_none() {

@@ -24,7 +24,7 @@ use alive::{Alive, type_again};
 /// the edits.
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
-    /// Each with the number of its place in the change.
+    /// The inverse of each edit, with the number of its place in the change.
     inverses: Vec<(u32, Inverse)>,
 }
 
@@ -40,7 +40,7 @@ enum Inverse {
     Elements(Vec<(Dot, Slot)>),
     /// A set's member as it was.
     Member(Scalar, Option<Entries<()>>),
-    /// A list's element where it was: the carrier to take out, the element and its positions.
+    /// A move in a list: the carrier to remove, the element, and its earlier positions.
     Moved { carrier: Dot, element: Dot, old: Option<Claims> },
     /// A fold register as it was.
     Folded(Fold, Writes),

@@ -11,12 +11,12 @@ const BLOCK_MAX: usize = if cfg!(test) { 4 } else { 64 };
 /// For how many more entries a block allocates at once.
 const BLOCK_ROOM: usize = 8;
 
-/// Entries of a new block.
+/// Number of entries of a new block.
 const BLOCK_FILL: usize = BLOCK_MAX * 3 / 4;
 
 /// Stretches of dots of one author, each with its leaf. An entry is valid up to the next one of its
-/// author. A stretch may contain dots that are not in the sequence. So the leaf of a dot holds it
-/// only if the sequence has it.
+/// author. A stretch may contain dots that are not in the sequence. So the index may name a leaf
+/// for a dot that no leaf holds.
 ///
 /// Text that is typed in one leaf is one entry, however many spans it has. New entries are made
 /// when a leaf is split, and when an author types in another place.
@@ -179,7 +179,8 @@ impl Index {
         Spot { block, at }
     }
 
-    /// Inserts an entry before the one at `spot`, and returns the new position of that one.
+    /// Inserts an entry before the one at `spot`, and returns the new position of the entry that
+    /// was at `spot`.
     fn insert(&mut self, spot: Spot, first: Dot, leaf: u32) -> Spot {
         let entry = Entry { counter: first.counter, actor: first.actor, leaf };
         let mut spot = spot;
@@ -223,7 +224,7 @@ impl Index {
         self.settled(spot)
     }
 
-    /// Replaces the end of a block by the start of the next one.
+    /// If `spot` is the end of a block, returns the start of the next block.
     fn settled(&self, spot: Spot) -> Spot {
         match self.blocks.get(spot.block) {
             Some(block) if spot.at >= block.len() => Spot { block: spot.block + 1, at: 0 },

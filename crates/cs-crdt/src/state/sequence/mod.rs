@@ -6,6 +6,9 @@
 //! Runs that were typed at the same time never interleave, whether they were typed forwards or
 //! backwards. Of a removed item, only the position is kept.
 //!
+//! A *run* is a row of items with consecutive dots. A *span* is a run together with its first dot
+//! and its neighbours.
+//!
 //! Runs are kept in a B-tree ([`tree`]), with an index from dots to its leaves ([`index`]). If
 //! other items are between the two neighbours already, [`order`] finds the place among them.
 
@@ -173,9 +176,9 @@ impl<C: Items> Sequence<C> {
     }
 
     /// Inserts items right after the visible item before `index`, the usual place for typed text.
-    /// `new` is their first dot, the next one of its author, and their number. `append` adds them
-    /// to the run there, if they continue it; otherwise `make` makes a new run. Returns `None` if
-    /// this needs the general path.
+    /// `new` has their first dot and their number. The dot must be the next one of its author.
+    /// `append` adds them to the run there, if they continue it; otherwise `make` makes a new run.
+    /// Returns `None` if this needs the general path.
     #[inline]
     pub(crate) fn type_at(
         &mut self,
@@ -202,8 +205,8 @@ impl<C: Items> Sequence<C> {
         self.insert_between(after, next, Span::new(id, left, right, items));
     }
 
-    /// Removes the visible item `index` by moving it from the end of its run to the removed run
-    /// next to it. `None` if it is not at such a border.
+    /// Removes the visible item `index` by moving it from an end of its run to the removed run next
+    /// to it. `None` if the item is not at such a border.
     #[inline]
     pub(crate) fn shift_at(
         &mut self,
@@ -473,7 +476,7 @@ impl<C: Items> Sequence<C> {
         Some((self.dot_at(after), self.dot_at(next)))
     }
 
-    /// The places of these neighbours.
+    /// The places of the neighbours that `gap` returns.
     fn around(&self, index: usize) -> Option<(Option<Place>, Option<Place>)> {
         let after = match index.checked_sub(1) {
             None => None,

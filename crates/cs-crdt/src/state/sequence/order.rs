@@ -45,8 +45,8 @@ enum Parent {
     RightOf(Option<Dot>),
 }
 
-/// The children of items that have too many to walk through: in order, in parts. Other items are
-/// not listed, so honest histories need no memory for this.
+/// For each item with too many children to walk through, its children in order, divided into parts.
+/// Other items are not listed, so honest histories need no memory for this.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Crowds(BTreeMap<Parent, Vec<Vec<Dot>>>);
 
@@ -60,8 +60,8 @@ impl Crowds {
 type Gap = (Option<Place>, Option<Place>);
 
 impl<C: Items> Sequence<C> {
-    /// The place of a run with these neighbours, after that of its left neighbour. `None` if it
-    /// must not be inserted (CRDT-4).
+    /// Returns the place of the left neighbour, and the place where a run with these neighbours
+    /// goes. `None` if the run must not be inserted (CRDT-4).
     pub(crate) fn destination(
         &mut self,
         id: Dot,
@@ -315,8 +315,8 @@ impl<C: Items> Sequence<C> {
 
 /// Searches by the neighbours of spans.
 impl<C: Items> Sequence<C> {
-    /// The first span from `from` on whose left neighbour is before `limit`, or with `or_equal` is
-    /// `limit`.
+    /// The first span from `from` on whose left neighbour is before `limit`. With `or_equal`, the
+    /// neighbour may also be `limit`.
     fn first_reaching_left(
         &mut self,
         from: Option<Place>,

@@ -37,7 +37,7 @@ impl Gap {
 }
 
 /// The first dot of a span and its gap. Documents have many spans, and nearly all of their numbers
-/// are small. Equal names have equal forms.
+/// are small. Equal dots always use the same variant.
 #[derive(Clone, Debug, PartialEq)]
 enum Names {
     /// The first dot, the left neighbour and the right one.

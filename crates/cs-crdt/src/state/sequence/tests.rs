@@ -96,8 +96,8 @@ proptest! {
         prop_assert_eq!(sequence.visible(), flat.0.len());
     }
 
-    /// CRDT-4, CRDT-6, CRDT-9: this is how a snapshot is loaded. One with an item that has no valid
-    /// place is refused.
+    /// CRDT-4, CRDT-6, CRDT-9: this is how a snapshot is loaded. A snapshot is refused if an item
+    /// has no valid place.
     #[test]
     fn loaded_runs_have_the_same_order_as_inserted_ones(
         claims in some((0u32..4, any::<u16>(), any::<u16>(), 1u32..4, 0u8..8), 1..100),
@@ -113,7 +113,7 @@ proptest! {
             let pick = |n: u16| known.get(usize::from(n) % (known.len() + 1)).copied();
             let (left, right) = match (kind, pick(left)) {
                 (0, left) => (left, pick(right)),
-                // The neighbours that an author sees who lacks the latest items.
+                // The neighbours as an author without the latest items sees them.
                 (1 | 2, Some(dot)) => claim_of(&sequence, dot),
                 (_, _) => sequence.gap(usize::from(left) % (known.len() + 1)).unwrap(),
             };
@@ -172,8 +172,8 @@ proptest! {
         }
     }
 
-    /// Typing by visible index leaves the index of dots out of date. Dots are found before and
-    /// after its update.
+    /// Typing by visible index leaves the index of dots out of date. Dots are found both before and
+    /// after that index is updated.
     #[test]
     fn items_that_were_edited_by_index_are_found_by_dot(
         steps in some((0u8..8, any::<u16>(), 1usize..5), 1..80),

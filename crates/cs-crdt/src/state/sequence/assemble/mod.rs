@@ -32,7 +32,7 @@ struct Runs<C> {
 
 /// The tree of spans.
 struct Family {
-    /// For each span, and last for the top, its children in order.
+    /// The children of each span, in order. The last group has the spans without a parent.
     children: Groups,
     /// For each span, its order among its siblings: see [`Runs::parent`].
     orders: Vec<u64>,
@@ -115,8 +115,8 @@ impl<C: Items> Runs<C> {
         Some(self.spans.get(span as usize)?.as_ref()?.id())
     }
 
-    /// The parent of a span, and a number that orders it among the siblings. It grows with the
-    /// number of the parent's items that come before the span.
+    /// The parent of a span, and a number that orders it among the siblings. The number grows with
+    /// the number of the parent's items that come before the span.
     fn parent(&self, span: &Span<C>, actors: &Actors) -> Option<(u32, u64)> {
         let (left, right) = (span.left(), span.right());
         if let Some((at, own, offset)) = right.and_then(|right| self.find(right))

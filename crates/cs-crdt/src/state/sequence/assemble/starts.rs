@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 use super::groups;
 use crate::actor::Dot;
 
-/// The first dots of runs, in buckets. A bucket has about as many dots as a run, so it usually
-/// leads straight to the run.
+/// The first dots of runs, in buckets. A bucket covers about as many dots as an average run, so a
+/// search in it is short.
 pub(crate) struct Starts {
     dots: Vec<Dot>,
     /// How many low bits of a counter do not matter for its bucket.

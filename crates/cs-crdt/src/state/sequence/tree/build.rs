@@ -5,7 +5,8 @@ use alloc::vec::Vec;
 use super::{KIDS_MAX, Kid, Leaf, NOBODY, SPANS_MAX, Tree};
 use crate::state::sequence::{Items, Span};
 
-/// Spans of a new leaf and children of a new node. The rest is room for later edits.
+/// How many spans a new leaf gets, and how many children a new node. The rest is room for later
+/// edits.
 pub(crate) const SPANS_FILL: usize = SPANS_MAX * 3 / 4;
 const KIDS_FILL: usize = KIDS_MAX * 3 / 4;
 

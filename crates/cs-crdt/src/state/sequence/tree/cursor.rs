@@ -8,7 +8,7 @@ use crate::actor::Dot;
 pub(crate) struct Cursor {
     pub(crate) leaf: u32,
     pub(crate) span: usize,
-    /// Visible items before it; [`UNKNOWN`] after changes elsewhere.
+    /// The number of visible items before the span; [`UNKNOWN`] after changes elsewhere.
     pub(crate) before: usize,
 }
 

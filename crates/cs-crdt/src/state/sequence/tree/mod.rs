@@ -72,7 +72,7 @@ struct Node {
 pub(crate) struct Tree<C> {
     leaves: Vec<Leaf<C>>,
     nodes: Vec<Node>,
-    /// The root's number; there is none while a single leaf holds everything.
+    /// The number of the root node. There is no root while a single leaf holds everything.
     root: u32,
     visible: usize,
     cursor: Cursor,
@@ -92,7 +92,7 @@ pub(crate) struct Place {
     pub(crate) offset: u32,
 }
 
-/// A part of the tree.
+/// A leaf or an inner node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Branch {
     Leaf(u32),
@@ -178,7 +178,7 @@ impl<C: Items> Tree<C> {
         Climb::new(leaf, at, forwards)
     }
 
-    /// The reach of a part, if it is known.
+    /// The `Reach` of a leaf or node, if it is known.
     pub(crate) fn reach(&self, branch: Branch) -> Option<Reach> {
         match branch {
             Branch::Leaf(leaf) => self.leaf(leaf)?.reach.as_deref().copied(),
@@ -196,7 +196,7 @@ impl<C: Items> Tree<C> {
         }
     }
 
-    /// The parts right below a part.
+    /// The children of a node. A leaf has none.
     pub(crate) fn kids(&self, branch: Branch) -> Vec<Branch> {
         let Branch::Node(node) = branch else { return Vec::new() };
         let Some(node) = self.nodes.get(node as usize) else { return Vec::new() };
@@ -311,7 +311,7 @@ impl<C: Items> Tree<C> {
     }
 
     /// Adds `owed` to the nodes above the cursor's leaf. Must run before the cursor goes to another
-    /// leaf, and before this one is split.
+    /// leaf, and before its leaf is split.
     fn pay(&mut self) {
         let owed = core::mem::take(&mut self.owed);
         if owed != 0 {
