@@ -1,8 +1,8 @@
-//! Generated histories, all by the same rule on each run.
+//! Generated histories. They are the same on each run.
 
 use crate::traces::{Edit, End, Patch, Step, Trace};
 
-/// The list whose memory has a limit.
+/// The name of the trace that has a goal for its memory.
 pub const LIST: &str = "list, 40k numbers";
 
 /// Returns the traces of maps, counters, sets, lists and trees, and of a text with a long past.
@@ -23,7 +23,7 @@ pub fn all() -> Vec<Trace> {
     ]
 }
 
-/// Authors who never receive each other's changes.
+/// Returns a trace of authors who never receive each other's changes.
 fn apart(name: &'static str, agents: usize, each: usize, edit: impl Fn(usize) -> Edit) -> Trace {
     let step = |n: usize| Step {
         agent: n / each,
@@ -33,7 +33,7 @@ fn apart(name: &'static str, agents: usize, each: usize, edit: impl Fn(usize) ->
     Trace { name, agents, steps: (0..agents * each).map(step).collect(), end: End::default() }
 }
 
-/// One author.
+/// Returns a trace of a single author.
 fn alone(name: &'static str, edits: Vec<Edit>, end: End) -> Trace {
     let step =
         |(n, edit): (usize, Edit)| Step { agent: 0, parents: n.checked_sub(1).into_iter().collect(), edit };

@@ -1,6 +1,7 @@
 //! Compares cs-crdt with automerge, yrs, loro and diamond-types: text, maps, counters, sets, lists,
 //! trees and undo. Each library gets the same history, with one transaction for each edit. A
-//! library without a type is left out there: only loro has trees, and only yrs and loro have undo.
+//! library is left out of the rows for a type that it lacks: only loro has trees, and only yrs and
+//! loro have undo.
 //!
 //! `local` is the time of the authors' own edits, with their commits. `sent` also includes encoding
 //! each edit for others. `remote` is a reader that applies each change alone, and `bulk` one that
@@ -32,7 +33,7 @@ const ROUNDS: usize = 3;
 const SLOW_SECONDS: f64 = 1.0;
 /// Maximum processor time for the edits of one trace.
 const EDIT_SECONDS_MAX: f64 = 45.0;
-/// After how many changes the processor time is read.
+/// The processor time is read once for this many changes.
 const BATCH: usize = 256;
 
 /// Names and units of the measurements, in the order of the columns.
@@ -164,8 +165,8 @@ fn apart<P: Peer>(trace: &Trace, sends: bool) -> Option<f64> {
 
 /// Returns the change of each step. Its author has applied exactly the changes that it had when the
 /// trace was recorded. Also returns the seconds that the edits took, without and with encoding.
-/// Only the wall clock is fast enough to be read at every keystroke. So they are estimates: wall
-/// time, multiplied by the share of the processor that this program had.
+/// Only the wall clock is fast enough to be read at every keystroke. So these times are estimates:
+/// wall time, multiplied by the share of the processor that this program had.
 fn changes<P: Peer>(trace: &Trace) -> Option<(Vec<Vec<u8>>, [f64; 2])> {
     let (started, wall) = (cpu_time(), std::time::Instant::now());
     let mut took = [std::time::Duration::ZERO; 2];

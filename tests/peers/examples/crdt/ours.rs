@@ -1,4 +1,4 @@
-//! cs-crdt.
+//! cs-crdt as one of the compared libraries.
 
 use cs_crdt::{Document, Id, Path, Value};
 

@@ -40,7 +40,7 @@ pub trait Peer: Sized {
     /// Sets a key of a map to a number.
     fn set(&mut self, _key: &str, _value: i64) {}
 
-    /// Adds to a counter, if [`HAS`](Self::HAS) says so.
+    /// Adds to a counter. Called only if [`HAS`](Self::HAS) lists counters.
     fn increment(&mut self, _by: i64) {}
 
     /// Adds a member to a set, or removes it.

@@ -165,7 +165,7 @@ fn number(value: &Value) -> usize {
     value.as_u64().expect("a number") as usize
 }
 
-/// Returns the earlier steps that a step builds on and that its agent has not received yet, the
+/// Returns the earlier steps that a step builds on and that its author has not received yet, the
 /// oldest first.
 pub fn news(trace: &Trace, of: usize, heard: &mut [bool]) -> Vec<usize> {
     let mut found = Vec::new();

@@ -24,7 +24,7 @@ const ROUNDS: usize = 25;
 
 /// A library that undoes the edits of one replica.
 trait Undoes: Peer {
-    /// What the library needs next to the document.
+    /// The library's undo state, if it is not part of the document.
     type Stack;
 
     /// From now on, keeps each transaction as a step of its own.
@@ -51,7 +51,7 @@ fn beside<P: Undoes>(row: &str, sends: bool, ours: [f64; METRICS.len()]) {
     }
 }
 
-/// Returns the medians.
+/// Returns the median of each measurement in `METRICS`.
 fn measure<P: Undoes>(sends: bool) -> [f64; METRICS.len()] {
     let (first, took) = seconds(|| round::<P>(sends));
     let count = if took > SLOW_SECONDS { 1 } else { ROUNDS };

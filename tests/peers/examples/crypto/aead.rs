@@ -67,7 +67,7 @@ fn seal(size: usize) -> [f64; 3] {
 
 /// Returns the same for opening. Each measured call first copies the message, so that it opens an
 /// authentic one. The distance between the copies is not a multiple of the page size, since copying
-/// would then take half as long again.
+/// would then take 1.5 times as long.
 fn open(size: usize) -> [f64; 3] {
     let (ours, ring, rustcrypto) = (Key::new(&KEY), ring_key(), ChaCha20Poly1305::new(&KEY.into()));
     let mut sealed = vec![7; size];

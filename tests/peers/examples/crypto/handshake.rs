@@ -59,8 +59,8 @@ pub(crate) fn run() {
 
 fn multiplication() {
     let (chance, peer) = (SystemRandom::new(), public_key(&RESPONDER));
-    // ring creates a new key for every product. The third contestant measures only that, so that it
-    // can be subtracted.
+    // ring creates a new key for every key agreement. The third contestant measures only that, so
+    // that it can be subtracted.
     let [ours, ours_with_key, ring_key, ring_with_key] = race(
         ROUNDS,
         20,

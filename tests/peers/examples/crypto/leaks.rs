@@ -11,7 +11,8 @@ use cs_crypto::{kdf, recovery};
 use cs_identity::{Domain, SecretKey};
 use cs_peers::{Better, Row, cpu_time};
 
-/// Measurements of each test. The slowest tenth is left out, since the machine causes it.
+/// Measurements of each test. The slowest tenth is left out, since other load on the machine
+/// disturbs these.
 const SAMPLES: usize = 20_000;
 /// Above this t, the times differ. Chance alone exceeds it once in 100,000 tests.
 const SURE: f64 = 4.5;

@@ -18,7 +18,7 @@ pub(crate) struct Stage {
     pub(crate) publishers: Vec<usize>,
     /// The number of the newest record of each publisher.
     seq: u64,
-    /// Whether peers without a lookup of their own only answer. That is faster to simulate.
+    /// Whether peers only answer requests, unless they run a lookup. That is faster to simulate.
     pub(crate) is_still: bool,
 }
 

@@ -1,5 +1,5 @@
-//! The machines of cs-dht alone, like those of libp2p: messages are passed in memory. A request to
-//! a node that has ended fails at once.
+//! Runs cs-dht without sockets, for the comparison with libp2p: messages are passed in memory. A
+//! request to a node that has ended fails at once.
 
 use crate::sockets::Network;
 use cs_dht::{Config, Contact, Dht, Event, Input, Key, LookupId, Mode, Output, Refused, RpcId};

@@ -17,7 +17,7 @@ const LOOKUPS: usize = 500;
 /// More lookups, for a goal of at most one failure in 200.
 const MANY_LOOKUPS: usize = 2_000;
 const CHURN_LOOKUPS: usize = 300;
-/// Lost datagrams of 1,000, except in `lossy`.
+/// How many of 1,000 datagrams are lost, except in `lossy`.
 const LOSS: u64 = 10;
 
 /// All scenes. The later ones damage the network more.

@@ -10,11 +10,12 @@ use cs_peers::{Better, Row};
 use std::time::{Duration, Instant};
 
 const ON_LOOPBACK: usize = 300;
-/// Each node of libp2p connects to all others first. With three times as many nodes, that takes
-/// minutes.
+/// Number of nodes in memory. Each node of libp2p connects to all others first. With three times as
+/// many nodes, that takes minutes.
 const IN_MEMORY: usize = 100;
 const VALUES: usize = 20;
-/// Enough for a 95th percentile, and few enough for libraries that take seconds for each.
+/// Number of lookups: enough for a 95th percentile, and few enough for libraries that take seconds
+/// for each.
 const GETS: usize = 100;
 
 /// A network of nodes in this process.

@@ -49,13 +49,13 @@ impl Stripe {
 /// A library with a task.
 pub(crate) trait Coder {
     fn name(&self) -> &'static str;
-    /// CPU time of so many calls.
+    /// Returns the seconds of CPU time that `calls` calls take.
     fn seconds(&mut self, calls: usize) -> f64;
     /// Returns whether the lost shards were rebuilt correctly. No measurement follows.
     fn is_right(&mut self, stripe: &Stripe) -> bool;
 }
 
-/// CPU time of so many calls.
+/// Returns the seconds of CPU time that `calls` calls take.
 pub(crate) fn timed(calls: usize, mut work: impl FnMut()) -> f64 {
     let began = cpu_time();
     (0..calls).for_each(|_| work());

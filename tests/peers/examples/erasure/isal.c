@@ -1,5 +1,6 @@
-/* Times ISA-L: arguments k, m, shard bytes, lost data shards (0 to encode). For each number of calls read, prints
- * the seconds of CPU time that they took. Ends with 1 if what was rebuilt is wrong. */
+/* Times ISA-L. Arguments: k, m, bytes of a shard, lost data shards (0 to encode). Reads numbers of
+ * calls from standard input, and prints the seconds of CPU time for each. Exits with 1 if a rebuilt
+ * shard is wrong. */
 #include <isa-l/erasure_code.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,7 +24,7 @@ static unsigned char **shards(int count, int len) {
 
 int main(int argc, char **argv) {
     if (argc != 5) return 2;
-    /* As HEAP of main.rs: shards lie behind each other. */
+    /* Puts the shards next to each other in memory: see HEAP in main.rs. */
     void *volatile heap = malloc(31 << 20);
     free(heap);
     int k = atoi(argv[1]), m = atoi(argv[2]), len = atoi(argv[3]), lost = atoi(argv[4]);

@@ -62,7 +62,7 @@ fn main() {
     }
 }
 
-/// Measures copying the data, which no coder can exceed.
+/// Measures a plain copy of the data. No coder can be faster.
 fn copy(row: &str, stripe: &Stripe) {
     let mut out = stripe.data.clone();
     let mut copy = || out.iter_mut().zip(&stripe.data).for_each(|(to, from)| to.copy_from_slice(from));

@@ -92,7 +92,7 @@ pub struct Net<M> {
     pub refused: u64,
     /// Shortest and longest one-way delay.
     pub delay: (Duration, Duration),
-    /// Lost messages of 1,000.
+    /// How many of 1,000 messages are lost.
     pub loss: u64,
     /// Bytes a second of a link in one direction; 0 for no limit.
     pub rate: u64,

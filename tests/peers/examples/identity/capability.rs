@@ -1,5 +1,6 @@
-//! Compares a grant that is delegated up to eight times. It allows reading and writing below a
-//! folder for a year. Each delegation restricts it to a folder one level deeper.
+//! Compares cs-identity, biscuit and UCAN on a grant that is delegated up to eight times. The grant
+//! allows reading and writing below a folder for a year. Each delegation restricts it to a folder
+//! one level deeper.
 
 use biscuit_auth::builder::BlockBuilder;
 use biscuit_auth::{Biscuit, KeyPair};

@@ -1,4 +1,4 @@
-//! Social graphs, in which all people know each other in both directions.
+//! Social graphs, in which every acquaintance is mutual.
 
 use std::collections::BTreeSet;
 
@@ -41,7 +41,7 @@ pub(crate) fn popular(people: usize, links: usize, chance: &mut Chance) -> Pairs
     pairs
 }
 
-/// Returns a graph of circles of `size` friends. Each person knows about `links` others, and one of
+/// Returns a graph of circles of `size` friends. Each person knows about `links` others, and one in
 /// `far` acquaintances is a random person.
 pub(crate) fn circles(people: usize, size: usize, links: usize, far: usize, chance: &mut Chance) -> Pairs {
     let mut pairs = Pairs::new();

@@ -3,8 +3,8 @@
 //! one lacks, the round trips and the CPU time. Also prints the ratio to the information-theoretic
 //! bound.
 //!
-//! Without arguments, the sets have from a thousand to a million IDs. The first argument selects
-//! one size, and the second one difference.
+//! Without arguments, the sets have from a thousand to a million IDs. The first argument selects a
+//! size of the sets, and the second a size of their difference.
 
 mod ours;
 mod peers;

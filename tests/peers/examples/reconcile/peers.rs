@@ -1,5 +1,5 @@
-//! The alternatives. negentropy runs. The rateless IBLT is a model whose number of bytes is exact.
-//! The others are only computed.
+//! The alternatives to cs-gossip. Only negentropy is really run. The rateless IBLT is a model whose
+//! number of bytes is exact. The others are only computed.
 
 use cs_peers::cpu_time;
 use negentropy::{Id, Negentropy, NegentropyStorageVector};

@@ -54,7 +54,8 @@ fn each<T>(keys: &[[u8; 32]], mut find: impl FnMut(&[u8; 32]) -> T) -> f64 {
     took.as_secs_f64() * 1e9 / (keys.len() * rounds) as f64
 }
 
-/// Compares a lookup of all three holders with lookups of a single node by the other libraries.
+/// Compares the time of a lookup. cs-shard finds all three holders of a key, and the other
+/// libraries only one node.
 pub(crate) fn lookups() {
     let keys: Vec<[u8; 32]> = (0..KEYS as u64).map(|key| hash_key(&key.to_le_bytes())).collect();
     for nodes in [100, 1000, 10_000] {
