@@ -11,7 +11,7 @@ use cs_transport::quic::{Entropy, QUIC_VERSION, ResetKey, ServerCrypto, TokenKey
 use cs_transport::wire::{ASK, MAX_ASK};
 
 use crate::proxy::Proxy;
-use crate::stories::{Node, PATIENCE, connected, pair};
+use crate::scenarios::{Node, PATIENCE, connected, pair};
 
 async fn request(node: &mut Node) -> (Bytes, cs_transport::net::RpcToken) {
     loop {

@@ -13,7 +13,7 @@ use noq_proto::crypto::ServerConfig as _;
 use noq_proto::{ClientConfig, Connection, ConnectionId, DatagramEvent, FourTuple, PathId};
 use rand::RngExt;
 
-use crate::stories::{Node, PATIENCE, connected};
+use crate::scenarios::{Node, PATIENCE, connected};
 use crate::world::{end, local, transport};
 
 /// Builds an Initial packet of 1,200 bytes, as any attacker can, with `crypto` in its CRYPTO frame.

@@ -13,8 +13,8 @@ mod properties;
 mod proxy;
 mod punch;
 mod quic;
+mod scenarios;
 mod signals;
-mod stories;
 #[cfg(feature = "tls")]
 mod tls;
 mod turn;

@@ -8,7 +8,7 @@ use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 
 use crate::proxy::Proxy;
-use crate::stories::pair;
+use crate::scenarios::pair;
 use crate::world::{World, both_connected, secret};
 
 // TP-50: RFC 9000 section 9.

@@ -17,7 +17,7 @@ use cs_transport::stun::{AttributeKind, Builder, Class, Message, Method};
 use cs_transport::turn::ServerConfig;
 use tokio::net::UdpSocket;
 
-use crate::stories::{Node, PATIENCE};
+use crate::scenarios::{Node, PATIENCE};
 
 /// In these tests, events about paths come between the expected ones.
 impl Node {

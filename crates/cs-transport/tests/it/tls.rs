@@ -15,7 +15,7 @@ use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 
 use crate::paths::Apart;
-use crate::stories::Node;
+use crate::scenarios::Node;
 
 /// Handles TLS for a relay.
 struct Front {

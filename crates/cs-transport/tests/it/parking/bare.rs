@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use super::{IDLE, parked, until};
 use crate::properties::encoded;
-use crate::stories::{Node, PATIENCE};
+use crate::scenarios::{Node, PATIENCE};
 
 /// Connects to `hub`, and sends one message on a stream of this kind.
 async fn connect(secret: &SecretKey, hub: &Node, kind: u8, message: &[u8]) -> Connection {

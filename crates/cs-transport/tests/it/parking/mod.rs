@@ -16,7 +16,7 @@ use tokio::time::{interval, timeout};
 
 use self::line::{Line, is_renewal};
 use crate::properties::{edges, encoded};
-use crate::stories::{Node, PATIENCE, connected};
+use crate::scenarios::{Node, PATIENCE, connected};
 
 const IDLE: Duration = Duration::from_millis(10);
 
