@@ -1,5 +1,7 @@
 //! Compares cs-transport with quinn and rustls: streams, requests, handshakes and first answers.
-//! Both take turns.
+//! Both take turns. noq takes more CPU time than quinn, and joining a message from its packets
+//! takes one more copy. cs-transport makes up for a part of that by sending more datagrams in each
+//! system call.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -96,7 +98,8 @@ pub(crate) fn streams() {
     }
 }
 
-/// Prints the median of the multiples of each round. Load on the machine changes little within one.
+/// Prints the median of each round's ratio of our cost to quinn's. Load on the machine changes
+/// little within a round.
 fn multiples(row: &str, ours: &[Cost], quinn: &[Cost]) {
     let of = |part: fn(&Cost) -> f64| {
         median(ours.iter().zip(quinn).map(|(ours, quinn)| part(ours) / part(quinn)).collect())

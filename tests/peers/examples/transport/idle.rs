@@ -2,7 +2,8 @@
 //!
 //! The node is a real endpoint in a process of its own. The peers are connections of this process
 //! with different keys. They send the first messages of a session, and then only keep-alives.
-//! `transport idle 1000` uses fewer peers, for a slow or busy machine.
+//! `transport idle 1000` uses fewer peers, for a slow or busy machine. The run fails if the node
+//! gets so little CPU time that a handshake takes 10 s.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::SocketAddr;
@@ -31,7 +32,8 @@ const IDLE: Duration = Duration::from_secs(30);
 
 pub(crate) fn run() {
     let count = std::env::args().nth(2).map_or(PEERS, |count| count.parse().expect("a number"));
-    // Endpoints allow four paths. The run with two shows what a lower limit would save.
+    // Endpoints allow four paths. The run with two shows what a lower limit would save: 3 kB of the
+    // 68 kB of a session. Most of the memory of a connection belongs to noq.
     [4, 2].into_iter().for_each(|paths| measure(count, paths));
 }
 

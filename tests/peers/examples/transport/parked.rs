@@ -28,8 +28,8 @@ const GROUP: usize = 1000;
 const AT_ONCE: usize = 16;
 /// Time limit for the next answer.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
-/// Time between two new clients. Each has a connection until it is parked, and the allocator keeps
-/// most of that memory.
+/// Time between two new clients, so up to 100 arrive a second. Faster arrivals need more memory:
+/// each client has a connection until it is parked, and the allocator keeps most of that memory.
 const ARRIVAL: Duration = Duration::from_millis(10);
 /// The idle limit of a node that is a hub.
 const PARK_AFTER: Duration = Duration::from_secs(45);
