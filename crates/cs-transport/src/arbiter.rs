@@ -1,7 +1,7 @@
-//! Keeps one session for each pair of nodes, whichever side dials, and however often (TP-7).
+//! Keeps one session for each pair of nodes, even if both sides dial, or dial several times (TP-7).
 //!
 //! Both nodes may dial each other at once, and each at several addresses. The node with the lower
-//! ID decides which connection is the session. The other one offers the connections that it
+//! ID decides which connection is the session. The other node offers the connections that it
 //! dialled. So a dial by the node with the lower ID needs no extra round trip. The result does not
 //! depend on timing.
 
@@ -69,7 +69,7 @@ impl<C: Copy + PartialEq> Arbiter<C> {
 
     /// Handles a complete handshake. `dialled`: whether this side dialled. `next`: a number for a
     /// decision, above all earlier ones. Use one counter for the whole endpoint, so that the
-    /// numbers still grow after a peer was forgotten.
+    /// numbers still grow after the arbiter of a peer was dropped.
     pub fn handle_connected(
         &mut self,
         connection: C,

@@ -7,8 +7,9 @@ use cs_crypto::dh::KeyPair;
 use cs_crypto::noise::StaticCache;
 use cs_identity::{NodeId, SecretKey};
 
-/// A node's X25519 key pair, with cached products for known peers. This saves three of the eight
-/// multiplications on each side of a handshake with a known peer, and two with a new one.
+/// A node's X25519 key pair, with cached Diffie-Hellman products for known peers. This saves three
+/// of the eight multiplications on each side of a handshake with a known peer, and two with a new
+/// one.
 pub struct LocalKey {
     node: NodeId,
     pair: KeyPair,

@@ -6,7 +6,7 @@
 //! takes over. It must have been faster for a second, by 10 ms and by a third. Each percent of loss
 //! adds a tenth to the round trip.
 //!
-//! *Death.* If packets were sent, and nothing is heard for a round trip and 40 ms, the path is
+//! *Dead paths.* If packets were sent, and nothing is heard for a round trip and 40 ms, the path is
 //! probed. If the probe gets no answer within the same time, the path is dead. The only path is
 //! never closed.
 //!
@@ -222,8 +222,8 @@ impl Paths {
                     state.watch = Watch::Stranded;
                     return self.outbox.push_back(Output::Stranded(path));
                 };
-                // Answers for a path that stands by arrive on the path in use. If that one is
-                // silent too, nothing is known.
+                // Answers for a path that stands by arrive on the path in use. If the path in use
+                // is silent too, the standby path may still work.
                 if let Some((used, _)) = used.filter(|(_, heard_at)| *heard_at + state.patience() < at) {
                     state.watch = Watch::Probed(now + state.patience());
                     return self.outbox.extend([Output::Probe(path), Output::Probe(used)]);
@@ -287,7 +287,7 @@ impl Paths {
 }
 
 impl Path {
-    /// Returns half of the time after which a silent path is dead: a round trip and a constant.
+    /// Returns a round trip plus `FLOOR`. A path that is silent for twice as long is dead.
     fn patience(&self) -> Duration {
         self.last.rtt + FLOOR
     }

@@ -7,8 +7,8 @@
 //!
 //! If the answer names several services, the caller uses the first one that has an outside address
 //! and maps the port. After a refusal, it changes the request: another port (501, 718, 729), the
-//! same port as inside (724), or a mapping without an end (402, 725). Other refusals, such as
-//! 727, end the attempt.
+//! same port as inside (724), or a permanent mapping (402, 725). Other refusals, such as 727, end
+//! the attempt.
 //!
 //! The crate igd-next is not used, because it trusts the first host that answers, and reads a
 //! megabyte of XML into a tree.
@@ -26,14 +26,14 @@ const MAX_PATH: usize = 256;
 /// The services that map ports, best first.
 const SERVICES: [&str; 3] = ["WANIPConnection:2", "WANIPConnection:1", "WANPPPConnection:1"];
 
-/// Control URLs that are taken from a description.
+/// Most control URLs that are taken from a description.
 const CONTROLS_MAX: usize = 8;
 
 /// The start of every search.
 const SEARCH: &str =
     "M-SEARCH * HTTP/1.1\r\nHOST: 239.255.255.250:1900\r\nMAN: \"ssdp:discover\"\r\nMX: 1\r\n";
 
-/// Why a page is useless.
+/// Why a router's answer cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum UpnpFault {
@@ -87,7 +87,7 @@ pub fn search_roots() -> Vec<u8> {
 }
 
 /// Returns the URL of the description that a search answer names. The answer must come from the
-/// gateway, with one LOCATION at the gateway's own address in digits.
+/// gateway, with one LOCATION whose host is the gateway's own numeric address.
 #[must_use]
 pub fn place(gateway: Ipv4Addr, from: SocketAddr, answer: &[u8]) -> Option<Place<'_>> {
     let text = core::str::from_utf8(answer).ok()?;

@@ -13,8 +13,8 @@ use super::{ask, connection};
 /// Time limit for an accepted handshake.
 const HANDSHAKE: Duration = Duration::from_secs(10);
 /// How long QUIC keeps the state of a failed handshake: three probe time-outs (RFC 9000 section
-/// 10.2). Each is one second, because no round trip was measured. The handshake keeps its place
-/// that long, which bounds the memory that failures cost.
+/// 10.2). Each is one second, because no round trip was measured. The handshake counts against the
+/// limit of handshakes that long, which bounds the memory that failures cost.
 const REMAINS: Duration = Duration::from_secs(3);
 
 /// Accepts until the endpoint is closed.
@@ -43,8 +43,8 @@ pub(crate) async fn accept_all(shared: Arc<Shared>) {
 
 async fn accept(shared: Arc<Shared>, incoming: Incoming, place: Place) {
     let accepted = incoming.accept().ok().and_then(|connecting| connecting.into_0rtt().ok());
-    // A forged first message leaves no state, but it costs a multiplication. It keeps its place for
-    // a while, which limits how many there can be.
+    // A forged first message leaves no state, but it costs a multiplication. It counts against the
+    // limit of handshakes for a while, which limits the rate of such messages.
     let Some((connection, complete)) = accepted else { return sleep(REMAINS).await };
     let handshake = ask::handshake(&shared, &connection, complete);
     let completed = tokio::select! {

@@ -1,4 +1,4 @@
-//! Converts addresses to one form, and finds those behind a wildcard.
+//! Converts addresses to one form, and lists the addresses that a wildcard stands for.
 
 use core::net::{IpAddr, SocketAddr, SocketAddrV6};
 

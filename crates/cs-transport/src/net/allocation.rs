@@ -241,8 +241,8 @@ impl<'a> Allocation<'a> {
             turn::Event::Allocated { relayed, mapped, .. } => {
                 self.was_up = true;
                 let (relayed, mapped) = (reached(self.relay.addr, relayed), canonical(mapped));
-                // With TLS, another server may stand before the relay, and the relay then sees that
-                // server's address.
+                // With TLS, a proxy may be in front of the relay, and the relay then sees the
+                // proxy's address.
                 if !self.wire.is_protected() {
                     self.shared.seen(self.relay.addr, mapped);
                 }

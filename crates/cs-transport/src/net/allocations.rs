@@ -5,8 +5,8 @@
 //! - UDP counts as blocked if there is an allocation over TCP, and neither relays nor peers answer
 //!   a datagram.
 //! - If UDP is blocked, all traffic to the internet goes through the relay: dials, sealed requests
-//!   and checks. So does traffic to an address family that the machine lacks. Traffic to the own
-//!   network never does.
+//!   and checks. So does traffic to an address family that the machine lacks. Traffic within the
+//!   local network never uses a relay.
 
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
@@ -33,7 +33,7 @@ use super::tls;
 use crate::stun::TransactionId;
 use crate::turn::Family;
 
-/// Peers that are asked whether UDP is blocked.
+/// Most peers that get a request to test whether UDP is blocked.
 const PEERS_ASKED: usize = 3;
 /// How long a server has to answer, before UDP counts as blocked.
 const JUDGE: Duration = Duration::from_millis(1500);
@@ -384,7 +384,7 @@ fn choose_after(shared: &Arc<Shared>, rest: Duration) {
 }
 
 /// Checks whether UDP is blocked, when there is an allocation over TCP. The relays that were asked
-/// over UDP may only be down. So this asks other relays, and peers that have answered before.
+/// over UDP may simply be down. So this asks other relays, and peers that have answered before.
 pub(crate) async fn judge_udp(shared: Arc<Shared>) {
     *lock(&shared.allocations.udp) = Udp::Unknown;
     let is_udp = |key: &&Key| key.1 == RelayTransport::Udp;
@@ -398,7 +398,7 @@ pub(crate) async fn judge_udp(shared: Arc<Shared>) {
     let peers = peers.map(|link| shared.remote_of(&link.connection)).chain(parked).take(PEERS_ASKED);
     let servers = relays.chain(peers).collect::<BTreeSet<_>>();
     let answers = servers.into_iter().map(|server| observe(&shared, server, JUDGE));
-    // The code that receives an answer notes it.
+    // The results are not needed: the receiver of an answer records that UDP works.
     let _ = futures::future::join_all(answers).await;
     let mut udp = lock(&shared.allocations.udp);
     if *udp == Udp::Unknown {

@@ -27,7 +27,8 @@ pub(crate) const ASKS: u32 = 8;
 const TOLERANCE_MS: u64 = 120_000;
 /// First messages with early data that are remembered against replay. They take about 0.5 MB.
 const REPLAY_MEMORY: usize = 8192;
-/// Connections on which one question is tried, because the first one may be dropped for another.
+/// Most connections on which one question is tried, because the first one may be dropped for
+/// another.
 const ATTEMPTS: usize = 3;
 /// The reset code of a question without an answer.
 const UNANSWERED: VarInt = VarInt::from_u32(0);

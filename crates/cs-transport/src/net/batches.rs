@@ -23,7 +23,7 @@ const BYTES_MAX: usize = 64_000;
 #[derive(Debug)]
 pub(crate) struct Joining<S> {
     sender: S,
-    /// `Some` as long as a task exists that will send it.
+    /// `Some` as long as a task exists that will send the batch.
     batch: Arc<Mutex<Option<Batch>>>,
 }
 

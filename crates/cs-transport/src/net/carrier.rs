@@ -37,8 +37,8 @@ pub(crate) enum Wire {
 }
 
 impl Wire {
-    /// Opens the transport. For a stream or an own socket, it also returns the incoming messages.
-    /// Others arrive on the shared socket.
+    /// Opens the transport. For a stream or a separate socket, it also returns the incoming
+    /// messages. Otherwise they arrive on the shared socket.
     pub(crate) async fn open(
         shared: &Shared,
         known: &Known,
@@ -108,7 +108,7 @@ impl Wire {
     }
 }
 
-/// Delivers the datagrams of an own socket, until the transport is dropped.
+/// Delivers the datagrams of a separate socket, until the transport is dropped.
 async fn read_datagrams(socket: Weak<UdpSocket>, messages: mpsc::Sender<Bytes>) {
     let mut buffer = vec![0; 64 << 10];
     while let Some(strong) = socket.upgrade() {

@@ -28,9 +28,11 @@ use super::endpoint::Shared;
 use super::event::Event;
 use super::routes::is_route;
 
-/// Interval at which the clocks are compared. Without notices, the addresses are read as often.
+/// Interval at which the clocks are compared. If the kernel does not report changes, the addresses
+/// are read at this interval too.
 const LOOK: Duration = Duration::from_secs(2);
-/// Interval at which the addresses are read despite notices, which some sandboxes never send.
+/// Interval at which the addresses are read although the kernel should report changes. In some
+/// sandboxes it never does.
 const LOOK_ANYWAY: Duration = Duration::from_secs(30);
 /// Related changes are reported within this time, and handled together. Only Linux reports them.
 #[cfg(target_os = "linux")]

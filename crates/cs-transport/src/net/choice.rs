@@ -3,8 +3,8 @@
 //! - Two relays are used over each of UDP, TCP and TLS.
 //! - TCP is used only if the node has had no address on any relay for 2 s, and TLS after 4 s.
 //! - A relay that fails is left out for 2 s, and then for growing pauses of up to 2 minutes. After
-//!   486 or 508, the pause is a minute. The next relays take its place.
-//! - A relay may send the node to another address (300). That one is used until it fails.
+//!   486 or 508, the pause is a minute. The next relays of the list replace it.
+//! - A relay may send the node to another address (300). That address is used until it fails.
 
 use core::net::SocketAddr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -221,7 +221,7 @@ mod tests {
         assert_eq!(picked(&choice, now, &[]), [1, 2, 5]);
     }
 
-    /// TP-53. Where only TLS passes, relays without it must not take its places.
+    /// TP-53. Where only TLS passes, relays without TLS must not use up the limit.
     #[test]
     fn tp_39_each_transport_has_its_own_relays() {
         let mut choice = Choice::default();

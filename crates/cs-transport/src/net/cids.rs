@@ -15,9 +15,9 @@ use crate::wire::QUIC_MARK;
 /// Length of a connection ID in bytes.
 const LENGTH: usize = 8;
 
-/// An ID has four random bytes around the mark, and three bytes of a keyed hash over them. A packet
-/// with another ID is not for this node, and gets no answer. The key is the same after a restart.
-/// So a peer that still sends on an old connection gets a reset (TP-49).
+/// An ID has four random bytes around `QUIC_MARK`, and three bytes of a keyed hash over them. A
+/// packet with another ID is not for this node, and gets no answer. The key is the same after a
+/// restart. So a peer that still sends on an old connection gets a reset (TP-49).
 #[derive(Clone)]
 pub(crate) struct ConnectionIds {
     key: Zeroizing<[u8; 32]>,

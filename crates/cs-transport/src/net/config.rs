@@ -27,8 +27,8 @@ pub struct EndpointConfig {
     pub keep_alive: Duration,
     /// Time limit of a dial. Default 10 s.
     pub dial_timeout: Duration,
-    /// Bytes of received messages that may wait for [`Events::recv`](super::Events::recv). When it
-    /// is reached, the streams stall. At least 1 MiB, default 4 MiB.
+    /// Bytes of received messages that may wait for [`Events::recv`](super::Events::recv). At this
+    /// limit, the streams stall. At least 1 MiB, default 4 MiB.
     pub event_bytes: usize,
     /// Handshakes at a time without a validated address. Each further one first needs an extra
     /// round trip to validate it. Default 64, at most 1,024.

@@ -189,7 +189,7 @@ fn open(shared: &Shared, connection: Connection, dialled: bool) -> Option<Arc<Li
         up: SetOnce::new(),
         closed_here: OnceLock::new(),
     });
-    // The window was that of an unknown peer until now (TP-9).
+    // Until now, the connection had the smaller window for unknown peers (TP-9).
     link.connection.set_receive_window(VarInt::from_u32(WINDOW));
     link.ways.begin(shared, &link);
     shared.peers().opened(&link);
@@ -323,7 +323,8 @@ async fn read_lane(shared: &Shared, link: &Link, lane: Lane, stream: RecvStream)
             Ok(Some(bytes)) => {
                 if lane == Lane::Bulk {
                     tokio::select! {
-                        // Without a limit, a message counts although its session has just ended.
+                        // Without a rate limit, a message is delivered even if its session has just
+                        // ended.
                         biased;
                         () = shared.receiving.wait(&link.peer.node, bytes.len()) => {}
                         _ = link.connection.closed() => return true,

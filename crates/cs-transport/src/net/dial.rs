@@ -20,9 +20,9 @@ use super::peers::Begun;
 use super::report::{CandidateKind, Outcome, Via};
 use super::routes::is_route;
 
-/// Silent peers that are dialled at a time.
+/// Most silent peers that are dialled at a time.
 pub(crate) const REDIALS: usize = 32;
-/// Addresses of a dial that are tried.
+/// Most addresses that one dial tries.
 const ADDRESSES_MAX: usize = 16;
 /// Further addresses that are tried, if they are found during the dial.
 const FOUND_MAX: usize = 8;
@@ -34,7 +34,7 @@ const STAGGER: Duration = Duration::from_millis(50);
 /// How long to wait for the peer's chosen connection, after the peer has dropped this one.
 const DECISION: Duration = Duration::from_secs(5);
 
-/// Starts a dial. If one to this peer is under way, that one takes the addresses instead.
+/// Starts a dial. If one to this peer is under way, the addresses are added to that dial instead.
 pub(crate) fn start(shared: &Arc<Shared>, peer: NodeId, addrs: Vec<SocketAddr>, via: Vec<Via>) -> DialId {
     let (dial, begun) = shared.peers().start_dial(peer);
     if let Some(begun) = begun {
@@ -109,7 +109,8 @@ async fn attempt(
     };
     // A separate task, because this one ends when the connection becomes the session.
     let _ = tokio::spawn(connection::run(shared.clone(), connection, true)).await;
-    // The peer dropped this connection. If it chose another one, that soon ends this task.
+    // The peer dropped this connection. If it chose another one, the new session soon cancels this
+    // task.
     sleep(DECISION).await;
     DialFault::Refused
 }
@@ -206,7 +207,7 @@ async fn attempt_one(
     address: SocketAddr,
     after: Duration,
 ) -> Result<Connection, DialFault> {
-    // If hole punching found the address, it has noted that itself.
+    // If hole punching found the address, it has already recorded the result.
     let is_found = shared.reach.how(&peer, address).is_some();
     let note = |outcome| {
         if !is_found {

@@ -298,8 +298,8 @@ impl Endpoint {
         self.shared().receiving.set(receiving);
     }
 
-    /// Returns the bytes of messages that wait for QUIC to accept them. It is zero for a session
-    /// that has ended.
+    /// Returns the bytes of messages that QUIC has not accepted yet. It is zero for a session that
+    /// has ended.
     #[must_use]
     pub fn queued(&self, session: SessionId) -> usize {
         self.queued_by_lane(session).iter().sum()
@@ -322,7 +322,7 @@ impl Endpoint {
     }
 
     /// Parks sessions that peers dial from now on, when they have been idle for one to two times
-    /// `limit`. With more than 32 connections, a new session has a limit of 0.2 s and four round
+    /// `limit`. With more than 32 connections, the limit of a new session is 0.2 s plus four round
     /// trips. `None`, the default, parks no sessions.
     ///
     /// A parked session has no connection, and takes about 1 kB. It keeps its ID and its channel
@@ -516,8 +516,8 @@ impl Endpoint {
 
     /// Restricts the relay to these nodes, in place of
     /// [`RelayConfig::only`](super::RelayConfig::only). It has no effect on an endpoint that was
-    /// bound without a relay. To start a relay later, bind it with an empty set, and it answers
-    /// nobody until then.
+    /// bound without a relay. To start a relay later, bind it with an empty set, and the relay
+    /// answers nobody until this call.
     pub fn relay_for(&self, nodes: BTreeSet<NodeId>) {
         if let Some(relay) = &self.shared().relay {
             relay.serve_only(nodes);

@@ -51,7 +51,8 @@ pub enum Event {
         peer: NodeId,
         /// The address of the peer.
         addr: SocketAddr,
-        /// The dial that this session answers, even if the peer's own dial opened it.
+        /// This node's dial to the peer, if one was under way. It is also set if the peer's own
+        /// dial opened the session.
         dialled: Option<DialId>,
         /// The channel binding. Both ends have the same 32 bytes, which no other session has.
         exporter: [u8; 32],

@@ -1,8 +1,9 @@
-//! Limits the handshakes under way, and shares their places among sources (TP-2).
+//! Limits the handshakes under way, and shares them among sources (TP-2). A *place* is the right to
+//! run one handshake. A *source* is an IPv4 address or an IPv6 /56.
 //!
 //! A new handshake gets one of 1,024 places. If none is free, it may replace the oldest handshake
-//! of the source that has most. For that, its own source must have none, or at least two fewer. All
-//! addresses that are not validated count as one source.
+//! of the source that has most. For that, the new handshake's source must have no place, or at
+//! least two fewer. All addresses that are not validated count as one source.
 //!
 //! QUIC keeps some state of a replaced handshake for three more seconds. Up to 1,024 of them are
 //! counted. While there are that many, new handshakes replace no others.
@@ -55,8 +56,8 @@ pub(crate) struct Handshakes {
 /// because they may be forged and must not use up the share of another.
 type Holder = Option<Source>;
 
-/// Orders sources. The last one loses a place first. It has the most places, and if several have as
-/// many, the oldest place.
+/// Orders sources. The last one loses a place first. It has the most places, or the oldest place if
+/// several sources have equally many.
 type Rank = (usize, Reverse<u64>, Holder);
 
 #[derive(Debug, Default)]
@@ -99,8 +100,8 @@ impl Handshakes {
 
 impl Table {
     /// Drops the oldest handshake of the source that has most, to make room for a source with `own`
-    /// places. That one must have none, or at least two fewer. If there are more sources than
-    /// places, the newest handshakes stay.
+    /// places. `own` must be 0, or at least two less than the largest count. If there are more
+    /// sources than places, the newest handshakes stay.
     fn make_room(&mut self, own: usize) -> bool {
         let Some((most, Reverse(oldest), holder)) = self.ranks.last().copied() else { return false };
         if (own > 0 && most <= own + 1) || self.displaced >= DISPLACED_MAX {

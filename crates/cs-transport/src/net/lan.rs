@@ -109,8 +109,8 @@ impl LanDiscovery {
 
     /// Changes the announced texts. Without an announced port, it does nothing.
     ///
-    /// The announcement is replaced. A second one with the same name would count as another
-    /// machine's, and lose against the first.
+    /// The announcement is replaced. A second one with the same name would count as a name conflict
+    /// with another machine, and the first would stay.
     ///
     /// # Errors
     /// [`LanError`]. The old announcement stays.

@@ -14,9 +14,9 @@ use super::event::SendRefused;
 use super::pace::Pace;
 use crate::wire::{DecodeError, Lane, LaneBuffer, PARK_STREAM, ParkMessage, StreamKind, encode_length};
 
-/// Streams that share the bulk messages. Eight fill 320 Mbit/s at a round trip of 200 ms. The
-/// window of each is only 1 MiB. With a larger one, slow start can overshoot on a fast path with a
-/// long round trip, and end the connection.
+/// Streams that share the bulk messages. Eight streams can carry 320 Mbit/s at a round trip of 200
+/// ms. The window of each is only 1 MiB. With a larger one, slow start can overshoot on a fast path
+/// with a long round trip, and end the connection.
 pub(crate) const BULK_STREAMS: usize = 8;
 /// Messages taken from a queue at a time, on lanes that keep the order.
 const BATCH: usize = 32;

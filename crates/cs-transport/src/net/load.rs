@@ -1,7 +1,7 @@
 //! Measures the round trips to relays, so that requests use the better one (TP-60).
 //!
-//! While requests go through relays, each relay gets a Binding request every 2 s. It takes the same
-//! connection as data. An idle node sends none.
+//! While requests go through relays, each relay gets a Binding request every 2 s. The request uses
+//! the same connection as data. An idle node sends none.
 //!
 //! The relay in use stays until another one is faster by a third and by 10 ms. Each change gives
 //! the node another source address, and peers may have issued tokens for the old one.

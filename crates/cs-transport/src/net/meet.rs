@@ -1,5 +1,5 @@
-//! Connects two nodes through a common one: they exchange candidates by signals (TP-31, TP-32), and
-//! both punch holes. Each address that answers becomes a path of the session.
+//! Connects two nodes through a third node that both know: they exchange candidates by signals
+//! (TP-31, TP-32), and both punch holes. Each address that answers becomes a path of the session.
 //!
 //! A node sends its addresses on relays as candidates, and the peer dials them at once. Before it
 //! answers a Connect, a node asks its relays to permit the peer's addresses. The path through the
@@ -193,7 +193,7 @@ fn by_own_relay(shared: &Arc<Shared>, peer: NodeId, candidates: &[Candidate]) {
         .chain(of(CandidateSource::Mapped))
         .chain(of(CandidateSource::Reflexive))
         .chain(of(CandidateSource::Host));
-    // If the peer is itself the relay, a path through it is no alternative.
+    // If the peer is itself the relay, a path through the relay adds nothing.
     let is_relay =
         shared.reach.relays().iter().any(|relay| relay.credentials == RelayCredentials::Node(peer));
     if is_relay && !is_tcp_only {
@@ -201,8 +201,8 @@ fn by_own_relay(shared: &Arc<Shared>, peer: NodeId, candidates: &[Candidate]) {
     }
     let routes = |candidate: &Candidate| shared.allocations.by_relays(shared, candidate.addr);
     let routes = outside.take(BY_RELAY_MAX).map(routes).collect::<Vec<_>>();
-    // A path through the second relay takes over if the first becomes slow (TP-60). One place stays
-    // free for a direct path, unless UDP is blocked.
+    // A path through the second relay takes over if the first becomes slow (TP-60). One of the
+    // session's paths is reserved for a direct one, unless UDP is blocked.
     let second = routes.iter().find_map(|routes| routes.get(1));
     let all = routes.iter().filter_map(|routes| routes.first()).chain(second);
     for addr in all.take(BY_RELAY_MAX + usize::from(is_tcp_only)) {
@@ -244,7 +244,7 @@ pub(crate) fn offer_found(shared: &Arc<Shared>, link: &Arc<Link>) {
     }
 }
 
-/// Opens a path that stands by. The monitor chooses the one for data.
+/// Opens a standby path. The monitor chooses the one for data.
 async fn open_path(shared: Arc<Shared>, link: Arc<Link>, addr: SocketAddr) {
     let peer = link.peer.node;
     let note = |outcome| {

@@ -251,7 +251,8 @@ impl Monitor<'_> {
                 }
                 Output::Stranded(path) => {
                     self.shared.tally.paths_died.add();
-                    // Without another node, candidates could only take the silent path.
+                    // Without a node that forwards signals, candidates could only be sent on the
+                    // silent path.
                     let is_calm = self.is_calm();
                     if !is_calm {
                         self.link.renew.notify_one();

@@ -51,7 +51,8 @@ const COUNT: Duration = Duration::from_millis(300);
 const COUNTS_MAX: usize = 2;
 /// How long to wait for a datagram from a new relayed address.
 const TEST_WAIT: Duration = Duration::from_secs(1);
-/// Runs of the discovery of RFC 5780. Silence counts as a filter, but may have been loss.
+/// Runs of the discovery of RFC 5780. A run takes a missing answer for a filter, but the answer may
+/// have been lost.
 const DISCOVERIES: usize = 2;
 
 /// The address at which one server sees this node.
@@ -65,9 +66,9 @@ struct View {
 #[derive(Debug)]
 pub(crate) struct Outside {
     pub(crate) hint: NatHint,
-    /// This node's outside addresses, best first. If the NAT counts ports, the last one is first,
-    /// because the NAT continues from there. Reports of relays come before those of peers. A peer
-    /// may be behind a router that changes the sender's address.
+    /// This node's outside addresses, best first. If the NAT counts ports, the newest address is
+    /// first, because the NAT continues from there. Reports of relays come before those of peers. A
+    /// peer may be behind a router that changes the sender's address.
     pub(crate) seen: Vec<SocketAddr>,
 }
 
@@ -276,8 +277,8 @@ fn judge_mapping(own: &BTreeSet<IpAddr>, views: &[View]) -> NatMapping {
     }
     let pairs =
         || views.iter().zip(1..).flat_map(|(one, next)| views.iter().skip(next).map(move |two| (one, two)));
-    // Whether all views agree, of one server from two ports or of two servers. `None` if there are
-    // no such views.
+    // Returns whether the views agree: those from two ports of one server, or those of two servers.
+    // `None` if there are no such views.
     let same = |of_one: bool| {
         let mut of = pairs().filter(|(one, two)| (one.server.ip() == two.server.ip()) == of_one).peekable();
         of.peek().is_some().then(|| of.all(|(one, two)| one.seen == two.seen))

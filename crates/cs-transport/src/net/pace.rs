@@ -12,8 +12,8 @@ use cs_identity::NodeId;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-/// Time without use that a meter makes up for. Timers fire late on a busy machine, and the rate
-/// would be too low without it. It is also the longest burst after a rest.
+/// Most unused time that a meter credits to later messages. Timers fire late on a busy machine, and
+/// the rate would be too low without this credit. It also limits the burst after a pause.
 const CREDIT: Duration = Duration::from_millis(250);
 
 /// Limits of the bulk lane in one direction, in bytes per second. With a limit of 0, bulk messages
@@ -22,7 +22,7 @@ const CREDIT: Duration = Duration::from_millis(250);
 pub struct Rates {
     /// The limit for all peers together. `None` is no limit.
     pub all: Option<u64>,
-    /// Limits for single peers, which hold besides `all`.
+    /// Limits for single peers, which apply in addition to `all`.
     pub peers: BTreeMap<NodeId, u64>,
 }
 
@@ -39,7 +39,7 @@ impl Pace {
         Self { started: Instant::now(), meters: Mutex::default(), changed: watch::Sender::new(()) }
     }
 
-    /// Sets new limits. They also hold for messages that wait already.
+    /// Sets new limits. They also apply to messages that are already waiting.
     pub(crate) fn set(&self, rates: Rates) {
         let mut meters = self.lock();
         if meters.rates != rates {

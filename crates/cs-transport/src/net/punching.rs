@@ -39,8 +39,8 @@ struct Known {
     by_id: BTreeMap<[u8; 8], mpsc::Sender<Arrival>>,
     by_transaction: BTreeMap<TransactionId, [u8; 8]>,
     birthdays: usize,
-    /// Peers whose attempt found no room for the birthday method. There are never more than
-    /// attempts.
+    /// Peers whose attempt found no room for the birthday method. It has at most one entry for each
+    /// attempt.
     denied: BTreeSet<NodeId>,
 }
 

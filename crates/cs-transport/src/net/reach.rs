@@ -130,7 +130,7 @@ impl Reach {
         let reports = &mut known.nat.relays;
         let report =
             reports.iter_mut().find(|one| (one.addr, one.transport) == (relay.addr, relay.transport))?;
-        // An answer of the relay is more useful than the note that it is asked again.
+        // A refusal stays in the report while the relay is asked again, because it is more useful.
         let is_repeated = matches!((report.state, state), (RelayState::Refused(_), RelayState::Connecting));
         if report.state == state || is_repeated {
             return None;

@@ -74,9 +74,9 @@ pub struct PathReport {
     pub how: How,
     /// Smoothed round trip.
     pub rtt: Duration,
-    /// Lost packets of 1,000, over its life.
+    /// Lost packets per 1,000, since the path was opened.
     pub loss_permille: u16,
-    /// Whether data takes it now.
+    /// Whether the session's data uses this path now.
     pub in_use: bool,
 }
 

@@ -23,7 +23,7 @@ const ROUTES_MAX: usize = 4096;
 /// Maximum number of paths that are notified of packets to one address. Usually there are few.
 /// Without the limit, an attacker could open thousands, and each packet would wake them all.
 const WATCHERS_MAX: usize = 16;
-/// Datagrams that may wait for an exit.
+/// Most datagrams that may wait for one `Exit`.
 const EXIT_QUEUE: usize = 512;
 /// Datagrams from exits that may wait for noq.
 const ARRIVALS: usize = 1024;

@@ -307,8 +307,7 @@ mod tests {
         assert!(endpoint.nat().relays.iter().any(|relay| uri.ends_with(&relay.addr.to_string())));
         endpoint.shared().servers.refused();
         until(5).await;
-        // There were two times without an answer. Then half of the lifetime passed, and then a
-        // minute.
+        // The provider twice had no answer. Then half of the lifetime passed, and then a minute.
         assert_eq!(*lock(&asked), [0, 10, 30, 530, 590]);
     }
 }

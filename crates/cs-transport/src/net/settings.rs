@@ -25,13 +25,14 @@ const DATAGRAMS: usize = 32 << 10;
 /// Streams that a peer may have open, for lanes, link messages and signals.
 const STREAMS: u32 = 16;
 /// Paths that a session may have at a time: one through a relay, one for each address family, and
-/// one that replaces another.
+/// one that replaces another. Idle sessions have the same limit, because noq cannot raise it later.
 const PATHS: u32 = 4;
 /// Interval between two stateless resets. When a hub restarts, all its clients then learn of it
 /// within one keep-alive interval.
 const RESETS: Duration = Duration::from_micros(500);
 
-/// Returns the settings that all connections share: the version, and the lasting keys (TP-49).
+/// Returns the settings that all connections share: the version, and the keys that survive a
+/// restart (TP-49).
 pub(crate) fn quic(secret: &SecretKey) -> noq::EndpointConfig {
     let mut config = noq::EndpointConfig::new(Arc::new(ResetKey::of(secret)));
     config.supported_versions(vec![QUIC_VERSION]).grease_quic_bit(false).min_reset_interval(RESETS);

@@ -23,8 +23,8 @@ struct Sighting {
 }
 
 impl Sightings {
-    /// Notes that `by` sees this host at `seen`. Private addresses are ignored, because they do not
-    /// see this host from outside.
+    /// Notes that `by` sees this host at `seen`. Reports from private addresses are ignored,
+    /// because those hosts do not see this one from outside.
     pub(crate) fn note(&mut self, by: IpAddr, seen: IpAddr, is_trusted: bool) {
         let (by, seen) = (network(by), seen.to_canonical());
         if !is_global(by) || !is_global(seen) {
@@ -44,7 +44,7 @@ impl Sightings {
     }
 
     /// Returns the certain address, or else the newest that anybody reported. Use it where a wrong
-    /// address does no more harm than none.
+    /// address is no worse than no address.
     pub(crate) fn likely(&self, is_ipv4: bool) -> Option<IpAddr> {
         self.certain(is_ipv4).or_else(|| self.of(is_ipv4).next().map(|one| one.seen))
     }

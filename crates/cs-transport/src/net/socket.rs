@@ -52,7 +52,7 @@ pub(crate) struct SharedSocket {
     outlets: Arc<Outlets>,
     routes: Arc<Routes>,
     arrivals: mpsc::Receiver<Arrived>,
-    /// The socket to read first, which changes so that none has to wait forever.
+    /// The socket to read first, which rotates so that no socket starves.
     next: usize,
     side: mpsc::Sender<Side>,
     tally: Arc<Tally>,
@@ -286,7 +286,7 @@ impl fmt::Debug for SharedSocket {
 #[derive(Debug)]
 pub(crate) struct SharedSender {
     ways: Vec<Way>,
-    /// The count at which the sockets were prepared.
+    /// How often the sockets had been prepared when these senders were made.
     time: u64,
     outlets: Arc<Outlets>,
     routes: Arc<Routes>,

@@ -43,7 +43,8 @@ impl CheckKey {
             .finish()
     }
 
-    /// Builds the answer to a check from `from`. Returns `None` if the other side did not make it.
+    /// Builds the answer to a check from `from`. Returns `None` if the check is not an authentic
+    /// one of the other side.
     #[must_use]
     pub fn answer(&self, is_asker: bool, request: &Message<'_>, from: SocketAddr) -> Option<Vec<u8>> {
         let name = request.attribute(AttributeKind::USERNAME)?;

@@ -1,7 +1,9 @@
 //! One attempt at hole punching, on one side.
 //!
-//! - All addresses are checked at 0, 100, 250, 500, 1000, 1750, 2750 and 4000 ms, 5 ms apart, until
-//!   they answer. Relayed ones are dialled, and not checked (TP-39).
+//! - A *check* is an authenticated STUN request to an address of the peer. Rounds of checks begin
+//!   0, 100, 250, 500, 1000, 1750, 2750 and 4000 ms after the start. A round checks each address
+//!   that has not answered yet, one every 5 ms. Relayed addresses are dialled, and not checked
+//!   (TP-39).
 //! - An address from which the peer's check came is checked at once, and then every 100 ms
 //!   (peer-reflexive, RFC 8445 section 7.3.1.4).
 //! - Checks continue for 1.5 s after the first success, because the peer may need them.
@@ -24,7 +26,7 @@ use super::plan::{TargetKind, order, outside, predicted};
 use crate::stun::{Class, Message, TransactionId};
 use crate::wire::{Candidate, DecodeError, NatHint};
 
-/// The times of all checks, from the start (compare RFC 8445 section 14).
+/// When each round of checks begins, in ms from the start (compare RFC 8445 section 14).
 const SWEEPS_MS: [u64; 8] = [0, 100, 250, 500, 1000, 1750, 2750, 4000];
 /// Interval of checks to an address from which the peer's check came. Datagrams from there arrive,
 /// so a missing answer was probably lost by chance.
@@ -33,8 +35,8 @@ const HEARD_INTERVAL: Duration = Duration::from_millis(100);
 const PACE: Duration = Duration::from_millis(5);
 /// When the birthday method begins. Simpler methods have succeeded by then, even on a long path.
 const BIRTHDAY_AFTER: Duration = Duration::from_millis(1500);
-/// Sockets on the side with random ports, and ports that the other side probes. They meet in 98 %
-/// of all attempts.
+/// Sockets on the side with random ports, and ports that the other side probes. A probe hits the
+/// port of one of these sockets in 98 % of all attempts.
 const BIRTHDAY_SOCKETS: u16 = 256;
 const BIRTHDAY_PORTS: usize = 1024;
 /// The side that probes waits until the other has opened its sockets.
@@ -45,14 +47,15 @@ const LIMIT: Duration = Duration::from_secs(7);
 /// How long checks are sent and answered after the first success. The peer may need them, and a
 /// better address may answer later.
 const LINGER: Duration = Duration::from_millis(1500);
-/// Successes that are reported.
+/// Most working paths that one attempt reports.
 const SUCCESSES_MAX: usize = 3;
-/// Addresses that are checked one by one: candidates, predicted ports, and learned ones.
+/// Most addresses that one attempt checks, apart from the birthday method. These are the peer's
+/// candidates, predicted ports, and the addresses from which the peer's checks came.
 const TARGETS_MAX: usize = 64;
-/// Datagrams that one attempt may send.
+/// Most datagrams that one attempt sends.
 const PACKETS_MAX: u32 = 2500;
 
-/// The socket of this node for a datagram.
+/// The local socket on which a datagram is sent or received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Base {
     /// The shared sockets.
@@ -64,9 +67,9 @@ pub enum Base {
 /// The settings of an attempt.
 #[derive(Clone, Debug)]
 pub struct PunchConfig {
-    /// The secret of both sides.
+    /// The key that authenticates the checks. Both sides derive the same one.
     pub key: CheckKey,
-    /// Whether this side sent the first [`Connect`](crate::wire::Connect).
+    /// Whether this side began the exchange of [`Connect`](crate::wire::Connect) messages.
     pub is_asker: bool,
     /// This side's NAT.
     pub local_nat: NatHint,
@@ -319,8 +322,8 @@ impl Punch {
         self.outbox.pop_front()
     }
 
-    /// Returns the result of every address that was checked by itself. All ports of the birthday
-    /// method are left out, except one that answered.
+    /// Returns the result of every checked address. A port of the birthday method is included only
+    /// if it answered.
     #[must_use]
     pub fn targets(&self) -> &[Target] {
         &self.targets
@@ -477,8 +480,8 @@ impl Punch {
 }
 
 impl Birthday {
-    /// Plans the birthday method only if exactly one side has random ports. Against two, the chance
-    /// is too small.
+    /// Plans the birthday method only if exactly one side has random ports. If both have, the
+    /// chance is too small.
     fn plan(config: &PunchConfig, now: Duration, rng: &mut ChaCha8Rng) -> Self {
         let draws = |nat| matches!(nat, NatHint::Symmetric | NatHint::Sequential(_));
         let Some(towards) = outside(&config.remote) else { return Self::Off };

@@ -25,8 +25,8 @@ impl ControllerFactory for CongestionConfig {
     }
 }
 
-/// BBR without pacing on short paths. Pacing there would send few packets at a time, which doubles
-/// the CPU time.
+/// BBR without pacing on paths with a short round trip. Pacing there would send few packets at a
+/// time, which doubles the CPU time.
 #[derive(Debug)]
 struct Congestion {
     bbr: Box<dyn Controller>,

@@ -71,9 +71,9 @@ enum Turn {
     AwaitRespond(Box<ReadTurn>, NodeId),
     /// Dialler: has the keys, and must pass those of the handshake level to QUIC.
     InstallHandshake(Box<Schedule>),
-    /// Dialler: waits for the acceptor's proof, and sends nothing at the handshake level before.
-    /// Otherwise the acceptor could receive packets that it cannot decrypt yet, and both sides
-    /// would wait.
+    /// Dialler: waits for the acceptor's proof, and until then sends nothing at the handshake
+    /// level. Otherwise the acceptor could receive packets that it cannot decrypt yet, and both
+    /// sides would wait.
     AwaitAcceptorConfirm(Box<Schedule>),
     /// Dialler: sends its proof, and is done.
     SendDiallerConfirm(Box<Schedule>),

@@ -5,8 +5,8 @@
 //!
 //! - The client sends Alive at its keep-alive interval, at most half of the lifetime. Without an
 //!   answer, it repeats it after 0.4 s, and after growing pauses of up to 3 s.
-//! - A hub with something to send repeats Wake with the same pauses, and answers renewals with it.
-//!   It also does so after a renewal from a new address.
+//! - A hub with something to send repeats Wake with the same pauses, and answers renewals with
+//!   Wake. It also sends Wake after a renewal from a new address.
 //!
 //! The hub derives the token of a reset from its secret key and the ID. So it needs no stored
 //! state.

@@ -41,7 +41,7 @@ pub enum ReplayFault {
 }
 
 impl ReplayWindow {
-    /// Accepts times within `tolerance_ms` of the own clock, and remembers up to `capacity`
+    /// Accepts times within `tolerance_ms` of this node's clock, and remembers up to `capacity`
     /// requests (at least 1).
     #[must_use]
     pub fn new(tolerance_ms: u64, capacity: usize) -> Self {
@@ -188,7 +188,8 @@ impl RateLimiter {
         self.buckets.len()
     }
 
-    /// Forgets every source with a full bucket. A new bucket is the same.
+    /// Forgets every source with a full bucket. That loses nothing, because a new bucket is full
+    /// too.
     fn sweep(&mut self, now: Duration) {
         let (per_second, burst) = (self.per_second, self.burst);
         self.buckets.retain(|_, bucket| {

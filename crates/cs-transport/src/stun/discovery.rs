@@ -88,7 +88,7 @@ pub struct Discovery {
     sends: u8,
     wait: Duration,
     again_at: Option<Duration>,
-    /// The addresses that the server saw, each from another one of its own.
+    /// The addresses that the server saw, one for each of the server's addresses that was asked.
     seen: Vec<SocketAddr>,
     behaviour: Behaviour,
     rng: ChaCha20Rng,
@@ -283,7 +283,7 @@ mod tests {
     use super::super::quad::{Corner, Quad};
     use super::*;
 
-    /// A NAT before the client, and a server with four sockets.
+    /// A NAT in front of the client, and a server with four sockets.
     struct Network {
         mapping: Dependence,
         filtering: Dependence,

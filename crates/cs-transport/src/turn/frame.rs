@@ -8,8 +8,8 @@ use crate::wire::{DecodeError, take, take_array};
 
 /// Bytes of the header before a channel's data.
 pub const CHANNEL_HEADER: usize = 4;
-/// Most bytes of a message on a stream, with its padding. This is a datagram of an Ethernet inside
-/// an indication.
+/// Most bytes of a message on a stream, with its padding. An indication with an Ethernet-sized
+/// datagram fits.
 pub const MAX_FRAME: usize = 2048;
 
 /// A datagram on a channel.

@@ -44,7 +44,7 @@ impl fmt::Debug for Offered {
     }
 }
 
-/// Why an answer is useless.
+/// Why a provider's answer cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum OfferFault {

@@ -42,8 +42,8 @@ pub fn classify(datagram: &[u8]) -> Datagram {
 /// (TP-1).
 pub(crate) const QUIC_MARK: u8 = 0xff;
 
-/// Returns whether the third and fourth byte hold the length of the datagram, without up to three
-/// bytes of padding.
+/// Returns whether the third and fourth byte hold the length of the rest of the datagram. Up to
+/// three bytes of padding do not count.
 fn is_channel_data(datagram: &[u8]) -> bool {
     let Some(([_, _, high, low], data)) = datagram.split_first_chunk() else { return false };
     let length = usize::from(u16::from_be_bytes([*high, *low]));

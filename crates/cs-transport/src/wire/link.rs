@@ -7,12 +7,12 @@ pub const MAX_MESSAGE: usize = 1 << 20;
 /// Most bytes of a message on the link stream.
 pub const MAX_LINK_MESSAGE: usize = 64;
 
-/// The priority of a message. Each lane except `Bulk` keeps the order. The bytes of a higher lane
-/// leave first.
+/// The priority of a message. Each lane except `Bulk` keeps the order. A lane is sent before those
+/// listed after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Lane {
-    /// For membership, capabilities, and all that others wait for.
+    /// For membership, capabilities, and anything that other messages depend on.
     Control = 0,
     /// For small, interactive messages.
     Urgent = 1,

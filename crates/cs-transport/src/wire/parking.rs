@@ -33,7 +33,7 @@ pub struct Proposal {
     pub id: u64,
     /// The token of [`ParkDatagram::Reset`].
     pub token: [u8; 16],
-    /// How long the hub keeps the registration without a renewal, at least 1,000.
+    /// How long the hub keeps the registration without a renewal, in ms, at least 1,000.
     pub lifetime_ms: u32,
     /// Messages and signals that the hub has sent on this connection.
     pub sent: u64,

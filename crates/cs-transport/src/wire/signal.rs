@@ -38,7 +38,7 @@ pub enum SignalMessage {
 }
 
 impl SignalMessage {
-    /// Reads one message, which is the rest of `input`. The stream has its length.
+    /// Reads one message, which is the rest of `input`. The framing of the stream gives its length.
     ///
     /// # Errors
     /// [`DecodeError`], with `input` unchanged.

@@ -100,7 +100,7 @@ async fn connect(from: &mut Node, to: &mut Node, addrs: Vec<SocketAddr>) -> (Ses
     (from.up_with(to.id).await, to.up_with(from.id).await)
 }
 
-/// A forwarder before a node. It can be closed, and then drops datagrams in both directions.
+/// A forwarder in front of a node. It can be closed, and then drops datagrams in both directions.
 struct Road {
     addr: SocketAddr,
     is_closed: Arc<AtomicBool>,

@@ -32,8 +32,8 @@ pub(crate) struct Proxy {
 }
 
 impl Proxy {
-    /// Starts before `to`. After the first `free` datagrams of the dialler, it holds back the
-    /// others.
+    /// Starts a forwarder in front of `to`. After the first `free` datagrams of the dialler, it
+    /// holds back the others.
     pub(crate) async fn start(to: SocketAddr, free: usize) -> Self {
         let front = UdpSocket::bind("127.0.0.1:0").await.expect("the loopback is there");
         let addr = front.local_addr().expect("it is bound");

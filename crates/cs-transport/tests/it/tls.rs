@@ -1,5 +1,5 @@
-//! Relays over TLS. As in many installations, another server handles TLS before the relay's TCP
-//! port.
+//! Relays over TLS. As in many installations, another server handles TLS in front of the relay's
+//! TCP port.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -19,8 +19,8 @@
 //! After a refusal, or without an answer, the mapper tries again after 30 s, and then after growing
 //! pauses of up to 10 minutes. A refusal by PCP may state another pause, from 30 s to 30 minutes.
 //!
-//! If others see another address, the mapper first renews, because the provider may have changed
-//! it.
+//! If servers see another outside address than the mapping's, the mapper first renews the mapping.
+//! The internet provider may have changed the address.
 
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use core::time::Duration;
@@ -82,7 +82,7 @@ pub enum Method {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// The gateway does not answer, so it has no such service.
+    /// The gateway does not answer, so it probably cannot map ports.
     #[error("the router answers neither PCP nor NAT-PMP nor UPnP")]
     Silent,
     /// PCP refused with this result.
@@ -145,7 +145,7 @@ pub enum UpnpAnswer {
     Mapped {
         /// The outside address.
         external: SocketAddr,
-        /// The lifetime in seconds, or 0 without an end.
+        /// The lifetime in seconds, or 0 for a permanent mapping.
         lifetime_s: u32,
     },
     /// The gateway refused with this error code, or 0.
@@ -386,7 +386,7 @@ impl Mapper {
     fn go_on_after(&mut self, method: Method, why: Refusal) {
         let held = self.mapping.filter(|mapping| mapping.method == method && mapping.until > self.now);
         if let Some(held) = held.filter(|_| why == Refusal::Silent) {
-            // Silence does not end a mapping. It is requested again during its lifetime.
+            // Silence does not end a mapping. The mapping is requested again before it expires.
             let until = self.now + ((held.until - self.now) / 2).max(LIFETIME.0);
             self.stage = Stage::Resting { until };
             return self.tell();
@@ -551,8 +551,8 @@ impl Mapper {
         if external.ip().is_unspecified() {
             return;
         }
-        // If the host itself has the outside address, it may have others too, and servers may see
-        // one of those.
+        // If the host itself has the outside address, it may have more addresses, and servers may
+        // see one of those.
         let is_own = external.ip() == self.config.client;
         let seen = self.observed.filter(|seen| !is_own && seen.is_ipv4() == external.is_ipv4());
         let is_carriers = !is_global(external.ip()) || seen.is_some_and(|seen| seen != external.ip());

@@ -99,7 +99,7 @@ impl PortMapping {
     }
 }
 
-/// Maps the port in one network after the other.
+/// Maps the port, and starts again whenever the network changes.
 async fn run(config: MappingConfig, mut commands: mpsc::Receiver<Command>, events: mpsc::Sender<Event>) {
     let mut had = true;
     loop {

@@ -44,7 +44,7 @@ pub(crate) async fn map(
 
 async fn map_by_any(controls: &[Control], client: SocketAddrV4, wished: u16, lifetime_s: u32) -> UpnpAnswer {
     let mut answer = UpnpAnswer::Silent;
-    // A line that is not connected has no address, and cannot map ports.
+    // An internet line that is not connected has no address, and cannot map ports.
     for control in controls {
         answer = match map_by(control, client, wished, lifetime_s).await {
             Ok(mapped) => return mapped,
@@ -126,7 +126,7 @@ async fn add(control: &Control, client: SocketAddrV4, port: u16, lifetime_s: u32
 
 /// Returns where the gateway maps ports, best first. The list is empty if it has no UPnP.
 async fn find(gateway: Ipv4Addr, client: Ipv4Addr) -> Vec<Control> {
-    // Some routers receive only one of the two.
+    // Some routers receive only the multicast search, and some only the direct one.
     search_at(&[EVERYBODY, SocketAddrV4::new(gateway, EVERYBODY.port())], gateway, client).await
 }
 

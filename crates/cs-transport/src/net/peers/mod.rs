@@ -36,7 +36,8 @@ pub(crate) struct Peers {
 
 #[derive(Debug)]
 struct Entry {
-    /// Knows a session by the number of its first connection, so parking changes nothing for it.
+    /// Identifies a session by the number of its first connection, so parking does not affect the
+    /// arbiter.
     arbiter: Arbiter<u64>,
     links: Few<u64, Connection>,
     dial: Option<Pending>,

@@ -21,7 +21,8 @@ use crate::quic::Peer;
 use crate::registry::{End, Registry, Role, Terms};
 use crate::wire::{Lane, SignalMessage};
 
-/// Signals and datagrams that may wait for one session. Strangers can cause signals.
+/// Signals and datagrams that may wait for one session. The limit is needed because other nodes can
+/// cause signals.
 const SMALL_MAX: usize = 32;
 /// Bytes of a datagram that fit into the first packets of every connection.
 pub(crate) const DATAGRAM_MAX: usize = 1100;

@@ -24,7 +24,7 @@ const SOURCES: usize = 1024;
 
 pub(crate) struct Corners {
     quad: Quad,
-    /// The pairs that the shared socket does not serve.
+    /// The pairs of address and port that the shared socket does not serve.
     extra: BTreeMap<Corner, UdpSocket>,
     datagrams: DatagramSender,
     tally: Arc<Tally>,

@@ -21,7 +21,7 @@ use crate::rpc::{RateLimiter, Source};
 use crate::turn::server::FiveTuple;
 use crate::turn::{Frames, Transport};
 
-/// Streams on one listener at a time, and of one source (an IPv4 address or an IPv6 /56).
+/// Most streams on one listener, and most from one source (an IPv4 address or an IPv6 /56).
 const STREAMS_MAX: usize = 2048;
 const STREAMS_PER_SOURCE_MAX: usize = 64;
 /// A stream without an allocation ends after this time without data.
@@ -112,7 +112,7 @@ async fn serve(relay: Arc<RelayService>, stream: TcpStream, client: FiveTuple, p
     let _ = stream.set_nodelay(true);
     let queue = relay.add_stream(client);
     let (reader, writer) = stream.into_split();
-    // The stream ends when either of them ends.
+    // The stream ends when its reader or its writer ends.
     let weak = Arc::downgrade(&relay);
     drop(relay);
     tokio::select! {

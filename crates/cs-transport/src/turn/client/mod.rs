@@ -29,8 +29,8 @@ pub use self::peers::MAX_PEERS;
 
 /// Most bytes of a datagram for a peer.
 const MAX_DATA: usize = 65_000;
-/// Bounds for the lifetime that a server grants. A wrong one must not make the client busy, or idle
-/// forever.
+/// Bounds for the lifetime that a server grants. A wrong one must not make the client refresh
+/// constantly, or never.
 const LIFETIME_MIN: Duration = Duration::from_secs(30);
 const LIFETIME_MAX: Duration = Duration::from_secs(3600);
 /// First wait after the server has deleted an old allocation and still reports the port as used,

@@ -1,5 +1,5 @@
-//! Authenticates clients by accounts, and by nonces without memory (RFC 8489 section 9.2). Rule
-//! TP-24.
+//! Authenticates clients by accounts, and by nonces that the server need not store (RFC 8489
+//! section 9.2). Rule TP-24.
 
 use core::fmt;
 use core::net::IpAddr;

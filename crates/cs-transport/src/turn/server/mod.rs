@@ -43,7 +43,7 @@ pub struct ServerConfig {
     /// Allocations of one IPv4 address or IPv6 /56, because a user can have many names. Default:
     /// 64.
     pub allocations_per_source_max: usize,
-    /// Permissions of one allocation, and channels. Default: 128.
+    /// Most permissions of one allocation, and most channels. Default: 128.
     pub peers_per_allocation_max: usize,
     /// Bytes a second through one allocation, in both directions together. Default: 4 MiB.
     pub bytes_per_second: u64,
