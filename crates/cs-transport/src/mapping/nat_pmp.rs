@@ -34,7 +34,7 @@ pub enum PmpResponse {
     ExternalAddress {
         /// Seconds since the gateway lost its mappings.
         epoch_s: u32,
-        /// The address.
+        /// The gateway's own address on the outside.
         address: Ipv4Addr,
     },
     /// The current mapping.
@@ -52,7 +52,7 @@ pub enum PmpResponse {
     Refused {
         /// The opcode of the request.
         opcode: u8,
-        /// The reason.
+        /// The result code, which is not 0.
         result: PmpResult,
         /// Seconds since the gateway lost its mappings.
         epoch_s: u32,

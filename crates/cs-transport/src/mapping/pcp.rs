@@ -35,7 +35,7 @@ pub struct PcpRequest {
     pub lifetime_s: u32,
     /// The address from which the request is sent.
     pub client: IpAddr,
-    /// The mapping.
+    /// The mapping to create, renew or delete.
     pub map: PcpMap,
 }
 

@@ -59,7 +59,7 @@ pub enum Event {
     },
     /// A dial failed.
     DialFailed {
-        /// The dial.
+        /// The ID that `Endpoint::dial` returned.
         dial: DialId,
         /// The peer that was dialled.
         peer: NodeId,
@@ -68,23 +68,23 @@ pub enum Event {
     },
     /// A message arrived.
     Message {
-        /// Its session.
+        /// The session on which it arrived.
         session: SessionId,
-        /// Its lane.
+        /// The lane that the sender chose.
         lane: Lane,
-        /// Its content.
+        /// The bytes that the peer sent, complete and authenticated.
         bytes: Bytes,
     },
     /// A datagram arrived. Datagrams can be lost or change their order.
     Datagram {
-        /// Its session.
+        /// The session on which it arrived.
         session: SessionId,
-        /// Its content.
+        /// The bytes that the peer sent, complete and authenticated.
         bytes: Bytes,
     },
     /// A session has ended. Messages that were still queued for it are lost.
     Down {
-        /// The session.
+        /// The ID from `Event::Up`.
         session: SessionId,
         /// The peer at its other end.
         peer: NodeId,
@@ -98,7 +98,7 @@ pub enum Event {
         from: NodeId,
         /// The sender's address.
         addr: SocketAddr,
-        /// The question.
+        /// The body of the request, decrypted.
         bytes: Bytes,
         /// The right to answer, for [`Endpoint::reply`](super::Endpoint::reply). If it is dropped,
         /// the request has no answer.
@@ -106,7 +106,7 @@ pub enum Event {
     },
     /// The data of a session takes another path, or more is known about its path.
     PathChanged {
-        /// The session.
+        /// The ID from `Event::Up`.
         session: SessionId,
         /// The path in use.
         report: PathReport,

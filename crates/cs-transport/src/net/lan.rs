@@ -48,7 +48,7 @@ pub enum LanEvent {
     },
     /// The announcement was withdrawn or has expired.
     Lost {
-        /// The node.
+        /// The node ID of that announcement, unproven.
         peer: NodeId,
     },
 }

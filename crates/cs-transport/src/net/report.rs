@@ -21,7 +21,7 @@ pub struct Via {
 /// A TURN server on which this node may allocate an address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Relay {
-    /// Its address.
+    /// The address at which the TURN server listens.
     pub addr: SocketAddr,
     /// The transport to it.
     pub transport: RelayTransport,
@@ -117,11 +117,11 @@ pub enum How {
 /// An address at which a peer was tried, and the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tried {
-    /// The address.
+    /// The address of the peer that was tried.
     pub candidate: SocketAddr,
-    /// Its origin.
+    /// How this node learned the address.
     pub kind: CandidateKind,
-    /// The result.
+    /// Whether the address answered, or why not.
     pub outcome: Outcome,
 }
 
@@ -228,7 +228,7 @@ pub enum NatFiltering {
 /// The state of one relay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RelayReport {
-    /// Its address.
+    /// The address at which the TURN server listens.
     pub addr: SocketAddr,
     /// The transport to it.
     pub transport: RelayTransport,

@@ -87,9 +87,9 @@ pub enum Output {
     Send {
         /// The socket to send from.
         base: Base,
-        /// The destination.
+        /// An address of the peer.
         to: SocketAddr,
-        /// The content.
+        /// A check, or the answer to one.
         bytes: Vec<u8>,
     },
     /// Open this many more sockets on any ports, and report their number to [`Punch::opened`].
@@ -126,13 +126,13 @@ pub enum PunchFault {
 /// One address of the peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Target {
-    /// The address.
+    /// The address to which checks are sent.
     pub addr: SocketAddr,
-    /// Its origin.
+    /// How this node learned the address.
     pub kind: TargetKind,
     /// The number of checks that were sent there.
     pub sent: u32,
-    /// The result.
+    /// Whether the address has answered.
     pub state: TargetState,
 }
 

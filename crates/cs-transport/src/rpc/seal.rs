@@ -132,7 +132,7 @@ pub struct OpenedRequest {
     pub from: NodeId,
     /// The sender's clock when it sealed the request.
     pub unix_ms: u64,
-    /// The question.
+    /// The decrypted question, without padding.
     pub body: Vec<u8>,
     /// The request's ephemeral key, which no other request has.
     pub ephemeral: [u8; 32],

@@ -102,7 +102,7 @@ impl AttributeKind {
 /// An attribute of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attribute<'a> {
-    /// Its kind.
+    /// The type field, which may be one that this crate does not know.
     pub kind: AttributeKind,
     /// Its value, without the padding.
     pub value: &'a [u8],

@@ -56,7 +56,7 @@ pub enum DiscoveryOutput {
     Send {
         /// The destination.
         to: SocketAddr,
-        /// The content.
+        /// A Binding request.
         bytes: Vec<u8>,
     },
     /// The discovery has ended. This is the last output.
@@ -268,8 +268,8 @@ impl Discovery {
     }
 }
 
-/// Returns the larger of two differences if both are small and positive, because other mappings may
-/// come between.
+/// Returns the smaller of the two differences between three ports, if both are 1 to 64. Other
+/// mappings may have taken ports in between.
 fn port_step(seen: &[SocketAddr]) -> Option<u16> {
     let [first, second, third] = *seen else { return None };
     let step = |from: SocketAddr, to: SocketAddr| to.port().wrapping_sub(from.port());

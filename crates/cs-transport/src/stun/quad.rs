@@ -40,11 +40,11 @@ pub struct Quad {
 /// An answer, and the socket from which to send it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply {
-    /// The socket.
+    /// The socket that must send the answer.
     pub from: Corner,
-    /// The destination.
+    /// The source address of the request.
     pub to: SocketAddr,
-    /// The content.
+    /// The encoded STUN answer.
     pub bytes: Vec<u8>,
 }
 

@@ -28,7 +28,7 @@ pub struct Offer {
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Offered {
-    /// Its URI.
+    /// The server's host, port and transport.
     pub uri: TurnUri,
     /// The user name there.
     pub username: String,

@@ -21,7 +21,7 @@ pub enum FrameKind {
 /// their level, so the length restores the boundaries. Rule TP-3.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Frame<'a> {
-    /// The step.
+    /// Which message of the handshake this is.
     pub kind: FrameKind,
     /// Its content, at most [`MAX_FRAME`] bytes.
     pub body: &'a [u8],

@@ -39,7 +39,7 @@ pub struct Request<'a> {
     /// The sign of the sender's Edwards point, which its X25519 key lacks. Both together give the
     /// sender's `NodeId`.
     pub sign: bool,
-    /// The question.
+    /// The question, at most `MAX_RPC` bytes.
     pub body: &'a [u8],
 }
 

@@ -112,7 +112,7 @@ pub enum CandidateSource {
 /// An address at which a node may be reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Candidate {
-    /// Its origin.
+    /// How the node learned the address.
     pub source: CandidateSource,
     /// The address. It is not unspecified, multicast or IPv4-mapped, and its port is not zero.
     pub addr: SocketAddr,

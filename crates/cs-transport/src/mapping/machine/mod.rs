@@ -159,9 +159,9 @@ pub enum UpnpAnswer {
 pub enum Input<'a> {
     /// A datagram arrived.
     Datagram {
-        /// The sender.
+        /// The source address. Only the gateway's datagrams count.
         from: SocketAddr,
-        /// The content.
+        /// A message of PCP or NAT-PMP, not yet checked.
         bytes: &'a [u8],
     },
     /// An [`Output::UpnpMap`] has ended.

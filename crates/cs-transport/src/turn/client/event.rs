@@ -44,7 +44,7 @@ pub enum Event {
     Bound(SocketAddr),
     /// The server refused a channel with this code.
     NotBound {
-        /// The peer.
+        /// The peer for which the channel was requested.
         peer: SocketAddr,
         /// The error code.
         code: u16,
@@ -77,7 +77,7 @@ pub enum Loss {
 pub struct Data<'a> {
     /// The peer's address, as the server sees it.
     pub peer: SocketAddr,
-    /// The content.
+    /// The peer's datagram, without the TURN header.
     pub bytes: &'a [u8],
 }
 

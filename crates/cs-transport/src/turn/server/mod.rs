@@ -76,7 +76,7 @@ impl Default for ServerConfig {
 /// Identifies a client by its transport and addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FiveTuple {
-    /// The transport.
+    /// UDP or TCP, between client and server.
     pub transport: Transport,
     /// The server's address.
     pub local: SocketAddr,
