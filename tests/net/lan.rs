@@ -1,9 +1,11 @@
 //! Two devices that do not know each other, connected by a cable: two network namespaces with a
 //! link between them.
 
+use std::net::{Ipv4Addr, UdpSocket};
 use std::process::Command;
 
 use cs_node::api::Access;
+use cs_tests::internet::{Internet, Kind};
 use cs_tests::real::{Setup, skipped, until};
 
 use crate::lab::{LIMIT, Lab, arrives, become_equal};
@@ -67,4 +69,30 @@ fn two_devices_on_one_local_network_connect_by_a_code_alone() {
     become_equal(&from, &to);
     std::fs::write(to.join("second.txt"), "two").unwrap();
     arrives(&from.join("second.txt"), "two");
+}
+
+/// A goodbye is a record with a lifetime of 0 (RFC 6762, section 10.1).
+#[test]
+fn a_node_that_stops_says_goodbye_to_the_local_network() {
+    const POINTER_IN_INTERNET: [u8; 4] = [0, 12, 0, 1];
+    let Some(internet) = Internet::new() else { return };
+    let (lab, home) = (Lab::new(), internet.home(Kind::Port, 2).unwrap());
+    let [host, neighbour] = home.hosts() else { unreachable!("it has two hosts") };
+    let socket = neighbour.netns().enter(|| UdpSocket::bind("0.0.0.0:5353").unwrap());
+    socket.join_multicast_v4(&Ipv4Addr::new(224, 0, 0, 251), &neighbour.v4()[0]).unwrap();
+    socket.set_read_timeout(Some(LIMIT)).unwrap();
+    let hears = |is_goodbye: bool| loop {
+        let mut packet = [0; 2048];
+        let length = socket.recv(&mut packet).expect("the announcement or the goodbye arrives");
+        let is_answer = packet[2] & 0x80 != 0;
+        let fits = |at: &[u8]| at[..4] == POINTER_IN_INTERNET && (at[4..] == [0; 4]) == is_goodbye;
+        if is_answer && packet[..length].windows(8).any(fits) {
+            break;
+        }
+    };
+    let node = Setup::within(host.netns().name(), lab.path("a")).up().unwrap();
+    node.share(&lab.folder("from", &[]), Access::Write).unwrap();
+    hears(false);
+    assert!(node.stop().unwrap().success());
+    hears(true);
 }

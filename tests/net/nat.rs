@@ -3,6 +3,7 @@
 use std::fs;
 use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::process::Command;
 use std::time::Duration;
 
 use cs_node::api::{Access, Reply, Request};
@@ -421,4 +422,48 @@ fn devices_behind_routers_meet_through_a_hub_that_has_parked_their_sessions() {
     });
     assert!(parked.is_some(), "the hub keeps its connections");
     sync(&lab, &homes.nodes[0], &homes.nodes[1]);
+}
+
+#[test]
+fn a_hub_in_a_cloud_relays_at_its_public_address() {
+    for is_told in [true, false] {
+        let Some(internet) = Internet::new() else { return };
+        let lab = Lab::new();
+        let [cloud, left, right] =
+            [Kind::Linux, Kind::Sym, Kind::Sym].map(|kind| internet.home(kind, 1).unwrap());
+        cloud.expose();
+        let (outer, listen) = (cloud.outer().unwrap().to_string(), format!(":{PORT}"));
+        let options = ["--role", "hub", "--listen", &listen, "--external", &outer];
+        let setup = Setup::within(cloud.hosts()[0].netns().name(), lab.path("hub"));
+        let hub = setup.with(&options[..if is_told { 6 } else { 4 }]).up().unwrap();
+        let has_outer = net(&hub).addresses.iter().any(|address| address.starts_with(&outer));
+        assert_eq!(has_outer, is_told, "no other device has seen it yet");
+        let contact = format!("{}@{outer}:{PORT}", hub.status().unwrap().node);
+        let (a, b) =
+            (node(&lab, "a", &left.hosts()[0], &contact), node(&lab, "b", &right.hosts()[0], &contact));
+        // No direct path exists between these routers.
+        sync(&lab, &a, &b);
+    }
+}
+
+#[test]
+fn a_node_finds_its_hub_once_the_name_resolves() {
+    let Some(internet) = Internet::new() else { return };
+    let lab = Lab::new();
+    let hosts = ["hub", "laptop"].map(|name| internet.public(name, 1));
+    let (hub, _) = hub(&lab, &hosts[0]);
+    let id = hub.status().unwrap().node;
+    let laptop = node(&lab, "laptop", &hosts[1], &format!("{id}@hub.test:{PORT}"));
+    let is_found = || net(&laptop).hubs.iter().any(|hub| hub.node == id && hub.connected);
+    assert!(!is_found());
+    // The node has mounts of its own, so no other process sees this file.
+    let names = lab.path("hosts");
+    fs::write(&names, format!("{} hub.test\n", hosts[0].v4()[0])).unwrap();
+    let mounts = |process: &str| fs::read_link(format!("/proc/{process}/ns/mnt")).unwrap();
+    let process = laptop.pid().to_string();
+    assert_ne!(mounts(&process), mounts("self"));
+    let mut mount = Command::new("nsenter");
+    mount.args(["--mount", "--target", &process, "mount", "--bind"]).arg(&names).arg("/etc/hosts");
+    assert!(mount.status().unwrap().success());
+    assert!(until(Duration::from_secs(60), || is_found().then_some(())).is_some(), "{:?}", net(&laptop));
 }

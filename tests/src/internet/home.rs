@@ -232,6 +232,13 @@ impl Home {
         *daemon = Some(Daemon::start(internet, self, natpmp));
     }
 
+    /// Forwards all ports of the router to the first host, as clouds do for their machines.
+    pub fn expose(&self) {
+        let host = self.hosts()[0].v4()[0];
+        self.router()
+            .nft(&format!("insert rule inet home pre iifname wan meta nfproto ipv4 dnat ip to {host}"));
+    }
+
     /// Returns its router, for a test that runs a service there.
     pub fn router(&self) -> &Netns {
         &self.router
