@@ -37,8 +37,8 @@ pub(crate) fn with_leaves(bench: &Bench) -> Result<(), Failure> {
         .ok_or_else(|| Failure::new("some devices are not connected to the hub"))
     };
     all_attached()?;
-    // Devices first examine their router, and publish their addresses.
-    std::thread::sleep(Duration::from_secs(bench.pick(60, 5)));
+    // In their first five minutes, devices examine their router, join the DHT and look for more hubs.
+    std::thread::sleep(Duration::from_secs(bench.pick(330, 5)));
     let idle = Duration::from_secs(bench.pick(120, 5));
     let usage = || hub.usage().ok_or_else(|| Failure::new("the hub has ended"));
     let before = usage()?;

@@ -102,8 +102,7 @@ impl Roles {
         (!self.attached.is_empty()).then_some(self.probe_at)
     }
 
-    /// Probes the attached hub that was not probed for the longest time. A leaf sends probes at the
-    /// same rate with any number of hubs. So if it has only one hub, it probes that hub more often.
+    /// Probes the attached hub that was not probed for the longest time.
     pub(crate) fn probe_due(&mut self) {
         if self.next_probe().is_none_or(|at| at > self.now) {
             return;
@@ -116,9 +115,15 @@ impl Roles {
         }
     }
 
+    /// A leaf sends probes at the same rate with any number of hubs, so that it soon replaces a lost
+    /// one. If it knows no other hub, it probes just often enough to notice a loss within an interval.
     fn probe_pause(&mut self) -> Duration {
-        let turns = if self.standing.role == Role::Leaf { self.config.attachments } else { 1 };
-        self.config.probe_interval.mul_f64(self.rng.random_range(0.95..1.0)) / turns as u32
+        let (interval, jitter) = (self.config.probe_interval, self.rng.random_range(0.95..1.0));
+        match self.standing.role {
+            Role::Leaf if self.hubs.len() == 1 => (interval - 2 * self.config.probe_limit).mul_f64(jitter),
+            Role::Leaf => interval.mul_f64(jitter) / self.config.attachments as u32,
+            Role::Hub => interval.mul_f64(jitter),
+        }
     }
 
     /// Handles probes without an answer. The hub is probed once more, and so are all other attached

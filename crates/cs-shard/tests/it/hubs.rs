@@ -315,6 +315,18 @@ fn a_silent_hub_is_given_up_within_a_probe_interval() {
     assert_eq!(told.nodes[1].home(), None);
 }
 
+/// SHARD-21.
+#[test]
+fn the_only_hub_gets_no_more_probes_than_one_of_several() {
+    let mut few = Few::new(1, |_| ());
+    few.pass(MINUTE * 10);
+    few.said.clear();
+    few.pass(MINUTE * 10);
+    let probes =
+        few.said.iter().filter(|(from, message)| *from == 1 && matches!(message, RolesMessage::Probe(_)));
+    assert!((20..=30).contains(&probes.count()));
+}
+
 /// SHARD-25: messages from nodes that may not send them are refused.
 #[test]
 fn each_message_from_the_wrong_sender_is_refused() {
