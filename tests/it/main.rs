@@ -25,6 +25,7 @@ mod logs;
 mod machines;
 mod merging;
 mod neighbours;
+mod old_data;
 mod parts;
 mod pausing;
 mod purging;

@@ -4,7 +4,6 @@
 use crate::byzantine::warned;
 use crate::stories::{conflicts, file, path, put, world_of};
 use cs_node::api::{Access, Ours, Reply, Request};
-use cs_node::folder::{Vfs, VfsFile};
 use cs_store::MemDisk;
 use cs_tests::sim::{Backup, World};
 use std::time::Duration;
@@ -12,7 +11,7 @@ use std::time::Duration;
 const LIMIT: Duration = Duration::from_secs(300);
 const SECOND: Duration = Duration::from_secs(1);
 
-fn settled(world: &mut World) {
+pub(crate) fn settled(world: &mut World) {
     world.run_for(SECOND).unwrap();
     world.converge(LIMIT).unwrap();
 }
@@ -538,62 +537,6 @@ fn old_version_outlives_its_operation(set_back: impl Fn(&mut World, usize, &Back
     world.ask(0, restore).unwrap().unwrap();
     world.run_for(10 * SECOND).unwrap();
     assert_eq!(file(&world, 1, "f").unwrap(), b"v1");
-}
-
-/// Writes a file, and gives it a modification time in seconds since 1970.
-fn put_dated(world: &mut World, node: usize, name: &str, bytes: &[u8], time_s: i64) {
-    world.edit(node, "/d", &[name], |vfs| {
-        assert!(vfs.put(&path(name), bytes));
-        vfs.open_or_create(&path(name)).unwrap().set_meta(0o644, time_s * 1_000_000_000).unwrap();
-    });
-}
-
-#[test]
-fn a_new_time_alone_undoes_no_edit_and_no_deletion() {
-    for is_off in [true, false] {
-        let (mut world, _) = world_of(73, &[Access::Write]);
-        for name in ["edited", "deleted"] {
-            put_dated(&mut world, 0, name, b"old\0", 1_000);
-        }
-        settled(&mut world);
-        world.partition(|node| node == 1);
-        put(&mut world, 0, "edited", b"new\0");
-        world.edit(0, "/d", &["deleted"], |vfs| vfs.remove_all(&path("deleted")));
-        world.run_for(5 * SECOND).unwrap();
-        if is_off {
-            world.kill(1);
-            world.start_after(1, SECOND);
-            world.run_for(5 * SECOND).unwrap();
-        }
-        for name in ["edited", "deleted"] {
-            put_dated(&mut world, 1, name, b"old\0", 2_000);
-        }
-        world.run_for(5 * SECOND).unwrap();
-        settled(&mut world);
-        world.run_for(40 * SECOND).unwrap();
-        for node in 0..2 {
-            assert_eq!(file(&world, node, "edited").unwrap(), b"new\0", "{is_off}");
-            // If the device had already signed the new modification time, that counts as an edit.
-            // An edit survives a deletion.
-            assert_eq!(file(&world, node, "deleted").is_none(), is_off);
-            assert!(conflicts(&mut world, node).is_empty());
-        }
-    }
-}
-
-#[test]
-fn a_backup_that_is_copied_over_the_folder_is_named() {
-    let (mut world, _) = world_of(74, &[Access::Write]);
-    let mut write = |names: &[&str], bytes: &[u8], time_s| {
-        names.iter().for_each(|name| put_dated(&mut world, 0, name, bytes, time_s));
-        world.run_for(10 * SECOND).unwrap();
-        world.spaces(0).remove(0).problems
-    };
-    write(&["x", "y"], b"first", 1_000);
-    write(&["x", "y"], b"second", 2_000);
-    assert!(write(&["x"], b"first", 1_000).is_empty(), "one file may be meant");
-    assert!(write(&["y"], b"first", 1_000)[0].why.contains("copied into the folder: x, y."));
-    assert!(write(&["x", "y"], b"third", 3_000).is_empty());
 }
 
 #[test]

@@ -39,8 +39,8 @@ pub struct StripeWriter<'c> {
 }
 
 impl<'c> StripeWriter<'c> {
-    /// Creates a writer. `shard_bytes` is the length of each shard of a stripe. It must be at least
-    /// 1. For a code of more than 256 shards, it must be an even number. 4 KiB to 64 KiB are good
+    /// Creates a writer. `shard_bytes` is the length of each shard of a stripe. It must not be
+    /// zero. For a code of more than 256 shards, it must be even. 4 KiB to 64 KiB are good
     /// values.
     pub fn new(code: &'c Code, shard_bytes: usize) -> Result<Self, ConfigError> {
         let len = stripe_len(code, shard_bytes)?;

@@ -185,6 +185,7 @@ fn input(value: &Value<'_>) -> CstInputValue {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proptest::prelude::*;
 
     const BASE: &str =
         "{\n\t// Size\n\t\"size\": 12,\n\t\"theme\": \"dark\", // for now\n\t\"url\": \"a//b\",\n}\n";
@@ -227,5 +228,52 @@ mod tests {
         let value = |text: &str| Commented::read(text.as_bytes())?.value();
         assert_eq!(value("[1, /* x */ ]"), Some(serde_json::json!([1])));
         assert_eq!([value("[,]"), value("[1,,]"), value("[1] /* open")], [None, None, None]);
+    }
+
+    /// A JSON text with comments and blanks between any two tokens.
+    fn text() -> impl Strategy<Value = String> {
+        let gap = || {
+            prop::sample::select(&["", "", " ", "\n", "\r\n\t", "/* \u{e4} */", "// b\n", "\n// c\r\n"][..])
+        };
+        let spaced = move |inner: BoxedStrategy<String>| {
+            (gap(), inner, gap()).prop_map(|(a, it, b)| format!("{a}{it}{b}"))
+        };
+        let list = |items: Vec<String>, is_trailing: bool| {
+            items.join(",") + if is_trailing && !items.is_empty() { "," } else { "" }
+        };
+        let leaf = r#"1|2\.50|true|null|"a//"|"\\n\\u00e4\\"""#.prop_map(String::from).boxed();
+        spaced(leaf).prop_recursive(3, 12, 3, move |inner| {
+            let items = (prop::collection::vec(inner.clone(), 0..3), any::<bool>(), gap());
+            let members = (
+                prop::collection::btree_map(r#"a|b|\\""#, (gap(), gap(), inner), 0..3),
+                any::<bool>(),
+                gap(),
+            );
+            let member = |(key, (a, b, value))| format!("{a}\"{key}\"{b}:{value}");
+            spaced(
+                prop_oneof![
+                    items.prop_map(move |(items, comma, end)| format!("[{}{end}]", list(items, comma))),
+                    members.prop_map(move |(all, comma, end)| format!(
+                        "{{{}{end}}}",
+                        list(all.into_iter().map(member).collect(), comma)
+                    )),
+                ]
+                .boxed(),
+            )
+        })
+    }
+
+    proptest! {
+        #[test]
+        fn any_text_takes_any_value(old in text(), new in text()) {
+            let [old, new] = [&old, &new].map(|text| Commented::read(text.as_bytes()).expect("JSON"));
+            prop_assert!(old.rewrite(new.plain.as_bytes()).is_some());
+        }
+
+        #[test]
+        fn a_merge_is_the_same_in_both_orders(base in text(), left in text(), right in text()) {
+            let [base, left, right] = [&base, &left, &right].map(String::as_bytes);
+            prop_assert_eq!(merge(base, left, right), merge(base, right, left));
+        }
     }
 }

@@ -118,7 +118,8 @@ fn name(path: &str) -> String {
 pub(crate) async fn versions(node: &Shared, space: String, path: String) -> Result<Markup, Problem> {
     let request = Request::Log { space: Some(space.clone()), path: Some(path.clone()), limit: VERSIONS };
     let Reply::Log { entries } = node.ask(request).await? else { return Ok(html! {}) };
-    let about = |request: &str, entry: &LogEntry| json!({ "request": request, "space": space, "path": path, "version": entry.id });
+    let about =
+        |kind, it: &LogEntry| json!({ "request": kind, "space": space, "path": path, "version": it.id });
     let has_content = |entry: &&LogEntry| entry.what != "deleted";
     Ok(html! {
         h1 { (trail(node, &space, &path).await?) }

@@ -84,7 +84,9 @@ fn headline(cards: &[Card<'_>], missed: u64) -> Markup {
         @else if paused > 0 { (count(paused, "folder is paused", "folders are paused")) }
         @else if only_here > 0 { (count(only_here, "file has", "files have")) " no other copy yet" }
         @else if wanted > 0 { (count(wanted, "file is on its way", "files are on their way")) }
-        @else if missed > 0 { a href="#/health" { "Your files are safe, but " (count(missed, "target is", "targets are")) " missed" } }
+        @else if missed > 0 {
+            a href="#/health" { "Your files are safe, but " (count(missed, "target is", "targets are")) " missed" }
+        }
         @else { span.good { "All is well" } }
     }
 }
@@ -114,7 +116,9 @@ fn card(Card { space, rate, safety, arriving }: &Card<'_>) -> Markup {
             }
             @if let Some(safety) = safety { (safe_or_not(safety)) }
             @for problem in &space.problems { p.bad { (safe(&problem.path)) " " (safe(&problem.why)) } }
-            @for device in space.devices.iter().take(DEVICES) { p.faint[!device.needs_help].bad[device.needs_help] { (self::device(device)) } }
+            @for device in space.devices.iter().take(DEVICES) {
+                p.faint[!device.needs_help].bad[device.needs_help] { (self::device(device)) }
+            }
             (button(if is_paused { "Resume" } else { "Pause" }, &request))
         }
     }

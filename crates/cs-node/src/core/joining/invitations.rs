@@ -68,10 +68,10 @@ impl Invitation {
     /// Returns the access of the new member. `None` for a keeper.
     pub(crate) fn access(&self) -> Option<Access> {
         match self.access {
-            0 => Some(Access::Read),
             1 => Some(Access::Write),
+            2 => Some(Access::Manage),
             KEEPER => None,
-            _ => Some(Access::Manage),
+            _ => Some(Access::Read),
         }
     }
 
