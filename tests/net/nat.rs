@@ -436,7 +436,7 @@ fn a_hub_in_a_cloud_relays_at_its_public_address() {
         let options = ["--role", "hub", "--listen", &listen, "--external", &outer];
         let setup = Setup::within(cloud.hosts()[0].netns().name(), lab.path("hub"));
         let hub = setup.with(&options[..if is_told { 6 } else { 4 }]).up().unwrap();
-        let has_outer = net(&hub).addresses.iter().any(|address| address.starts_with(&outer));
+        let has_outer = net(&hub).unwrap().addresses.iter().any(|address| address.starts_with(&outer));
         assert_eq!(has_outer, is_told, "no other device has seen it yet");
         let contact = format!("{}@{outer}:{PORT}", hub.status().unwrap().node);
         let (a, b) =
@@ -454,7 +454,7 @@ fn a_node_finds_its_hub_once_the_name_resolves() {
     let (hub, _) = hub(&lab, &hosts[0]);
     let id = hub.status().unwrap().node;
     let laptop = node(&lab, "laptop", &hosts[1], &format!("{id}@hub.test:{PORT}"));
-    let is_found = || net(&laptop).hubs.iter().any(|hub| hub.node == id && hub.connected);
+    let is_found = || net(&laptop).unwrap().hubs.iter().any(|hub| hub.node == id && hub.connected);
     assert!(!is_found());
     // The node has mounts of its own, so no other process sees this file.
     let names = lab.path("hosts");
