@@ -67,3 +67,25 @@ fn a_backup_that_is_copied_over_the_folder_is_named() {
     assert!(write(&["y"], b"first", 1_000)[0].why.contains("copied into the folder: x, y."));
     assert!(write(&["x", "y"], b"third", 3_000).is_empty());
 }
+
+/// The machine was copied after the draft was signed, and before its folder learned of that.
+#[test]
+fn a_file_that_the_folder_knows_only_as_a_draft_is_protected() {
+    let (mut world, _) = world_of(76, &[Access::Write]);
+    world.partition(|node| node == 1);
+    world.kill(1);
+    world.start_after(1, SECOND);
+    world.run_for(5 * SECOND).unwrap();
+    put(&mut world, 1, "f", b"a draft");
+    world.run_for(60 * SECOND).unwrap();
+    let with_draft = world.back_up(1);
+    settled(&mut world);
+    world.run_for(10 * SECOND).unwrap();
+    assert_eq!(world.protected(1), 0);
+    let signed = world.disk(1).crash(0);
+    world.set_back(1, &with_draft, true);
+    world.put_back(1, signed);
+    world.start_after(1, SECOND);
+    world.run_for(10 * SECOND).unwrap();
+    assert_eq!(world.protected(1), 1);
+}

@@ -115,6 +115,13 @@ impl World {
         self.tell_core(node, space, news);
     }
 
+    /// Returns how many versions the folders of a machine must not remove from their old versions.
+    #[must_use]
+    pub fn protected(&self, node: usize) -> usize {
+        let Some(process) = &self.machines[node].process else { return 0 };
+        process.folders.keys().map(|space| process.core.open_sides(space).len()).sum()
+    }
+
     /// Passes a command of the core to a folder.
     pub(crate) fn command_folder(&mut self, node: usize, space: SpaceId, command: FolderCommand) {
         let Some(process) = &mut self.machines[node].process else { return };

@@ -209,7 +209,7 @@ impl Space {
         if !sides.is_empty() {
             self.drafts.add_drafts_of(&mut sides);
         }
-        sides.extend(self.orphans.keys().flat_map(|path| self.orphans_of(path)).map(|orphan| orphan.id));
+        sides.extend(self.versions_without_operation());
         sides
     }
 

@@ -5,7 +5,7 @@
 //! so `log` lists it, and `cat` and `restore` find it. A draft gets another ID when it is signed.
 //! So an unknown version counts as lost only if no operation has its content.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cs_identity::OpId;
 
@@ -18,14 +18,29 @@ use crate::folder::{KeptVersion, RelPath, shows_document};
 pub(crate) type Orphans = BTreeMap<RelPath, Vec<Head>>;
 
 impl Space {
+    /// Notes the versions that the folder holds when it opens, if this device does not know their
+    /// IDs. Such a file may be a draft that an earlier run signed, and now be a side of a conflict.
+    pub(crate) fn note_unknown(&mut self, versions: &[OpId]) {
+        let unknown = versions.iter().filter(|id| !self.is_known_version(id) && !shows_document(&[**id]));
+        let unknown: Vec<OpId> = unknown.copied().collect();
+        self.files.unknown.extend(unknown);
+    }
+
+    /// Returns the IDs by which the folder knows content that may exist nowhere else.
+    pub(crate) fn versions_without_operation(&self) -> BTreeSet<OpId> {
+        let orphans = self.orphans.keys().flat_map(|path| self.orphans_of(path)).map(|orphan| orphan.id);
+        orphans.chain(self.files.unknown.iter().copied().filter(|id| !self.is_known_version(id))).collect()
+    }
+
+    fn is_known_version(&self, id: &OpId) -> bool {
+        self.operations.contains(id.as_bytes()) || self.drafts.get(id).is_some()
+    }
+
     /// Takes old versions that the folder has, and remembers those without an operation.
     pub(crate) fn take_kept(&mut self, cx: &Context, kept: Vec<KeptVersion>) {
         for KeptVersion { path, content, versions, kept_unix_ms } in kept {
-            let is_known = |version: &OpId| {
-                self.operations.contains(version.as_bytes()) || self.drafts.get(version).is_some()
-            };
             let Some(id) = versions.first().copied() else { continue };
-            if versions.iter().any(is_known) || shows_document(&versions) {
+            if versions.iter().any(|id| self.is_known_version(id)) || shows_document(&versions) {
                 continue;
             }
             let equal = self.file_versions(cx, &path).into_iter();

@@ -117,6 +117,8 @@ pub(crate) struct Files {
     pub(crate) deletions: Deletions,
     pub(crate) joining: Joining,
     rollbacks: rollbacks::Rollbacks,
+    /// The versions that the folder held when it opened, and that were no operation or draft then.
+    pub(crate) unknown: BTreeSet<OpId>,
     pub(crate) retry_at: Option<Duration>,
     /// When a folder that failed is opened again.
     reopen_at: Option<Duration>,
@@ -150,6 +152,7 @@ impl Files {
             deletions: Deletions::default(),
             joining: Joining::default(),
             rollbacks: rollbacks::Rollbacks::default(),
+            unknown: BTreeSet::new(),
             retry_at: None,
             reopen_at: None,
             bytes_received: 0,
@@ -228,6 +231,7 @@ impl Space {
             FolderEvent::Holds { paths } => {
                 self.begin_opening();
                 for (path, versions) in paths {
+                    self.note_unknown(&versions);
                     self.tree.set_on_disk(&path, versions);
                 }
             }
