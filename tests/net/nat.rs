@@ -436,13 +436,14 @@ fn a_hub_in_a_cloud_relays_at_its_public_address() {
         let options = ["--role", "hub", "--listen", &listen, "--external", &outer];
         let setup = Setup::within(cloud.hosts()[0].netns().name(), lab.path("hub"));
         let hub = setup.with(&options[..if is_told { 6 } else { 4 }]).up().unwrap();
-        let has_outer = net(&hub).unwrap().addresses.iter().any(|address| address.starts_with(&outer));
-        assert_eq!(has_outer, is_told, "no other device has seen it yet");
         let contact = format!("{}@{outer}:{PORT}", hub.status().unwrap().node);
         let (a, b) =
             (node(&lab, "a", &left.hosts()[0], &contact), node(&lab, "b", &right.hosts()[0], &contact));
         // No direct path exists between these routers.
         sync(&lab, &a, &b);
+        let is_public = |relayed: &String| relayed.starts_with(&format!("{outer}:"));
+        let relayed = || net(&a)?.relays.into_iter().filter_map(|relay| relay.relayed).find(is_public);
+        assert!(until(LIMIT, relayed).is_some(), "{:?}", net(&a));
     }
 }
 
@@ -453,7 +454,11 @@ fn a_node_finds_its_hub_once_the_name_resolves() {
     let hosts = ["hub", "laptop"].map(|name| internet.public(name, 1));
     let (hub, _) = hub(&lab, &hosts[0]);
     let id = hub.status().unwrap().node;
-    let laptop = node(&lab, "laptop", &hosts[1], &format!("{id}@hub.test:{PORT}"));
+    let setup = Setup::within(hosts[1].netns().name(), lab.path("laptop"));
+    let set =
+        setup.client(&["config", "set", "bootstrap", &format!("{id}@hub.test:{PORT}")]).output().unwrap();
+    assert!(set.status.success(), "{set:?}");
+    let laptop = setup.up().unwrap();
     let is_found = || net(&laptop).unwrap().hubs.iter().any(|hub| hub.node == id && hub.connected);
     assert!(!is_found());
     // The node has mounts of its own, so no other process sees this file.
