@@ -115,12 +115,15 @@ impl Roles {
         }
     }
 
-    /// A leaf sends probes at the same rate with any number of hubs, so that it soon replaces a lost
-    /// one. If it knows no other hub, it probes just often enough to notice a loss within an interval.
+    /// A leaf sends probes at the same rate with any number of hubs, so that it soon replaces a
+    /// lost one. If it has found no other hub in its first minutes, it probes just often enough to
+    /// notice a loss within an interval.
     fn probe_pause(&mut self) -> Duration {
         let (interval, jitter) = (self.config.probe_interval, self.rng.random_range(0.95..1.0));
         match self.standing.role {
-            Role::Leaf if self.hubs.len() == 1 => (interval - 2 * self.config.probe_limit).mul_f64(jitter),
+            Role::Leaf if self.hubs.len() == 1 && self.now >= self.young_until => {
+                (interval - 2 * self.config.probe_limit).mul_f64(jitter)
+            }
             Role::Leaf => interval.mul_f64(jitter) / self.config.attachments as u32,
             Role::Hub => interval.mul_f64(jitter),
         }
