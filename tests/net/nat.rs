@@ -459,7 +459,7 @@ fn a_node_finds_its_hub_once_the_name_resolves() {
         setup.client(&["config", "set", "bootstrap", &format!("{id}@hub.test:{PORT}")]).output().unwrap();
     assert!(set.status.success(), "{set:?}");
     let laptop = setup.up().unwrap();
-    let is_found = || net(&laptop).unwrap().hubs.iter().any(|hub| hub.node == id && hub.connected);
+    let is_found = || net(&laptop).unwrap().relays.iter().any(|relay| relay.relayed.is_some());
     assert!(!is_found());
     // The node has mounts of its own, so no other process sees this file.
     let names = lab.path("hosts");
