@@ -400,6 +400,10 @@ impl Roles {
             // root.
             let is_root = self.is_lead && self.home.is_none();
             self.probe(id, self.attach_to(&id), asks || is_root || self.hubs.len() < FEW);
+            if self.attached.len() == 1 && self.is_attached(&id) {
+                // This probe also shows whether the only hub is still there.
+                self.probe_at = self.now + self.probe_pause();
+            }
         }
         self.improve();
     }

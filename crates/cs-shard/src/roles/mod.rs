@@ -419,6 +419,12 @@ impl Roles {
         let place = (self.level(), self.parent());
         if place != self.place {
             self.place = place;
+            // Only nodes of lower levels stay attached. The others must attach again if the level
+            // rises, so that `RolesEvent::Child` reports them again.
+            let outgrown = self.leaves.iter().filter(|(_, leaf)| leaf.level >= place.0.max(1));
+            for id in outgrown.map(|(id, _)| *id).collect::<Vec<_>>() {
+                self.forget_leaf(&id);
+            }
             self.event(RolesEvent::Place { level: place.0, parent: place.1 });
         }
     }

@@ -12,7 +12,12 @@ use crate::summary::Summary;
 pub(crate) type Version = (u64, u64);
 
 #[derive(Debug, Default)]
-pub(crate) struct Children(BTreeMap<NodeId, Child>);
+pub(crate) struct Children {
+    all: BTreeMap<NodeId, Child>,
+    /// No child with a summary was last heard before this time. It is cached, because callers ask
+    /// for the next deadline after every input.
+    heard_since: Option<Duration>,
+}
 
 #[derive(Debug)]
 struct Child {
@@ -33,35 +38,35 @@ struct Told {
 
 impl Children {
     pub(crate) fn admit(&mut self, id: NodeId, level: u8, max: usize) {
-        if let Some(child) = self.0.get_mut(&id) {
+        if let Some(child) = self.all.get_mut(&id) {
             child.level = level;
-        } else if self.0.len() < max {
-            self.0.insert(id, Child { level, version: (0, 0), told: None });
+        } else if self.all.len() < max {
+            self.all.insert(id, Child { level, version: (0, 0), told: None });
         }
     }
 
     pub(crate) fn dismiss(&mut self, id: &NodeId) {
-        self.0.remove(id);
+        self.all.remove(id);
     }
 
     pub(crate) fn keep_below(&mut self, level: u8) {
-        self.0.retain(|_, child| child.level < level);
+        self.all.retain(|_, child| child.level < level);
     }
 
     pub(crate) fn contains(&self, id: &NodeId) -> bool {
-        self.0.contains_key(id)
+        self.all.contains_key(id)
     }
 
     pub(crate) fn level(&self, id: &NodeId) -> Option<u8> {
-        self.0.get(id).map(|child| child.level)
+        self.all.get(id).map(|child| child.level)
     }
 
     pub(crate) fn ids(&self) -> impl Iterator<Item = NodeId> {
-        self.0.keys().copied()
+        self.all.keys().copied()
     }
 
     pub(crate) fn summaries(&self) -> impl Iterator<Item = &Summary> {
-        self.0.values().filter_map(|child| child.told.as_ref()).map(|told| &told.summary)
+        self.all.values().filter_map(|child| child.told.as_ref()).map(|told| &told.summary)
     }
 
     /// Replaces the summary of a child by a newer one. Returns false if it is not newer. A summary
@@ -74,11 +79,12 @@ impl Children {
         now: Duration,
         age: Duration,
     ) -> bool {
-        let Some(child) = self.0.get_mut(id) else { return false };
+        let Some(child) = self.all.get_mut(id) else { return false };
         let is_newer = version > child.version || (version == child.version && child.told.is_none());
         if is_newer {
             child.version = version;
             child.told = Some(Told { summary, heard_at: now, age });
+            self.heard_since.get_or_insert(now);
         }
         is_newer
     }
@@ -86,7 +92,7 @@ impl Children {
     /// Handles the message that a child's summary of this version is unchanged. Returns false if
     /// this node lacks that summary and should ask for it. Older versions are ignored.
     pub(crate) fn refresh(&mut self, id: &NodeId, version: Version, now: Duration, age: Duration) -> bool {
-        let Some(child) = self.0.get_mut(id) else { return true };
+        let Some(child) = self.all.get_mut(id) else { return true };
         if version < child.version {
             return true;
         }
@@ -102,7 +108,7 @@ impl Children {
     /// Handles a Bye: the child now reports to another parent. Its summaries up to this version no
     /// longer count.
     pub(crate) fn silence(&mut self, id: &NodeId, version: Version) {
-        if let Some(child) = self.0.get_mut(id)
+        if let Some(child) = self.all.get_mut(id)
             && version >= child.version
         {
             child.version = (version.0, version.1.saturating_add(1));
@@ -112,27 +118,31 @@ impl Children {
 
     /// Drops the summaries of silent children, and returns their number.
     pub(crate) fn forget_silent(&mut self, now: Duration, lifetime: Duration) -> u64 {
+        if self.next_silent(lifetime).is_none_or(|at| at > now) {
+            return 0;
+        }
         let mut lost = 0;
-        for child in self.0.values_mut() {
+        for child in self.all.values_mut() {
             if child.told.as_ref().is_some_and(|told| told.heard_at + lifetime <= now) {
                 child.told = None;
                 lost += 1;
             }
         }
+        self.heard_since = self.all.values().filter_map(|child| Some(child.told.as_ref()?.heard_at)).min();
         lost
     }
 
-    /// When the next child will have been silent for too long.
+    /// The earliest time at which a child can have been silent for too long.
     pub(crate) fn next_silent(&self, lifetime: Duration) -> Option<Duration> {
-        self.0.values().filter_map(|child| child.told.as_ref()).map(|told| told.heard_at + lifetime).min()
+        self.heard_since.map(|at| at + lifetime)
     }
 
     /// The number of children with a summary, the number of silent ones, and the age of the oldest
     /// part of all summaries.
     pub(crate) fn coverage(&self, now: Duration) -> (u32, u32, Option<Duration>) {
-        let told = || self.0.values().filter_map(|child| child.told.as_ref());
+        let told = || self.all.values().filter_map(|child| child.told.as_ref());
         let oldest = told().map(|told| told.age.saturating_add(now.saturating_sub(told.heard_at))).max();
         let count = told().count() as u32;
-        (count, self.0.len() as u32 - count, oldest)
+        (count, self.all.len() as u32 - count, oldest)
     }
 }

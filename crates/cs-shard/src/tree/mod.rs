@@ -155,6 +155,8 @@ impl Tree {
         if parent != self.parent {
             if let Some(former) = self.parent {
                 self.send(former, &TreeMessage::Bye { epoch: self.config.epoch, version: self.version });
+                // If this node returns to that parent, its report must be newer than the Bye.
+                self.version += 1;
             }
             self.parent = parent;
             self.told = None;

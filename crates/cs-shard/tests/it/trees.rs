@@ -183,6 +183,24 @@ fn a_child_counts_with_its_latest_report_until_it_leaves() {
     assert_eq!(known(&hub), (1, 0));
 }
 
+/// SHARD-17: the parent still has the Bye of the child, whose summary has not changed since.
+#[test]
+fn a_child_that_returns_to_its_parent_counts_again() {
+    let (mut hub, mut leaf) = (tree(0, 1), tree(1, 0));
+    hub.admit(Duration::ZERO, id(1), 0);
+    for (at, parent, nodes) in [(1, Some(id(0)), 2), (3, None, 1), (5, Some(id(0)), 2)] {
+        let now = Duration::from_secs(at + 1);
+        leaf.set_place(Duration::from_secs(at), 0, parent);
+        leaf.handle_timeout(now);
+        while let Some(output) = leaf.poll_output() {
+            if let TreeOutput::Send { bytes, .. } = output {
+                hub.handle_input(now, TreeInput::Message { from: id(1), bytes: &bytes }).unwrap();
+            }
+        }
+        assert_eq!(known(&hub).0, nodes, "after {at} s");
+    }
+}
+
 /// SHARD-17: a parent asks for a lost report when the next message names its version.
 #[test]
 fn a_parent_asks_for_a_lost_report() {
