@@ -14,7 +14,7 @@ fn net(world: &mut World, node: usize) -> Net {
     *net
 }
 
-/// With `COSYNC_NODES=1000` and `--release`, the world is larger.
+/// With `COSYNC_NODES=1000` and `--release`, the world is larger. `COSYNC_SEED` picks another world.
 #[test]
 fn when_half_of_the_hubs_die_every_leaf_has_another_one_within_30_s() {
     let nodes: usize = std::env::var("COSYNC_NODES").map_or(60, |number| number.parse().unwrap());
@@ -28,7 +28,8 @@ fn many_hubs_form_one_tree_again_when_half_of_them_die() {
 }
 
 fn half_of_the_hubs_die(nodes: usize, hubs: usize) {
-    let mut world = World::new(1, nodes, Weather::default());
+    let seed = std::env::var("COSYNC_SEED").map_or(1, |number| number.parse().unwrap());
+    let mut world = World::new(seed, nodes, Weather::default());
     (1..hubs).for_each(|hub| world.be_hub(hub));
     (hubs..nodes).for_each(|leaf| world.hide(leaf));
     let has_two = |world: &mut World, leaf: usize| {

@@ -13,6 +13,9 @@
 //! The messages are sealed datagrams like those of the DHT, and their first byte distinguishes
 //! them. Hubs of the first version do not answer them. Such hubs are used only if they were named
 //! (see `hubs`).
+//!
+//! Each datagram costs a hub a handshake. So a message of the tree between a hub and a node that
+//! uses it has no datagram of its own. It waits for the next probe, or for the answer to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -33,9 +36,10 @@ use crate::core::health::upkeep::Improved;
 use crate::core::network::discovery::{Discovery, Purpose};
 use crate::core::ports::Output;
 
-/// The first byte of a message of [`Roles`]. Those of the DHT begin with 1.
+/// The first byte of a message of [`Roles`]. A message of [`Tree`] comes before that message, with
+/// its length in one byte. Datagrams of the DHT begin with 1.
 const ROLES: u8 = b'R';
-/// The first byte of a message of [`Tree`].
+/// The first byte of a message of [`Tree`] alone.
 const TREE: u8 = b'T';
 
 /// This bit in a request's number marks a request of this module, as opposed to one of the DHT.
@@ -60,8 +64,10 @@ const ROUND_TRIP: Metric = 1;
 pub(crate) struct PublicHubs {
     roles: Roles,
     tree: Tree,
-    /// The nodes that report to this hub, and where they are.
-    children: BTreeMap<NodeId, SocketAddr>,
+    /// The nodes that report to this hub.
+    children: BTreeMap<NodeId, Child>,
+    /// The message of the tree that goes with the next message of [`Roles`] to a node.
+    waiting: BTreeMap<NodeId, Vec<u8>>,
     /// Hubs that others named, and whose addresses are not known yet.
     named: BTreeSet<NodeId>,
     /// When this node next searches for hubs, after it found none. `Duration::MAX` while it needs
@@ -73,6 +79,11 @@ pub(crate) struct PublicHubs {
     /// When this hub may next search for other hubs, if it is the root of its tree.
     search_at: Duration,
     requests: u64,
+}
+
+struct Child {
+    addr: SocketAddr,
+    is_hub: bool,
 }
 
 /// The sender of the request that is being answered.
@@ -102,6 +113,7 @@ impl PublicHubs {
             roles,
             tree,
             children,
+            waiting: BTreeMap::new(),
             named,
             rests_until: None,
             next_rest: RESTS[0],
@@ -140,6 +152,25 @@ impl PublicHubs {
         self.roles.leaves_of(hub).map(|leaves| leaves as u64)
     }
 
+    /// Returns the datagram with a message of [`Roles`], and with the message that waited for it.
+    fn datagram_of_roles(&mut self, to: &NodeId, message: &[u8]) -> Vec<u8> {
+        let of_tree = self.waiting.remove(to).unwrap_or_default();
+        [&[ROLES, of_tree.len() as u8], &of_tree[..], message].concat()
+    }
+
+    /// Returns the datagram with a message of [`Tree`]. `None` if the message waits instead.
+    fn datagram_of_tree(&mut self, to: NodeId, message: Vec<u8>) -> Option<Vec<u8>> {
+        let may_wait = match self.roles.role() {
+            Role::Hub => self.children.get(&to).is_some_and(|child| !child.is_hub),
+            Role::Leaf => self.home == Some(to),
+        };
+        if may_wait && message.len() <= usize::from(u8::MAX) {
+            self.waiting.insert(to, message);
+            return None;
+        }
+        Some([&[TREE], &message[..]].concat())
+    }
+
     fn own_summary(&self) -> Summary {
         let mut summary = Summary::of_one();
         summary.sums.insert(HUBS, u64::from(self.roles.role() == Role::Hub));
@@ -162,6 +193,15 @@ pub(crate) fn is_for_hubs(request: &[u8]) -> bool {
     matches!(request.first(), Some(&(ROLES | TREE)))
 }
 
+/// Returns the messages of [`Tree`] and of [`Roles`] in a datagram. Either may be empty.
+fn messages(datagram: &[u8]) -> (&[u8], &[u8]) {
+    match datagram {
+        [ROLES, length, rest @ ..] => rest.split_at_checked(usize::from(*length)).unwrap_or_default(),
+        [TREE, rest @ ..] => (rest, &[]),
+        _ => (&[], &[]),
+    }
+}
+
 fn ids(hubs: &[Contact]) -> Vec<NodeId> {
     hubs.iter().map(|hub| hub.id).collect()
 }
@@ -175,8 +215,8 @@ impl Discovery {
         bytes: &[u8],
         token: u64,
     ) {
-        if let Some(place) = self.public.children.get_mut(&id) {
-            *place = addr;
+        if let Some(child) = self.public.children.get_mut(&id) {
+            child.addr = addr;
         }
         self.take_from_hub(cx, id, Subnet::of(addr.ip()), bytes);
         self.pump_hubs(cx, Some(Asker { id, addr, token }));
@@ -188,18 +228,11 @@ impl Discovery {
         self.pump_hubs(cx, None);
     }
 
-    /// Passes a message to [`Roles`] or [`Tree`]. Both ignore invalid messages.
-    fn take_from_hub(&mut self, cx: &Context, from: NodeId, subnet: Subnet, bytes: &[u8]) {
-        let public = &mut self.public;
-        match bytes.split_first() {
-            Some((&ROLES, bytes)) if !bytes.is_empty() => {
-                let _ = public.roles.handle_input(cx.now, RolesInput::Message { from, subnet, bytes });
-            }
-            Some((&TREE, bytes)) if !bytes.is_empty() => {
-                let _ = public.tree.handle_input(cx.now, TreeInput::Message { from, bytes });
-            }
-            _ => {}
-        }
+    /// Passes the messages of a datagram to [`Tree`] and [`Roles`]. Both ignore invalid messages.
+    fn take_from_hub(&mut self, cx: &Context, from: NodeId, subnet: Subnet, datagram: &[u8]) {
+        let (PublicHubs { roles, tree, .. }, (of_tree, of_roles)) = (&mut self.public, messages(datagram));
+        let _ = tree.handle_input(cx.now, TreeInput::Message { from, bytes: of_tree });
+        let _ = roles.handle_input(cx.now, RolesInput::Message { from, subnet, bytes: of_roles });
     }
 
     /// Probes hubs and reports to them, if it is time.
@@ -267,26 +300,11 @@ impl Discovery {
     /// reply to its request.
     fn pump_hubs(&mut self, cx: &mut Context, asker: Option<Asker>) {
         let mut answer = None;
-        let mut send = |discovery: &mut Self, cx: &mut Context, to: NodeId, kind: u8, bytes: &[u8]| {
-            let bytes = [&[kind], bytes].concat();
+        while let Some((to, bytes)) = self.next_datagram(cx, asker.as_ref()) {
             match &asker {
                 Some(asker) if asker.id == to && answer.is_none() => answer = Some(bytes),
-                Some(asker) if asker.id == to => discovery.tell_hub(cx, to, asker.addr, bytes),
-                _ => discovery.tell_node(cx, to, bytes),
-            }
-        };
-        loop {
-            if let Some(output) = self.public.roles.poll_output() {
-                match output {
-                    RolesOutput::Send { to, bytes } => send(self, cx, to, ROLES, &bytes),
-                    RolesOutput::Event(event) => self.on_hub_event(cx, event, asker.as_ref()),
-                }
-            } else if let Some(output) = self.public.tree.poll_output() {
-                if let TreeOutput::Send { to, bytes } = output {
-                    send(self, cx, to, TREE, &bytes);
-                }
-            } else {
-                break;
+                Some(asker) if asker.id == to => self.tell_hub(cx, to, asker.addr, bytes),
+                _ => self.tell_node(cx, to, bytes),
             }
         }
         if let Some(Asker { token, .. }) = asker {
@@ -296,23 +314,46 @@ impl Discovery {
         self.use_attached(cx);
     }
 
+    /// Handles outputs until one of them must be sent. Those of the tree come first, so that they
+    /// can go with a message of [`Roles`].
+    fn next_datagram(&mut self, cx: &mut Context, asker: Option<&Asker>) -> Option<(NodeId, Vec<u8>)> {
+        loop {
+            while let Some(output) = self.public.tree.poll_output() {
+                if let TreeOutput::Send { to, bytes } = output
+                    && let Some(datagram) = self.public.datagram_of_tree(to, bytes)
+                {
+                    return Some((to, datagram));
+                }
+            }
+            match self.public.roles.poll_output()? {
+                RolesOutput::Send { to, bytes } => {
+                    return Some((to, self.public.datagram_of_roles(&to, &bytes)));
+                }
+                RolesOutput::Event(event) => self.on_hub_event(cx, event, asker),
+            }
+        }
+    }
+
     fn on_hub_event(&mut self, cx: &mut Context, event: RolesEvent, asker: Option<&Asker>) {
         let public = &mut self.public;
         match event {
             RolesEvent::Place { level, parent } => {
                 public.tree.set_place(cx.now, level, parent);
                 let homes = [std::mem::replace(&mut public.home, parent), parent];
+                public.waiting.retain(|to, _| Some(*to) != homes[0]);
                 if let [Some(before), Some(after)] = homes.map(|hub| public.round_trip(&hub?)) {
                     cx.improved(Improved::Hub, before.as_millis() as u64, after.as_millis() as u64);
                 }
             }
             RolesEvent::Child { id, level } => {
                 public.tree.admit(cx.now, id, level);
-                public.children.extend(asker.filter(|asker| asker.id == id).map(|asker| (id, asker.addr)));
+                let addr = asker.filter(|asker| asker.id == id).map(|asker| asker.addr);
+                public.children.extend(addr.map(|addr| (id, Child { addr, is_hub: level > 0 })));
             }
             RolesEvent::ChildGone { id } => {
                 public.tree.dismiss(cx.now, id);
                 public.children.remove(&id);
+                public.waiting.remove(&id);
             }
             RolesEvent::Isolated => self.search_hubs(cx),
             // No node changes its role by itself.
@@ -322,7 +363,7 @@ impl Discovery {
 
     /// Sends a message to a node, if its address is known. Otherwise the address is searched for.
     fn tell_node(&mut self, cx: &mut Context, to: NodeId, bytes: Vec<u8>) {
-        match self.public.children.get(&to).copied().or_else(|| self.addr_of(&to)) {
+        match self.public.children.get(&to).map(|child| child.addr).or_else(|| self.addr_of(&to)) {
             Some(addr) => self.tell_hub(cx, to, addr, bytes),
             None if self.public.named.len() >= NAMED_MAX => {}
             None => {
@@ -367,4 +408,21 @@ impl Discovery {
 /// Returns the key under which hubs publish their addresses in the DHT.
 pub(crate) fn meeting_point() -> [u8; 32] {
     blake3::derive_key("cosync 2026 public hubs", &[])
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn a_datagram_has_both_messages_whole_or_none(length: u8, rest: Vec<u8>) {
+            let datagram = [&[ROLES, length], &rest[..]].concat();
+            let (of_tree, of_roles) = messages(&datagram);
+            let expected = if rest.len() < length.into() { (0, Vec::new()) } else { (length.into(), rest) };
+            prop_assert_eq!((of_tree.len(), [of_tree, of_roles].concat()), expected);
+        }
+    }
 }
