@@ -5,7 +5,7 @@ use crate::stories::{file, path, put, world_of};
 use cs_node::api::{Access, HeldDeletion, Reply, Request};
 use cs_tests::sim::World;
 
-use cs_node::folder::Vfs;
+use cs_node::folder::{Vfs, VfsFile};
 use std::time::Duration;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -112,6 +112,35 @@ fn deletions_are_released_when_the_same_content_is_back_under_another_name() {
     }
     world.run_for(20 * SECOND).unwrap();
     assert_eq!((there(&world, 1, &names), held(&mut world, 1).len()), (0, 0));
+}
+
+/// NODE-42: the backup has no `.cosync`, and is copied as by `rsync -a --delete`.
+#[test]
+fn a_backup_that_is_copied_over_a_folder_deletes_no_newer_file_elsewhere() {
+    for (copied, held_back) in [(1, 0), (2, 1)] {
+        let names = names("", 20);
+        let mut world = pair(47, &names);
+        let names = &names[..copied];
+        let saved = |name: &String| {
+            let stat = world.directory(0, "/d").unwrap().stat(&path(name)).unwrap();
+            (file(&world, 0, name).unwrap(), stat)
+        };
+        let backup: Vec<_> = names.iter().map(saved).collect();
+        world.run_for(10 * SECOND).unwrap();
+        names.iter().for_each(|name| put(&mut world, 1, name, b"edited after the backup"));
+        put(&mut world, 1, "new", b"made after the backup");
+        world.run_for(20 * SECOND).unwrap();
+        remove(&mut world, 0, "new");
+        for (name, (bytes, stat)) in names.iter().zip(&backup) {
+            world.edit(0, "/d", &[name], |vfs| {
+                vfs.put(&path(name), bytes);
+                vfs.open(&path(name)).unwrap().set_meta(stat.mode, stat.mtime_ns).unwrap();
+            });
+        }
+        world.run_for(20 * SECOND).unwrap();
+        assert_eq!(file(&world, 1, &names[0]), Some(backup[0].0.clone()), "the user may want that");
+        assert_eq!((held(&mut world, 1).len(), there(&world, 1, &["new".into()])), (held_back, held_back));
+    }
 }
 
 /// A regression: the journal of a deleted database was kept, next to a newer database. The next

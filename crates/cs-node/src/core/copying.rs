@@ -204,7 +204,7 @@ impl Node {
             .and_then(|node| node.winner())
             .is_some_and(|winner| winner.id == copy.version)
         {
-            space.want_chunks(&mut self.cx, &copy.path, &missing);
+            space.want_chunks(&copy.path, &missing);
         }
     }
 

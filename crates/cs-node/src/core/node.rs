@@ -349,6 +349,10 @@ impl Node {
 
     pub(crate) fn poll_output(&mut self) -> Option<Output> {
         if self.cx.outbox.is_empty() {
+            let due = self.spaces.values_mut().filter(|space| space.files.is_ask_due);
+            due.for_each(|space| space.ask_for_chunks(&mut self.cx));
+        }
+        if self.cx.outbox.is_empty() {
             return None;
         }
         if self.commit_retry_at.is_some() || self.cx.store.commit().is_err() {

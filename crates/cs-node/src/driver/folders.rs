@@ -29,6 +29,13 @@ pub(crate) type NewsSender = tokio::sync::mpsc::Sender<(SpaceId, News)>;
 /// The other end of [`NewsSender`].
 pub(crate) type Received = tokio::sync::mpsc::Receiver<(SpaceId, News)>;
 
+/// While a folder has more commands, it sends this many events together. The core then wakes up
+/// less often, and asks a peer for many chunks in one message.
+const BURST: usize = 16;
+
+/// A folder closes its files when it has had no work for this time.
+const LINGER: Duration = Duration::from_millis(100);
+
 /// A report of a folder.
 #[derive(Debug)]
 pub(crate) enum News {
@@ -219,7 +226,7 @@ fn serve(
         Reporter { space: opening.space, news, held: Vec::new(), clients: Vec::new(), has_told_kept: false };
     let mut folder = match open(home, opening).and_then(|mut folder| folder.keep_bases().map(|()| folder)) {
         Ok(folder) => folder,
-        Err(error) => return reporter.report(opening_failed(&opening.dir, error)),
+        Err(error) => return reporter.send(News::Event(opening_failed(&opening.dir, error), Vec::new())),
     };
     folder.set_kept_limit(kept_limit);
     folder.hold_old_versions(true);
@@ -248,8 +255,9 @@ fn serve(
         let turn = turns.take();
         let worked = agent.step(unix_ms(), &mut |event| reporter.report(event));
         drop(turn);
-        reporter.release(&mut agent);
-
+        if !worked || !agent.has_commands() {
+            reporter.release(&mut agent);
+        }
         if worked {
             continue;
         }
@@ -262,10 +270,14 @@ fn serve(
         if ignoring != notices.ignoring.replace(ignoring.clone()) {
             tell();
         }
-        agent.rest();
         lookout.is_idle();
         let rest = agent.rests_until().map(|at| Duration::from_millis(at.saturating_sub(unix_ms())));
-        match told.recv_timeout(rest.map_or(lookout.wait(), |rest| rest.min(lookout.wait()))) {
+        let wait = rest.map_or(lookout.wait(), |rest| rest.min(lookout.wait()));
+        let next = told.recv_timeout(wait.min(LINGER)).or_else(|_| {
+            agent.rest();
+            told.recv_timeout(wait.saturating_sub(LINGER))
+        });
+        match next {
             Ok(Told::Close) | Err(RecvTimeoutError::Disconnected) => return agent.close(),
             Ok(told) => take(told, &mut agent, &mut lookout, &mut reporter),
             Err(RecvTimeoutError::Timeout) => agent.look_again(unix_ms()),
@@ -323,7 +335,7 @@ fn take(told: Told, agent: &mut Agent<DirVfs>, lookout: &mut Lookout, reporter: 
     }
 }
 
-/// Sends reports of a folder to the core. An event with edits waits until the read permissions of
+/// Sends reports of a folder to the core, in bursts. An event with edits waits until the read permissions of
 /// its files are known. Later events wait behind it.
 struct Reporter<'a> {
     space: SpaceId,
@@ -336,10 +348,10 @@ struct Reporter<'a> {
 
 impl Reporter<'_> {
     fn report(&mut self, event: FolderEvent) {
-        if self.held.is_empty() && !matches!(event, FolderEvent::Changed { .. }) {
-            self.send(News::Event(event, Vec::new()));
-        } else {
-            self.held.push(event);
+        self.held.push(event);
+        let has_edits = || self.held.iter().any(|event| matches!(event, FolderEvent::Changed { .. }));
+        if self.held.len() >= BURST && !has_edits() {
+            std::mem::take(&mut self.held).into_iter().for_each(|it| self.send(News::Event(it, Vec::new())));
         }
     }
 

@@ -164,8 +164,21 @@ impl Vfs for DirVfs {
     }
 
     fn stat(&self, path: &RelPath) -> Result<Stat, VfsError> {
-        let (dir, name) = self.parent(path)?;
-        self.stat_at(dir.as_fd(), name).map_err(fault_of_name)
+        let root = self.root()?;
+        match system::stat_below(&root.fd, path.as_bytes()) {
+            Ok(raw) => {
+                // No mount is on the way, so another device number is that of a subvolume.
+                let stat = Stat { foreign: false, ..stat_of(raw, root.disk) };
+                self.note_links(&raw, &stat);
+                Ok(stat)
+            }
+            Err(Errno::NOENT) => Err(VfsError::NotFound),
+            // Opening the parent first shows whether the parent or the file is the cause.
+            Err(_) => {
+                let (dir, name) = self.parent(path)?;
+                self.stat_at(dir.as_fd(), name).map_err(fault_of_name)
+            }
+        }
     }
 
     fn list(&self, dir: Option<&RelPath>) -> Result<Vec<(Vec<u8>, Stat)>, VfsError> {

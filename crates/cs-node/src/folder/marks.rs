@@ -1,24 +1,42 @@
-//! The mark of a version that a device made by merging others, without an edit by a person.
+//! Marks that show how a version came about: by a merge, or by the return of an earlier version.
 
 use super::content::{Extension, FileVersion};
 
-/// The extension with this mark.
-const KIND: u16 = 2;
+/// The extensions with these marks.
+const MERGE: u16 = 2;
+const ROLLBACK: u16 = 3;
 
 impl FileVersion {
     /// Marks the version as an automatic merge of the versions that its operation replaces.
     #[must_use]
-    pub fn as_merge(mut self) -> Self {
-        self.extensions.retain(|extension| extension.kind != KIND);
-        let at = self.extensions.partition_point(|extension| extension.kind < KIND);
-        self.extensions.insert(at, Extension { kind: KIND, bytes: Vec::new() });
-        self
+    pub fn as_merge(self) -> Self {
+        self.marked(MERGE)
     }
 
     /// Returns whether the version is an automatic merge, without an edit of its own.
     #[must_use]
     pub fn is_merge(&self) -> bool {
-        self.extensions.iter().any(|extension| extension.kind == KIND)
+        self.has_mark(MERGE)
+    }
+
+    /// Marks the version as an earlier one that was found in the folder again.
+    pub(crate) fn into_rollback(self) -> Self {
+        self.marked(ROLLBACK)
+    }
+
+    pub(crate) fn is_rollback(&self) -> bool {
+        self.has_mark(ROLLBACK)
+    }
+
+    fn marked(mut self, kind: u16) -> Self {
+        if let Err(at) = self.extensions.binary_search_by_key(&kind, |extension| extension.kind) {
+            self.extensions.insert(at, Extension { kind, bytes: Vec::new() });
+        }
+        self
+    }
+
+    fn has_mark(&self, kind: u16) -> bool {
+        self.extensions.iter().any(|extension| extension.kind == kind)
     }
 }
 

@@ -78,18 +78,11 @@ impl Watcher {
         // must, since there is no other event for changes through a memory map.
         let kinds = EventKindMask::CORE | EventKindMask::ACCESS_CLOSE;
         let config = Config::default().with_follow_symlinks(false).with_event_kinds(kinds);
-        let own = root.join(super::RESERVED);
-        let pass_on = move |event: notify::Result<Event>| {
-            // Each download causes several events in the private directory. They need not wake a
-            // thread.
-            if !event.as_ref().is_ok_and(|event| matches!(&event.paths[..], [path] if path.starts_with(&own)))
-            {
-                // Sending fails only if the receiving thread has ended.
-                let _ = sender.send(event);
-            }
-        };
-        let mut watcher = RecommendedWatcher::new(pass_on, config).map_err(fault)?;
+        let mut watcher = RecommendedWatcher::new(sender, config).map_err(fault)?;
         watcher.watch(&root, RecursiveMode::Recursive).map_err(fault)?;
+        // Each download causes several events in the private directory. Where the system cannot
+        // leave it out, `add` drops them.
+        let _ = watcher.unwatch(&root.join(super::RESERVED));
 
         std::thread::Builder::new()
             .name("cosync-watch".into())

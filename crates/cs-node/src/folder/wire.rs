@@ -13,6 +13,7 @@
 //!               kind 1: who may read it, one byte: 0 everybody, 1 owner and group, 2 owner;
 //!                       without this extension, the permissions do not change
 //!               kind 2: a merge of what the operation names, with no edit of its own; no bytes
+//!               kind 3: an earlier version that was found in the folder again; no bytes
 //! bytes       = length(varint) byte*
 //! list        = ref*                                      (the whole of a decoded chunk list)
 //! ```

@@ -149,6 +149,11 @@ impl<F: Vfs> Agent<F> {
         }
     }
 
+    /// Returns whether commands wait for their step.
+    pub(crate) fn has_commands(&self) -> bool {
+        !self.commands.is_empty()
+    }
+
     /// The same as [`Folder::protect`].
     pub fn protect(&mut self, versions: BTreeSet<OpId>) {
         self.folder.protect(versions);

@@ -13,6 +13,11 @@ pub(crate) fn open_below(root: &OwnedFd, path: &[u8], flags: OFlags, mode: Mode)
     fs::openat2(root, path, flags, mode, resolve)
 }
 
+/// Returns the status of a path, under the rules of [`open_below`]. A link at the end is allowed.
+pub(crate) fn stat_below(root: &OwnedFd, path: &[u8]) -> Result<fs::Stat> {
+    fs::fstat(open_below(root, path, OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?)
+}
+
 /// Copies the next bytes inside the kernel, and returns their number.
 pub(crate) fn copy_some(from: &OwnedFd, to: &OwnedFd) -> Result<usize> {
     fs::copy_file_range(from, None, to, None, 1 << 30)

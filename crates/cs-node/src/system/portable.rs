@@ -12,6 +12,11 @@ pub(crate) fn open_below(_: &OwnedFd, _: &[u8], _: OFlags, _: Mode) -> Result<Ow
     Err(Errno::NOSYS)
 }
 
+/// Fails, so that the caller opens the directory of the path.
+pub(crate) fn stat_below(_: &OwnedFd, _: &[u8]) -> Result<fs::Stat> {
+    Err(Errno::NOSYS)
+}
+
 /// Fails, so that the caller reads and writes the bytes.
 pub(crate) fn copy_some(_: &OwnedFd, _: &OwnedFd) -> Result<usize> {
     Err(Errno::NOSYS)

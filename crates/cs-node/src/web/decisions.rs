@@ -171,7 +171,7 @@ fn held(space: &Space, deletions: &[HeldDeletion]) -> Markup {
     html! {
         section.card {
             h2 { (safe(&space.name)) ": " (count(deletions.len() as u64, "deletion", "deletions")) " by others" }
-            p { "They are held back because they are many, and no other copy of these files exists." }
+            p { "They are held back because they may be a mistake, and no other copy of these files exists." }
             ul { @for one in deletions.iter().take(20) {
                 li {
                     (safe(&one.path)) " "

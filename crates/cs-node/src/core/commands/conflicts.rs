@@ -172,7 +172,7 @@ impl Node {
             [] => String::new(),
             others => format!(" The other versions are in {} now.", others.join(" and ")),
         };
-        done(format!("`{}` holds version {} now, on all devices.{beside}", show(&path), kept.short()))
+        done(format!("`{}` gets version {} on all devices.{beside}", show(&path), kept.short()))
     }
 
     pub(crate) fn restore(&mut self, named: Option<&str>, path: String, version: Option<&str>) -> Answer {

@@ -238,6 +238,7 @@ impl Space {
     /// included.
     pub(crate) fn learnt_past(&mut self, cx: &mut Context) {
         if !std::mem::replace(&mut self.drafts.knows_past, true) {
+            self.prune_unknown();
             self.sign_soon(cx);
             self.merge_again(cx.now);
             self.plan_keys(cx);

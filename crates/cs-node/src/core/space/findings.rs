@@ -52,7 +52,7 @@ impl Space {
         let held = self.held_deletions().count() as u64;
         if held > 0 {
             let finding = format!(
-                "{} held back: much would be lost, and the content has no other copy.",
+                "{} held back: this may be a mistake, and the content has no other copy.",
                 counted(held, "deletion by others is", "deletions by others are")
             );
             let advice = "`cosync deletions list` names them; `cosync deletions accept` deletes here \

@@ -249,6 +249,7 @@ impl Space {
         match body {
             Body::File(version) => {
                 self.tree.set_access(operation.id(), &operation.deps, version.access());
+                self.tree.set_rollback(&version.path, version.is_rollback().then(|| operation.id()));
                 let FileVersion { path, content, .. } = version;
                 self.make_room_for_file(&path);
                 let author = self.device_of(&operation.author);

@@ -26,6 +26,11 @@ impl Space {
         self.files.unknown.extend(unknown);
     }
 
+    /// Forgets the unknown versions whose operations have come back from other members.
+    pub(crate) fn prune_unknown(&mut self) {
+        self.files.unknown.retain(|id| !self.operations.contains(id.as_bytes()));
+    }
+
     /// Returns the IDs by which the folder knows content that may exist nowhere else.
     pub(crate) fn versions_without_operation(&self) -> BTreeSet<OpId> {
         let orphans = self.orphans.keys().flat_map(|path| self.orphans_of(path)).map(|orphan| orphan.id);

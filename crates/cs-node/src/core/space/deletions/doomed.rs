@@ -111,16 +111,18 @@ impl<'a> Sorted<'a> {
                 Amount::default()
             };
             let batch = Batch::of(entry.seen_at, amount);
-            match sorted.authors.get_mut(&entry.author) {
-                Some(theirs) => theirs.batch.join(batch),
-                None => {
-                    let theirs = Theirs { batch, lost: Vec::new(), harmless: Vec::new() };
-                    sorted.authors.insert(entry.author, theirs);
-                }
-            }
-            if let Some(theirs) = sorted.authors.get_mut(&entry.author) {
-                if is_lost { theirs.lost.push(path) } else { theirs.harmless.push(path) }
-            }
+            let theirs = sorted.authors.entry(entry.author).or_insert_with(|| Theirs {
+                batch: Batch::of(entry.seen_at, Amount::default()),
+                lost: Vec::new(),
+                harmless: Vec::new(),
+            });
+            theirs.batch.join(batch);
+            if is_lost { theirs.lost.push(path) } else { theirs.harmless.push(path) }
+        }
+        for (author, theirs) in &mut sorted.authors {
+            let clocks = || theirs.lost.iter().filter_map(|path| Some(doomed.get(*path)?.clock));
+            let mut ends = clocks().min().into_iter().chain(clocks().max());
+            theirs.batch.is_from_backup = ends.any(|at| !tree.restored_from_backup(*author, at).is_empty());
         }
         sorted
     }

@@ -75,11 +75,13 @@ pub(crate) struct Batch {
     pub(crate) last: Duration,
     /// The content that has no other copy in the space.
     pub(crate) lost: Amount,
+    /// Whether they seem to come from a backup that was copied over the author's folder.
+    pub(crate) is_from_backup: bool,
 }
 
 impl Batch {
     pub(crate) fn of(seen_at: Duration, lost: Amount) -> Self {
-        Self { first: seen_at, last: seen_at, lost }
+        Self { first: seen_at, last: seen_at, lost, is_from_backup: false }
     }
 
     pub(crate) fn join(&mut self, other: Self) {
@@ -152,7 +154,7 @@ impl Guard {
         account.passed.iter().for_each(|(_, amount)| gone.add(*amount));
         let mut whole = present;
         whole.add(gone);
-        account.is_held = batch.lost.files > 0 && gone.is_mass_of(whole);
+        account.is_held = batch.lost.files > 0 && (batch.is_from_backup || gone.is_mass_of(whole));
         if account.is_held {
             return Verdict::Hold;
         }

@@ -25,6 +25,7 @@ impl Space {
 
     /// Asks peers for the chunks that are wanted. All connected keepers together count as one peer.
     pub(crate) fn ask_for_chunks(&mut self, cx: &mut Context) {
+        self.files.is_ask_due = false;
         if cx.receiving.all == Some(0) {
             return;
         }
@@ -97,6 +98,6 @@ impl Space {
                 }
             }
         }
-        self.ask_for_chunks(cx);
+        self.files.is_ask_due |= self.files.fetch.is_worth_asking();
     }
 }

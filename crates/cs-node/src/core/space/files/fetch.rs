@@ -179,6 +179,13 @@ impl Fetch {
         self.unwritten < WINDOW
     }
 
+    /// Whether to ask for more chunks now. Requests for single chunks are costly on both sides, so
+    /// a window is filled again only when a quarter of it is free. Small edits do not wait for that.
+    pub(crate) fn is_worth_asking(&self) -> bool {
+        let is_full = |peer: &Owing| peer.bytes + self.unwritten > WINDOW / 4 * 3;
+        !self.small.is_empty() || self.peers.is_empty() || !self.peers.values().all(is_full)
+    }
+
     /// Notes that the folder has written these bytes, or needed none of them.
     pub(crate) fn written(&mut self, bytes: u64) {
         self.unwritten = self.unwritten.saturating_sub(bytes);

@@ -92,6 +92,9 @@ pub(crate) struct Files {
     /// Paths that were edited here. The next scan reports the edits.
     edited: BTreeSet<RelPath>,
     pub(crate) fetch: Fetch,
+    /// Whether peers are asked for chunks after the inputs that are ready. One request then serves
+    /// all of these inputs.
+    pub(crate) is_ask_due: bool,
     pub(crate) desk: Desk,
     pub(crate) troubles: BTreeMap<RelPath, String>,
     /// Paths in `troubles` to which nothing is applied until `retry_at`.
@@ -116,7 +119,6 @@ pub(crate) struct Files {
     pub(crate) chosen: BTreeMap<RelPath, Access>,
     pub(crate) deletions: Deletions,
     pub(crate) joining: Joining,
-    rollbacks: rollbacks::Rollbacks,
     /// The versions that the folder held when it opened, and that were no operation or draft then.
     pub(crate) unknown: BTreeSet<OpId>,
     pub(crate) retry_at: Option<Duration>,
@@ -139,6 +141,7 @@ impl Files {
             distrusted: BTreeSet::new(),
             edited: BTreeSet::new(),
             fetch: Fetch::default(),
+            is_ask_due: false,
             desk: Desk::default(),
             troubles: BTreeMap::new(),
             stuck: BTreeSet::new(),
@@ -151,7 +154,6 @@ impl Files {
             chosen: BTreeMap::new(),
             deletions: Deletions::default(),
             joining: Joining::default(),
-            rollbacks: rollbacks::Rollbacks::default(),
             unknown: BTreeSet::new(),
             retry_at: None,
             reopen_at: None,
@@ -263,7 +265,7 @@ impl Space {
                 }
             }
             FolderEvent::Needs { path, chunks } => {
-                self.want_chunks(cx, &path, &chunks);
+                self.want_chunks(&path, &chunks);
                 return Ok(());
             }
             FolderEvent::Trouble { path, why } => {
@@ -274,7 +276,7 @@ impl Space {
             FolderEvent::TroubleOver { path } => self.files.no_trouble(&path),
             FolderEvent::Wrote { bytes } => {
                 self.files.fetch.written(bytes);
-                self.ask_for_chunks(cx);
+                self.files.is_ask_due |= self.files.fetch.is_worth_asking();
                 return Ok(());
             }
             FolderEvent::ChunkRead { peer, id, data } if peer == cx.me => {
@@ -319,12 +321,12 @@ impl Space {
     }
 
     /// Fetches the chunks that the folder lacks for a path.
-    pub(crate) fn want_chunks(&mut self, cx: &mut Context, path: &RelPath, chunks: &[ChunkRef]) {
+    pub(crate) fn want_chunks(&mut self, path: &RelPath, chunks: &[ChunkRef]) {
         self.files.no_trouble(path);
         if let Some(winner) = self.tree.node(path).and_then(|n| n.winner()) {
             self.files.fetch.want(winner.id, chunks);
         }
-        self.ask_for_chunks(cx);
+        self.files.is_ask_due = true;
     }
 
     /// Forgets what a failed folder held. Its index may have been lost, and it reports its content
@@ -407,7 +409,6 @@ impl Space {
             self.files.take_back(&change.path);
             self.files.refused.remove(&change.path);
             self.files.unwritten.remove(&change.path);
-            self.note_rollback(cx, &change);
             let versions = match self.known_as(cx, &change) {
                 Some(versions) => versions,
                 None => match self.write_edit(cx, &change) {
@@ -457,6 +458,7 @@ impl Space {
             Some(access) => version.with_access(*access),
             None => version,
         };
+        let version = if self.is_rollback(cx, change) { version.into_rollback() } else { version };
         self.write(cx, version, deps)
     }
 

@@ -1,57 +1,52 @@
-//! Notices that a backup was copied over the folder without its `.cosync` directory.
+//! Notices that a backup was copied over a folder without its `.cosync` directory (NODE-42).
 //!
-//! A user may bring back one file on purpose in that way, so each such file is an edit. But a whole
-//! backup undoes the work of others, too. So if several files return to earlier versions together,
-//! `status` names them.
+//! A *rollback* is a file that has returned to an earlier version, with its modification time. A
+//! user may do that on purpose, so it is an edit. The device that finds it marks the version.
+//! Several rollbacks of one device suggest a backup, which also undoes the work of others. So
+//! `status` names these files, and other devices hold back the deletions that come with them.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+use cs_identity::NodeId;
 
 use crate::core::context::Context;
 use crate::core::space::Space;
+use crate::core::space::files::tree::{Head, Tree};
 use crate::core::space::report::named;
 use crate::folder::{Content, LocalChange, RelPath};
 
-/// Files that return to earlier versions within this time of each other are reported together.
-const TOGETHER: Duration = Duration::from_secs(60);
+/// Changes of one device within this time of each other may come from one backup. This is 10
+/// minutes, in units of the hybrid clock.
+const TOGETHER: u64 = (10 * 60_000) << 16;
 
-/// How long the notice stays.
-const SHOWN: Duration = Duration::from_secs(24 * 60 * 60);
+/// How long the notice stays, in milliseconds.
+const SHOWN_MS: u64 = 24 * 60 * 60_000;
 
-/// The last group of files that returned to earlier versions, with their contents.
-#[derive(Debug, Default)]
-pub(crate) struct Rollbacks {
-    files: BTreeMap<RelPath, Content>,
-    last_at: Duration,
+impl Tree {
+    /// Returns the rollbacks of a device at about this hybrid time. Empty unless there are several.
+    pub(crate) fn restored_from_backup(&self, author: NodeId, clock: u64) -> Vec<&RelPath> {
+        let is_with_it = |head: &Head| head.author == author && head.clock.abs_diff(clock) <= TOGETHER;
+        let paths: Vec<&RelPath> =
+            self.rollbacks().filter(|(_, head)| is_with_it(head)).map(|(path, _)| path).collect();
+        if paths.len() > 1 { paths } else { Vec::new() }
+    }
 }
 
 impl Space {
-    /// Notes an edit if it brings back an earlier version, with its modification time.
-    pub(crate) fn note_rollback(&mut self, cx: &Context, change: &LocalChange) {
+    /// Whether an edit brings back an earlier version, with its modification time.
+    pub(crate) fn is_rollback(&self, cx: &Context, change: &LocalChange) -> bool {
         let time = |content: &Content| match content {
             Content::File { mtime_ns, .. } => Some(*mtime_ns),
             _ => None,
         };
         let present = self.tree.node(&change.path).and_then(|node| time(&node.winner()?.content));
         let is_older = time(&change.content).zip(present).is_some_and(|(new, present)| new < present);
-        if !is_older || self.file_versions(cx, &change.path).iter().all(|old| old.content != change.content) {
-            return;
-        }
-        let rollbacks = &mut self.files.rollbacks;
-        if cx.now > std::mem::replace(&mut rollbacks.last_at, cx.now) + TOGETHER {
-            rollbacks.files.clear();
-        }
-        rollbacks.files.insert(change.path.clone(), change.content.clone());
+        is_older && self.file_versions(cx, &change.path).iter().any(|old| old.content == change.content)
     }
 
-    /// Names the files that returned to earlier versions together, and were not changed since.
-    /// `None` if there are no such files.
+    /// Names the files that last returned to earlier versions together, and were not changed since.
     pub(crate) fn rollback_notice(&self, cx: &Context) -> Option<String> {
-        let Rollbacks { files, last_at } = &self.files.rollbacks;
-        let stands =
-            |(path, old): &(&RelPath, &Content)| self.tree.node(path).is_some_and(|node| node.shows(old));
-        let paths: Vec<&RelPath> = files.iter().filter(stands).map(|(path, _)| path).collect();
-        (files.len() > 1 && !paths.is_empty() && cx.now < *last_at + SHOWN).then(|| {
+        let (_, last) = self.tree.rollbacks().max_by_key(|(_, head)| head.clock)?;
+        let paths = self.tree.restored_from_backup(last.author, last.clock);
+        (!paths.is_empty() && cx.unix_ms() < last.unix_ms() + SHOWN_MS).then(|| {
             format!(
                 "Earlier versions have replaced these files on all devices, as after a backup was copied into the \
                  folder: {}. `cosync log` lists all that changed, and `cosync restore PATH...` undoes it.",

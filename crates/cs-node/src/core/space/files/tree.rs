@@ -162,6 +162,8 @@ pub(crate) struct Tree {
     forked: BTreeSet<OpId>,
     /// Versions that not all users of a machine may read.
     private: BTreeMap<OpId, Access>,
+    /// The newest version of a path, if it is a rollback (see `rollbacks`).
+    rollbacks: BTreeMap<RelPath, OpId>,
     /// Paths at which the folder must still change.
     unsettled: BTreeSet<RelPath>,
     /// Paths that left `unsettled` since the last [`Tree::take_settled`].
@@ -222,6 +224,21 @@ impl Tree {
     /// Returns who may read a version.
     pub(crate) fn access(&self, id: &OpId) -> Access {
         self.private.get(id).copied().unwrap_or_default()
+    }
+
+    /// Notes the version that was last added to a path, if it is a rollback.
+    pub(crate) fn set_rollback(&mut self, path: &RelPath, version: Option<OpId>) {
+        match version {
+            Some(version) => self.rollbacks.insert(path.clone(), version),
+            None => self.rollbacks.remove(path),
+        };
+    }
+
+    /// Returns the rollbacks that belong in the folder.
+    pub(crate) fn rollbacks(&self) -> impl Iterator<Item = (&RelPath, &Head)> {
+        self.rollbacks
+            .iter()
+            .filter_map(|(path, id)| Some((path, self.node(path)?.winner().filter(|head| head.id == *id)?)))
     }
 
     /// Notes an operation that does not count. A version that names this operation supersedes the
