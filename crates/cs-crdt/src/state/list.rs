@@ -270,6 +270,10 @@ impl List {
                 let dot = first.plus(at.into());
                 if runs.contains(dot) {
                     shared.insert(dot, core::mem::take(slot));
+                } else if join.kept.is_some() && slot.is_wide() {
+                    // The sequences of an update have no order until they are joined.
+                    let new = core::mem::take(slot);
+                    slot.join(new, join);
                 }
             });
         });

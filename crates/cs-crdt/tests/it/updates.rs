@@ -55,6 +55,24 @@ fn a_replica_gets_what_it_lacks_without_a_history() {
 }
 
 #[test]
+fn texts_and_lists_in_a_new_element_arrive_in_order_and_can_be_edited() {
+    let (mut a, mut b) = crate::concurrent_edits::pair(r#"{"l":[]}"#);
+    let [text, list] = ["text", "list"].map(|key| cs_crdt::Path::from("l").index(0).key(key));
+    a.edit(1, |tx| {
+        tx.push("l", crate::concurrent_edits::json(r#"{"list":[2]}"#))?;
+        tx.insert(&list, 0, 1)?;
+        tx.splice(&text, 0..0, "world")?;
+        tx.splice(&text, 0..0, "hello ")
+    })
+    .unwrap();
+    b.join(&a.save_since(&b.version())).unwrap();
+    assert_eq!(b.to_json().to_string(), r#"{"l":[{"list":[1,2],"text":"hello world"}]}"#);
+    let change = a.edit(2, |tx| tx.splice(&text, 1..8, "-")).unwrap().unwrap();
+    assert_eq!(b.apply(&change).unwrap().ineffective, 0);
+    assert_eq!(a, b);
+}
+
+#[test]
 fn an_update_for_another_replica_is_refused() {
     let (mut a, b) = apart();
     let version = a.version();
