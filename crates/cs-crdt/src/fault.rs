@@ -77,8 +77,8 @@ pub enum LoadError {
     /// snapshot.
     #[error("the update builds on changes that are missing here: ask for one since this document's version")]
     Behind,
-    /// It has edits under the actor of this document that this document did not make: two writers
-    /// use one actor. Load the snapshot by itself, under another actor, and make the edits of this
+    /// It has other edits than this document under the same actor: two writers use that actor
+    /// (CRDT-16). Load the snapshot by itself, under another actor, and make the edits of this
     /// document again there.
     #[error("another writer uses the same actor: load the snapshot by itself, under another actor")]
     Overlap,

@@ -51,6 +51,9 @@ impl Transaction<'_> {
         if self.breaks_the_schema() {
             return Err(EditError::Schema);
         }
+        if self.names_new_actor() {
+            self.add_witness()?;
+        }
         let draft = mem::take(&mut self.draft);
         Ok((!draft.edits.is_empty()).then(|| self.bundle(draft, self.first)))
     }

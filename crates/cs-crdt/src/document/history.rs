@@ -6,7 +6,7 @@ use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
 use crate::{
     actor::{Actor, Dot},
     change::Change,
-    document::{Applied, Document, Version},
+    document::{Applied, Document, Version, witness::witnesses},
     fault::{ChangeFault, DecodeError, HistoryError, LoadError},
     wire::{HISTORY_VERSION, HISTORY_VERSION_UNDO, MAX_CHANGE_BYTES, Reader, put_u64},
 };
@@ -340,6 +340,9 @@ impl Document {
     /// # Errors
     /// See [`LoadError`]. Changes that were applied before the refused one stay.
     pub fn merge(&mut self, other: &Self) -> Result<(), LoadError> {
+        if self.has_twin(witnesses(&other.state.root, other.pending.iter())) {
+            return Err(LoadError::Overlap);
+        }
         match other.changes_since(&self.version()) {
             Ok(changes) if !other.changes().any(|change| change.is_hidden) && other.pending() == 0 => {
                 for change in changes {

@@ -25,6 +25,7 @@ mod trim;
 pub(crate) mod typing;
 pub(crate) mod undo;
 pub(crate) mod view;
+mod witness;
 pub(crate) mod writer;
 
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
@@ -39,6 +40,7 @@ use crate::{
     document::transaction::Transaction,
     document::typing::Typing,
     document::undo::UndoStack,
+    document::witness::witnesses,
     document::writer::Writer,
     fault::{ChangeFault, EditError, LoadError},
     path::{Hop, Path, Step},
@@ -254,8 +256,11 @@ impl Document {
         let change = Change::from_bytes(bytes)?;
         let mut applied = Applied::default();
         match self.standing(&change) {
-            Standing::Known if !self.contradicts(&change) => {}
-            Standing::Known | Standing::Overlap => return Err(ChangeFault::Overlap),
+            Standing::Known | Standing::Early if self.contradicts(&change) => {
+                return Err(ChangeFault::Overlap);
+            }
+            Standing::Known => {}
+            Standing::Overlap => return Err(ChangeFault::Overlap),
             Standing::Early | Standing::Ready if self.is_lost(&change) => {
                 self.lose(change.author(), change.first);
                 return Err(ChangeFault::Forgotten);
@@ -419,7 +424,8 @@ impl Document {
             |actors: &Actors, context: &Context| actors.find(&own).map_or(0, |at| context.last(at));
         let is_ahead = own_last(&other.state.actors, &other.state.context)
             > own_last(&self.state.actors, &self.state.context);
-        if is_ahead && self.is_in_use(&own) {
+        let theirs = witnesses(&other.state.root, other.pending.iter().map(|(change, _)| change));
+        if (is_ahead && self.is_in_use(&own)) || self.has_twin(theirs) {
             return Err(LoadError::Overlap);
         }
         let before = self.watch.is_some().then(|| self.state.root.clone());

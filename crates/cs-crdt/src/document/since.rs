@@ -47,6 +47,8 @@ impl Document {
             // Nothing is new: returns an empty document, and joining that has no effect.
             return crate::snapshot::write(&State::default(), &pending);
         }
+        // The reader may have these dots from a twin, and needs the witness to see that (CRDT-16).
+        self.final_witnesses().into_iter().for_each(|dot| base.retreat(dot.actor, dot.counter - 1));
         if base.is_empty() || !base.covers(&self.state.floor) {
             return self.save();
         }

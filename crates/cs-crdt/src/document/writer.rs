@@ -7,7 +7,12 @@
 use alloc::vec::Vec;
 use core::sync::atomic::{AtomicU32, Ordering};
 
-use crate::{actor::Actor, change::Change, document::Document, state::context::Context};
+use crate::{
+    actor::Actor,
+    change::Change,
+    document::{Document, witness::witnesses},
+    state::{context::Context, slot::Slot},
+};
 
 /// Bytes that a derived actor has in common with the name it is derived from.
 const PREFIX: usize = 16;
@@ -26,6 +31,8 @@ pub(crate) struct Writer {
     copies: AtomicU32,
     /// The number of an actor that was derived for a transaction that was refused or empty.
     spare: Option<u32>,
+    /// The last change was the first of its actor and planted a node. The next one takes another.
+    has_planted: bool,
 }
 
 /// A copy makes its edits under a new actor.
@@ -33,13 +40,21 @@ impl Clone for Writer {
     fn clone(&self) -> Self {
         let copy = self.copies.fetch_add(1, Ordering::Relaxed);
         let salt = Digest::default().number(self.salt).number(u64::from(copy) + 1).0;
-        Self { is_shared: true, salt, copies: AtomicU32::new(0), spare: None, ..*self }
+        Self { is_shared: true, salt, copies: AtomicU32::new(0), spare: None, has_planted: false, ..*self }
     }
 }
 
 impl Writer {
     pub(crate) fn new(name: Actor) -> Self {
-        Self { name, current: name, is_shared: false, salt: 0, copies: AtomicU32::new(0), spare: None }
+        Self {
+            name,
+            current: name,
+            is_shared: false,
+            salt: 0,
+            copies: AtomicU32::new(0),
+            spare: None,
+            has_planted: false,
+        }
     }
 
     pub(crate) fn is_shared(&self) -> bool {
@@ -76,7 +91,8 @@ impl Document {
 
     /// Gives a new actor its final name, which depends on its first change. If the program already
     /// got an `Id` from that change (`is_named`), the actor keeps its name, so that the `Id` stays
-    /// valid.
+    /// valid. Two copies often begin with the same `plant` and differ only after it. So the next
+    /// change then takes a new actor once more.
     pub(crate) fn settle_author(&mut self, author: u32, parts: &[Vec<u8>], is_named: bool) {
         if !self.writer.is_shared {
             return;
@@ -87,7 +103,9 @@ impl Document {
             actor = self.writer.name.derive(actor.life(), digest.0);
             self.state.actors.rename(author, actor);
         }
-        (self.writer.current, self.writer.is_shared, self.writer.spare) = (actor, false, None);
+        let writer = &mut self.writer;
+        writer.has_planted = is_named && !writer.has_planted;
+        (writer.current, writer.is_shared, writer.spare) = (actor, writer.has_planted, None);
     }
 
     /// Gives the writer of a copy another name.
@@ -126,12 +144,12 @@ impl Document {
         }
     }
 
-    /// Whether a change whose dots were all applied differs from the change that was applied with
-    /// these dots.
+    /// Whether a change differs from one with the same first dot that was applied or waits.
     pub(crate) fn contradicts(&self, change: &Change) -> bool {
         let latest =
             self.state.actors.find(&change.author()).and_then(|author| self.latest.get(author as usize));
         latest.is_some_and(|(first, unix_ms)| *first == change.first && *unix_ms != change.unix_ms)
+            || self.has_twin(witnesses(&Slot::BLANK, [change].into_iter()))
     }
 
     /// Whether the actor with this number is or was this writer's.
@@ -210,7 +228,7 @@ impl Actor {
 /// FNV-1a: prevents accidental collisions. It need not resist attackers, since they can write under
 /// any actor anyway.
 #[derive(Clone, Copy)]
-struct Digest(u64);
+pub(crate) struct Digest(pub(crate) u64);
 
 impl Default for Digest {
     fn default() -> Self {
@@ -219,7 +237,7 @@ impl Default for Digest {
 }
 
 impl Digest {
-    fn bytes(self, bytes: &[u8]) -> Self {
+    pub(crate) fn bytes(self, bytes: &[u8]) -> Self {
         Self(bytes.iter().fold(self.0, |sum, byte| (sum ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)))
     }
 

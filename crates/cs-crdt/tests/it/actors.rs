@@ -64,6 +64,65 @@ fn two_writers_with_one_name_get_an_error_when_they_exchange_edits() {
     assert_eq!(one.save(), before);
 }
 
+/// Two loads of one snapshot, in which the peer has an edit that the reader lacks at first.
+fn twins() -> ([Document; 2], Vec<u8>) {
+    let mut peer = Document::new([2; 32]);
+    let first = peer.edit(0, |tx| tx.set("a", 1)).unwrap().unwrap();
+    ([(); 2].map(|()| Document::load(&peer.save(), NAME).unwrap()), first)
+}
+
+/// Plants a node with these members, always at the same time.
+fn plant(document: &mut Document, members: &str) -> Vec<u8> {
+    let change = document.edit(7, |tx| {
+        let id = tx.plant("t", None, 0)?;
+        tx.set(Path::from("t").node(id), Value::from_json(members).unwrap())
+    });
+    change.unwrap().unwrap()
+}
+
+#[test]
+fn two_loads_that_plant_different_nodes_at_one_time_refuse_each_other() {
+    for members in [r#"{"b":2}"#, r#"{"c":1}"#, "{}", r#"{"b":1,"c":1}"#] {
+        let ([mut one, mut other], first) = twins();
+        other.keep_history();
+        let (x, y) = (plant(&mut one, r#"{"b":1}"#), plant(&mut other, members));
+        assert_eq!(one.len(Path::root()), 2, "the witness is not shown");
+        other.edit(8, |tx| tx.set("later", 1)).unwrap();
+        let mut waiting = Document::new([3; 32]);
+        assert_eq!(waiting.apply(&x).unwrap().waiting, 1);
+        let restarted = Document::load(&one.save(), [4; 32]).unwrap();
+        for mut holder in [one, restarted, waiting] {
+            let before = holder.save();
+            assert_eq!(holder.apply(&y), Err(ChangeFault::Overlap));
+            assert_eq!(holder.join(&other.save()), Err(LoadError::Overlap));
+            assert_eq!(holder.join(&other.save_since(&holder.version())), Err(LoadError::Overlap));
+            assert_eq!(holder.merge(&other), Err(LoadError::Overlap));
+            holder.apply(&x).unwrap();
+            assert_eq!(holder.save(), before);
+            holder.apply(&first).unwrap();
+        }
+    }
+}
+
+#[test]
+fn two_loads_that_plant_the_same_node_keep_their_later_edits() {
+    let ([mut one, mut other], _) = twins();
+    assert_eq!(plant(&mut one, "{}"), plant(&mut other, "{}"));
+    one.edit(7, |tx| tx.set("b", 2)).unwrap();
+    other.edit(7, |tx| tx.set("c", 3)).unwrap();
+    one.join(&other.save_since(&one.version())).unwrap();
+    other.merge(&one).unwrap();
+    assert_eq!((one.value("b"), one.value("c")), (Some(2.into()), Some(3.into())));
+    assert_eq!(one, other);
+}
+
+#[test]
+fn a_load_that_only_plants_takes_two_actors() {
+    let ([mut document, _], _) = twins();
+    (0..5).for_each(|_| drop(plant(&mut document, "{}")));
+    assert_eq!(document.version().keys().filter(|actor| actor.is_of(Actor(NAME))).count(), 2);
+}
+
 proptest! {
     #![proptest_config(crate::cases(64))]
 
