@@ -41,6 +41,34 @@ pub enum Kind {
     Sum,
     /// The union of one set from each author.
     Union,
+    /// A map that is there whole or not at all. Only a [`Rule`](crate::Rule) names this kind: a
+    /// document reports a record as a [`Map`](Self::Map).
+    ///
+    /// If one device removes a record while another edits in it, the record stays, with all its
+    /// members and the edit. With [`delete_wins`](crate::Rule::delete_wins) it is gone, and
+    /// [`quarantine`](crate::Document::quarantine) lists the edit. It is also gone if the list or
+    /// plain map around it was removed.
+    ///
+    /// Write a new record as a whole. An edit of a member of a missing record returns
+    /// [`NotFound`](crate::EditError::NotFound). Without `delete_wins`, the members of a removed
+    /// record stay in snapshots until [`compact`](crate::Document::compact). The first release does
+    /// not know records (CRDT-28).
+    ///
+    /// ```
+    /// use cs_crdt::{Document, Path, Schema, Value};
+    ///
+    /// let rules = Value::from_json(r#"{"rules": [{"path": "/todo/*", "kind": "record"}]}"#)?;
+    /// let mut phone = Document::new([1; 32]);
+    /// phone.set_schema(Some(Schema::from_json(&rules)?));
+    /// phone.merge_json(0, &Value::from_json(r#"{"todo": [{"what": "milk", "done": false}]}"#)?)?;
+    /// let mut laptop = phone.fork([2; 32]);
+    /// phone.edit(1, |tx| tx.remove(Path::from("todo").index(0)))?;
+    /// laptop.edit(1, |tx| tx.set(Path::from("todo").index(0).key("done"), true))?;
+    /// phone.merge(&laptop)?;
+    /// assert_eq!(phone.to_json().to_string(), r#"{"todo":[{"done":true,"what":"milk"}]}"#);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    Record,
 }
 
 /// A bundle of edits by one author, which takes effect as a whole. Its dots name their authors by

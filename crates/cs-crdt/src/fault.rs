@@ -128,6 +128,9 @@ pub enum EditError {
     /// This actor's counter is used up.
     #[error("the actor has no numbers left: load the document under another one")]
     Exhausted,
+    /// The key `"\0record"` is reserved for the status of a [record](crate::Kind::Record).
+    #[error("the key \"\\0record\" is reserved: choose another one")]
+    Reserved,
 }
 
 /// Why the history could not be read. Nothing was changed.

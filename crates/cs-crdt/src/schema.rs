@@ -8,6 +8,7 @@ use crate::{
     fault::SchemaError,
     path::Hop,
     state::apply::hops_of,
+    state::map::STATUS,
     state::slot::Slot,
     value::{Scalar, Value},
 };
@@ -16,7 +17,7 @@ use crate::{
 pub const MAX_RULES: usize = 1024;
 
 /// The names of kinds in a schema's JSON.
-const KIND_NAMES: [(&str, Kind); 12] = [
+const KIND_NAMES: [(&str, Kind); 13] = [
     ("register", Kind::Register),
     ("map", Kind::Map),
     ("list", Kind::List),
@@ -29,6 +30,7 @@ const KIND_NAMES: [(&str, Kind); 12] = [
     ("max", Kind::Max),
     ("sum", Kind::Sum),
     ("union", Kind::Union),
+    ("record", Kind::Record),
 ];
 
 const TYPE_NAMES: [&str; 5] = ["null", "bool", "int", "float", "string"];
@@ -56,8 +58,9 @@ pub struct Rule {
     /// The map may have only members that match a rule.
     pub closed: bool,
     /// If one device removes a map, list, text or tree while others edit in it, it stays removed.
-    /// Otherwise it comes back, with nothing but these edits in it. Edits inside tree nodes always
-    /// keep the nodes, and a write of a scalar always stays.
+    /// Otherwise it comes back: a [record](Kind::Record) whole, any other with nothing but these
+    /// edits in it. Edits inside tree nodes always keep the nodes, and a write of a scalar always
+    /// stays.
     pub delete_wins: bool,
 }
 
@@ -118,12 +121,17 @@ impl Schema {
         !parent.is_some_and(|rule| rule.closed) || self.rule(trail).is_some()
     }
 
-    /// Whether the place with this trail, on the way to `hops`, stays removed although others
-    /// edited it at the same time. That is so if its rule has `delete_wins`.
-    fn has_removed(&self, root: &Slot, hops: &[&Hop], trail: &[Option<&str>]) -> bool {
-        let Some(rule) = self.rule(trail).filter(|rule| rule.delete_wins) else { return false };
-        let way: Vec<Hop> = hops.iter().take(trail.len()).map(|hop| (*hop).clone()).collect();
-        root.at(&way).is_some_and(|slot| slot.is_live() && rule.kinds(slot).next().is_none())
+    /// Whether the place at `hops`, or one on the way to it, stays removed because of its rule,
+    /// although others edited it at the same time.
+    pub(crate) fn has_removed(&self, root: &Slot, hops: &[Hop]) -> bool {
+        let trail: Trail<'_> = hops.iter().map(step_of).collect();
+        (0..=hops.len()).any(|length| {
+            let rule = trail.get(..length).and_then(|trail| self.rule(trail));
+            rule.filter(|rule| rule.hides_remnants()).is_some_and(|rule| {
+                let slot = hops.get(..length).and_then(|way| root.at(way));
+                slot.is_some_and(|slot| slot.is_live() && rule.kinds(slot).next().is_none())
+            })
+        })
     }
 
     /// Whether a rule says that concurrent writes at a path are not a conflict.
@@ -150,8 +158,12 @@ impl Schema {
     pub(crate) fn breaks(&self, root: &Slot, hops: &[&Hop], action: &Action, actors: &Actors) -> bool {
         let Some(kind) = kind_of(action) else { return false };
         let trail: Trail<'_> = hops.iter().map(|hop| step_of(hop)).collect();
-        let ways = (0..=trail.len()).filter_map(|length| trail.get(..length));
-        if ways.into_iter().any(|trail| !self.admits(trail) || self.has_removed(root, hops, trail)) {
+        if trail.last() == Some(&Some(STATUS)) {
+            return false;
+        }
+        let owned: Vec<Hop> = hops.iter().map(|hop| (*hop).clone()).collect();
+        let mut ways = (0..=trail.len()).filter_map(|length| trail.get(..length));
+        if ways.any(|trail| !self.admits(trail)) || self.has_removed(root, &owned) {
             return true;
         }
         if let Action::Insert { items, .. } = action {
@@ -163,10 +175,11 @@ impl Schema {
             }
         }
         let Some(rule) = self.rule(&trail) else { return false };
-        if rule.kind.is_some_and(|wanted| wanted != kind) || !written(action).all(|value| rule.takes(value)) {
+        if rule.wanted().is_some_and(|wanted| wanted != kind)
+            || !written(action).all(|value| rule.takes(value))
+        {
             return true;
         }
-        let owned: Vec<Hop> = hops.iter().map(|hop| (*hop).clone()).collect();
         root.at(&owned).is_some_and(|slot| rule.is_overfull(slot, kind, actors))
     }
 }
@@ -179,9 +192,23 @@ pub(crate) fn step_of(hop: &Hop) -> Option<&str> {
 }
 
 impl Rule {
-    /// The kinds of value in a place, without those that stay removed because of `delete_wins`.
+    pub(crate) fn is_record(&self) -> bool {
+        self.kind == Some(Kind::Record)
+    }
+
+    /// The kind that the place must hold, as a document reports it.
+    pub(crate) fn wanted(&self) -> Option<Kind> {
+        if self.is_record() { Some(Kind::Map) } else { self.kind }
+    }
+
+    /// Whether a container stays removed once its own mark is gone.
+    fn hides_remnants(&self) -> bool {
+        self.delete_wins || self.is_record()
+    }
+
+    /// The kinds of value in a place, without those that stay removed.
     pub(crate) fn kinds(&self, slot: &Slot) -> impl Iterator<Item = Kind> {
-        slot.kinds().into_iter().flatten().filter(|kind| !(self.delete_wins && slot.was_removed(*kind)))
+        slot.kinds().into_iter().flatten().filter(|kind| !(self.hides_remnants() && slot.was_removed(*kind)))
     }
 
     /// Whether a scalar is of an allowed type and within bounds.
@@ -208,7 +235,7 @@ impl Rule {
             Item::Scalar(value) => (Kind::Register, Some(value)),
             Item::Made(made) => (kind_made(*made), None),
         };
-        self.kind.is_none_or(|wanted| wanted == kind) && value.is_none_or(|value| self.takes(value))
+        self.wanted().is_none_or(|wanted| wanted == kind) && value.is_none_or(|value| self.takes(value))
     }
 
     /// Whether a place holds more of a kind than its rule allows.

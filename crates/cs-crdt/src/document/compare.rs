@@ -101,12 +101,12 @@ impl Comparison<'_> {
     fn maps(&mut self, old: &Slot, new: &Slot) {
         let (Some(a), Some(b)) = (old.map(), new.map()) else { return };
         for (key, _) in a.live_children() {
-            if !b.child(key).is_some_and(Slot::is_live) {
+            if b.member(key).is_none() {
                 self.patches.push(Patch::Remove { path: self.path.clone().key(key) });
             }
         }
         for (key, child) in b.live_children() {
-            let before = a.child(key).filter(|slot| slot.is_live());
+            let before = a.member(key);
             self.below([Step::Key(key.into())], |this| match before {
                 Some(before) => this.places(before, child),
                 None => this.put(child),

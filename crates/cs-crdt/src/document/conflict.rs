@@ -197,8 +197,8 @@ impl Slot {
     pub(crate) fn part_to_json(&self, kind: Kind, actors: &Actors) -> Value {
         let parts = self.parts();
         match kind {
-            Kind::Map => Value::Object(self.map().map_or_else(BTreeMap::new, |map| {
-                map.live_children().map(|(key, slot)| (key.into(), slot.to_json(actors))).collect()
+            Kind::Map | Kind::Record => Value::Object(self.map().map_or_else(BTreeMap::new, |map| {
+                map.members().map(|(key, slot)| (key.into(), slot.to_json(actors))).collect()
             })),
             Kind::List => Value::Array(self.list().map_or_else(Vec::new, |list| {
                 list.live_elements().map(|(_, slot)| slot.to_json(actors)).collect()

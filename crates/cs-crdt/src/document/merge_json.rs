@@ -78,19 +78,16 @@ impl Transaction<'_> {
 
     fn drop_members(&mut self, hops: &[Hop], unwanted: impl Fn(&str) -> bool) -> Result<(), EditError> {
         let children = self.slot(hops).and_then(Slot::map).into_iter().flat_map(|map| map.live_children());
-        let mut gone: Vec<(String, Seen)> = Vec::new();
+        let mut gone: Vec<Vec<Hop>> = Vec::new();
         for (key, slot) in children.filter(|(key, _)| unwanted(key)) {
             // The program never saw content that the schema hides. So that content is missing from
             // its JSON, and must not be removed.
-            if self.shown(slot, &below(hops, key)?).is_some() {
-                gone.push((key.into(), slot.seen()));
+            let child = below(hops, key)?;
+            if self.shown(slot, &child).is_some() {
+                gone.push(child);
             }
         }
-        for (key, seen) in gone {
-            let child = below(hops, &key)?;
-            self.emit(&child, seen, Action::Clear)?;
-        }
-        Ok(())
+        gone.iter().try_for_each(|child| self.remove_at(child))
     }
 
     fn merge_text(&mut self, hops: &[Hop], want: &str) -> Result<(), EditError> {

@@ -16,6 +16,7 @@ pub(crate) mod pending;
 pub(crate) mod plain;
 pub(crate) mod plain_edit;
 pub(crate) mod recall;
+mod record;
 mod remnants;
 pub(crate) mod since;
 pub(crate) mod transaction;
@@ -556,7 +557,9 @@ impl Document {
 
     pub(crate) fn slot(&self, path: &Path) -> Option<&Slot> {
         let hops = self.resolve(path).ok()?;
-        self.state.root.at(&hops).filter(|slot| slot.is_live())
+        let root = &self.state.root;
+        let is_removed = self.schema.as_ref().is_some_and(|schema| schema.has_removed(root, &hops));
+        root.live_at(&hops).filter(|_| !is_removed)
     }
 }
 

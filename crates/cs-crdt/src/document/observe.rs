@@ -207,7 +207,7 @@ fn shown(root: &Slot, hops: &[&Hop], actors: &Actors) -> (Vec<Option<Kind>>, Pat
     for hop in hops {
         let next = match (hop, slot.kind()) {
             (Hop::Key(key), Some(Kind::Map)) => {
-                let child = slot.map().and_then(|map| map.child(key)).filter(|child| child.is_live());
+                let child = slot.map().and_then(|map| map.member(key));
                 child.map(|child| (child, core::mem::take(&mut path).key(key)))
             }
             (Hop::Element(dot), Some(Kind::List)) => {

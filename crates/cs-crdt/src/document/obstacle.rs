@@ -71,6 +71,7 @@ impl fmt::Display for Kind {
             Self::Max => "maximum",
             Self::Sum => "sum",
             Self::Union => "union",
+            Self::Record => "record",
         })
     }
 }

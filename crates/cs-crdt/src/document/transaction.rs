@@ -7,13 +7,15 @@ use crate::{
     actor::Dot,
     change::{Action, Draft, Edit, Item, Kind, Made},
     document::Document,
+    document::plain_edit::key_of,
     document::{observe, undo},
     fault::EditError,
-    path::{Hop, Path, Step},
+    path::{Hop, Path},
     schema::step_of,
     state::apply::apply_own,
     state::context::Seen,
     state::fold::Fold,
+    state::map::STATUS,
     state::rollback::Journal,
     state::slot::Slot,
     value::{Scalar, Value},
@@ -113,7 +115,7 @@ impl<'a> Transaction<'a> {
 
     /// Removes what is at `path`. Edits that others make there at the same time survive, unless the
     /// schema has `delete_wins`. A list element is removed as a whole, and `Document::quarantine`
-    /// lists concurrent edits inside it.
+    /// lists concurrent edits inside it. A [record](Kind::Record) stays or goes as a whole.
     ///
     /// # Errors
     /// [`EditError::NotFound`].
@@ -122,13 +124,8 @@ impl<'a> Transaction<'a> {
         if self.node_at(&hops).is_some() {
             return self.prune_at(&hops);
         }
-        let seen = self.slot(&hops).filter(|slot| slot.is_live()).ok_or(EditError::NotFound)?.seen();
-        match hops.split_last() {
-            Some((Hop::Element(dot), list)) => {
-                self.emit(list, seen, Action::Remove { first: *dot, count: 1 })
-            }
-            _ => self.emit(&hops, seen, Action::Clear),
-        }
+        self.document.state.root.live_at(&hops).ok_or(EditError::NotFound)?;
+        self.remove_at(&hops)
     }
 
     /// Adds `by` to the counter at `path`, which is created if missing. Concurrent increments add
@@ -301,14 +298,13 @@ impl<'a> Transaction<'a> {
         if path.0.len() > MAX_DEPTH {
             return Err(EditError::TooDeep);
         }
-        if path.0.iter().any(|step| matches!(step, Step::Key(key) if key.len() > MAX_KEY_BYTES)) {
-            return Err(EditError::TooLarge);
-        }
+        path.0.iter().filter_map(key_of).try_for_each(check_key)?;
         let hops = self.document.resolve(path)?;
         for (at, hop) in hops.iter().enumerate() {
             let parent = hops.get(..at).unwrap_or_default();
             match (hop, self.kind(parent)) {
                 (Hop::Key(_), Some(Kind::Map)) | (Hop::Element(_), Some(Kind::List | Kind::Tree)) => {}
+                (Hop::Key(_), None) if self.record_rule(parent).is_some() => return Err(EditError::NotFound),
                 (Hop::Key(_), None) => self.make(parent, Made::Map)?,
                 _ => return Err(EditError::WrongKind),
             }
@@ -364,12 +360,12 @@ impl<'a> Transaction<'a> {
         self.fill(hops, value)
     }
 
-    /// Writes the own mark of a record (a map in a list) again, if this edit wrote its only member.
-    /// So the record stays, even if others remove it at the same time (CRDT-17).
+    /// Writes the own mark of a map in a list again, if this edit wrote its only member. So the map
+    /// stays, even if others remove it at the same time (CRDT-17). A record follows its rule.
     pub(crate) fn make_record_again(&mut self, hops: &[Hop]) -> Result<(), EditError> {
         let Some((Hop::Key(_), record)) = hops.split_last() else { return Ok(()) };
         let Some((Hop::Element(element), list)) = record.split_last() else { return Ok(()) };
-        let list = self.slot(list).and_then(Slot::list);
+        let list = self.slot(list).and_then(Slot::list).filter(|_| self.record_rule(record).is_none());
         let map = list.and_then(|list| list.element(*element)).and_then(Slot::map);
         match map.filter(|map| map.live_children().take(2).count() == 1) {
             Some(map) => {
@@ -425,9 +421,10 @@ impl<'a> Transaction<'a> {
             _ => None,
         };
         let (left, right) = gap.ok_or(EditError::OutOfRange)?;
-        let first = Dot::new(self.me, self.next);
         let items = values.iter().map(|value| self.item_of(value)).collect();
         self.emit(hops, Seen::default(), Action::Insert { left, right, items })?;
+        // Edits that keep nodes and records alive may have come before the insertion.
+        let first = Dot::new(self.me, self.next - values.len() as u64);
         for (at, value) in values.iter().enumerate() {
             if !matches!(value, Value::Scalar(scalar) if self.long_string(scalar).is_none()) {
                 self.fill(&[hops, &[Hop::Element(first.plus(at as u64))]].concat(), value)?;
@@ -480,6 +477,11 @@ impl<'a> Transaction<'a> {
         let list = self.slot(hops).and_then(Slot::list).ok_or(EditError::NotFound)?;
         let items = list.runs.dots_of_visible(range.start, range.len()).ok_or(EditError::OutOfRange)?;
         for (first, count) in list.elements_of(items) {
+            let place = |at: u64| [hops, &[Hop::Element(first.plus(at))]].concat();
+            if self.record_rule(&place(0)).is_some() {
+                (0..count).try_for_each(|at| self.remove_at(&place(at)))?;
+                continue;
+            }
             let mut seen = Seen::default();
             if let Some(list) = self.slot(hops).and_then(Slot::list) {
                 (0..count)
@@ -531,6 +533,7 @@ impl<'a> Transaction<'a> {
             return Err(EditError::TooDeep);
         }
         self.touch_nodes(hops)?;
+        self.keep_records(hops)?;
         let action = match action {
             Action::Drop(kind) if !self.dropped.insert((hops.to_vec(), kind)) => Action::Clear,
             action => action,
@@ -553,11 +556,17 @@ impl<'a> Transaction<'a> {
 }
 
 pub(crate) fn below(hops: &[Hop], key: &str) -> Result<Vec<Hop>, EditError> {
-    if key.len() > MAX_KEY_BYTES {
-        return Err(EditError::TooLarge);
-    }
+    check_key(key)?;
     if hops.len() >= MAX_DEPTH {
         return Err(EditError::TooDeep);
     }
     Ok([hops, &[Hop::Key(key.into())]].concat())
+}
+
+fn check_key(key: &str) -> Result<(), EditError> {
+    match key {
+        STATUS => Err(EditError::Reserved),
+        _ if key.len() > MAX_KEY_BYTES => Err(EditError::TooLarge),
+        _ => Ok(()),
+    }
 }

@@ -75,8 +75,8 @@ impl Document {
     }
 
     /// All content that is not shown. Either the schema does not allow it, or it was written into a
-    /// list element that another device removed at the same time (CRDT-17). Takes time in
-    /// proportion to the document.
+    /// list element or record that another device removed at the same time (CRDT-17, CRDT-28).
+    /// Takes time in proportion to the document.
     pub fn quarantine(&self) -> Vec<Quarantined> {
         let any = Schema::default();
         let schema = self.schema.as_deref().unwrap_or(&any);
@@ -137,7 +137,7 @@ impl<'a> View<'a> {
             self.refuse(slot, *kind, slot.part_to_json(*kind, self.actors), Mismatch::Removed);
         }
         let (first, kinds) = (*kept.first()?, kept);
-        let wanted = rule.as_ref().and_then(|rule| rule.kind);
+        let wanted = rule.as_ref().and_then(Rule::wanted);
         for kind in kinds.iter().filter(|kind| wanted.is_some_and(|wanted| wanted != **kind)) {
             self.refuse(slot, *kind, slot.part_to_json(*kind, self.actors), Mismatch::Kind);
         }
@@ -170,6 +170,9 @@ impl<'a> View<'a> {
                     let value = self.below(Step::Key(key.into()), child, members.len() >= max);
                     value.into_iter().for_each(|value| drop(members.insert(key.into(), value)));
                 }
+                for (key, child) in slot.map()?.children().filter(|(_, child)| child.has_remnant()) {
+                    self.removed(Step::Key(key.into()), child, Kind::Map);
+                }
                 Some(Value::Object(members))
             }
             Kind::List => {
@@ -177,7 +180,10 @@ impl<'a> View<'a> {
                 for (index, (_, child)) in slot.list()?.live_elements().enumerate() {
                     values.extend(self.below(Step::Index(index), child, values.len() >= max));
                 }
-                self.removed_elements(slot);
+                for (dot, child) in slot.list()?.remains() {
+                    let step = Step::Node(Id::new(dot, self.actors));
+                    self.removed(step, child, child.kind().unwrap_or(Kind::Map));
+                }
                 Some(Value::Array(values))
             }
             Kind::Tree => self.tree(slot, max),
@@ -215,14 +221,11 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Lists edits that others made in elements that were removed at the same time.
-    fn removed_elements(&mut self, slot: &Slot) {
-        for (dot, child) in slot.list().into_iter().flat_map(|list| list.remains()) {
-            let Some(kind) = child.kind() else { continue };
-            self.path.0.push(Step::Node(Id::new(dot, self.actors)));
-            self.refuse(child, kind, child.to_json(self.actors), Mismatch::Removed);
-            self.path.0.pop();
-        }
+    /// Lists edits that others made in an element or record that was removed at the same time.
+    fn removed(&mut self, step: Step, child: &Slot, kind: Kind) {
+        self.path.0.push(step);
+        self.refuse(child, kind, child.part_to_json(kind, self.actors), Mismatch::Removed);
+        self.path.0.pop();
     }
 
     fn below(&mut self, step: Step, child: &Slot, is_surplus: bool) -> Option<Value> {

@@ -4,12 +4,12 @@
 //! (CRDT-17). It is also there while it has the own mark of a map, list, text or tree. So an edit
 //! inside an element does not bring it back after a concurrent removal. There are two exceptions:
 //!
-//! - An edit that writes the only member of a record (a map in a list) also writes the record's own
-//!   mark again. So this record stays.
+//! - An edit that writes the only member of a map in a list also writes that map's own mark again.
+//!   So this map stays.
 //! - In an element that a hidden change inserted (CRDT-10), edits by others are shown.
 //!
 //! In maps, edits inside a removed member do bring it back, unless the schema says that removing
-//! wins (CRDT-15).
+//! wins (CRDT-15). A record follows CRDT-28, in lists and in maps.
 
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -76,13 +76,21 @@ impl List {
     pub(crate) fn alive(&self) -> impl Iterator<Item = (Dot, &Slot)> {
         let shown = self.runs.shown_spans();
         let shown = shown.flat_map(|span| (0..).map(|at| span.id().plus(at)).zip(span.items.slots()));
-        shown.chain(self.aside.iter().filter_map(|dot| Some((*dot, self.element(*dot)?))))
+        shown.chain(self.aside())
     }
 
     /// Elements that were removed while others edited in them.
     pub(crate) fn remains(&self) -> impl Iterator<Item = (Dot, &Slot)> {
-        let aside = self.aside.iter().filter_map(|dot| Some((*dot, self.element(*dot)?)));
-        aside.filter(|(_, slot)| slot.is_live() && !slot.is_element())
+        self.aside().filter(|(_, slot)| (slot.is_live() || slot.has_remnant()) && !slot.is_element())
+    }
+
+    /// Removed records that still have their members (CRDT-28).
+    pub(crate) fn shelved(&self) -> impl Iterator<Item = (Dot, &Slot)> {
+        self.aside().filter(|(_, slot)| slot.has_content() && !slot.is_live())
+    }
+
+    fn aside(&self) -> impl Iterator<Item = (Dot, &Slot)> {
+        self.aside.iter().filter_map(|dot| Some((*dot, self.element(*dot)?)))
     }
 
     /// The element that is shown at `index`.
@@ -212,11 +220,13 @@ impl List {
 
     /// Forgets removed elements, and the former positions of moved ones (CRDT-20).
     pub(crate) fn compact(&mut self, actors: &Actors) {
+        // These elements stay, so their moves need their carriers.
+        let remains: BTreeSet<Dot> = self.remains().map(|(dot, _)| dot).collect();
         self.retain(|_, slot| {
             slot.compact(actors);
             match slot.position() {
-                Position::Carrier { shown, .. } => shown,
-                Position::Home | Position::Away => slot.is_live(),
+                Position::Carrier { shown, element } => shown || remains.contains(&element),
+                Position::Home | Position::Away => slot.is_live() || slot.has_remnant(),
             }
         });
     }

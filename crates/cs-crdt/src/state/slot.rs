@@ -89,7 +89,7 @@ impl Parts {
     /// container do not count.
     fn is_made(&self) -> bool {
         let marks = [
-            self.map.as_ref().map(|map| &map.presence),
+            self.map.as_ref().filter(|map| map.is_live()).map(|map| &map.presence),
             self.list.as_deref().map(|list| &list.presence),
             self.text.as_deref().map(|text| &text.presence),
             self.rare.as_ref().map(|rare| &rare.tree.presence),
@@ -170,6 +170,16 @@ impl Slot {
             _ => None,
         };
         presence.is_some_and(Entries::is_empty)
+    }
+
+    /// Whether an undo of a removal must write this place again. See [`Map::is_shelved`].
+    pub(crate) fn has_content(&self) -> bool {
+        self.is_live() || self.map().is_some_and(Map::is_shelved)
+    }
+
+    /// Whether this place has what is left of a record. See [`Map::is_remnant`].
+    pub(crate) fn has_remnant(&self) -> bool {
+        self.map().is_some_and(Map::is_remnant)
     }
 
     /// Whether nothing is stored here, not even positions of removed items.
@@ -272,6 +282,15 @@ impl Slot {
             };
         }
         Some(slot)
+    }
+
+    /// The place `hops` further down, if it is live and not inside a removed record.
+    pub(crate) fn live_at(&self, hops: &[Hop]) -> Option<&Self> {
+        let slot = hops.iter().try_fold(self, |slot, hop| match hop {
+            Hop::Key(key) => slot.map().filter(|map| map.is_live())?.child_at(key),
+            Hop::Element(_) => slot.at(core::slice::from_ref(hop)),
+        });
+        slot.filter(|slot| slot.is_live())
     }
 
     /// Lets `edit` change the place `hops` further down. Creates missing maps on the way. Returns
@@ -409,6 +428,7 @@ impl Slot {
     pub(crate) fn compact(&mut self, actors: &Actors) {
         if self.is_wide() {
             self.edit_parts(|parts| {
+                parts.map.take_if(|map| map.is_obsolete());
                 parts.map.iter_mut().for_each(|map| map.compact(actors));
                 let mut rare = parts.rare.as_mut();
                 if let Some(list) = &mut parts.list

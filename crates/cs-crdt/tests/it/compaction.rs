@@ -3,6 +3,7 @@
 use cs_crdt::{ChangeFault, CompactError, Document, Expand, LoadError, Path, Transaction, Value};
 use proptest::{collection::vec, prelude::*};
 
+use crate::concurrent_edits::{pair, swap};
 use crate::histories::{edit, events, hear_all, perform, play};
 
 /// `hello` by one author, with its middle removed, and a second replica of it.
@@ -14,6 +15,18 @@ fn holed() -> (Document, Document) {
     b.apply(&typed).unwrap();
     b.apply(&cut).unwrap();
     (a, b)
+}
+
+#[test]
+fn a_compacted_document_loads_if_a_moved_element_was_removed_and_edited() {
+    let (mut a, mut b) = pair(r#"{"l":[{"a":1,"b":1},2]}"#);
+    let x = a.edit(1, |tx| tx.move_item("l", 0, 1)).unwrap();
+    swap(&mut a, x, &mut b, None);
+    let x = a.edit(2, |tx| tx.remove(Path::from("l").index(1))).unwrap();
+    let y = b.edit(2, |tx| tx.set(Path::from("l").index(1).key("a"), 2)).unwrap();
+    swap(&mut a, x, &mut b, y);
+    a.compact(&a.version()).unwrap();
+    assert_eq!(Document::load(&a.save(), [3; 32]).unwrap().quarantine().len(), 1);
 }
 
 #[test]

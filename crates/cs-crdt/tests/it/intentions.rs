@@ -149,6 +149,17 @@ fn forest(names: &[&str]) -> (Document, Document, Vec<Id>) {
     (a, b, ids)
 }
 
+#[test]
+fn a_map_is_inserted_whole_into_a_list_inside_a_node() {
+    let (mut a, mut b, ids) = forest(&["a"]);
+    let list = Path::from("t").node(ids[0]).key("list");
+    for time in [2, 3] {
+        let x = a.edit(time, |tx| tx.push(&list, json(r#"{"n":1}"#))).unwrap();
+        swap(&mut a, x, &mut b, None);
+    }
+    assert_eq!(b.value(&list), Some(json(r#"[{"n":1},{"n":1}]"#)));
+}
+
 /// Prints the tree as `a(b c(d))`.
 fn drawn(document: &Document) -> String {
     fn below(document: &Document, parent: Option<Id>) -> String {

@@ -14,6 +14,7 @@ mod merging;
 mod ordering;
 mod presence;
 mod properties;
+mod records;
 mod removals;
 mod returning;
 mod schemas;

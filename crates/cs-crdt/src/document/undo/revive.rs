@@ -6,12 +6,14 @@ use alloc::{boxed::Box, collections::BTreeSet, string::String, vec::Vec};
 use crate::{
     actor::Dot,
     change::{Action, Kind, Made},
+    document::record::is_status,
     document::transaction::Transaction,
     fault::EditError,
     path::Hop,
     state::State,
     state::context::Seen,
     state::fold::Fold,
+    state::map::Map,
     state::marks::{Anchor, Expand, Mark},
     state::returned::Returned,
     state::sequence::Items,
@@ -35,6 +37,8 @@ impl Transaction<'_> {
         {
             let scalar = written.scalar.clone();
             self.emit(hops, Seen::default(), Action::Put(scalar))?;
+        } else {
+            self.repeat_member(hops)?;
         }
         self.revive_parts(hops, was)
     }
@@ -42,7 +46,8 @@ impl Transaction<'_> {
     /// Recursion is bounded by the document's depth.
     pub(crate) fn revive_parts(&mut self, hops: &[Hop], was: &Slot) -> Result<(), EditError> {
         for (kind, made) in CONTAINERS {
-            let live = |slot: &Slot| slot.kinds().contains(&Some(kind));
+            let is_shelved = |slot: &Slot| kind == Kind::Map && slot.map().is_some_and(Map::is_shelved);
+            let live = |slot: &Slot| slot.kinds().contains(&Some(kind)) || is_shelved(slot);
             // Edits that others made in a removed container show it again, but its own mark is
             // still removed.
             let stands = |slot: &Slot| live(slot) && (was.was_removed(kind) || !slot.was_removed(kind));
@@ -50,10 +55,11 @@ impl Transaction<'_> {
                 self.emit(hops, Seen::default(), Action::Make(made))?;
             }
         }
-        for (key, child) in was.map().into_iter().flat_map(|map| map.live_children()) {
-            self.revive(&crate::document::transaction::below(hops, key)?, child)?;
+        for (key, child) in was.map().into_iter().flat_map(Map::children).filter(|it| it.1.has_content()) {
+            self.revive(&[hops, &[Hop::Key(key.into())]].concat(), child)?;
         }
-        for (dot, child) in was.list().into_iter().flat_map(|list| list.live_elements()) {
+        let elements = was.list().into_iter().flat_map(|list| list.live_elements().chain(list.shelved()));
+        for (dot, child) in elements {
             let mut place = hops.to_vec();
             place.push(Hop::Element(dot));
             if self.slot(&place).is_some() {
@@ -85,8 +91,9 @@ impl Transaction<'_> {
             let total = parts.counter.total().clamp(i64::MIN.into(), i64::MAX.into()) as i64;
             self.emit(hops, Seen::default(), Action::Increment(total))?;
         }
+        // A record needs a flag of this undo: those of others may be removed at the same time.
         if parts.flag.dots().any(|dot| self.was_replaced(dot))
-            && self.slot(hops).and_then(Slot::parts).is_none_or(|p| p.flag.is_empty())
+            && (is_status(hops) || self.slot(hops).and_then(Slot::parts).is_none_or(|p| p.flag.is_empty()))
         {
             self.emit(hops, Seen::default(), Action::Enable)?;
         }

@@ -113,7 +113,7 @@ impl Step {
                         let list = slot.and_then(Slot::list);
                         let elements = (0..*count).map(|at| first.plus(at));
                         let live = elements.filter_map(|dot| Some((dot, list?.element(dot)?.clone())));
-                        Did::Elements(live.filter(|(_, slot)| slot.is_live()).collect())
+                        Did::Elements(live.filter(|(_, slot)| slot.has_content()).collect())
                     }
                 }
             }

@@ -139,10 +139,14 @@ impl Transaction<'_> {
             .is_some_and(|slot| slot.register().dots().any(|dot| !self.document.is_own(dot.actor)));
         let old = was.winner(&self.document.state.actors).filter(|(dot, _)| self.was_replaced(*dot));
         let old = old.map(|(_, written)| written.scalar.clone());
+        let is_overruled = others && old.is_some();
         match old {
             Some(old) if !others => self.emit(hops, own, Action::Put(old))?,
             _ if !own.is_empty() => self.emit(hops, own, Action::Clear)?,
             _ => {}
+        }
+        if is_overruled {
+            self.repeat_member(hops)?;
         }
         self.revive_parts(hops, was)?;
         // A redo must not remove them, so this is not recorded as a step of the undo.

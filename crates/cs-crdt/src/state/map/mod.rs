@@ -18,8 +18,11 @@ use crate::{
 use children::Children;
 pub(crate) use key::Key;
 
+/// The key of a record's status (CRDT-28). That child is not a member, and is never shown.
+pub(crate) const STATUS: &str = "\0record";
+
 /// An observed-remove map. Its place identifies it. It exists while its own mark or any value in it
-/// is alive.
+/// is alive. A map with a status is a record, and needs both its own mark and a flag in the status.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Map {
     /// The map's own mark: it records that the map exists, even if it is empty.
@@ -35,27 +38,56 @@ pub(crate) struct Map {
 struct Tally {
     live: u32,
     holding: u32,
+    /// The status has a flag.
+    is_kept: bool,
+    /// The status is alive and has no flag.
+    is_removed: bool,
 }
 
 impl Tally {
-    fn of(child: &Slot) -> Self {
-        Self { live: child.is_live().into(), holding: child.holds_any().into() }
+    fn of(key: &Key, child: &Slot) -> Self {
+        let (is_live, holding) = (child.is_live(), child.holds_any().into());
+        if key.as_bytes() != STATUS.as_bytes() {
+            return Self { live: is_live.into(), holding, ..Self::default() };
+        }
+        let is_kept = child.parts().is_some_and(|parts| !parts.flag.is_empty());
+        Self { live: 0, holding, is_kept, is_removed: is_live && !is_kept }
     }
 
     fn add(&mut self, child: Self) {
         self.live += child.live;
         self.holding += child.holding;
+        self.is_kept |= child.is_kept;
+        self.is_removed |= child.is_removed;
     }
 
     fn subtract(&mut self, child: Self) {
         self.live -= child.live;
         self.holding -= child.holding;
+        self.is_kept &= !child.is_kept;
+        self.is_removed &= !child.is_removed;
     }
 }
 
 impl Map {
     pub(crate) fn is_live(&self) -> bool {
-        self.tally.live > 0 || !self.presence.is_empty()
+        let Tally { live, is_kept, is_removed, .. } = self.tally;
+        !is_removed && (!self.presence.is_empty() || (live > 0 && !is_kept))
+    }
+
+    /// Whether this is a removed record that still has its members. An edit can bring it back.
+    pub(crate) fn is_shelved(&self) -> bool {
+        self.tally.is_removed && !self.presence.is_empty()
+    }
+
+    /// Whether this is a record that was removed with its members, and has only concurrent edits.
+    pub(crate) fn is_remnant(&self) -> bool {
+        self.tally.is_kept && self.tally.live > 0 && self.presence.is_empty()
+    }
+
+    /// Whether this is a removed record that a compaction drops.
+    pub(crate) fn is_obsolete(&self) -> bool {
+        (self.tally.is_removed || self.tally.is_kept) && !self.is_live() && !self.is_remnant()
     }
 
     /// See [`Slot::holds_any`].
@@ -67,11 +99,12 @@ impl Map {
         self.children.len() == 0 && self.presence.is_empty()
     }
 
-    pub(crate) fn child(&self, key: &str) -> Option<&Slot> {
-        self.children.get(key.as_bytes())
+    /// Returns the member at `key`, if it is live.
+    pub(crate) fn member(&self, key: &str) -> Option<&Slot> {
+        self.children.get(key.as_bytes()).filter(|child| child.is_live() && key != STATUS)
     }
 
-    /// Does the same as [`child`](Self::child), and compares short keys faster.
+    /// Returns the child at `key`, live or removed.
     pub(crate) fn child_at(&self, key: &Key) -> Option<&Slot> {
         self.children.get(key)
     }
@@ -95,14 +128,20 @@ impl Map {
         self.children.len()
     }
 
+    /// The live members, also those of a removed record.
+    pub(crate) fn members(&self) -> impl Iterator<Item = (&str, &Slot)> {
+        self.children().filter(|(key, slot)| slot.is_live() && *key != STATUS)
+    }
+
+    /// The members that are shown.
     pub(crate) fn live_children(&self) -> impl Iterator<Item = (&str, &Slot)> {
-        self.children().filter(|(_, slot)| slot.is_live())
+        self.members().take_while(|_| self.is_live())
     }
 
     /// Makes a map of children, none of which may be blank. Fastest if their keys ascend.
     pub(crate) fn of(presence: Entries<()>, children: Vec<(Key, Slot)>) -> Self {
         let mut tally = Tally::default();
-        children.iter().for_each(|(_, child)| tally.add(Tally::of(child)));
+        children.iter().for_each(|(key, child)| tally.add(Tally::of(key, child)));
         Self { presence, children: Children::of(children), tally }
     }
 
@@ -113,6 +152,9 @@ impl Map {
         key: &str,
         write: impl FnOnce(&mut Entries<Written>) -> Option<R>,
     ) -> Option<R> {
+        if key == STATUS {
+            return None;
+        }
         let child = self.children.entry(key.into());
         if child.is_wide() {
             return None;
@@ -120,7 +162,7 @@ impl Map {
         let is_new = child.is_blank();
         let result = write(child.register_mut());
         if is_new && result.is_some() {
-            self.tally.add(Tally { live: 1, holding: 1 });
+            self.tally.add(Tally { live: 1, holding: 1, ..Tally::default() });
         } else if is_new {
             self.children.remove(&key.into());
         }
@@ -131,9 +173,9 @@ impl Map {
     /// it is blank afterwards.
     pub(crate) fn edit_child<R>(&mut self, key: &Key, edit: impl FnOnce(&mut Slot) -> R) -> R {
         let child = self.children.entry(key.clone());
-        self.tally.subtract(Tally::of(child));
+        self.tally.subtract(Tally::of(key, child));
         let result = edit(child);
-        self.tally.add(Tally::of(child));
+        self.tally.add(Tally::of(key, child));
         if child.is_blank() {
             self.children.remove(key);
         }
@@ -159,7 +201,7 @@ impl Map {
         let mut tally = Tally::default();
         self.children.retain(|key, child| {
             change(key, child);
-            tally.add(Tally::of(child));
+            tally.add(Tally::of(key, child));
             !child.is_blank()
         });
         self.tally = tally;
@@ -180,7 +222,7 @@ impl Map {
             let mut child = Slot::default();
             child.join(theirs_only, join);
             if !child.is_blank() {
-                self.tally.add(Tally::of(&child));
+                self.tally.add(Tally::of(&key, &child));
                 *self.children.entry(key) = child;
             }
         }

@@ -1,0 +1,93 @@
+//! Records: maps that are there whole or not at all (CRDT-28).
+//!
+//! A record has one more member, its *status*, which is never shown. Each edit in the record sets a
+//! flag there. A removal replaces the flags that it has seen by `null`, and leaves all members in
+//! place. So a concurrent edit keeps the whole record. With `delete_wins`, a removal takes the
+//! members and the record's own mark instead.
+//!
+//! A map with a status is shown only while it has its own mark and a flag (`state/map`). That does
+//! not depend on the schema, which only decides what this replica's edits write.
+
+use alloc::vec::Vec;
+
+use crate::{
+    actor::Dot,
+    change::{Action, Kind},
+    document::transaction::Transaction,
+    fault::EditError,
+    path::Hop,
+    schema::{Rule, step_of},
+    state::context::Seen,
+    state::map::STATUS,
+    state::slot::Slot,
+    value::Scalar,
+};
+
+impl Transaction<'_> {
+    /// Returns the rule of the place at `hops`, if it says that a record is there.
+    pub(crate) fn record_rule(&self, hops: &[Hop]) -> Option<&Rule> {
+        let schema = self.document.schema.as_ref()?;
+        let trail: Vec<Option<&str>> = hops.iter().map(step_of).collect();
+        schema.rule(&trail).filter(|rule| rule.is_record())
+    }
+
+    /// Sets the flag of each record on the way to `hops`, once in a transaction. Call it before an
+    /// edit there. Recursion is bounded by the length of `hops`.
+    pub(crate) fn keep_records(&mut self, hops: &[Hop]) -> Result<(), EditError> {
+        // An undo reverses the earlier edit of the status instead.
+        if self.document.schema.is_none() || !self.wakes {
+            return Ok(());
+        }
+        for (length, hop) in hops.iter().enumerate() {
+            let record = hops.get(..length).unwrap_or_default();
+            if step_of(hop).is_none_or(|key| key == STATUS) || self.record_rule(record).is_none() {
+                continue;
+            }
+            let status = status_of(record);
+            let slot = self.slot(&status);
+            let is_new = |dot: Dot| dot.actor == self.me && dot.counter >= self.first;
+            if !slot.and_then(Slot::parts).is_some_and(|parts| parts.flag.dots().any(is_new)) {
+                self.emit(&status, slot.map(Slot::seen).unwrap_or_default(), Action::Enable)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the scalar at `hops` again, if it is inside a record. An undo calls this where it
+    /// leaves the value of another author, since that value may be removed at the same time.
+    pub(crate) fn repeat_member(&mut self, hops: &[Hop]) -> Result<(), EditError> {
+        let mut above = (0..hops.len()).filter_map(|length| hops.get(..length));
+        let is_member = above.any(|place| self.record_rule(place).is_some()) && !is_status(hops);
+        let slot = self.slot(hops).filter(|_| is_member);
+        let shown = slot.and_then(|slot| slot.winner(&self.document.state.actors));
+        let put = shown.map(|(_, written)| Action::Put(written.scalar.clone()));
+        put.map_or(Ok(()), |put| self.emit(hops, Seen::default(), put))
+    }
+
+    /// Removes a member of a map or an element of a list. A record keeps its members for concurrent
+    /// edits, unless its rule has `delete_wins`.
+    pub(crate) fn remove_at(&mut self, hops: &[Hop]) -> Result<(), EditError> {
+        let slot = self.slot(hops).ok_or(EditError::NotFound)?;
+        let is_map = || slot.kinds().into_iter().flatten().eq([Kind::Map]);
+        if self.record_rule(hops).is_some_and(|rule| !rule.delete_wins) && is_map() {
+            let status = status_of(hops);
+            let seen = self.slot(&status).map(Slot::seen).unwrap_or_default();
+            return self.emit(&status, seen, Action::Put(Scalar::Null));
+        }
+        match hops.split_last() {
+            Some((Hop::Element(dot), list)) => {
+                self.emit(list, slot.seen(), Action::Remove { first: *dot, count: 1 })
+            }
+            _ => self.emit(hops, slot.seen(), Action::Clear),
+        }
+    }
+}
+
+/// Whether the place at `hops` is the status of a record.
+pub(crate) fn is_status(hops: &[Hop]) -> bool {
+    hops.last().and_then(step_of) == Some(STATUS)
+}
+
+fn status_of(record: &[Hop]) -> Vec<Hop> {
+    [record, &[Hop::Key(STATUS.into())]].concat()
+}
