@@ -335,25 +335,28 @@ impl Edit {
     }
 }
 
-/// Maximum number of places and edits whose memory is kept for another draft.
-const RECYCLED_MAX: usize = 16;
+/// Maximum number of actors, places and edits whose memory is kept for another draft.
+const RECYCLED_MAX: usize = 24;
 
 /// A transaction's edits with the places they are for, in the document's numbering of authors.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Draft {
     pub(crate) places: Places,
     pub(crate) edits: Vec<Edit>,
+    /// Empty: only memory for the change's table of actors.
+    pub(crate) actors: Vec<Actor>,
 }
 
 impl Draft {
     /// Returns an empty draft. It reuses the memory of `change`, if that is small.
     pub(crate) fn recycle(change: Change) -> Self {
-        let Change { mut places, mut edits, .. } = change;
+        let Change { mut actors, mut places, mut edits, .. } = change;
         let mut draft = Self::default();
-        if places.capacity() + edits.capacity() <= RECYCLED_MAX {
+        if actors.capacity() + places.capacity() + edits.capacity() <= RECYCLED_MAX {
+            actors.clear();
             places.clear();
             edits.clear();
-            (draft.places.list, draft.edits) = (places, edits);
+            (draft.actors, draft.places.list, draft.edits) = (actors, places, edits);
         }
         draft
     }

@@ -11,8 +11,9 @@ const FIRST: usize = 8;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Places {
     pub(crate) list: Vec<PlaceRef>,
-    /// The number of each place, except the first `FIRST` ones.
-    numbers: BTreeMap<PlaceRef, u32>,
+    /// The number of each place, except the first `FIRST` ones. `None` is faster to drop than an
+    /// empty map.
+    numbers: Option<BTreeMap<PlaceRef, u32>>,
 }
 
 impl Places {
@@ -30,7 +31,7 @@ impl Places {
         let next = self.list.len() as u32 + 1;
         let number = match self.list.len() < FIRST {
             true => next,
-            false => *self.numbers.entry(place.clone()).or_insert(next),
+            false => *self.numbers.get_or_insert_default().entry(place.clone()).or_insert(next),
         };
         if number == next {
             self.list.push(place);

@@ -110,12 +110,11 @@ impl Transaction<'_> {
         let news =
             document.state.context.iter().filter(|(actor, c)| *actor != self.me && *c > told.last(*actor));
         let deps: Seen = news.map(|(actor, counter)| Dot::new(actor, counter)).collect();
-        let Draft { places, edits } = draft;
-        let mut change =
-            Change { actors: Vec::new(), first, unix_ms: self.unix_ms, deps, places: places.list, edits };
+        let Draft { places, edits, actors } = draft;
+        let mut change = Change { actors, first, unix_ms: self.unix_ms, deps, places: places.list, edits };
         let me = document.state.actors.id(self.me);
+        change.actors.push(me);
         if document.state.actors.len() == 1 {
-            change.actors = Vec::from([me]);
             return change;
         }
         let mut others: Vec<Actor> = change
@@ -127,7 +126,7 @@ impl Transaction<'_> {
         others.dedup();
         let mut table = Vec::new();
         table.resize(document.state.actors.len(), u32::MAX);
-        change.actors = core::iter::once(me).chain(others).collect();
+        change.actors.extend(others);
         for (index, actor) in change.actors.iter().enumerate() {
             if let Some(entry) =
                 document.state.actors.find(actor).and_then(|local| table.get_mut(local as usize))

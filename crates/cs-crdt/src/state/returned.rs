@@ -126,6 +126,11 @@ impl Returned {
         self.origins.get(dot).is_some()
     }
 
+    /// Whether none of `count` characters from `first` on is a copy or has one.
+    pub(crate) fn are_single(&self, first: Dot, count: u64) -> bool {
+        !self.origins.has_any(first, count) && !self.copies.has_any(first, count)
+    }
+
     /// The originals of `count` characters from `first` on, in runs of consecutive dots.
     pub(crate) fn typed_first(&self, first: Dot, count: u64) -> Vec<(Dot, u64)> {
         let mut runs: Vec<(Dot, u64)> = Vec::new();
@@ -187,11 +192,7 @@ impl Returned {
         }
         if last == first.plus(count - 1) {
             if text.has_all(first, count) {
-                match self.copies.has_any(first, count) {
-                    true => self.lose(text, first, count),
-                    // The edit has removed them from the text already.
-                    false => self.gone.insert(first, count, first),
-                }
+                self.add_gone(text, first, count);
             }
             return;
         }
@@ -200,6 +201,14 @@ impl Returned {
         let is_apart = first.actor != copy.actor || first.plus(count) <= copy;
         if last.plus(1) == dot && is_apart && text.has_all(copy, count) && text.has_all(first, count) {
             self.add_copies(text, copy, count, first, actors);
+        }
+    }
+
+    /// Makes `count` removed characters from `first` on gone.
+    pub(crate) fn add_gone(&mut self, text: &mut Text, first: Dot, count: u64) {
+        match self.copies.has_any(first, count) {
+            true => self.lose(text, first, count),
+            false => self.gone.insert(first, count, first),
         }
     }
 

@@ -367,6 +367,13 @@ impl Text {
         slices
     }
 
+    /// The `count` characters from `first` on, if they are live and in one run.
+    pub(crate) fn slice(&self, first: Dot, count: u32) -> Option<&str> {
+        let (run, offset) = self.runs.find(first).filter(|(run, offset)| offset + count <= run.visible())?;
+        let byte = |at: u32| byte_of(run.bytes(), run.visible(), at);
+        core::str::from_utf8(run.bytes().get(byte(offset)..byte(offset + count))?).ok()
+    }
+
     /// Whether any of `count` characters from `first` on is shown.
     pub(crate) fn shows_any(&self, first: Dot, count: u64) -> bool {
         (0..count).any(|at| self.runs.find(first.plus(at)).is_some_and(|(run, _)| run.visible() > 0))

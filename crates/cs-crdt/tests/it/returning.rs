@@ -363,3 +363,39 @@ fn a_removed_book_comes_back_with_its_cursors() {
     assert!(one.text("t") == Some(book));
     assert_eq!(cursors.map(|cursor| one.position(&cursor)), places.map(Some));
 }
+
+proptest! {
+    #![proptest_config(crate::cases(128))]
+
+    /// An observer makes each undo take the general path. Two replicas type, undo, redo and merge.
+    #[test]
+    fn the_fast_path_of_undo_writes_the_same_bytes(
+        steps in vec((0usize..2, 0u8..12, 0usize..60), 1..60),
+    ) {
+        let [fast, general] = [false, true].map(|observes| {
+            let mut first = Document::new([1; 32]);
+            first.edit(0, |tx| tx.splice("t", 0..0, "one twö three")).unwrap();
+            let second = first.fork([2; 32]);
+            let mut replicas = [first, second];
+            replicas.iter_mut().for_each(Document::keep_undo);
+            replicas.iter_mut().filter(|_| observes).for_each(Document::observe);
+            let mut written = Vec::new();
+            for &(who, what, at) in &steps {
+                let other = replicas[1 - who].save();
+                let own = &mut replicas[who];
+                let (at, length) = (at % (own.len("t") + 1), own.len("t"));
+                written.push(match what {
+                    0 => own.edit(1, |tx| tx.splice("t", at..at, "é")).unwrap(),
+                    1 => own.edit(1, |tx| tx.splice("t", at..length.min(at + 1), "ab")).unwrap(),
+                    2 | 3 => own.edit(1, |tx| tx.splice("t", at..length.min(at + 3), "")).unwrap(),
+                    4..8 => own.undo(1).unwrap(),
+                    8 | 9 => own.redo(1).unwrap(),
+                    10 => own.join_undo().then(Vec::new),
+                    _ => own.join(&other).map(|()| None).unwrap(),
+                });
+            }
+            (written, replicas.each_ref().map(Document::save))
+        });
+        prop_assert_eq!(fast, general);
+    }
+}

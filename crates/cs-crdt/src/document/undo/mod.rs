@@ -4,6 +4,7 @@
 //! there. Removed characters come back as copies at their old positions, and name the characters
 //! that they stand for (CRDT-23).
 
+mod plain;
 mod revive;
 mod step;
 mod turn;
@@ -114,7 +115,7 @@ impl Document {
     fn turn_back(&mut self, unix_ms: u64, is_undo: bool) -> Result<Option<Vec<u8>>, EditError> {
         let Some(stack) = &mut self.undo else { return Ok(None) };
         let from = if is_undo { &mut stack.undo } else { &mut stack.redo };
-        let Some(done) = from.pop_back() else { return Ok(None) };
+        let Some(mut done) = from.pop_back() else { return Ok(None) };
         let (renamed, draft) = (core::mem::take(&mut stack.renamed), core::mem::take(&mut stack.draft));
         let mut transaction = Transaction::new(self, unix_ms);
         if transaction.cannot_fail(&done.steps) {
@@ -123,7 +124,7 @@ impl Document {
         (transaction.renamed, transaction.draft) = (renamed, draft);
         transaction.wakes = false;
         let first = transaction.first;
-        let turned = done.steps.iter().rev().try_for_each(|step| transaction.turn_back(step));
+        let turned = transaction.turn_all(&mut done.steps);
         let mut renamed = core::mem::take(&mut transaction.renamed);
         let old_names = core::mem::take(&mut transaction.old_names);
         let steps = core::mem::take(&mut transaction.reverse);
@@ -175,6 +176,7 @@ impl Transaction<'_> {
             let items = match &step.did {
                 Did::Inserted { count, .. } => usize::try_from(*count).ok()?,
                 Did::Characters(slices) => slices.iter().map(|(_, text)| text.len()).sum(),
+                Did::TookBack(_, text) => text.len(),
                 _ => return None,
             };
             sum.checked_add(items)

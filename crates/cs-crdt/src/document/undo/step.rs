@@ -39,6 +39,8 @@ pub(crate) enum Did {
         count: u64,
     },
     Characters(Vec<(Dot, String)>),
+    /// Removed characters of one run, and made them gone (CRDT-23).
+    TookBack(Dot, String),
     Elements(Vec<(Dot, Slot)>),
     Moved {
         element: Dot,
@@ -71,20 +73,26 @@ pub(crate) enum Did {
 
 impl Step {
     /// Adds what `edit` will do to `steps`. It must be called before the edit is applied with
-    /// `dot`. Insertions with consecutive dots in one place become one step.
+    /// `dot`.
     pub(crate) fn note(steps: &mut Vec<Self>, hops: &[Hop], edit: &Edit, dot: Dot, document: &Document) {
         let did = match &edit.action {
             Action::Insert { .. } | Action::Splice { .. } => {
-                if let Some(Self { hops: own, did: Did::Inserted { first, count } }) = steps.last_mut()
-                    && first.plus(*count) == dot
-                    && own == hops
-                {
-                    return *count += edit.action.width();
-                }
                 Did::Inserted { first: dot, count: edit.action.width() }
             }
             _ => Self::changed(document.state.root.at(hops), edit, dot, document),
         };
+        Self::push(steps, hops, did);
+    }
+
+    /// Adds an effect to `steps`. Insertions with consecutive dots in one place become one step.
+    pub(crate) fn push(steps: &mut Vec<Self>, hops: &[Hop], did: Did) {
+        if let Did::Inserted { first: next, count: more } = did
+            && let Some(Self { hops: own, did: Did::Inserted { first, count } }) = steps.last_mut()
+            && first.plus(*count) == next
+            && own == hops
+        {
+            return *count += more;
+        }
         // The steps are kept for long, and most transactions have one.
         steps.reserve_exact(usize::from(steps.is_empty()));
         steps.push(Self { hops: hops.to_vec(), did });

@@ -61,6 +61,7 @@ impl Transaction<'_> {
             Did::Characters(slices) => {
                 slices.iter().try_for_each(|(first, text)| self.bring_back(hops, *first, text))
             }
+            Did::TookBack(first, text) => self.bring_back(hops, *first, text),
             Did::Elements(elements) => elements.iter().try_for_each(|(dot, was)| {
                 let mut child = hops.to_vec();
                 child.push(Hop::Element(*dot));

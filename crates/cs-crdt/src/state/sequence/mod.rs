@@ -205,6 +205,19 @@ impl<C: Items> Sequence<C> {
         self.insert_between(after, next, Span::new(id, left, right, items));
     }
 
+    /// Inserts the next dots of an author right after `left`. Returns their right neighbour.
+    pub(crate) fn paste_after(&mut self, left: Dot, id: Dot, items: C, actors: &Actors) -> Option<Dot> {
+        self.index_moved();
+        let after = self.place(left)?;
+        let next = self.next_to(Some(after));
+        let right = self.dot_at(next);
+        if !self.crowds.is_empty() {
+            self.join_crowd(id, Some(left), right, actors);
+        }
+        self.insert_between(Some(after), next, Span::new(id, Some(left), right, items));
+        right
+    }
+
     /// Removes the visible item `index` by moving it from an end of its run to the removed run next
     /// to it. `None` if the item is not at such a border.
     #[inline]

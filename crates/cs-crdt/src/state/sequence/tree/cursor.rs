@@ -23,12 +23,13 @@ pub(crate) enum End {
 pub(crate) const UNKNOWN: usize = usize::MAX;
 
 impl<C: Items> Tree<C> {
-    /// The place of an item in the span that was edited last, or in the one after it. `offset_of`
+    /// The place of an item in the span that was edited last, or in one next to it. `offset_of`
     /// returns the item's offset in a span that holds it.
     pub(crate) fn near(&self, offset_of: impl Fn(&Span<C>) -> Option<u32>) -> Option<Place> {
         let Cursor { leaf, span, .. } = self.cursor;
-        let spans = self.leaf(leaf)?.spans.get(span..)?.iter().take(2).enumerate();
-        spans.into_iter().find_map(|(at, run)| Some(Place { leaf, span: span + at, offset: offset_of(run)? }))
+        let spans = &self.leaf(leaf)?.spans;
+        let within = |span: usize| Some(Place { leaf, span, offset: offset_of(spans.get(span)?)? });
+        within(span).or_else(|| within(span + 1)).or_else(|| within(span.checked_sub(1)?))
     }
 
     /// Goes to the visible item `index`, and returns its place. Usually that is at the last edit or
