@@ -5,9 +5,9 @@ use std::{fs::File, io::Read as _, path::PathBuf};
 use flate2::read::GzDecoder;
 use serde_json::Value;
 
-/// Where the traces are, unless the environment variable `EDITING_TRACES` names a directory with
-/// the `.json.gz` files of that project.
-const VECTORS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../shared/vectors/crdt");
+/// The traces that are read from the directory in the environment variable `EDITING_TRACES`, each
+/// from its file `NAME.json.gz`.
+const RECORDED: [&str; 3] = ["sveltecomponent", "friendsforever", "clownschool"];
 
 /// One transaction: its author, the steps that it follows, and its edit.
 pub struct Step {
@@ -94,13 +94,22 @@ impl Trace {
 
 /// Returns the recorded traces that this machine has. Names the missing ones on standard error.
 pub fn all() -> Vec<Trace> {
-    let vectors = ["sveltecomponent", "friendsforever", "clownschool"];
-    let home = std::env::var_os("EDITING_TRACES").map_or_else(|| PathBuf::from(VECTORS), PathBuf::from);
-    let files = vectors.map(|name| (name, home.join(format!("{name}.json.gz"))));
-    let mut traces: Vec<Trace> = files.into_iter().filter_map(|(name, file)| load(name, file)).collect();
+    let mut traces = Vec::new();
+    match std::env::var_os("EDITING_TRACES").map(PathBuf::from) {
+        Some(home) => {
+            traces.extend(
+                RECORDED.into_iter().filter_map(|name| load(name, home.join(format!("{name}.json.gz")))),
+            );
+        }
+        None => eprintln!(
+            "skipped {}: set EDITING_TRACES to a directory with their .json.gz files from \
+             github.com/josephg/editing-traces",
+            RECORDED.join(", ")
+        ),
+    }
     match carried() {
         Some(file) => traces.extend(load("automerge-paper", file)),
-        None => eprintln!("automerge-paper: not in the sources of loro-internal"),
+        None => eprintln!("skipped automerge-paper: it is not in the sources of loro-internal"),
     }
     traces
 }
@@ -122,7 +131,7 @@ fn carried() -> Option<PathBuf> {
 
 fn load(name: &'static str, file: PathBuf) -> Option<Trace> {
     let Ok(file) = File::open(&file) else {
-        eprintln!("{name}: no {}", file.display());
+        eprintln!("skipped {name}: cannot open {}", file.display());
         return None;
     };
     let mut text = String::new();

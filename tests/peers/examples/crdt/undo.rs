@@ -36,31 +36,26 @@ trait Undoes: Peer {
 }
 
 pub fn compare() {
-    let ours = measure::<Ours>(true);
     for (row, sends) in [(ROW, false), (ROW_SENT, true)] {
-        beside::<Yrs>(row, sends, ours);
-        beside::<Loro>(row, sends, ours);
+        beside::<Yrs>(row, sends);
+        beside::<Loro>(row, sends);
     }
 }
 
-fn beside<P: Undoes>(row: &str, sends: bool, ours: [f64; METRICS.len()]) {
-    let numbers = measure::<P>(sends);
-    for (at, metric) in METRICS.into_iter().enumerate() {
-        let peer = Some((P::NAME, numbers[at]));
-        Row { peer, ..Row::new(row, metric, "us", Better::Less, ours[at]) }.print();
-    }
-}
-
-/// Returns the median of each measurement in `METRICS`.
-fn measure<P: Undoes>(sends: bool) -> [f64; METRICS.len()] {
-    let (first, took) = seconds(|| round::<P>(sends));
+/// The two libraries take turns, so that a change in the machine's speed affects both.
+fn beside<P: Undoes>(row: &str, sends: bool) {
+    let both = || [round::<Ours>(true), round::<P>(sends)];
+    let (first, took) = seconds(both);
     let count = if took > SLOW_SECONDS { 1 } else { ROUNDS };
-    let rounds: Vec<_> = (1..count).map(|_| round::<P>(sends)).chain([first]).collect();
-    std::array::from_fn(|at| {
-        let mut numbers: Vec<f64> = rounds.iter().map(|round| round[at]).collect();
-        numbers.sort_by(f64::total_cmp);
-        numbers[numbers.len() / 2]
-    })
+    let rounds: Vec<_> = (1..count).map(|_| both()).chain([first]).collect();
+    for (at, metric) in METRICS.into_iter().enumerate() {
+        let [ours, theirs] = [0, 1].map(|side| {
+            let mut numbers: Vec<f64> = rounds.iter().map(|round| round[side][at]).collect();
+            numbers.sort_by(f64::total_cmp);
+            numbers[numbers.len() / 2]
+        });
+        Row { peer: Some((P::NAME, theirs)), ..Row::new(row, metric, "us", Better::Less, ours) }.print();
+    }
 }
 
 fn round<P: Undoes>(sends: bool) -> [f64; METRICS.len()] {
