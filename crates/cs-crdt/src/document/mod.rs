@@ -16,6 +16,7 @@ pub(crate) mod pending;
 pub(crate) mod plain;
 pub(crate) mod plain_edit;
 pub(crate) mod recall;
+mod record;
 mod remnants;
 pub(crate) mod since;
 pub(crate) mod transaction;
@@ -25,6 +26,7 @@ mod trim;
 pub(crate) mod typing;
 pub(crate) mod undo;
 pub(crate) mod view;
+mod witness;
 pub(crate) mod writer;
 
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
@@ -39,6 +41,7 @@ use crate::{
     document::transaction::Transaction,
     document::typing::Typing,
     document::undo::UndoStack,
+    document::witness::witnesses,
     document::writer::Writer,
     fault::{ChangeFault, EditError, LoadError},
     path::{Hop, Path, Step},
@@ -254,8 +257,11 @@ impl Document {
         let change = Change::from_bytes(bytes)?;
         let mut applied = Applied::default();
         match self.standing(&change) {
-            Standing::Known if !self.contradicts(&change) => {}
-            Standing::Known | Standing::Overlap => return Err(ChangeFault::Overlap),
+            Standing::Known | Standing::Early if self.contradicts(&change) => {
+                return Err(ChangeFault::Overlap);
+            }
+            Standing::Known => {}
+            Standing::Overlap => return Err(ChangeFault::Overlap),
             Standing::Early | Standing::Ready if self.is_lost(&change) => {
                 self.lose(change.author(), change.first);
                 return Err(ChangeFault::Forgotten);
@@ -419,7 +425,8 @@ impl Document {
             |actors: &Actors, context: &Context| actors.find(&own).map_or(0, |at| context.last(at));
         let is_ahead = own_last(&other.state.actors, &other.state.context)
             > own_last(&self.state.actors, &self.state.context);
-        if is_ahead && self.is_in_use(&own) {
+        let theirs = witnesses(&other.state.root, other.pending.iter().map(|(change, _)| change));
+        if (is_ahead && self.is_in_use(&own)) || self.has_twin(theirs) {
             return Err(LoadError::Overlap);
         }
         let before = self.watch.is_some().then(|| self.state.root.clone());
@@ -550,7 +557,9 @@ impl Document {
 
     pub(crate) fn slot(&self, path: &Path) -> Option<&Slot> {
         let hops = self.resolve(path).ok()?;
-        self.state.root.at(&hops).filter(|slot| slot.is_live())
+        let root = &self.state.root;
+        let is_removed = self.schema.as_ref().is_some_and(|schema| schema.has_removed(root, &hops));
+        root.live_at(&hops).filter(|_| !is_removed)
     }
 }
 
