@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cs_identity::{OpId, SpaceId};
 use cs_node::api::{Access, Freed, Reply, Request};
-use cs_node::folder::{Rename, Vfs};
+use cs_node::folder::{MemVfs, Rename, Vfs};
 use cs_node::wire::{Freeing, Key32, Message};
 use cs_tests::sim::{Weather, World};
 
@@ -264,4 +264,60 @@ fn an_interrupted_command_removes_no_more_files() {
         assert_eq!(world.spaces(1).len(), 1, "the device stays in the space");
         assert!(here(&world) >= if keeps_all { names.len() } else { 100 }, "{} files are left", here(&world));
     }
+}
+
+fn rename_on(world: &mut World, node: usize, from: &str, to: &str) {
+    let rename = |vfs: &MemVfs| vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap();
+    world.edit(node, "/d", &[from, to], rename);
+    world.run_for(30 * SECOND).unwrap();
+}
+
+/// NODE-24.
+#[test]
+fn a_freed_directory_can_be_fetched_after_it_was_renamed() {
+    let (mut world, _) = with_film(131, 1);
+    free(&mut world, 1, "films", 1);
+    rename_on(&mut world, 0, "films", "movies");
+    assert_eq!(holders(&world, "movies/one"), [0]);
+    world.ask(1, Request::Want { space: None, paths: vec!["movies".into()] }).unwrap().unwrap();
+    world.run_for(30 * SECOND).unwrap();
+    assert_eq!(holders(&world, "movies/one"), [0, 1]);
+}
+
+/// NODE-24.
+#[test]
+fn absent_files_are_renamed_only_if_their_holder_keeps_every_path() {
+    let (mut world, _) = with_film(132, 1);
+    free(&mut world, 0, "films", 1);
+    let relocate = |world: &mut World, from: &str, to: &str| {
+        world.run_for(30 * SECOND).unwrap();
+        world.ask(0, Request::Relocate { space: None, from: from.into(), to: to.into() }).unwrap()
+    };
+    relocate(&mut world, "films", "movies").unwrap();
+    world.run_for(30 * SECOND).unwrap();
+    world.ask(1, Request::Skip { space: None, paths: vec!["a".into()] }).unwrap().unwrap();
+    assert!(relocate(&mut world, "movies", "a/movies").is_err());
+    assert_eq!(holders(&world, "movies/one"), [1]);
+}
+
+/// NODE-24.
+#[test]
+fn a_freed_file_stays_listed_after_its_directory_was_renamed_around_it() {
+    let (mut world, _) = with_film(133, 1);
+    free(&mut world, 1, "films/one", 1);
+    rename_on(&mut world, 1, "films", "movies");
+    let top = world.ask(1, Request::Absent { space: None, path: String::new() }).unwrap();
+    assert!(
+        matches!(&top, Ok(Reply::Absent(top)) if top.entries.iter().any(|it| it.name == "films")),
+        "{top:?}"
+    );
+}
+
+#[test]
+fn a_device_that_leaves_with_the_last_copies_is_told_so() {
+    let (mut world, _) = with_film(134, 1);
+    free(&mut world, 0, "films", 1);
+    world.run_for(300 * SECOND).unwrap();
+    let left = world.ask(1, Request::Leave { space: None }).unwrap();
+    assert!(matches!(&left, Ok(Reply::Done { message }) if message.contains("may lack 1 file")), "{left:?}");
 }

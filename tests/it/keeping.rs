@@ -293,7 +293,7 @@ fn a_folder_that_changes_all_the_time_stays_near_its_size_at_keepers() {
     let name = |n: usize| format!("f{n}");
     (0..30).for_each(|n| put(&mut world, 0, &name(n), &content(n as u8, size)));
     (0..30).for_each(|n| _ = until_kept(&mut world, &name(n)));
-    let mut most = 0;
+    let (mut most, mut is_reported) = (0, false);
     for week in 0..14 {
         // For seven weeks, four different files change each week. Two of the 30 files never change.
         if week < 7 {
@@ -306,9 +306,51 @@ fn a_folder_that_changes_all_the_time_stays_near_its_size_at_keepers() {
         world.run_for(7 * 24 * HOUR).unwrap();
         (0..3).for_each(|node| world.wake(node));
         world.run_for(3 * HOUR).unwrap();
+        is_reported |=
+            (0..2).any(|node| healing::finding(&mut world, node, "Content at keepers was packed").is_some());
     }
+    assert!(is_reported, "`doctor` shows the values before and after");
     let (all, left) = (30 * size as u64, used(&world, 2));
     assert!(left < all * 5 / 4, "{left} bytes for {all}");
     assert!(most < all * 3, "{most} bytes for {all}, with the versions of 30 days");
     (0..30).for_each(|n| _ = until_kept(&mut world, &name(n)));
+}
+
+/// Returns one device with a file that one keeper has confirmed.
+fn alone_with_keeper(seed: u64) -> World {
+    let (mut world, _) = world_of(seed, &[]);
+    let keeper = world.add_machine();
+    world.run_for(3 * SECOND).unwrap();
+    keep(&mut world, keeper);
+    put(&mut world, 0, "large", &content(7, 500_000));
+    until_kept(&mut world, "large");
+    world
+}
+
+/// NODE-22.
+#[test]
+fn the_only_device_keeps_its_files_while_no_recovery_key_leads_to_a_keeper() {
+    let mut world = alone_with_keeper(95);
+    let refused = world.ask(0, Request::LeaveEmpty { space: None }).unwrap().unwrap_err();
+    assert!(refused.message.contains("there is no recovery key"), "{refused:?}");
+    world.ask(0, Request::RecoveryKey).unwrap().unwrap();
+    assert_eq!(safety(&mut world, None).warning, None);
+
+    let next = world.add_machine();
+    world.run_for(3 * SECOND).unwrap();
+    keep(&mut world, next);
+    world.ask(0, Request::Revoke { space: None, node: world.id(1).to_string() }).unwrap().unwrap();
+    assert!(safety(&mut world, None).warning.is_some_and(|it| it.contains("names none of them")));
+}
+
+/// NODE-20.
+#[test]
+fn keepers_that_were_not_seen_for_a_week_are_no_copy() {
+    let mut world = alone_with_keeper(96);
+    world.kill(1);
+    world.run_for(HOUR).unwrap();
+    assert_eq!(safety(&mut world, Some("large")).only_here, 0);
+    world.skew_clock(0, 8 * 24 * HOUR.as_millis() as i64);
+    world.run_for(70 * SECOND).unwrap();
+    assert_eq!(safety(&mut world, Some("large")).only_here, 1);
 }

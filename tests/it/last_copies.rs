@@ -37,6 +37,22 @@ fn a_device_that_is_away_does_not_count_for_one_that_leaves() {
 }
 
 #[test]
+fn a_file_that_was_freed_is_reported_when_its_last_holder_is_revoked() {
+    let (mut world, _) = world_of(1, &[Access::Write]);
+    world.ask(0, Request::Free { space: None, paths: vec!["a".into()], copies: 1 }).unwrap().unwrap();
+    world.kill(1);
+    world.run_for(4 * WHILE).unwrap();
+    assert_eq!(world.spaces(0)[0].problems, []);
+    world.ask(0, Request::Revoke { space: None, node: world.id(1).to_string() }).unwrap().unwrap();
+    let problems = world.spaces(0).remove(0).problems;
+    assert!(problems.iter().any(|it| it.why.starts_with("At least 1 file is on no device")), "{problems:?}");
+    let Some(Ok(Reply::Safe(safety))) = world.ask_now(0, Request::Safe { space: None, path: None }) else {
+        panic!("no answer")
+    };
+    assert_eq!((safety.only_here, safety.unaccounted, safety.is_safe()), (0, 1, false));
+}
+
+#[test]
 fn a_reader_that_has_just_removed_a_file_does_not_count_for_a_device_that_leaves() {
     let (mut world, _) = world_of(2, &[Access::Write, Access::Read]);
     world.kill(0);

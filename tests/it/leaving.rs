@@ -95,13 +95,16 @@ fn the_only_manager_cannot_leave_while_there_are_other_members() {
 
 #[test]
 fn a_withdrawn_invitation_admits_no_device() {
-    let (mut world, _) = world_of(92, &[]);
-    let invite = Request::Invite { space: None, access: Access::Write, expires_s: 600, history: None };
-    let Reply::Invited(invited) = world.ask(0, invite).unwrap().unwrap() else { panic!("no invitation") };
-    world.ask(0, Request::Withdraw { code: invited.code.to_lowercase() }).unwrap().unwrap();
-    assert!(world.ask(0, Request::Withdraw { code: invited.code }).unwrap().is_err(), "it is gone");
-    let node = world.add_machine();
-    world.run_for(3 * SECOND).unwrap();
-    let join = Request::Join { ticket: invited.invitation, folder: Some("/d".into()), limit_s: None };
-    assert!(world.ask(node, join).unwrap().is_err());
+    for is_by_code in [true, false] {
+        let (mut world, _) = world_of(92, &[]);
+        let invite = Request::Invite { space: None, access: Access::Write, expires_s: 600, history: None };
+        let Reply::Invited(invited) = world.ask(0, invite).unwrap().unwrap() else { panic!("no invitation") };
+        let code = if is_by_code { invited.code.to_lowercase() } else { invited.invitation.clone() };
+        world.ask(0, Request::Withdraw { code }).unwrap().unwrap();
+        assert!(world.ask(0, Request::Withdraw { code: invited.code }).unwrap().is_err(), "it is gone");
+        let node = world.add_machine();
+        world.run_for(3 * SECOND).unwrap();
+        let join = Request::Join { ticket: invited.invitation, folder: Some("/d".into()), limit_s: None };
+        assert!(world.ask(node, join).unwrap().is_err());
+    }
 }

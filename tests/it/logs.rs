@@ -23,6 +23,23 @@ fn by_how_many(logs: &Logs, what: &str) -> usize {
 }
 
 #[test]
+fn a_lasting_trouble_stays_in_the_log_and_in_the_health_of_its_hour_after_a_power_cut() {
+    let (mut world, _) = world_of(96, &[Access::Write]);
+    world.skew_clock(1, 30_000);
+    world.run_for(70 * SECOND).unwrap();
+    world.drop_session(0, 1);
+    world.run_for(200 * SECOND).unwrap();
+    world.skew_clock(1, 0);
+    world.cut_power(0);
+    world.start_after(0, SECOND);
+    world.run_for(10 * SECOND).unwrap();
+    assert_eq!(by_how_many(&logs(&mut world, 0, false), "`clock-difference-s` is"), 1);
+    let Some(Ok(Reply::Health(health))) = world.ask_now(0, Request::Health) else { panic!("no answer") };
+    let worst = health.hours.iter().filter_map(|hour| hour.indicators.get("clock-difference-s")).max();
+    assert!(worst >= Some(&29), "{health:?}");
+}
+
+#[test]
 fn a_manager_reads_only_the_log_lines_about_its_space() {
     let (mut world, _) = world_of(90, &[Access::Write, Access::Write]);
     let names = ["a/first", "one", "two"];

@@ -322,8 +322,16 @@ fn a_member_that_any_network_reaches_serves_the_others_and_another_one_takes_ove
     let invited = b.share(&from, Access::Write).unwrap();
     c.join(&invited.invitation, &to).unwrap();
     become_equal(&from, &to);
-    let [first, _second] = hubs;
-    first.kill().unwrap();
+    assert!(net(&hubs[0]).unwrap().serves.contains(&b.status().unwrap().node));
+    let carrier = until(LIMIT, || {
+        let mut paths =
+            [&b, &c].into_iter().filter_map(net).flat_map(|net| net.sessions).flat_map(|it| it.paths);
+        let relay: std::net::SocketAddr =
+            paths.find_map(|path| path.relay.filter(|_| path.in_use))?.parse().ok()?;
+        public.iter().position(|host| relay.ip() == host.v4()[0])
+    });
+    let mut hubs = Vec::from(hubs);
+    hubs.remove(carrier.expect("one of the hubs relays")).kill().unwrap();
     fs::write(to.join("back.txt"), "back").unwrap();
     arrives(&from.join("back.txt"), "back");
 }

@@ -61,8 +61,8 @@ pub struct HealthHour {
     pub unix_ms: u64,
     /// The number of other devices at the end of the hour.
     pub devices: u64,
-    /// How many of them were connected then.
+    /// The most of them that were connected in that hour.
     pub connected: u64,
-    /// The values of the indicators at the end of the hour, by name.
+    /// The highest values of the indicators in that hour, by name. They are measured each minute.
     pub indicators: BTreeMap<String, u64>,
 }

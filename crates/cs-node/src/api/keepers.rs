@@ -36,6 +36,9 @@ pub struct Safety {
     /// it.
     #[serde(default)]
     pub only_here: u64,
+    /// The number of files that are not on this device, and that no other is known to have.
+    #[serde(default)]
+    pub unaccounted: u64,
     /// Some of the files that neither a keeper nor another device has, at most
     /// [`Safety::EXAMPLES`]. Empty if another device has some of the files, since devices do not
     /// report which files they have.
@@ -46,16 +49,19 @@ pub struct Safety {
     /// Whether the space has an ignore file. The files that it names are not checked.
     #[serde(default)]
     pub ignores: bool,
+    /// Why the content on keepers could not be read if this device were lost, and what to do.
+    #[serde(default)]
+    pub warning: Option<String>,
 }
 
 impl Safety {
     /// Most paths in [`Safety::examples`].
     pub const EXAMPLES: usize = 10;
 
-    /// Returns whether no file would be lost with this device.
+    /// Returns whether every file is known to be on another device or at keepers.
     #[must_use]
     pub fn is_safe(&self) -> bool {
-        self.only_here == 0 && self.unchecked.is_none()
+        self.only_here == 0 && self.unaccounted == 0 && self.unchecked.is_none()
     }
 
     /// Counts a file that keepers have confirmed. `spare` keepers may be lost without losing it.

@@ -35,6 +35,9 @@ pub struct Net {
     /// device).
     #[serde(default)]
     pub role: String,
+    /// The IDs of the connected devices for which this node is a hub.
+    #[serde(default)]
+    pub serves: Vec<String>,
     /// The size of the public network, as its hubs count it. `None` until a hub reports it.
     #[serde(default)]
     pub network: Option<NetCount>,

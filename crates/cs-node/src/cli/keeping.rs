@@ -75,7 +75,11 @@ pub(crate) async fn safe(client: &Client, command: Command) -> Result<(), Proble
             format!("The folder could not be checked for new files. {why}"),
             "`cosync status` shows when it works again.",
         )),
-
+        Reply::Safe(safety) if safety.only_here == 0 && !safety.is_safe() => Err(Problem::new(
+            ProblemCode::Failed,
+            format!("No device is known to have {}.", count(safety.unaccounted, "file", "files")),
+            "`cosync ls` marks what is not here. Connect a device that has it.",
+        )),
         Reply::Safe(safety) if !safety.is_safe() => Err(Problem::new(
             ProblemCode::Failed,
             format!("{} may be only on this device.", count(safety.only_here, "file", "files")),
@@ -134,6 +138,9 @@ pub(crate) fn text(safety: &Safety) -> String {
         });
         text.push('\n');
         text.push_str(&table(&std::iter::once(head).chain(rows).collect::<Vec<_>>()));
+    }
+    if let Some(warning) = &safety.warning {
+        text.push_str(&format!("\n{warning}\n"));
     }
     if !safety.examples.is_empty() {
         text.push_str("\nOnly on this device:\n");

@@ -106,7 +106,8 @@ pub(crate) async fn relocate(client: &Client, named: Option<String>, to: &Path) 
             return Err(Problem::new(
                 ProblemCode::Folder,
                 format!("{} is not empty, and {} still exists.", to.display(), from.display()),
-                "Name a directory that is empty or does not exist, or move the folder yourself first.",
+                "Name a directory that is empty or does not exist. Or move the rest of the folder yourself, with \
+                 its `.cosync`, and remove the old directory.",
             ));
         }
         rename(&from, &to)?;

@@ -21,6 +21,9 @@ pub(crate) fn text(net: &Net) -> String {
         ),
         _ => {}
     }
+    if !net.serves.is_empty() {
+        text.push_str(&format!("serves     {}\n", served(net)));
+    }
     text.push_str(&format!("nat        {}\n", nat(net)));
     let line =
         |addresses: &[String]| if addresses.is_empty() { "none".to_owned() } else { addresses.join(", ") };
@@ -60,6 +63,16 @@ pub(crate) fn text(net: &Net) -> String {
         text.push_str(&format!("\n{}", table(&rows)));
     }
     text
+}
+
+/// Names the devices for which this one is a hub, or counts them if they are many.
+fn served(net: &Net) -> String {
+    const NAMED: usize = 8;
+    if net.serves.len() > NAMED {
+        return format!("{} devices", net.serves.len());
+    }
+    let sessions = net.sessions.iter().filter(|session| net.serves.contains(&session.node));
+    sessions.map(|session| called(session.name.as_deref(), &session.node)).collect::<Vec<_>>().join(", ")
 }
 
 /// Describes a hub, and why this device uses it.

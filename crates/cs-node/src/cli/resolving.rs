@@ -10,8 +10,8 @@ use crate::cli::client::Client;
 use crate::cli::sides::{Sides, author};
 use crate::cli::words::{count, safe};
 
-/// The names that a tool's command line uses for the files, as with `git mergetool`.
-const PLACES: [&str; 4] = ["$BASE", "$LOCAL", "$REMOTE", "$MERGED"];
+/// The variables that a tool's command line uses for the files, as with `git mergetool`.
+const PLACES: [&str; 4] = ["BASE", "LOCAL", "REMOTE", "MERGED"];
 
 /// Decides the conflicts of these paths, or of all. A path may be a directory or a pattern such as
 /// `notes/*.md`. `keep` is `None` if the user merges in an editor.
@@ -121,7 +121,7 @@ async fn edit(client: &Client, space: &Option<String>, path: &str) -> Result<Rep
     let proposed = merged.as_ref().unwrap_or(local);
     let dir = client.home.path().join(format!("merge-{}", std::process::id()));
     let file = dir.join("MERGED").join(Path::new(path).file_name().unwrap_or_default());
-    let mut answer = match run_tool(&dir, path, [base, local, remote, proposed]) {
+    let mut answer = match run_tool(&tool(), &dir, path, [base, local, remote, proposed]) {
         Ok(result) if merged.is_none() && result == *local => Err(Problem::new(
             ProblemCode::Usage,
             format!("`{}` is not text, and the tool has not changed it.", safe(path)),
@@ -139,39 +139,33 @@ async fn edit(client: &Client, space: &Option<String>, path: &str) -> Result<Rep
     answer
 }
 
-/// Writes the files, runs the tool, and returns the content of `$MERGED`.
-fn run_tool(dir: &Path, path: &str, texts: [&[u8]; 4]) -> Result<Vec<u8>, Problem> {
+/// Returns the shell command of the user's merge tool, or else of their editor.
+fn tool() -> String {
+    let set = |name: &str| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
+    let editor = || set("VISUAL").or_else(|| set("EDITOR")).unwrap_or_else(|| "vi".to_owned());
+    set("COSYNC_MERGETOOL").unwrap_or_else(|| format!("{} $MERGED", editor()))
+}
+
+/// Writes the files, runs the shell command `line`, and returns the content of `$MERGED`.
+fn run_tool(line: &str, dir: &Path, path: &str, texts: [&[u8]; 4]) -> Result<Vec<u8>, Problem> {
     let failed = |what: String| Problem::new(ProblemCode::Failed, what, "The conflict stays as it was.");
     let io =
         |error: std::io::Error| failed(format!("The files for the merge tool cannot be written: {error}."));
     std::fs::create_dir_all(dir).map_err(io)?;
     let name = Path::new(path).file_name().unwrap_or_default();
-    let mut files = Vec::with_capacity(texts.len());
+    // The shell gets the paths as variables, so it never reads a file's name as a command.
+    let mut command = Command::new("sh");
     for (place, text) in PLACES.iter().zip(texts) {
-        let folder = dir.join(place.trim_start_matches('$'));
+        let folder = dir.join(place);
         std::fs::create_dir_all(&folder).map_err(io)?;
-        files.push(folder.join(name));
         std::fs::write(folder.join(name), text).map_err(io)?;
+        command.env(place, folder.join(name));
     }
-    let set = |name: &str| std::env::var(name).ok().filter(|value| !value.trim().is_empty());
-    let line = set("COSYNC_MERGETOOL")
-        .or_else(|| set("VISUAL").or_else(|| set("EDITOR")).map(|editor| format!("{editor} $MERGED")))
-        .unwrap_or_else(|| "vi $MERGED".to_owned());
-    let file = |word: &str| {
-        PLACES.iter().position(|place| *place == word.trim_matches(['"', '\''])).and_then(|at| files.get(at))
-    };
-    let mut words = line.split_whitespace();
-    let program = words.next().unwrap_or_default();
-    let mut command = Command::new(program);
-    for word in words {
-        match file(word) {
-            Some(file) => command.arg(file),
-            None => command.arg(word),
-        };
-    }
-    let status = command.status().map_err(|error| failed(format!("`{program}` does not start: {error}.")))?;
+    // With these settings, `$MERGED` is one word even without quotes.
+    let status = command.arg("-fc").arg(format!("IFS=\n{line}")).status();
+    let status = status.map_err(|error| failed(format!("The shell does not start: {error}.")))?;
     if !status.success() {
-        return Err(failed(format!("`{program}` ended with an error.")));
+        return Err(failed(format!("`{}` ended with an error.", safe(line))));
     }
     let result = std::fs::read(dir.join("MERGED").join(name)).map_err(io)?;
     if result.split(|byte| *byte == b'\n').any(|line| line.starts_with(b"<<<<<<< ")) {
@@ -183,6 +177,15 @@ fn run_tool(dir: &Path, path: &str, texts: [&[u8]; 4]) -> Result<Vec<u8>, Proble
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_tool_is_a_shell_command_and_the_name_of_a_file_stays_text() {
+        let dir = tempfile::tempdir().unwrap();
+        let texts: [&[u8]; 4] = [b"base ", b"local ", b"remote", b"proposed"];
+        let line = r#"printf %s 'a b ' | cat - $BASE "$LOCAL" $REMOTE > $MERGED"#;
+        let merged = run_tool(line, &dir.path().join("my home"), "it's $(exit 1); *.md", texts);
+        assert_eq!(merged.unwrap(), b"a b base local remote");
+    }
 
     #[test]
     fn an_argument_means_a_path_a_directory_or_a_pattern() {

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use cs_node::api::{Problem, ProblemCode, Request};
@@ -72,12 +72,28 @@ async fn open(home: &Path, url: &str) -> bool {
     if !has_desktop {
         return false;
     }
-    let path = home.join("open.html");
-    let written = std::fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&path);
-    let page = format!("<!doctype html><meta http-equiv=\"refresh\" content=\"0; url={url}\">\n");
-    if written.and_then(|mut file| file.write_all(page.as_bytes())).is_err() {
-        return false;
-    }
+    let Ok(path) = write_redirect(home, url) else { return false };
     let opened = Command::new("xdg-open").arg(&path).stdout(Stdio::null()).stderr(Stdio::null()).status();
     opened.await.is_ok_and(|status| status.success())
+}
+
+fn write_redirect(home: &Path, url: &str) -> std::io::Result<PathBuf> {
+    let path = home.join("open.html");
+    let mut file =
+        std::fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&path)?;
+    writeln!(file, "<!doctype html><meta http-equiv=\"refresh\" content=\"0; url={url}\">")?;
+    Ok(path)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::MetadataExt;
+
+    #[test]
+    fn only_its_owner_can_read_the_file_with_the_address() {
+        let home = tempfile::tempdir().unwrap();
+        let path = super::write_redirect(home.path(), "http://127.0.0.1:1/#token").unwrap();
+        assert_eq!(path.metadata().unwrap().mode() & 0o777, 0o600);
+        assert!(std::fs::read_to_string(path).unwrap().contains("#token"));
+    }
 }

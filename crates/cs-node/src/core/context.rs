@@ -17,7 +17,7 @@ use crate::core::health::healing::Troubles;
 use crate::core::health::upkeep::Improvements;
 use crate::core::keepers::OpenVault;
 use crate::core::logs::Journal;
-use crate::core::ports::{Event, Output, SessionId};
+use crate::core::ports::{Event, Output, SessionId, Severity};
 use crate::wire::Message;
 
 /// Returns 32 unpredictable bytes at each call, for keys and nonces. A node takes them from the
@@ -66,6 +66,8 @@ pub(crate) struct Context {
     /// Whether this device's clock is ahead of those of all connected members.
     pub(crate) is_ahead: bool,
     pub(crate) journal: Journal,
+    /// The errors and the faults of peers in this hour.
+    pub(crate) errors: u64,
     pub(crate) changes: Changes,
     pub(crate) troubles: Troubles,
     pub(crate) improvements: Improvements,
@@ -99,6 +101,7 @@ impl Context {
             agreed_ms,
             is_ahead: false,
             journal,
+            errors: 0,
             changes: Changes::default(),
             troubles: Troubles::default(),
             improvements: Improvements::new(),
@@ -195,6 +198,12 @@ impl Context {
 
     pub(crate) fn event(&mut self, event: Event) {
         self.journal.note(self.unix_ms(), &event);
+        self.errors += u64::from(event.severity() == Severity::Error || matches!(event, Event::Fault { .. }));
+        // Strangers can cause faults, and must not cause writes to the disk.
+        let is_kept_now = !matches!(event, Event::Fault { .. } | Event::StoreFull | Event::StoreBroken(_));
+        if is_kept_now && event.severity() >= Severity::Warn {
+            self.journal.save(&mut self.store);
+        }
         self.push(Output::Event(event));
     }
 }

@@ -252,7 +252,8 @@ impl Node {
                 self.discovery.on_network(&mut self.cx, &network);
                 self.network = *network;
                 self.count_received();
-                relays::note_silent(&mut self.cx, &self.network.nat.relays);
+                relays::note_troubles(&mut self.cx, &self.network.nat.relays);
+                self.choose_member_hubs();
                 self.mind_role();
             }
             Input::NetworkChanged { addrs } => {
@@ -271,6 +272,7 @@ impl Node {
             Input::WallClock { unix_ms } => {
                 self.set_wall_clock(unix_ms);
                 self.keep_store_small();
+                self.measure_health();
                 self.renew_limits();
             }
         }

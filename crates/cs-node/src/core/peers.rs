@@ -12,7 +12,7 @@ use cs_identity::{NodeId, OpId, Rights, SpaceId};
 use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
 
-use crate::api::{Problem, ProblemCode, Reply};
+use crate::api::{Ours, Problem, ProblemCode, Reply};
 use crate::core::PeerFault;
 use crate::core::clocks::TheirClock;
 use crate::core::commands::folder_problem;
@@ -209,7 +209,6 @@ impl Node {
             Err(_) => Some("not a message of this protocol"),
         };
         let Some(what) = mistake else { return Ok(()) };
-        self.health.faults += 1;
         self.cx.event(Event::Fault { peer, what });
         Err(PeerFault { peer, what })
     }
@@ -424,24 +423,7 @@ impl Node {
         };
         let name = known_name.unwrap_or_else(|| format!("kept-{}", &id.to_string()[..6]));
         let name = self.name_for(id, name);
-        let own = self.folder_of(&id);
-        let folder = folder.filter(|(dir, _)| own != Some(dir));
-        let is_taken =
-            |dir: &PathBuf| self.spaces.values().any(|space| space.files.dir.as_ref() == Some(dir));
-        if let Some((dir, _)) = folder.as_ref().filter(|(dir, _)| is_taken(dir)) {
-            return Err(Problem::new(
-                ProblemCode::Folder,
-                format!("{} is the folder of another space.", dir.display()),
-                "Ask for a new invitation, and join with another folder.",
-            ));
-        }
-        if let Some(dir) = own.filter(|_| folder.is_some()) {
-            return Err(Problem::new(
-                ProblemCode::Folder,
-                format!("This device has this space already, in {}.", dir.display()),
-                "Use it there; one device keeps a space in one folder.",
-            ));
-        }
+        let folder = self.folder_to_join(id, folder)?;
         let known = self.spaces.remove(&id);
         let is_new = known.is_none();
         let mut space = known.unwrap_or_else(|| Space::new(&mut self.cx, id, name, None, Keyring::default()));
@@ -454,13 +436,14 @@ impl Node {
                 return Err(problem);
             }
         };
-        if is_keeper {
-            // Such a space has no folder.
-            space.keeps = keeps;
-            space.open_shelf(&mut self.cx);
-        }
+        // A keeper has no folder.
+        let stores =
+            keeps.filter(|_| is_keeper).map_or(Ok(()), |keeps| space.begin_keeping(&mut self.cx, keeps));
         if is_new {
             space.begin_scope(&mut self.cx, &only);
+        }
+        if folder.is_some() && space.files.has_failed() {
+            space.change_folder(&mut self.cx, None);
         }
         let joining = folder.filter(|_| !is_keeper && space.files.dir.is_none());
         let opens = joining.is_some();
@@ -473,7 +456,33 @@ impl Node {
         self.spaces.insert(id, space);
         self.keep_settings(id);
         self.spaces_changed();
-        Ok(opens)
+        stores.map(|()| opens)
+    }
+
+    /// Returns the folder that a joined space begins to use. `None` if it keeps the one it has. A
+    /// folder that has failed is replaced.
+    fn folder_to_join(
+        &self,
+        id: SpaceId,
+        folder: Option<(PathBuf, Ours)>,
+    ) -> Result<Option<(PathBuf, Ours)>, Problem> {
+        let Some((dir, _)) = &folder else { return Ok(None) };
+        if self.spaces.values().any(|space| space.id != id && space.files.dir.as_ref() == Some(dir)) {
+            return Err(Problem::new(
+                ProblemCode::Folder,
+                format!("{} is the folder of another space.", dir.display()),
+                "Ask for a new invitation, and join with another folder.",
+            ));
+        }
+        match self.folder_of(&id).filter(|_| !self.spaces[&id].files.has_failed()) {
+            None => Ok(folder),
+            Some(own) if own == dir => Ok(None),
+            Some(own) => Err(Problem::new(
+                ProblemCode::Folder,
+                format!("This device has this space already, in {}.", own.display()),
+                "Use it there, or change its place with `cosync move DIR`.",
+            )),
+        }
     }
 
     /// Takes the statements that an inviter sent, and checks the rights that they give this device.

@@ -8,12 +8,14 @@
 use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use cs_identity::{NodeId, SpaceId};
 use cs_transport::net::{Relay, Via};
 use cs_transport::wire::Lane;
 
 use crate::api::{Problem, Reply, Request};
+use crate::core::health::healing::span;
 use crate::core::network::Network;
 use crate::folder::{FolderCommand, FolderEvent};
 
@@ -312,6 +314,24 @@ pub enum Event {
         /// The reason, for a person.
         why: String,
     },
+    /// An indicator of `health` has been above its target for a minute.
+    TargetMissed {
+        /// The name of the indicator.
+        name: &'static str,
+        /// Its present value.
+        value: u64,
+        /// The highest value that is good.
+        target: u64,
+    },
+    /// A trouble from the list of `doctor healing` is over.
+    Healed {
+        /// The space that it concerned, if it concerned one.
+        space: Option<SpaceId>,
+        /// The trouble, for a person.
+        what: &'static str,
+        /// The time since it was found.
+        took: Duration,
+    },
 }
 
 impl Event {
@@ -319,9 +339,11 @@ impl Event {
     #[must_use]
     pub fn severity(&self) -> Severity {
         match self {
-            Self::PeerUp(_) | Self::PeerDown(_) | Self::GossipIgnored { .. } | Self::MemberJoined { .. } => {
-                Severity::Info
-            }
+            Self::PeerUp(_)
+            | Self::PeerDown(_)
+            | Self::GossipIgnored { .. }
+            | Self::MemberJoined { .. }
+            | Self::Healed { .. } => Severity::Info,
             Self::StoreBroken(_) | Self::SpaceUnreadable { .. } | Self::FolderFailed { .. } => {
                 Severity::Error
             }
@@ -337,6 +359,7 @@ impl Event {
             | Self::SpaceUnreadable { space }
             | Self::DeletionsHeld { space, .. }
             | Self::FolderFailed { space, .. } => Some(*space),
+            Self::Healed { space, .. } => *space,
             _ => None,
         }
     }
@@ -367,6 +390,10 @@ impl fmt::Display for Event {
             Self::StoreFull => f.write_str("cannot write to the state directory: make room on its disk"),
             Self::DeletionsHeld { count, .. } => write!(f, "{count} deletions by others are held back"),
             Self::FolderFailed { why, .. } => write!(f, "the folder cannot be used: {why}"),
+            Self::TargetMissed { name, value, target } => {
+                write!(f, "`{name}` is {value}, above its target of {target}: see `cosync health`")
+            }
+            Self::Healed { what, took, .. } => write!(f, "{what}. It was healed after {}", span(*took)),
         }
     }
 }

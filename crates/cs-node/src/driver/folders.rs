@@ -427,7 +427,7 @@ fn open_with_index(home: &Home, opening: &Opening) -> Result<Folder<DirVfs>, Fol
 
 fn opening_failed(dir: &Path, error: FolderError) -> FolderEvent {
     if dir.exists() && !dir.is_dir() {
-        return FolderEvent::Failed { why: format!("{} is a file, not a directory.", dir.display()) };
+        return FolderEvent::Failed { why: format!("{}: this is a file, not a directory.", dir.display()) };
     }
     match failed(error) {
         FolderEvent::Failed { why } => FolderEvent::Failed { why: format!("{}: {why}", dir.display()) },

@@ -111,7 +111,12 @@ impl<'a> Lookout<'a> {
         } else {
             RESCAN_INTERVAL.min(took * RESCAN_FACTOR)
         };
-        let is_due = is_moved || self.looked_at.elapsed() >= interval;
+        let is_blind = !is_moved && self.watcher.as_ref().is_ok_and(Watcher::is_blind);
+        if is_blind {
+            self.watcher = Err(WatchError::Unsupported);
+            (self.notice)(notice(WatchError::Unsupported));
+        }
+        let is_due = is_moved || is_blind || self.looked_at.elapsed() >= interval;
         if is_moved || is_due && self.watcher.is_err() {
             self.renew();
         }
@@ -160,6 +165,29 @@ mod tests {
         fs::write(root.join("x"), b"data").expect("a disk");
         let told = seen.recv_timeout(Duration::from_secs(30)).expect("it is watched");
         assert!(matches!(&told, Dirty::Paths(paths) if paths.len() == 1), "{told:?}");
+    }
+
+    #[test]
+    fn a_watcher_that_reports_nothing_is_replaced_within_two_checks() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let private = dir.path().join(".cosync");
+        fs::create_dir(&private).expect("free");
+        fs::write(private.join("folder"), b"marker").expect("a disk");
+        let ((sender, seen), notices) = (mpsc::channel(), std::cell::RefCell::new(Vec::new()));
+        let see = move |dirty| drop(sender.send(dirty));
+        let mut lookout =
+            Lookout::over(dir.path().into(), see, |text| notices.borrow_mut().push(text.is_some()));
+        let check = |lookout: &mut Lookout| {
+            (lookout.checked_at, lookout.looked_at) = (Instant::now() - POLL_INTERVAL, Instant::now());
+            lookout.look_took = Some(RESCAN_INTERVAL);
+            lookout.check()
+        };
+        assert_eq!(check(&mut lookout), Due::Linked);
+        fs::write(dir.path().join("x"), b"data").expect("a disk");
+        seen.recv_timeout(Duration::from_secs(30)).expect("it is watched");
+        lookout.watcher.as_mut().expect("it is watched").plant_blindness();
+        assert_eq!([check(&mut lookout), check(&mut lookout)], [Due::Linked, Due::Everything]);
+        assert!(notices.borrow().ends_with(&[true, false]) && lookout.watcher.is_ok());
     }
 
     #[test]

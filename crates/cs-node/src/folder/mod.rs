@@ -338,7 +338,7 @@ impl<F: Vfs> Folder<F> {
     /// Confirms a local change that the core accepted, or that equals a version that the core
     /// knows. From now on, `content` at `path` belongs to `versions`.
     ///
-    /// Returns true if the path still holds `content`, and false if it was changed again. The next
+    /// Returns false if the user has changed the path again. The next
     /// scan reports that edit, based on `versions`. Costs one read and one write in the index.
     pub fn confirm(
         &mut self,
@@ -354,6 +354,10 @@ impl<F: Vfs> Folder<F> {
             None => return Ok(false),
         };
         let same = entry.content.same_data(content);
+        if !same && !entry.pending {
+            // Another version was placed here meanwhile. Its content does not belong to `versions`.
+            return Ok(true);
+        }
         entry.versions = versions.to_vec();
         if same {
             entry.content = content.clone();

@@ -1,16 +1,21 @@
 //! Watches the real directory. Reports changed paths shortly after their last change.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::ffi::OsStr;
+use std::fs::File;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use notify::event::ModifyKind;
 use notify::{Config, Event, EventKind, EventKindMask, RecommendedWatcher, RecursiveMode, Watcher as _};
 
-use super::RelPath;
 use super::dir::relative;
 use super::ignore::is_reserved;
+use super::{KEPT, MARKER, RESERVED, RelPath, TMP};
 
 /// The paths to scan.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -59,6 +64,9 @@ const MAX_PATHS: usize = 4096;
 #[derive(Debug)]
 pub struct Watcher {
     _watcher: RecommendedWatcher,
+    marker: PathBuf,
+    /// Whether the system has reported anything since the last test.
+    is_heard: Arc<AtomicBool>,
 }
 
 impl Watcher {
@@ -80,22 +88,41 @@ impl Watcher {
         let config = Config::default().with_follow_symlinks(false).with_event_kinds(kinds);
         let mut watcher = RecommendedWatcher::new(sender, config).map_err(fault)?;
         watcher.watch(&root, RecursiveMode::Recursive).map_err(fault)?;
-        // Each download causes several events in the private directory. Where the system cannot
-        // leave it out, `add` drops them.
-        let _ = watcher.unwatch(&root.join(super::RESERVED));
-
+        // Each download causes several events in these directories. Where the system cannot leave
+        // them out, `add` drops the events.
+        let own = |name: &[u8]| root.join(RESERVED).join(OsStr::from_bytes(name));
+        [TMP, KEPT].into_iter().for_each(|dir| _ = watcher.unwatch(&own(dir)));
+        let (marker, is_heard) = (own(MARKER), Arc::new(AtomicBool::new(true)));
+        let heard = Arc::clone(&is_heard);
         std::thread::Builder::new()
             .name("cosync-watch".into())
-            .spawn(move || collect(&root, debounce, &receiver, tell))
+            .spawn(move || collect(&root, debounce, (&receiver, &heard), tell))
             .map_err(|_| WatchError::Unsupported)?;
-        Ok(Self { _watcher: watcher })
+        Ok(Self { _watcher: watcher, marker, is_heard })
+    }
+
+    /// Returns whether the system missed the last test, and begins the next one. The test opens the
+    /// folder's marker for writing. That writes nothing, but Linux reports it.
+    pub(crate) fn is_blind(&self) -> bool {
+        let was_heard = self.is_heard.swap(false, Ordering::Relaxed);
+        if !cfg!(target_os = "linux") || File::options().write(true).open(&self.marker).is_err() {
+            self.is_heard.store(true, Ordering::Relaxed);
+        }
+        !was_heard
+    }
+
+    /// Replaces the system's watcher by one that watches nothing.
+    #[cfg(test)]
+    pub(crate) fn plant_blindness(&mut self) {
+        self._watcher = RecommendedWatcher::new(|_| {}, Config::default()).expect("the system has watchers");
+        self.is_heard = Arc::new(AtomicBool::new(true));
     }
 }
 
 fn collect(
     root: &Path,
     debounce: Debounce,
-    events: &Receiver<notify::Result<Event>>,
+    (events, is_heard): (&Receiver<notify::Result<Event>>, &AtomicBool),
     mut tell: impl FnMut(Dirty),
 ) {
     while let Ok(first) = events.recv() {
@@ -113,6 +140,7 @@ fn collect(
                 Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => break,
             }
         }
+        is_heard.store(true, Ordering::Relaxed);
         if dirty != Dirty::Paths(BTreeSet::new()) {
             tell(dirty);
         }

@@ -9,18 +9,11 @@ use serde_json::Value;
 use crate::cli::show::ROUNDING_MS;
 use crate::cli::words::{now_ms, safe, when};
 
-/// Parses a request. Form fields are text, so `true`, `false` and empty fields are converted.
+/// Parses a request. An empty field of a form counts as missing.
 pub(crate) fn request(body: &str) -> Result<Request, Problem> {
     let mut value: Value = serde_json::from_str(body).map_err(|error| wrong(&error))?;
-    for field in value.as_object_mut().into_iter().flat_map(serde_json::Map::values_mut) {
-        let typed = match field.as_str() {
-            Some("") => Some(Value::Null),
-            Some("true") => Some(true.into()),
-            Some("false") => Some(false.into()),
-            _ => None,
-        };
-        *field = typed.unwrap_or_else(|| field.take());
-    }
+    let fields = value.as_object_mut().into_iter().flat_map(serde_json::Map::values_mut);
+    fields.filter(|field| **field == "").for_each(|field| *field = Value::Null);
     serde_json::from_value(value).map_err(|error| wrong(&error))
 }
 
@@ -82,8 +75,10 @@ mod tests {
 
     #[test]
     fn fields_of_forms_become_fields_of_the_request() {
-        let body = r#"{"request":"deletions","space":"","accept":"true"}"#;
+        let body = r#"{"request":"deletions","space":"","accept":true}"#;
         assert_eq!(request(body).unwrap(), Request::Deletions { space: None, accept: true });
+        let named = Request::Restore { space: None, path: "true".into(), version: None };
+        assert_eq!(request(r#"{"request":"restore","path":"true"}"#).unwrap(), named);
         assert_eq!(request("{}").unwrap_err().code, ProblemCode::Usage);
         assert_eq!(request("nonsense").unwrap_err().code, ProblemCode::Usage);
     }

@@ -25,7 +25,7 @@ use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, State};
@@ -36,6 +36,7 @@ use cs_node::api::{Problem, Reply, Request};
 use cs_node::http;
 use subtle::ConstantTimeEq;
 use tokio::net::TcpListener;
+use tokio::time::Instant;
 
 use crate::cli::versions;
 use crate::web::decisions::Differences;

@@ -73,7 +73,7 @@ fn headline(cards: &[Card<'_>], missed: u64) -> Markup {
         sum(|Card { space, .. }| space.conflicts + space.held_deletions + space.problems.len() as u64);
     let stuck = cards.iter().flat_map(|card| &card.space.devices).find(|device| device.needs_help);
     let paused = sum(|card| u64::from(card.space.state == SpaceState::Paused));
-    let only_here = sum(|card| card.safety.as_ref().map_or(0, |safety| safety.only_here));
+    let only_here = sum(|card| card.safety.as_ref().map_or(0, |it| it.only_here + it.unaccounted));
     let wanted = sum(|card| card.space.files_wanted);
     html! {
         @if cards.is_empty() { "Nothing is shared yet" }

@@ -50,6 +50,16 @@ async fn the_token_works_once_and_gives_the_key() {
     assert!(page.body.contains("cosync is not running"), "{}", page.body);
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_server_ends_after_half_an_hour_without_a_visitor() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = tokio::net::UnixListener::bind(dir.path().join("api.sock")).unwrap();
+    tokio::spawn(async move { while node.accept().await.is_ok() {} });
+    let begun = Instant::now();
+    Server::bind(dir.path().join("api.sock"), || [7; 32]).await.unwrap().run().await.unwrap();
+    assert_eq!(begun.elapsed().as_secs() / 60, 30, "minutes on the clock of the test");
+}
+
 #[tokio::test]
 async fn other_sites_and_names_get_nothing() {
     let (host, token) = server().await;

@@ -294,6 +294,8 @@ impl AsyncFilesystem for Mounted {
                 // The node has nothing to rename: the folder has all files of the directory, and
                 // only lacks newer versions of some.
                 Err(Errno::ENOENT) if matches!(found, Found::Here(_)) => {}
+                // The content must come here first. After this error, `mv` copies instead.
+                Err(Errno::EIO) => return Err(Errno::EXDEV),
                 relocated => relocated?,
             }
         }

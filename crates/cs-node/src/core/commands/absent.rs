@@ -53,6 +53,14 @@ impl Node {
             let what = format!("There is a conflict in `{}`.", show(&from));
             return refused(ProblemCode::NeedsDecision, what, "Decide it first: `cosync conflicts`.");
         }
+        if !space.survives_rename(&from) {
+            let what = format!("No device is known to keep `{}` under a new name.", show(&from));
+            return refused(
+                ProblemCode::Failed,
+                what,
+                "Run `cosync fetch` first, and rename it in the folder.",
+            );
+        }
         match space.relocate(&mut self.cx, &from, &to)? {
             0 => refused(
                 ProblemCode::NotFound,

@@ -109,7 +109,7 @@ impl Node {
             Request::Safe { space, path } => {
                 let id = self.find(space.as_deref())?;
                 let path = path.map(rel_path).transpose()?;
-                let mut safety = self.space(id).safety(path.as_ref());
+                let mut safety = self.space(id).safety(&self.cx, path.as_ref());
                 safety.holdings = self.space(id).devices(&self.cx);
                 self.name_devices(safety.holdings.iter_mut());
                 self.name_keepers(&mut safety.keepers);

@@ -25,7 +25,7 @@ impl Node {
             return Err(too_many());
         }
         if is_kept {
-            paths.iter().for_each(|path| space.moved.want(path));
+            paths.iter().for_each(|path| space.want_moved(path));
         }
         space.keep_parts(&mut self.cx, parts);
         let has_some = |path: &RelPath| space.tree.below(path).any(|(_, node)| !node.on_disk.is_empty());
@@ -81,13 +81,17 @@ impl Node {
             self.may_leave(id)?;
             let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
             space.folder_is_ready()?;
-            let safety = space.safety(None);
+            let safety = space.safety(&self.cx, None);
+            if let Some(warning) = safety.warning.clone().filter(|_| safety.files > 0) {
+                let hint = "Nothing was deleted, and the device stays in the space.";
+                return Err(Problem::new(ProblemCode::Forbidden, warning, hint));
+            }
             if !safety.is_safe() {
                 return Err(Problem::new(
                     ProblemCode::Forbidden,
                     format!(
-                        "{} may be only on this device. So nothing is deleted, and the device stays in the space.",
-                        counted(safety.only_here, "file", "files")
+                        "No other device is known to have {}. So nothing is deleted, and the device stays in the space.",
+                        counted(safety.only_here + safety.unaccounted, "file", "files")
                     ),
                     "Connect another device and wait until it has everything; or leave without `--delete-files`.",
                 ));

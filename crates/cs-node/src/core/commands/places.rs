@@ -7,12 +7,11 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cs_crypto::invite::Code;
 use cs_identity::control::{Action, Statement};
 use cs_identity::{NodeId, OpId, Rights, Signed, SpaceId};
 
 use crate::api::{self, Access, Problem, ProblemCode, Reply};
-use crate::core::commands::{Answer, done, not_found};
+use crate::core::commands::{Answer, counted, done, not_found};
 use crate::core::context::Context;
 use crate::core::joining::invitations::Invitation;
 use crate::core::node::Node;
@@ -87,9 +86,7 @@ impl Node {
 
     /// Withdraws an invitation, for `invitations --withdraw`.
     pub(crate) fn withdraw_invitation(&mut self, code: &str) -> Answer {
-        let is_done =
-            code.trim().parse::<Code>().is_ok_and(|code| self.invitations.withdraw(&mut self.cx, &code));
-        if !is_done {
+        if !self.invitations.withdraw(&mut self.cx, code.trim()) {
             let what = format!("No invitation that can still be used has the code `{code}`.");
             return Err(not_found(what, "`cosync invitations` lists those that can."));
         }
@@ -149,7 +146,11 @@ impl Node {
         self.spaces_changed();
         // Makes `after` compute the wanted peers again.
         self.statements_seen = usize::MAX;
-        let message = format!("This device has left `{}`. Its files stay where they are.", space.name);
+        let mut message = format!("This device has left `{}`. Its files stay where they are.", space.name);
+        if space.only_here_at_goodbye > 0 {
+            let files = counted(space.only_here_at_goodbye, "file", "files");
+            message += &format!(" The other devices may lack {files}: do not delete this folder yet.");
+        }
         for command in space.leavers {
             self.cx.push(Output::Answer { id: command, result: done(message.clone()) });
         }
@@ -158,6 +159,9 @@ impl Node {
 
 impl Space {
     pub(crate) fn say_goodbye(&mut self, cx: &mut Context) {
+        if self.other_devices().next().is_some() && self.ends_at.is_none() {
+            self.only_here_at_goodbye = self.safety(cx, None).only_here;
+        }
         // A device without any right cannot state that it leaves, but leaves anyway.
         let _ = self.state(cx, Action::Extension { kind: LEFT, body: Vec::new() });
         let farewell = if self.links.is_empty() { Duration::ZERO } else { FAREWELL };

@@ -6,7 +6,7 @@ use cs_identity::control::{Draft, Statement};
 use cs_identity::{Signed, SpaceId, TIME_END_MS};
 
 use crate::api::{Access, Invited, Problem, ProblemCode, Reply};
-use crate::core::commands::{Answer, folder_problem};
+use crate::core::commands::{Answer, done, folder_problem};
 use crate::core::context::Context;
 use crate::core::node::Node;
 use crate::core::ports::{CommandId, Output};
@@ -70,7 +70,11 @@ impl Node {
     ) -> Option<Answer> {
         if let Some(space) = self.spaces.values_mut().find(|s| s.files.dir.as_ref() == Some(&dir)) {
             let id = space.id;
+            let had_failed = space.files.has_failed();
             space.take_up_folder(&mut self.cx);
+            if had_failed && space.may_invite(&self.cx).is_err() {
+                return Some(done(format!("{} is the folder of `{}` again.", dir.display(), space.name)));
+            }
             return Some(self.invite_by_policy(id, terms));
         }
         self.share_new(command, dir, name, terms)

@@ -20,6 +20,7 @@ use cs_identity::SpaceId;
 
 use crate::api::{InviteWith, PathProblem, Problem, ProblemCode};
 use crate::core::commands::{Answer, Terms, not_found, rel_path, show};
+use crate::core::context::Context;
 use crate::core::node::Node;
 use crate::core::ports::{CommandId, Output};
 use crate::core::rendering::Rendering;
@@ -95,14 +96,22 @@ impl Node {
     }
 
     /// Returns a problem if the folder for a joined space is inside or around the folder of another
-    /// space. The folder of a space to which this device has lost its access may be used again.
+    /// space. A folder that has failed, or to whose space this device has lost its access, may be
+    /// used again.
     pub(crate) fn overlap(&self, dir: &Path) -> Option<Problem> {
         let is_taken = |space: &&Space| {
             let theirs = space.files.dir.as_deref();
-            let returns = theirs == Some(dir) && space.rights_of(&self.cx, &self.cx.me).is_empty();
-            overlaps(theirs, dir) && !returns
+            let is_lost = space.files.has_failed() || space.rights_of(&self.cx, &self.cx.me).is_empty();
+            overlaps(theirs, dir) && !(is_lost && theirs == Some(dir))
         };
         let other = self.spaces.values().find(is_taken)?;
+        if other.files.dir.as_deref() == Some(dir) {
+            return Some(Problem::new(
+                ProblemCode::Folder,
+                format!("{} is the folder of the space `{}` already.", dir.display(), other.name),
+                "Choose a folder of its own. If the invitation is to the same space, leave the folder out.",
+            ));
+        }
         Some(overlapping(dir, other))
     }
 
@@ -134,10 +143,7 @@ impl Node {
     /// so it is used even without the marker of the space.
     pub(crate) fn put_folder(&mut self, id: SpaceId, dir: PathBuf, is_named: bool) {
         let Some(space) = self.spaces.get_mut(&id) else { return };
-        self.cx.push(Output::CloseFolder { space: id });
-        space.files = Files::new(Some(dir));
-        space.tree.forget_disk();
-        space.rendering = Rendering::default();
+        space.change_folder(&mut self.cx, Some(dir));
         space.open_folder(&mut self.cx, is_named);
         self.keep_settings(id);
     }
@@ -192,6 +198,16 @@ impl Node {
             })
         };
         self.spaces.values().filter_map(problem).collect()
+    }
+}
+
+impl Space {
+    /// Closes the folder, and forgets what was in it. The new one is not opened yet.
+    pub(crate) fn change_folder(&mut self, cx: &mut Context, dir: Option<PathBuf>) {
+        cx.push(Output::CloseFolder { space: self.id });
+        self.files = Files::new(dir);
+        self.tree.forget_disk();
+        self.rendering = Rendering::default();
     }
 }
 

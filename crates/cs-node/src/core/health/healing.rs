@@ -17,6 +17,7 @@ use cs_identity::{NodeId, SpaceId};
 use crate::api::{Finding, Level};
 use crate::core::context::Context;
 use crate::core::node::Node;
+use crate::core::ports::Event;
 
 /// `doctor` shows a trouble for this long after its end.
 pub(crate) const SHOWN_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
@@ -31,11 +32,18 @@ pub(crate) enum Trouble {
     Clock,
     Address,
     Relay,
+    SlowRelay,
     Table,
     Answers,
     Shards,
     Copies,
     Garbage,
+}
+
+impl Trouble {
+    fn healing(self) -> &'static Healing {
+        LIST.iter().find(|healing| healing.trouble == self).expect("the list has every trouble")
+    }
 }
 
 /// How a trouble is healed.
@@ -49,12 +57,12 @@ struct Healing {
     limit: &'static str,
 }
 
-const LIST: [Healing; 12] = [
+static LIST: [Healing; 13] = [
     // driver/lookout.rs
     Healing {
         trouble: Trouble::Watcher,
         found: "The system did not report changes in the folder",
-        detector: "the system refuses to watch a directory",
+        detector: "the system refuses to watch a directory, or does not report a test access within 20 s",
         remedy: "the folder is scanned, and watched again",
         check: "the system watches it",
         limit: "every 20 s, and scans take a tenth of the time",
@@ -112,6 +120,15 @@ const LIST: [Healing; 12] = [
         remedy: "other relays are used",
         check: "all relays answer",
         limit: "after 2 s, and later every 2 minutes",
+    },
+    // cs-transport, TP-60
+    Healing {
+        trouble: Trouble::SlowRelay,
+        found: "A relay was slow",
+        detector: "it takes more than a second to answer",
+        remedy: "a faster relay is used, if there is one",
+        check: "all relays answer within a second",
+        limit: "every 2 s while requests go through relays",
     },
     // cs-dht, DHT-16
     Healing {
@@ -205,9 +222,17 @@ impl Context {
 
     /// Notes that a check found no such trouble.
     pub(crate) fn healed(&mut self, trouble: Trouble, of: Of) {
-        if let Some(case) = self.troubles.0.get_mut(&(trouble, of)) {
-            case.healed_at.get_or_insert(self.now);
-        }
+        let Some(case) = self.troubles.0.get_mut(&(trouble, of)).filter(|case| case.healed_at.is_none())
+        else {
+            return;
+        };
+        case.healed_at = Some(self.now);
+        let took = self.now.saturating_sub(case.since);
+        let space = match of {
+            Of::Space(space) | Of::Member(space, _) => Some(space),
+            Of::Me | Of::Peer(_) => None,
+        };
+        self.event(Event::Healed { space, what: trouble.healing().found, took });
     }
 }
 
@@ -222,7 +247,7 @@ impl Node {
                 Of::Space(id) => self.spaces.get(&id)?.name.clone(),
                 Of::Peer(peer) | Of::Member(_, peer) => self.cx.called(&peer),
             };
-            let Healing { found, remedy, .. } = LIST.iter().find(|healing| healing.trouble == trouble)?;
+            let Healing { found, remedy, .. } = trouble.healing();
             let mut text = format!("{found} {} ago", span(self.cx.now.saturating_sub(case.since)));
             let level = match case.healed_at {
                 Some(at) => {

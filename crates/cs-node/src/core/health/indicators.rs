@@ -12,7 +12,7 @@ const AWAY_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 pub(crate) struct Definition {
     pub(crate) name: &'static str,
     text: &'static str,
-    target: u64,
+    pub(crate) target: u64,
     pub(crate) total: Total,
     /// Returns the value of this device for some of its spaces. `None` if nothing was measured.
     pub(crate) measure: fn(&Node, &[&Space]) -> Option<u64>,
@@ -105,10 +105,10 @@ pub(crate) const LIST: [Definition; 11] = [
     },
     Definition {
         name: "faults",
-        text: "Invalid messages from other devices in this hour",
+        text: "Errors and invalid messages in this hour",
         target: 0,
         total: Total::Sum,
-        measure: |node, _| Some(node.health.faults),
+        measure: |node, _| Some(node.cx.errors),
     },
 ];
 

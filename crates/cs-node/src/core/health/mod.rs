@@ -1,7 +1,7 @@
 //! Measures how well sync works on this device, for `cosync health`.
 //!
-//! Each indicator is a number with a target. The store keeps one row for each hour of the last
-//! week.
+//! Each indicator is a number with a target. It is measured each minute. The store keeps the
+//! highest values of each hour of the last week.
 
 pub(crate) mod healing;
 mod indicators;
@@ -19,6 +19,7 @@ use crate::api::{Health as Report, HealthHour, Reply};
 use crate::core::commands::Answer;
 use crate::core::context::Context;
 use crate::core::node::Node;
+use crate::core::ports::Event;
 use crate::core::space::{Link, Space};
 
 /// The key prefix of the hourly rows in the store. The number of the hour within its week follows
@@ -65,7 +66,7 @@ impl Delays {
 }
 
 /// The numbers of one hour, as the store has them.
-#[derive(Debug, Encode, Decode)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 struct Hour {
     /// Hours since 1970.
     #[n(0)]
@@ -79,13 +80,33 @@ struct Hour {
     values: Vec<Option<u64>>,
 }
 
+impl Hour {
+    fn key(&self) -> Vec<u8> {
+        [HOUR, &[(self.number % HOURS) as u8]].concat()
+    }
+
+    /// Returns the stored row of the same hour.
+    fn stored(&self, cx: &Context) -> Option<Self> {
+        minicbor::decode(&cx.store.local(&self.key())?).ok().filter(|it: &Self| it.number == self.number)
+    }
+
+    /// Raises each number to that of an earlier measurement.
+    fn at_least(mut self, earlier: Option<&Self>) -> Self {
+        if let Some(earlier) = earlier {
+            self.connected = self.connected.max(earlier.connected).min(self.members);
+            self.values.iter_mut().zip(&earlier.values).for_each(|(value, was)| *value = (*value).max(*was));
+        }
+        self
+    }
+}
+
 /// The state of the health measurement.
 #[derive(Debug, Default)]
 pub(crate) struct Health {
-    /// When the numbers of this hour are next stored.
+    /// When the counts of an hour next begin again.
     pub(crate) keep_at: Option<Duration>,
-    /// The faults of peers since they were last stored.
-    pub(crate) faults: u64,
+    /// For each indicator, how many measurements in a row have missed its target.
+    missed: [u32; indicators::LIST.len()],
     received: Received,
 }
 
@@ -111,10 +132,29 @@ impl Node {
             return;
         }
         self.health.keep_at = Some(self.cx.now + Duration::from_millis(HOUR_MS));
-        let hour = self.present_hour();
-        (self.health.faults, self.health.received) = (0, Received::default());
-        let bytes = minicbor::to_vec(&hour).expect("writing to a vector cannot fail");
-        self.cx.store.put_local(&[HOUR, &[(hour.number % HOURS) as u8]].concat(), &bytes);
+        self.measure_health();
+        self.cx.journal.save(&mut self.cx.store);
+        (self.cx.errors, self.health.received) = (0, Received::default());
+    }
+
+    /// Adds the present values to those of this hour. Logs a target that is missed twice in a row,
+    /// since every edit misses some of them for a moment.
+    pub(crate) fn measure_health(&mut self) {
+        let now = self.present_hour();
+        for ((indicator, value), missed) in
+            indicators::LIST.iter().zip(&now.values).zip(&mut self.health.missed)
+        {
+            *missed = if *value > Some(indicator.target) { missed.saturating_add(1) } else { 0 };
+            if let (2, Some(value)) = (*missed, *value) {
+                self.cx.event(Event::TargetMissed { name: indicator.name, value, target: indicator.target });
+            }
+        }
+        let stored = now.stored(&self.cx);
+        let hour = now.at_least(stored.as_ref());
+        if stored.as_ref() != Some(&hour) {
+            let bytes = minicbor::to_vec(&hour).expect("writing to a vector cannot fail");
+            self.cx.store.put_local(&hour.key(), &bytes);
+        }
     }
 
     /// Counts the bytes received since the last report of the transport. They count as relayed if
@@ -154,7 +194,8 @@ impl Node {
         let kept = self.cx.store.local_prefix(HOUR).into_iter();
         let mut hours: Vec<Hour> = kept.filter_map(|(_, bytes)| minicbor::decode(&bytes).ok()).collect();
         hours.retain(|hour| now.number.abs_diff(hour.number) < HOURS && hour.number != now.number);
-        hours.push(now);
+        let stored = now.stored(&self.cx);
+        hours.push(now.at_least(stored.as_ref()));
         hours.sort_by_key(|hour| hour.number);
         Ok(Reply::Health(Report {
             connected,

@@ -237,10 +237,12 @@ impl Invitations {
         open
     }
 
-    /// Withdraws an invitation. Returns `false` if no usable one has this code.
-    pub(crate) fn withdraw(&mut self, cx: &mut Context, code: &Code) -> bool {
+    /// Withdraws an invitation by its code or its full text. Returns `false` if none can be used.
+    pub(crate) fn withdraw(&mut self, cx: &mut Context, text: &str) -> bool {
+        let written = |text: &str| text.parse::<Code>().ok().map(|code| code.to_string());
+        let (code, id) = (written(text), text.parse::<ticket::Ticket>().ok().map(|ticket| ticket.id()));
         let is_meant =
-            |one: &&Invitation| one.code.parse::<Code>().is_ok_and(|own| own.to_string() == code.to_string());
+            |one: &&Invitation| id == Some(one.id()) || code.is_some() && written(&one.code) == code;
         let open = self.open(cx.unix_ms()).into_iter().find(is_meant).cloned();
         let Some(invitation) = open else { return false };
         self.keep(cx, Invitation { expires_unix_ms: 0, ..invitation });

@@ -32,6 +32,10 @@ const RECOVERY_KEY: u8 = 130;
 /// spaces that this device creates later.
 const KEPT: &[u8] = b"recovery-key";
 
+/// The key prefix of the keepers that the newest recovery key names. The ID of a space follows. A
+/// space that was created after the key has an empty list.
+const NAMED: &[u8] = b"recovery-keepers/";
+
 /// A recovery key, and the space that it recovers.
 pub(crate) struct Recovering {
     key: RecoveryKey,
@@ -78,10 +82,12 @@ impl Node {
                 "Have one keep it first: `cosync invite --keeper`.",
             ));
         }
+        let named: Vec<u8> = keepers.iter().flat_map(|(keeper, _)| *keeper.as_bytes()).collect();
         let mut spaces = Vec::new();
         for space in managed {
             let space = self.spaces.get_mut(&space).expect("it was listed");
             space.add_recovery_key(&mut self.cx, id)?;
+            self.cx.store.put_local(&[NAMED, space.id.as_bytes()].concat(), &named);
             spaces.push((space.id, space.name.clone()));
         }
         self.cx.store.put_local(KEPT, id.as_bytes());
@@ -96,6 +102,7 @@ impl Node {
         if let (Some(key), Some(space)) = (key, self.spaces.get_mut(&id)) {
             // If this fails, the space gets no recovery key until the user makes a new one.
             let _ = space.add_recovery_key(&mut self.cx, key);
+            self.cx.store.put_local(&[NAMED, id.as_bytes()].concat(), &[]);
         }
     }
 
@@ -176,6 +183,26 @@ impl Space {
             _ => None,
         });
         named.collect()
+    }
+
+    /// Returns why nobody could read what keepers store if this device were lost.
+    pub(crate) fn recovery_warning(&self, cx: &Context) -> Option<String> {
+        let keepers = self.all_keepers();
+        if keepers.is_empty() || self.keeps.is_some() || self.other_devices().next().is_some() {
+            return None;
+        }
+        let names_one =
+            |named: &[u8]| named.chunks(32).any(|id| keepers.iter().any(|it| it.as_bytes() == id));
+        let why = match cx.store.local(&[NAMED, self.id.as_bytes()].concat()) {
+            _ if self.recovery_keys().is_empty() => "there is no recovery key",
+            Some(named) if named.is_empty() => "the recovery key is older than this space",
+            Some(named) if !names_one(&named) => "the recovery key names none of them",
+            _ => return None,
+        };
+        Some(format!(
+            "Only this device can read what the keepers store: {why}. Run `cosync device recovery-key`, and \
+             keep its output in another place."
+        ))
     }
 
     fn add_recovery_key(&mut self, cx: &mut Context, key: NodeId) -> Result<(), Fault> {

@@ -11,6 +11,7 @@ use cs_identity::NodeId;
 
 use crate::api::{Keeper, Safety};
 use crate::core::context::Context;
+use crate::core::keepers::MOST_PATIENCE_MS;
 use crate::core::keepers::confirmed::Record;
 use crate::core::space::files::tree::{Node, Totals};
 use crate::core::space::report::show;
@@ -32,6 +33,7 @@ pub(crate) struct Risk {
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) struct State {
     summary: Summary,
+    has_recent_keeper: bool,
     others: (bool, Option<u64>, Option<u64>),
     own_changes: usize,
     answers: u64,
@@ -51,26 +53,30 @@ struct Item<'a> {
 
 impl Space {
     /// Returns how safe the files at and below a path are, or all files.
-    pub(crate) fn safety(&self, only: Option<&RelPath>) -> Safety {
+    pub(crate) fn safety(&self, cx: &Context, only: Option<&RelPath>) -> Safety {
         let is_asked = |path: &RelPath| only.is_none_or(|only| only.holds(path));
         let mut safety = Safety { devices: self.devices_with_everything().len() as u64, ..Safety::default() };
         let mut own = self.own_changes();
         own.retain(|path, _| is_asked(path));
         (safety.files, safety.bytes) = (own.len() as u64, own.values().map(|size| size.bytes).sum());
-        let (keepers_are_level, lacking) = (self.has_level_keeper(), self.least_lacking());
+        let keepers_count = self.has_recent_keeper(cx);
+        let (keepers_are_level, lacking) = (keepers_count && self.has_level_keeper(), self.least_lacking());
         let (mut alone, mut unkept): (Vec<&RelPath>, Vec<&RelPath>) =
             (own.keys().copied().collect(), Vec::new());
-        let (held_until, mut newest) = (self.held_until().map(|(_, clock)| clock).max(), 0);
+        let (held_until, mut newest) = (self.held_by_any_until(), 0);
         for Item { path, size, clock, record } in
             self.contents().filter(|item| is_asked(item.path) && !own.contains_key(item.path))
         {
             newest = newest.max(clock);
             safety.files += 1;
             safety.bytes += size;
-            match record {
+            match record.filter(|_| keepers_count) {
                 Some(record) => safety.add_kept(size, record.spare.into(), record.unix_ms()),
                 None if size == 0 && keepers_are_level => safety.files_kept += 1,
                 None if Some(clock) <= held_until => {}
+                None if lacking != Some(0) && self.tree.is_elsewhere(path) => {
+                    safety.unaccounted += u64::from(lacking.is_none());
+                }
                 None if lacking.is_none() => alone.push(path),
                 None if size > 0 => unkept.push(path),
                 None => {}
@@ -85,7 +91,15 @@ impl Space {
         safety.ignores = RelPath::new(IGNORE_FILE).is_ok_and(|path| self.tree.has(&path));
         safety.examples = alone.into_iter().take(Safety::EXAMPLES).map(show).collect();
         safety.keepers = self.all_keepers().iter().map(|id| self.keeper(id)).collect();
+        safety.warning = self.recovery_warning(cx);
         safety
+    }
+
+    /// Whether a keeper was connected in the last week. Otherwise their confirmations do not count.
+    fn has_recent_keeper(&self, cx: &Context) -> bool {
+        let is_recent =
+            |id| self.seen.of(id).is_some_and(|seen| seen.unix_ms + MOST_PATIENCE_MS > cx.unix_ms());
+        self.all_keepers().iter().any(|id| self.links.contains_key(id) || is_recent(id))
     }
 
     /// Returns all files and documents.
@@ -104,6 +118,10 @@ impl Space {
         self.devices_in_sight().filter_map(|device| Some((device, self.seen.of(&device)?.has_until?)))
     }
 
+    fn held_by_any_until(&self) -> Option<u64> {
+        self.held_until().map(|(_, clock)| clock).max()
+    }
+
     /// Whether a keeper had all operations when it was last seen.
     fn has_level_keeper(&self) -> bool {
         let mine = self.summary();
@@ -115,18 +133,15 @@ impl Space {
     pub(crate) fn risk(&self, cx: &Context) -> Risk {
         let state = State {
             summary: self.summary(),
-            others: (
-                self.has_level_keeper(),
-                self.least_lacking(),
-                self.held_until().map(|(_, clock)| clock).max(),
-            ),
+            has_recent_keeper: self.has_recent_keeper(cx),
+            others: (self.has_level_keeper(), self.least_lacking(), self.held_by_any_until()),
             own_changes: self.own_changes().len(),
             answers: self.keepers.confirmed.changes,
             hour: cx.unix_ms() / HOUR_MS,
         };
         let known = self.keepers.risk.get().filter(|(then, _)| *then == state).map(|(_, risk)| risk);
         let risk = known.unwrap_or_else(|| Risk {
-            files_only_here: self.safety(None).only_here,
+            files_only_here: self.safety(cx, None).only_here,
             bytes_to_repair: self.bytes_to_repair(cx),
         });
         self.keepers.risk.set(Some((state, risk)));

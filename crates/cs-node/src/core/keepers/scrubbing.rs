@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::core::context::Context;
 use crate::core::keepers::shelf::Walk;
-use crate::core::keepers::{Segment, info_name, shard_name, shards_in};
+use crate::core::keepers::{Segment, info_name, shard_name};
 use crate::core::space::Space;
 
 /// The most bytes a second that are read, so that the disk stays free for other work.
@@ -80,7 +80,8 @@ impl Space {
         if let Some(info) = self.read_object(info_name(segment), 0, 0) {
             bytes = info.len();
             self.keepers.scrubbing.witness = Some(*segment);
-            for shard in shards_in(row.shards) {
+            // Shards that counted as lost are back if their disk was only missing for a while.
+            for shard in 0..usize::from(row.total) {
                 if let Some(data) = self.read_object(shard_name(segment, shard), 0, 0) {
                     bytes += data.len();
                     intact |= 1 << shard;
@@ -91,6 +92,7 @@ impl Space {
             return Some(bytes);
         }
         self.lose_shards(cx, segment, row.shards & !intact);
+        self.regain_shards(cx, segment, intact);
         None
     }
 

@@ -14,6 +14,7 @@ use cs_store::vault::VaultError;
 use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
 
+use crate::api::{Problem, ProblemCode};
 use crate::core::context::Context;
 use crate::core::keepers::{AnyVault, Keeps, Offer, Segment, code_of, info_name, shard_name, shards_in};
 use crate::core::space::{Fault, Link, Space};
@@ -150,6 +151,25 @@ impl Shelf {
 }
 
 impl Space {
+    /// Stores the space on these terms from now on. A directory or place that is not given stays as
+    /// it was.
+    pub(crate) fn begin_keeping(&mut self, cx: &mut Context, mut keeps: Keeps) -> Result<(), Problem> {
+        if let Some(former) = self.keeps.take() {
+            keeps.dir = if keeps.dir.is_empty() { former.dir } else { keeps.dir };
+            keeps.place = if keeps.place.is_empty() { former.place } else { keeps.place };
+        }
+        (self.keeps, self.shelf) = (Some(keeps), None);
+        self.open_shelf(cx);
+        match self.files.notice.clone().filter(|_| self.shelf.is_none()) {
+            Some(why) => Err(Problem::new(
+                ProblemCode::Folder,
+                why,
+                "Run `cosync keep` again with another `--dir`. Each space needs a directory of its own.",
+            )),
+            None => Ok(()),
+        }
+    }
+
     /// Opens the vault of a space that this device stores for others. If that fails, `doctor` shows
     /// why.
     pub(crate) fn open_shelf(&mut self, cx: &mut Context) {
@@ -159,8 +179,11 @@ impl Space {
             Ok(vault) => {
                 let mut shelf = Shelf::new(vault, keeps, &cx.me);
                 shelf.losses = cx.store.count(&[LOSSES, self.id.as_bytes()].concat());
-                if shelf.vault.used() < cx.store.count(&[USED, self.id.as_bytes()].concat()) {
-                    // The vault is an older copy, or somebody removed files.
+                let (used, before) =
+                    (shelf.vault.used(), cx.store.count(&[USED, self.id.as_bytes()].concat()));
+                // With less, the vault is an older copy, or somebody removed files. With more, a disk
+                // that was missing may be back.
+                if used < before || used > before && shelf.losses > 0 {
                     self.scrub(cx);
                 }
                 self.shelf = Some(shelf);
@@ -451,6 +474,13 @@ impl Space {
             let _ = shelf.vault.remove(&shard_name(segment, shard));
         }
         self.note_shards(cx, segment, Row { shards: row.shards & !damaged, ..row });
+    }
+
+    /// Notes that shards were found intact on this keeper, one bit each.
+    pub(crate) fn regain_shards(&self, cx: &mut Context, segment: &Segment, intact: u64) {
+        if let Some(row) = self.shards_here(cx, segment) {
+            self.note_shards(cx, segment, Row { shards: row.shards | intact, ..row });
+        }
     }
 
     fn put_object(&mut self, object: &[u8; 32], bytes: &[u8]) -> Result<(), Outcome> {

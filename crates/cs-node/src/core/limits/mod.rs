@@ -38,7 +38,7 @@ pub(crate) struct Limits {
     rules: Rules,
     /// How many seconds local time is ahead of UTC.
     utc_offset_s: i32,
-    is_metered: bool,
+    pub(crate) is_metered: bool,
     /// When the next limit begins or ends.
     pub(crate) renew_at: Option<Duration>,
     /// Whether the driver does not know the present rates yet.
@@ -94,6 +94,7 @@ impl Node {
 
     pub(crate) fn set_metered(&mut self, is_metered: bool) {
         self.limits.is_metered = is_metered;
+        self.mind_role();
         self.renew_limits();
     }
 

@@ -1,8 +1,9 @@
 //! The log of this device, and the logs of other devices for `cosync logs --all` (NODE-29).
 //!
-//! Each device keeps its newest events in memory, as lines of text. It sends all of them to other
-//! devices of the same person. A member that manages a space gets the lines about that space. No
-//! line holds an address, a code or a key.
+//! Each device keeps its newest events as lines of text. It stores them with each warning, each
+//! hour and when it stops, so that a crash loses no warning. It sends all of them to other devices
+//! of the same person. A member that manages a space gets the lines about that space. No line holds
+//! an address, a code or a key.
 //!
 //! A command that wants the logs of others becomes a [`Gathering`]. It ends when all devices have
 //! answered, or after [`PATIENCE`].
@@ -24,8 +25,8 @@ use crate::wire::{ABILITY_LOGS, MAX_LINES, Message, Noted};
 /// The number of lines that a device keeps.
 const KEPT: usize = 2_000;
 
-/// The key under which the store has the lines of earlier runs.
-const JOURNAL: &[u8] = b"journal";
+/// The key prefix of the lines in the store. The number of the line modulo [`KEPT`] follows.
+const JOURNAL: &[u8] = b"journal/";
 
 /// The longest line, in bytes.
 const MAX_TEXT: usize = 300;
@@ -37,6 +38,9 @@ const PATIENCE: Duration = Duration::from_secs(3);
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
     lines: VecDeque<Line>,
+    /// The numbers of the next line, and of the first line that the store lacks.
+    next: u64,
+    saved: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -47,33 +51,40 @@ struct Line {
     text: String,
 }
 
-/// A line in the store: its time, severity, space and text.
-type Row = (u64, u8, Option<[u8; 32]>, String);
+/// A line in the store: its number, time, severity, space and text.
+type Row = (u64, u64, u8, Option<[u8; 32]>, String);
 
 impl Journal {
     pub(crate) fn load(store: &Archive) -> Self {
-        let rows: Vec<Row> = minicbor::decode(&store.local(JOURNAL).unwrap_or_default()).unwrap_or_default();
-        let line = |(unix_ms, severity, space, text): Row| Line {
+        let rows = store.local_prefix(JOURNAL).into_iter();
+        let mut rows: Vec<Row> = rows.filter_map(|(_, row)| minicbor::decode(&row).ok()).collect();
+        rows.sort_unstable();
+        let next = rows.last().map_or(0, |(number, ..)| number + 1);
+        let line = |(_, unix_ms, severity, space, text): Row| Line {
             unix_ms,
             severity: Severity::numbered(severity),
             space: space.map(SpaceId::from_bytes),
             text,
         };
-        Self { lines: rows.into_iter().map(line).collect() }
+        Self { lines: rows.into_iter().map(line).collect(), next, saved: next }
     }
 
-    /// Stores the lines when the node stops.
-    pub(crate) fn save(&self, store: &mut Archive) {
-        let row =
-            |it: &Line| (it.unix_ms, it.severity as u8, it.space.map(|id| *id.as_bytes()), it.text.clone());
-        let rows: Vec<Row> = self.lines.iter().map(row).collect();
-        store.put_local(JOURNAL, &minicbor::to_vec(rows).expect("writing to a vector cannot fail"));
+    /// Stores the lines that the store lacks.
+    pub(crate) fn save(&mut self, store: &mut Archive) {
+        for (number, line) in (self.saved..self.next).rev().zip(self.lines.iter().rev()) {
+            let space = line.space.map(|id| *id.as_bytes());
+            let row: Row = (number, line.unix_ms, line.severity as u8, space, line.text.clone());
+            let key = [JOURNAL, &((number % KEPT as u64) as u16).to_be_bytes()].concat();
+            store.put_local(&key, &minicbor::to_vec(row).expect("writing to a vector cannot fail"));
+        }
+        self.saved = self.next;
     }
 
     pub(crate) fn note(&mut self, unix_ms: u64, event: &Event) {
         if self.lines.len() == KEPT {
             self.lines.pop_front();
         }
+        self.next += 1;
         let mut text = event.to_string();
         text.truncate(text.floor_char_boundary(MAX_TEXT));
         self.lines.push_back(Line { unix_ms, severity: event.severity(), space: event.space(), text });

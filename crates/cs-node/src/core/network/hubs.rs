@@ -17,9 +17,11 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use cs_dht::Contact;
 use cs_identity::NodeId;
+use cs_shard::Subnet;
 use cs_transport::net::{Relay, RelayCredentials, RelayTransport, Via};
 use minicbor::bytes::ByteArray;
 
@@ -34,6 +36,9 @@ const ADDRS_MAX: usize = 2;
 
 /// The most members among the hubs that this node uses. The third hub is then a public one.
 const MEMBERS_MAX: usize = 2;
+
+/// A member replaces another one as a hub only if it is nearer by this time. Round trips vary.
+const NEARER_BY: Duration = Duration::from_millis(10);
 
 /// The most hubs in use that were found by measurement and not named. So strangers that claim to be
 /// near cannot replace all other hubs.
@@ -123,6 +128,26 @@ impl Hubs {
             None => self.members.push(contact),
         }
         true
+    }
+
+    /// Chooses which members serve as hubs of this node: the nearest, and the nearest one in another
+    /// network. A hub in use stays unless another is nearer by 10 ms and by a third. Returns `true`
+    /// if the choice changed.
+    pub(crate) fn choose_members(&mut self, round_trip: impl Fn(&NodeId) -> Option<Duration>) -> bool {
+        if self.members.len() <= MEMBERS_MAX {
+            return false;
+        }
+        let in_use = |members: &[Contact]| members[..MEMBERS_MAX].iter().map(|hub| hub.id).collect();
+        let before: BTreeSet<NodeId> = in_use(&self.members);
+        self.members.sort_by_key(|hub| match round_trip(&hub.id) {
+            Some(time) if before.contains(&hub.id) => time,
+            Some(time) => time + (time / 2).max(NEARER_BY),
+            None => Duration::MAX,
+        });
+        let network = |hub: &Contact| hub.addrs.first().map(|addr| Subnet::of(addr.ip()));
+        let first = network(&self.members[0]);
+        self.members[1..].sort_by_key(|hub| network(hub) == first);
+        in_use(&self.members) != before
     }
 
     /// Takes the public hubs that answer, the nearest first. Returns `true` if they changed.
@@ -295,6 +320,22 @@ mod tests {
         );
         assert!(hubs.serves(id(5), Vec::new()));
         assert_eq!(hubs.homes().map(|hub| hub.id).collect::<Vec<_>>(), [id(1), id(2), id(3)]);
+    }
+
+    /// NODE-23.
+    #[test]
+    fn of_many_members_the_nearest_in_different_networks_serve() {
+        let mut hubs = Hubs::new(&[], Vec::new(), true);
+        for (seed, network) in [(1, 1), (2, 2), (3, 3), (4, 3)] {
+            hubs.serves(id(seed), vec![([62, 0, network, seed], 4040).into()]);
+        }
+        let mut choose = |ms: [u64; 4]| {
+            let of = |hub: &NodeId| (1..).zip(ms).find(|(seed, _)| id(*seed) == *hub).map(|(_, ms)| ms);
+            let is_new = hubs.choose_members(|hub| of(hub).map(Duration::from_millis));
+            (is_new, hubs.homes().map(|hub| hub.id).collect::<Vec<_>>())
+        };
+        assert_eq!(choose([30, 32, 25, 25]), (false, vec![id(1), id(2)]), "the gain is too small");
+        assert_eq!(choose([90, 60, 5, 6]), (true, vec![id(3), id(2)]), "the two nearest share a network");
     }
 
     /// NODE-36: strangers cannot take the place of the last hub that the user named.

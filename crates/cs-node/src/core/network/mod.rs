@@ -118,6 +118,7 @@ impl Node {
         Net {
             holders: holders.collect(),
             network: self.discovery.public.count(self.cx.now),
+            serves: self.peers.keys().filter(|peer| self.serves(peer)).map(ToString::to_string).collect(),
             role: self.role_name().to_owned(),
             reachable: !self.discovery.hubs.hidden || self.network.is_open(),
             mapping: mapping_name(*mapping).to_owned(),

@@ -1,17 +1,24 @@
 //! Finds relays that do not work, for `doctor`.
 
+use std::time::Duration;
+
 use cs_transport::net::{RelayReport, RelayState};
 
 use crate::api::{Finding, Level};
 use crate::core::context::Context;
 use crate::core::health::healing::{Of, Trouble};
 
-/// Notes whether a relay does not answer. The transport then uses others.
-pub(crate) fn note_silent(cx: &mut Context, relays: &[RelayReport]) {
-    if relays.iter().any(|relay| matches!(relay.state, RelayState::Unreachable)) {
-        cx.trouble(Trouble::Relay, Of::Me);
-    } else {
-        cx.healed(Trouble::Relay, Of::Me);
+/// A relay with a longer round trip is slow. A link by satellite takes about 600 ms.
+const SLOW: Duration = Duration::from_secs(1);
+
+/// Notes whether a relay is slow, or does not answer. The transport then uses others.
+pub(crate) fn note_troubles(cx: &mut Context, relays: &[RelayReport]) {
+    let is_silent = |relay: &RelayReport| matches!(relay.state, RelayState::Unreachable);
+    let is_slow = |relay: &RelayReport| !is_silent(relay) && relay.rtt > Some(SLOW);
+    for (trouble, is_found) in
+        [(Trouble::Relay, relays.iter().any(is_silent)), (Trouble::SlowRelay, relays.iter().any(is_slow))]
+    {
+        if is_found { cx.trouble(trouble, Of::Me) } else { cx.healed(trouble, Of::Me) }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Decides whether this node is a hub for the members of its spaces (NODE-23).
 //!
-//! A node is such a hub while its user allows that and devices in every network can reach it. For
-//! that it needs a global address: either without NAT, or by a port that its router maps. It then
+//! A node is such a hub while its user allows that and devices in every network can reach it. Its
+//! network must not be metered. It needs a global address: either without NAT, or by a port that its router maps. It then
 //! passes on signals and relays for the members, and its hello announces that. A hub for strangers
 //! is a different role, which only the user can choose.
 
@@ -38,7 +38,8 @@ impl Node {
     /// every member for whom this changes.
     pub(crate) fn mind_role(&mut self) {
         let is_reached = self.network.is_reached().unwrap_or(!self.discovery.hubs.hidden);
-        let serves = self.serving.is_willing && is_reached && !places(&self.discovery.addrs).is_empty();
+        let has_room = self.serving.is_willing && !self.limits.is_metered;
+        let serves = has_room && is_reached && !places(&self.discovery.addrs).is_empty();
         let members = if serves { self.discovery.wanted().clone() } else { BTreeSet::new() };
         if members == self.serving.members {
             return;
@@ -47,6 +48,15 @@ impl Node {
         self.serving.is_new = true;
         let turned: Vec<NodeId> = before.symmetric_difference(&self.serving.members).copied().collect();
         turned.into_iter().for_each(|peer| self.say_hello(peer));
+    }
+
+    /// Chooses among the members that serve as hubs, by their round trips.
+    pub(crate) fn choose_member_hubs(&mut self) {
+        let round_trip = |id: &NodeId| self.network.round_trip(self.peers.get(id)?.session);
+        if self.discovery.hubs.choose_members(round_trip) {
+            self.discovery.tell_relays(&mut self.cx);
+            self.discovery.announce_soon(self.cx.now);
+        }
     }
 
     /// Whether a peer may use this node as its hub.

@@ -39,19 +39,19 @@ pub(crate) struct Moved {
 }
 
 impl Moved {
-    /// Stops waiting for the files at and below a path, because the user wants them.
-    pub(crate) fn want(&mut self, path: &RelPath) {
-        let wanted: Vec<RelPath> = self.waiting.keys().filter(|held| path.holds(held)).cloned().collect();
-        wanted.iter().for_each(|held| drop(self.waiting.remove(held)));
-        self.copies.extend(wanted);
-    }
-
     pub(crate) fn holds(&self, path: &RelPath) -> bool {
         self.waiting.contains_key(path)
     }
 }
 
 impl Space {
+    /// Lets the files at and below a path be fetched, even if they were only renamed.
+    pub(crate) fn want_moved(&mut self, path: &RelPath) {
+        self.moved.waiting.retain(|held, _| !path.holds(held));
+        let absent = self.tree.below(path).filter(|(_, node)| node.on_disk.is_empty() && !node.is_gone());
+        self.moved.copies.extend(absent.map(|(path, _)| path.clone()));
+    }
+
     /// Removes from `batch` the new files that may only have been renamed, and makes them wait.
     pub(crate) fn hold_moved(&mut self, cx: &Context, batch: &mut Vec<(RelPath, Content, Vec<OpId>)>) {
         let mut new: BTreeMap<ChunkId, Vec<(RelPath, Head)>> = BTreeMap::new();

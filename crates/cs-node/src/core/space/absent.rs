@@ -21,7 +21,7 @@ impl Space {
             }
             if let Ok(name) = std::str::from_utf8(name) {
                 let own = if child == *path { self.absent_entry(node) } else { None };
-                let is_here = child == *path && !node.on_disk.is_empty();
+                let is_here = child == *path && !node.on_disk.is_empty() && !node.is_gone();
                 let entry = own.or_else(|| (!is_here).then(|| self.implied(&child)).flatten());
                 entries.extend(entry.map(|entry| AbsentEntry { name: name.to_owned(), ..entry }));
             }
@@ -54,6 +54,21 @@ impl Space {
         }
         self.settle(cx);
         Ok(moved.len())
+    }
+
+    /// Whether the content at and below a path would still be stored after a rename. A device that
+    /// keeps only some paths removes a file that leaves them, even if it has the last copy.
+    pub(crate) fn survives_rename(&self, path: &RelPath) -> bool {
+        let keeps_all = |device| {
+            let summary = self.seen.of(&device).map(|seen| seen.summary());
+            summary
+                .is_some_and(|it| it.lacking() == 0 && it.holding.is_none_or(|holding| holding.trouble == 0))
+        };
+        let is_stored = |node: &Node| {
+            let is_empty = node.winner().is_none_or(|head| head.content.size() == 0);
+            is_empty || !node.on_disk.is_empty() || self.confirmation(node).is_some()
+        };
+        self.other_devices().any(keeps_all) || self.tree.below(path).all(|(_, node)| is_stored(node))
     }
 
     fn absent_entry(&self, node: &Node) -> Option<AbsentEntry> {

@@ -483,9 +483,11 @@ impl Space {
             }
             let content = node.heads().iter().find(|head| versions.contains(&head.id));
             let content = content.map(|head| head.content.clone());
-            self.files.call_off(&path);
             self.tree.set_on_disk(&path, versions.clone());
-            changes.extend(content.map(|content| (path, content, versions)));
+            // The folder may already have replaced this content with another version.
+            if !self.files.applying.contains_key(&path) {
+                changes.extend(content.map(|content| (path, content, versions)));
+            }
         }
         if !changes.is_empty() {
             self.tell_folder(cx, FolderCommand::Confirm { changes });

@@ -113,7 +113,9 @@ impl Space {
                 ),
             );
         }
-        for notice in [self.fork_notice(), self.rollback_notice(cx)].into_iter().flatten() {
+        let notices =
+            [self.nowhere_notice(), self.fork_notice(), self.rollback_notice(cx), self.recovery_warning(cx)];
+        for notice in notices.into_iter().flatten() {
             findings.say(Level::Waiting, notice, None);
         }
         if self.drafts.len() > 0 {

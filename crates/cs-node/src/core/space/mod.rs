@@ -141,6 +141,8 @@ pub(crate) struct Space {
     pub(crate) ends_at: Option<Duration>,
     /// The `leave` commands that are answered once the space is removed.
     pub(crate) leavers: Vec<CommandId>,
+    /// How many files no other device was known to have when this one began to leave.
+    pub(crate) only_here_at_goodbye: u64,
     pub(crate) graph: ControlGraph,
     pub(crate) keys: Keyring,
     pub(crate) links: BTreeMap<NodeId, Link>,
@@ -216,6 +218,7 @@ impl Space {
             paused_until: None,
             ends_at: None,
             leavers: Vec::new(),
+            only_here_at_goodbye: 0,
             graph: ControlGraph::new(id),
             keys,
             links: BTreeMap::new(),

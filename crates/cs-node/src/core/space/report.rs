@@ -10,6 +10,7 @@ use cs_identity::{NodeId, Rights};
 use crate::api::{self, SpaceState};
 use crate::core::commands::counted;
 use crate::core::context::Context;
+use crate::core::parts::Parts;
 use crate::core::space::files::tree::{Head, Node};
 use crate::core::space::link::Link;
 use crate::core::space::{FolderState, Space, Summary, access_name};
@@ -53,6 +54,7 @@ pub(crate) const FULL_DISK: u8 = 1;
 pub(crate) const FOLDER_FAILED: u8 = 2;
 const NO_FOLDER: u8 = 3;
 const ONLY_A_PART: u8 = 4;
+const SKIPS_PATHS: u8 = 5;
 
 fn trouble(code: u8) -> Option<&'static str> {
     match code {
@@ -127,6 +129,7 @@ impl Space {
             FolderState::Failed(_) => FOLDER_FAILED,
             _ if lacking > 0 && is_full() => FULL_DISK,
             _ if !self.scope.wanted.is_whole() => ONLY_A_PART,
+            _ if *self.tree.parts() != Parts::default() => SKIPS_PATHS,
             _ => 0,
         };
         Holding { files: known - lacking, known, trouble }
@@ -247,6 +250,7 @@ impl Space {
             self.early_notice(),
             self.question(),
             self.stranded_notice(),
+            self.nowhere_notice(),
             self.fork_notice(),
             self.rollback_notice(cx),
         ];
@@ -280,6 +284,26 @@ impl Space {
         };
         (!stranded.is_empty())
             .then(|| format!("The newest version of these files is on no {place}: {}.", named(&stranded)))
+    }
+
+    /// Reports files that this device does not keep, if the other members cannot have all of them.
+    /// Devices report only how many files they have, so the result is a lower bound.
+    pub(crate) fn nowhere_notice(&self) -> Option<String> {
+        let (absent, mine) = (self.tree.absent().files, self.summary());
+        if absent == 0 || !self.all_keepers().is_empty() || self.files.state != FolderState::Ready {
+            return None;
+        }
+        let held = |device: NodeId| {
+            let theirs = self.seen.of(&device).filter(|_| !self.is_out_of_sight(&device))?.summary();
+            let is_sure = |it: &Holding| matches!(it.trouble, 0 | NO_FOLDER) && !theirs.scanning;
+            Some(theirs.holding.filter(|it| is_sure(it) && theirs.is_level_with(&mine))?.files)
+        };
+        let held: u64 = self.other_devices().map(held).sum::<Option<u64>>()?;
+        let lost = counted(absent.checked_sub(held).filter(|lost| *lost > 0)?, "file is", "files are");
+        Some(format!(
+            "At least {lost} on no device that is left. `cosync ls` marks what is not here. \
+             A device that had it can join again with its folder."
+        ))
     }
 
     /// Returns the notice that some changes are dated in the future. `None` if there are none.

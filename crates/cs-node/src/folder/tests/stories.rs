@@ -542,6 +542,23 @@ fn an_edit_made_before_the_last_was_confirmed_is_based_on_it() {
 }
 
 #[test]
+fn a_late_confirmation_does_not_make_a_placed_version_an_edit() {
+    let mut a = Peer::new(0);
+    a.vfs.put(&path("x"), b"mine");
+    let mine = changes(&mut a, Scope::All).remove(0).content;
+    assert_eq!(a.folder().expect("no fuse").confirm(&path("x"), &mine, &[version(1)]), Ok(true));
+    a.tick();
+    let (theirs, chunks) = file(b"theirs");
+    apply(&mut a, "x", &theirs, 9);
+    give(&mut a, &chunks);
+    apply(&mut a, "x", &theirs, 9);
+    assert_eq!(a.vfs.get(&path("x")), Some(b"theirs".to_vec()));
+
+    a.folder().expect("no fuse").confirm(&path("x"), &mine, &[version(2)]).expect("memory");
+    assert_eq!(changes(&mut a, Scope::All), []);
+}
+
+#[test]
 fn a_forbidden_edit_can_be_set_aside_and_the_previous_version_restored() {
     let (mut a, mut b) = (Peer::new(0), Peer::new(1));
     a.vfs.put(&path("x"), b"theirs");

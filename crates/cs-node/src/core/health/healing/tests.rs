@@ -147,6 +147,20 @@ fn a_relay_that_comes_and_goes_is_counted_and_forgotten_after_a_day() {
 }
 
 #[test]
+fn a_slow_relay_is_reported_until_it_is_fast() {
+    let mut lab = Lab::on(&MemDisk::new());
+    for (rtt, is_slow) in [(3 * SECOND, true), (SECOND / 10, false)] {
+        let addr = ([62, 0, 0, 1], 443).into();
+        let state = RelayState::Allocated { relayed: addr };
+        let relays = vec![RelayReport { addr, transport: RelayTransport::Udp, state, rtt: Some(rtt) }];
+        let nat = NatReport { relays, ..NatReport::default() };
+        lab.wait(SECOND);
+        lab.input(Input::Network(Box::new(Network { nat, ..Network::default() })));
+        if is_slow { lab.is_open("A relay was slow") } else { lab.is_healed("A relay was slow", "after 1 s") }
+    }
+}
+
+#[test]
 fn the_list_names_each_trouble_once() {
     let mut lab = Lab::on(&MemDisk::new());
     let outputs = lab.ask(Request::Doctor { subject: Some("healing".to_owned()) });

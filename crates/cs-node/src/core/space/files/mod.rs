@@ -189,6 +189,10 @@ impl Files {
         self.deletions.held.remove(path);
     }
 
+    pub(crate) fn has_failed(&self) -> bool {
+        matches!(self.state, FolderState::Failed(_))
+    }
+
     /// Forgets which versions are being applied to a path.
     pub(crate) fn call_off(&mut self, path: &RelPath) {
         self.applying.remove(path);
@@ -435,7 +439,7 @@ impl Space {
     /// Reopens a failed folder, even if the directory lacks the marker of the space. The user has
     /// confirmed that the directory belongs to this space.
     pub(crate) fn take_up_folder(&mut self, cx: &mut Context) {
-        if matches!(self.files.state, FolderState::Failed(_)) {
+        if self.files.has_failed() {
             self.files.reopen_at = None;
             self.open_folder(cx, true);
         }
