@@ -335,6 +335,8 @@ fn the_only_device_keeps_its_files_while_no_recovery_key_leads_to_a_keeper() {
     assert!(refused.message.contains("there is no recovery key"), "{refused:?}");
     world.ask(0, Request::RecoveryKey).unwrap().unwrap();
     assert_eq!(safety(&mut world, None).warning, None);
+    world.run_for(10 * SECOND).unwrap();
+    assert_eq!(healing::finding(&mut world, 0, "Not connected"), None, "nobody dials a recovery key");
 
     let next = world.add_machine();
     world.run_for(3 * SECOND).unwrap();
@@ -353,4 +355,26 @@ fn keepers_that_were_not_seen_for_a_week_are_no_copy() {
     world.skew_clock(0, 8 * 24 * HOUR.as_millis() as i64);
     world.run_for(70 * SECOND).unwrap();
     assert_eq!(safety(&mut world, Some("large")).only_here, 1);
+}
+
+/// NODE-21.
+#[test]
+fn a_keeper_that_started_once_without_its_disk_finds_its_shards_again() {
+    let mut world = world_with(97, 1);
+    world.kill(1);
+    let large = content(8, 500_000);
+    put(&mut world, 0, "large", &large);
+    until_kept(&mut world, "large");
+    world.run_for(10 * SECOND).unwrap();
+    world.kill(0);
+    world.kill(2);
+    let disks = world.take_vaults(2);
+    world.start_after(2, SECOND);
+    world.run_for(30 * SECOND).unwrap();
+    world.kill(2);
+    world.put_vaults(2, disks);
+    world.start_after(2, SECOND);
+    world.start_after(1, SECOND);
+    world.run_for(20 * SECOND).unwrap();
+    assert!(file(&world, 1, "large") == Some(large));
 }

@@ -111,6 +111,16 @@ impl World {
         vaults.values().cloned().collect()
     }
 
+    /// Takes the disks of a keeper away, and leaves empty ones. `put_vaults` brings them back.
+    pub fn take_vaults(&mut self, node: usize) -> BTreeMap<SpaceId, MemDisk> {
+        std::mem::take(&mut self.machines[node].vaults.lock().expect("nothing panics while it is held"))
+    }
+
+    /// Gives a keeper these disks at its next start.
+    pub fn put_vaults(&mut self, node: usize, vaults: BTreeMap<SpaceId, MemDisk>) {
+        *self.machines[node].vaults.lock().expect("nothing panics while it is held") = vaults;
+    }
+
     /// Ends the process in an orderly way.
     pub(crate) fn stop(&mut self, node: usize) {
         for session in self.network.of_node(node) {

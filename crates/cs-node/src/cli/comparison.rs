@@ -40,6 +40,15 @@ pub(crate) fn holds_files(folder: &Path) -> bool {
     std::fs::read_dir(folder).is_ok_and(|mut entries| entries.next().is_some())
 }
 
+/// Returns what happens to files that differ.
+pub(crate) fn outcome(ours: Ours) -> &'static str {
+    match ours {
+        Ours::Theirs => "The space's versions replace them. Yours stay among the old versions for a while.",
+        Ours::Mine => "Your versions replace the space's, on all devices.",
+        _ => "Both versions are kept: `cosync conflicts` lists them.",
+    }
+}
+
 /// Waits until the folder is compared, and shows what happens to its files. Files that differ are
 /// decided by `ours`, or by the user.
 pub(crate) async fn settle(
@@ -64,14 +73,7 @@ pub(crate) async fn settle(
     let answer = if comparison.differ > 0 && ours == Ours::Ask {
         answer(line, comparison).await
     } else {
-        let what = match ours {
-            _ if comparison.differ == 0 => "",
-            Ours::Theirs => {
-                "The space's versions replace them. Yours stay among the old versions for a while.\n"
-            }
-            Ours::Mine => "Your versions replace the space's, on all devices.\n",
-            _ => "Both versions are kept: `cosync conflicts` lists them.\n",
-        };
+        let what = if comparison.differ == 0 { "" } else { outcome(ours) };
         let text = summary(&comparison) + what;
         if !text.is_empty() {
             client.out.note(text.trim_end());

@@ -64,9 +64,8 @@ pub(crate) async fn join(client: &Client, join: Join) -> Result<(), Problem> {
     let limit_s = join.search.limit_s();
     let wait = !join.search.wait.no_wait;
     let ours = comparison::ours(join.ours, join.yes);
-    let compares = folder
-        .as_ref()
-        .is_some_and(|dir| (wait || ours == Ours::Ask) && comparison::holds_files(Path::new(dir)));
+    let has_files = folder.as_ref().is_some_and(|dir| comparison::holds_files(Path::new(dir)));
+    let compares = has_files && (wait || ours == Ours::Ask);
     let (only, listed) = (join.only, join.listed);
     // If the folder is compared, the join asks for no choice yet. The choice is sent after the
     // comparison is shown.
@@ -86,6 +85,9 @@ pub(crate) async fn join(client: &Client, join: Join) -> Result<(), Problem> {
         let Reply::Joined { space, name } = &reply else { return Ok(()) };
         if compares {
             comparison::settle(client, live, line, space, ours).await?;
+        } else if has_files {
+            let outcome = comparison::outcome(ours);
+            client.out.note(&format!("The files in the folder are shared. Some may differ. {outcome}"));
         }
         if folder.is_none()
             && let Some(here) = folder_of(line, space).await

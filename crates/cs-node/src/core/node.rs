@@ -432,7 +432,9 @@ impl Node {
             self.together.place_soon(self.cx.now);
             let me = self.cx.me;
             let circle = |space: &Space| -> BTreeSet<NodeId> {
-                space.members_without_spare_keys().map(|(who, _)| who).filter(|who| *who != me).collect()
+                let on_paper = space.recovery_keys();
+                let members = space.members_without_spare_keys().map(|(who, _)| who);
+                members.filter(|who| *who != me && !on_paper.contains(who)).collect()
             };
             let circles: Vec<_> = self.spaces.values().filter(|s| !s.paused).map(circle).collect();
             let mut wanted: BTreeSet<NodeId> = circles.iter().flatten().copied().collect();

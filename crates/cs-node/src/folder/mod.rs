@@ -358,6 +358,8 @@ impl<F: Vfs> Folder<F> {
             // Another version was placed here meanwhile. Its content does not belong to `versions`.
             return Ok(true);
         }
+        // The version that could not be applied may have lost against this change.
+        self.apply_problems.remove(path);
         entry.versions = versions.to_vec();
         if same {
             entry.content = content.clone();

@@ -345,6 +345,9 @@ impl<F: Vfs> Agent<F> {
                         self.want_scan(Some(path));
                     }
                 }
+                if !self.troubled.is_empty() {
+                    self.tell_problems(tell);
+                }
             }
             FolderCommand::Withdraw { path } => {
                 self.unanswered = self.unanswered.saturating_sub(1);

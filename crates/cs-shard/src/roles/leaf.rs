@@ -145,6 +145,9 @@ impl Roles {
             let Some(hub) = self.attached.iter_mut().find(|hub| hub.id == id) else {
                 self.hubs.remove(&id);
                 self.seek();
+                if pending.attach == Attach::Home {
+                    self.follow_next();
+                }
                 continue;
             };
             if hub.is_doubtful {
@@ -173,6 +176,7 @@ impl Roles {
             self.counters.hubs_lost += 1;
             self.drop_attachment(&id);
             self.doubt_others(id);
+            self.follow_next();
         }
         self.forget_leaf(&id);
         if self.root == Some(id) {
@@ -295,6 +299,9 @@ impl Roles {
             self.settle(from, &reply);
         }
         self.hear_of_region(from, &reply);
+        if asked.attach == Attach::Home {
+            self.follow_next();
+        }
         for hint in reply.hubs {
             self.hear_of(hint);
         }

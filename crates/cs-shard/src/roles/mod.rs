@@ -153,6 +153,8 @@ pub struct Roles {
     place: (u8, Option<NodeId>),
     /// Whether this hub is the lead of its region.
     is_lead: bool,
+    /// The checks in a row at which this hub was neither a lead nor followed one.
+    lone_checks: u32,
     /// The root that this node knows. A lead without one is the root itself.
     root: Option<NodeId>,
     /// When this hub may next ask its leaves to dial a candidate, to test that it is reachable.
@@ -207,6 +209,7 @@ impl Roles {
             leaf_count: 0,
             place: (0, None),
             is_lead: false,
+            lone_checks: 0,
             root: None,
             dial_at: Duration::ZERO,
             vouch_at: Duration::ZERO,

@@ -2,8 +2,8 @@
 //!
 //! A hub reports to (*follows*) the nearest lead within 25 ms. It changes to another lead only if
 //! that one is nearer by 10 ms and by a third. If there is no lead within 25 ms, the hub becomes a
-//! lead with a probability of 1/4 at each check. If two leads are within 12.5 ms of each other, the
-//! one with the higher ID follows the other.
+//! lead at one of its next four checks, chosen at random. If two leads are within 12.5 ms of each
+//! other, the one with the higher ID follows the other.
 //!
 //! The root is the lead with the lowest ID. Leads learn about the root from the answers of other
 //! hubs. If an answer names a root with a lower ID, they probe it at once. A lead that did not
@@ -24,8 +24,8 @@ use crate::member::Zone;
 const HUB: u8 = 1;
 const LEAD: u8 = 2;
 const ROOT: u8 = 3;
-/// If no lead is near, a hub becomes the lead with a chance of 1 in this number at each check.
-const LEAD_ODDS: u32 = 4;
+/// If no lead is near, a hub becomes the lead after at most this many checks without a parent.
+const PATIENCE: u32 = 4;
 /// A lead that did not answer for this time does not count.
 const FRESH: Duration = Duration::from_secs(1200);
 
@@ -71,6 +71,7 @@ impl Roles {
 
     /// Follows the nearest lead. If there is none, may become the lead itself.
     fn follow(&mut self) {
+        self.lone_checks = if self.home.is_some() { 0 } else { PATIENCE.min(self.lone_checks + 1) };
         let leads = self.leads_within(self.config.region_radius);
         let current = self.home.and_then(|id| self.hubs.find(&id)).filter(|known| known.level >= LEAD);
         match (current.and_then(|known| known.rtt), leads.first()) {
@@ -81,11 +82,23 @@ impl Roles {
                 if self.home.is_some() {
                     self.detach_all();
                 }
-                if self.rng.random_ratio(1, LEAD_ODDS) {
-                    self.is_lead = true;
+                if self.rng.random_ratio(1, PATIENCE + 1 - self.lone_checks) {
+                    (self.is_lead, self.lone_checks) = (true, 0);
                     self.choose_root();
                 }
             }
+        }
+    }
+
+    /// Asks the next lead at once, after one has refused this hub or has not answered.
+    pub(crate) fn follow_next(&mut self) {
+        if self.standing.role == Role::Leaf || self.is_lead || self.home.is_some() {
+            return;
+        }
+        let is_willing = |id: &NodeId| self.hubs.find(id).is_some_and(|known| known.full_until <= self.now);
+        let leads = self.leads_within(self.config.region_radius);
+        if let Some(id) = leads.into_iter().map(|(_, id)| id).find(is_willing) {
+            self.follow_this(id);
         }
     }
 

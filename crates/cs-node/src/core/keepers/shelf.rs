@@ -203,6 +203,7 @@ impl Space {
         let losses = cx.store.count(&[LOSSES, self.id.as_bytes()].concat()) + 1;
         cx.store.put_local(&[LOSSES, self.id.as_bytes()].concat(), &losses.to_le_bytes());
         if let Some(shelf) = &mut self.shelf {
+            cx.store.put_local(&[USED, self.id.as_bytes()].concat(), &shelf.vault.used().to_le_bytes());
             shelf.losses = losses;
             shelf.offer_at.get_or_insert(cx.now + TELL_AFTER);
         }

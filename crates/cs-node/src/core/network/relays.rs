@@ -18,7 +18,11 @@ pub(crate) fn note_troubles(cx: &mut Context, relays: &[RelayReport]) {
     for (trouble, is_found) in
         [(Trouble::Relay, relays.iter().any(is_silent)), (Trouble::SlowRelay, relays.iter().any(is_slow))]
     {
-        if is_found { cx.trouble(trouble, Of::Me) } else { cx.healed(trouble, Of::Me) }
+        if is_found {
+            cx.trouble(trouble, Of::Me);
+        } else if !relays.iter().any(|relay| relay.state == RelayState::Connecting) {
+            cx.healed(trouble, Of::Me);
+        }
     }
 }
 

@@ -168,7 +168,13 @@ impl Space {
     fn peer_findings(&self, cx: &Context, findings: &mut Findings) {
         let summary = self.summary();
         for (peer, link) in &self.links {
-            let state = if link.rights.contains(Rights::RELAY) && !link.rights.contains(Rights::READ) {
+            let is_keeper = link.rights.contains(Rights::RELAY) && !link.rights.contains(Rights::READ);
+            if is_keeper && !self.connected_keepers().contains(peer) {
+                let finding = format!("{} is a keeper, and offers no storage.", cx.called(peer));
+                findings.say(Level::Waiting, finding, Some("`cosync doctor` on that machine says why."));
+                continue;
+            }
+            let state = if is_keeper {
                 "keeps the space for its devices".to_owned()
             } else if !link.rights.contains(Rights::READ) {
                 "has no access, and is sent nothing".to_owned()

@@ -559,6 +559,19 @@ fn a_late_confirmation_does_not_make_a_placed_version_an_edit() {
 }
 
 #[test]
+fn the_problem_of_a_refused_version_ends_with_a_confirmed_edit() {
+    let mut a = Peer::new(0);
+    a.vfs.put(&path(".cosyncignore"), b"x");
+    a.scan().expect("no fuse");
+    assert_eq!(apply(&mut a, "x", &file(b"theirs").0, 9), Applied::Refused(Why::Ignored));
+    a.tick();
+    a.vfs.put(&path(".cosyncignore"), b"");
+    a.vfs.put(&path("x"), b"mine");
+    a.scan().expect("no fuse");
+    assert_eq!(a.folder().expect("no fuse").problems().count(), 0);
+}
+
+#[test]
 fn a_forbidden_edit_can_be_set_aside_and_the_previous_version_restored() {
     let (mut a, mut b) = (Peer::new(0), Peer::new(1));
     a.vfs.put(&path("x"), b"theirs");

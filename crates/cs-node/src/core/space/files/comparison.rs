@@ -191,9 +191,8 @@ impl Space {
         let files = self.files.joining.found.iter().map(|change| (change, self.compared(cx, change)));
         let documents = self.files.joining.documents.iter().map(|(change, _)| (change, Compared::Differs));
         for (change, compared) in files.chain(documents) {
-            let is_dir = change.content == Content::Dir;
             match compared {
-                _ if is_dir => {}
+                Compared::Version(_) | Compared::New if change.content == Content::Dir => {}
                 Compared::Version(versions) => {
                     let winning = self.tree.node(&change.path).map(|node| node.winning());
                     let count =
