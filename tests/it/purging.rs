@@ -136,3 +136,30 @@ fn a_purge_names_the_former_path_of_a_renamed_file() {
     assert_eq!(purges(world.ask(0, purge("after")).unwrap())[0].also_at, ["before"]);
     assert!(purges(world.ask(0, purge("before")).unwrap())[0].also_at.is_empty());
 }
+
+#[test]
+fn a_keeper_is_reported_as_blocked_while_the_purging_device_lacks_content() {
+    let mut world = crate::keeping::world_with(704, 1);
+    for (seed, name) in [(1, "photo"), (2, "secret")] {
+        put(&mut world, 0, name, &content(seed, 500_000));
+        until_kept(&mut world, name);
+    }
+    world.ask(0, Request::Free { space: None, paths: vec!["photo".into()], copies: 1 }).unwrap().unwrap();
+    purges(world.ask(0, purge("secret")).unwrap());
+    until(&mut world, 0, &["confirmed", "confirmed", "blocked"]);
+    world.ask(0, Request::Want { space: None, paths: vec!["photo".into()] }).unwrap().unwrap();
+    until(&mut world, 0, &["confirmed"; 3]);
+}
+
+#[test]
+fn a_keeper_is_not_confirmed_if_the_pieces_of_a_version_are_unknown() {
+    let mut world = crate::keeping::world_with(705, 1);
+    world.kill(1);
+    for text in [content(1, 45_000_000), b"short".to_vec()] {
+        put(&mut world, 0, "secret", &text);
+        world.run_for(20 * SECOND).unwrap();
+        until_kept(&mut world, "secret");
+    }
+    purges(world.ask(0, purge("secret")).unwrap());
+    until(&mut world, 0, &["confirmed", "waiting", "partly"]);
+}

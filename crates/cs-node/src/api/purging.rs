@@ -31,6 +31,8 @@ pub struct PurgeMember {
     pub is_keeper: bool,
     /// Whether this device has a session with it now.
     pub connected: bool,
-    /// `confirmed`, `waiting`, or `unable` for a version of cosync that cannot purge.
+    /// `confirmed`, `waiting`, or `unable` for a version of cosync that cannot purge. A keeper can
+    /// also be `blocked`, while this device lacks content or has conflicts, or `partly` done, if this
+    /// device no longer knew the pieces of all old versions.
     pub state: String,
 }

@@ -19,7 +19,7 @@ use super::nat;
 use super::report::{Relay, RelayCredentials, RelayState};
 use super::routes::{Exit, Leaving};
 use crate::mapping::is_global;
-use crate::stun::{Credentials, Message, Method, binding_request};
+use crate::stun::{Class, Credentials, Message, Method, binding_request};
 use crate::turn::{self, Client, ClientConfig, Family, Transport, node_credentials};
 
 /// Datagrams that may wait for a permission.
@@ -204,10 +204,21 @@ impl<'a> Allocation<'a> {
         true
     }
 
+    /// Whether a message would only keep a mapping of NATs open that the renewals of a parked
+    /// session keep open already.
+    fn is_needless(&self, message: &[u8]) -> bool {
+        let Wire::Udp(relay) = self.wire else { return false };
+        let is_keep_alive =
+            |it: Message<'_>| (it.class(), it.method()) == (Class::Indication, Method::BINDING);
+        Message::from_bytes(message).is_ok_and(is_keep_alive)
+            && self.shared.peers().parking.registry.hubs().any(|hub| canonical(hub) == canonical(relay))
+    }
+
     /// Carries out the client's outputs. Returns an error if the allocation has ended.
     async fn carry_out(&mut self) -> Result<(), End> {
         while let Some(output) = self.client.poll_output() {
             let is_well = match output {
+                turn::Output::Send(bytes) if self.is_needless(&bytes) => true,
                 turn::Output::Send(bytes) => self.wire.send(self.shared, bytes).await,
                 turn::Output::Event(event) => self.on_event(event).await?,
             };

@@ -6,7 +6,7 @@ use core::future::poll_fn;
 use core::net::{IpAddr, Ipv6Addr, SocketAddr};
 use core::num::NonZeroUsize;
 use core::pin::Pin;
-use core::task::{Context, Poll};
+use core::task::{Context, Poll, ready};
 use std::io::{self, IoSliceMut};
 use std::net::UdpSocket;
 use std::sync::Arc;
@@ -214,21 +214,15 @@ fn bind_one(address: SocketAddr, dual: bool) -> io::Result<(Bound, UdpSocket)> {
     Ok((Bound { local: socket.local_addr()?, socket }, outlet))
 }
 
-impl AsyncUdpSocket for SharedSocket {
-    fn create_sender(&self) -> Pin<Box<dyn UdpSender>> {
-        Box::pin(Joining::new(self.sender()))
-    }
-
-    fn poll_recv(
+impl SharedSocket {
+    /// Reads from the next socket that has datagrams. Those that are not QUIC are passed on, and
+    /// leave an empty buffer.
+    fn poll_sockets(
         &mut self,
         cx: &mut Context<'_>,
         buffers: &mut [IoSliceMut<'_>],
         metas: &mut [RecvMeta],
-    ) -> Poll<io::Result<usize>> {
-        let filled = self.take_arrived(cx, buffers, metas);
-        if filled > 0 {
-            return Poll::Ready(Ok(filled));
-        }
+    ) -> Poll<usize> {
         let count = self.inner.len();
         for turn in 0..count {
             let index = (self.next + turn) % count;
@@ -256,9 +250,34 @@ impl AsyncUdpSocket for SharedSocket {
                 meta.addr = mapped(meta.addr);
                 meta.dst_ip = meta.dst_ip.map(mapped_ip);
             }
-            return Poll::Ready(Ok(received));
+            return Poll::Ready(received);
         }
         Poll::Pending
+    }
+}
+
+impl AsyncUdpSocket for SharedSocket {
+    fn create_sender(&self) -> Pin<Box<dyn UdpSender>> {
+        Box::pin(Joining::new(self.sender()))
+    }
+
+    fn poll_recv(
+        &mut self,
+        cx: &mut Context<'_>,
+        buffers: &mut [IoSliceMut<'_>],
+        metas: &mut [RecvMeta],
+    ) -> Poll<io::Result<usize>> {
+        let filled = self.take_arrived(cx, buffers, metas);
+        if filled > 0 {
+            return Poll::Ready(Ok(filled));
+        }
+        let received = ready!(self.poll_sockets(cx, buffers, metas));
+        if metas.iter().take(received).any(|meta| meta.len > 0) {
+            return Poll::Ready(Ok(received));
+        }
+        // Nothing was for QUIC, and the sockets are probably empty now. After `Ready`, noq would
+        // often yield before it finds that out, which wakes a second thread.
+        self.poll_sockets(cx, buffers, metas).map(Ok)
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {

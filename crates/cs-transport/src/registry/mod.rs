@@ -179,6 +179,12 @@ impl Registry {
         self.outbox.len() >= OUTPUTS_MAX
     }
 
+    /// Returns the addresses of the hubs to which this node sends renewals.
+    pub(crate) fn hubs(&self) -> impl Iterator<Item = SocketAddr> {
+        let terms = self.entries.values().map(|entry| &entry.terms);
+        terms.filter(|terms| matches!(terms.role, Role::Client { .. })).map(|terms| terms.addr)
+    }
+
     pub(crate) fn handle_input(
         &mut self,
         now: Duration,

@@ -20,7 +20,7 @@ pub(crate) enum ConflictsCommand {
     },
     /// Decide which version of a file stays; the others stay in its history
     ///
-    /// With `--edit`, you merge the versions yourself. cosync starts the command in
+    /// With `--edit`, you merge the versions yourself. cosync starts the shell command in
     /// `COSYNC_MERGETOOL`, such as `meld $LOCAL $BASE $REMOTE -o $MERGED`. Without that variable,
     /// it starts your editor.
     Resolve {

@@ -33,6 +33,10 @@ const ROW: usize = 16 << 10;
 /// the keeper follow.
 const CLEARED: &[u8] = b"purge/cleared/";
 
+/// The key prefix of the number of chunk lists that were not read. The IDs of the space and the order
+/// follow.
+const UNREAD: &[u8] = b"purge/unread/";
+
 /// The time between two questions to keepers.
 const ASK_EVERY: Duration = Duration::from_secs(5);
 
@@ -93,6 +97,7 @@ impl Space {
     /// lists of large files before it removes these files.
     pub(crate) fn clear_keepers(&mut self, cx: &mut Context, order: OpId, chunks: Chunks) {
         self.keep_purged_chunks(cx, &order, chunks.ids);
+        cx.store.put_local(&self.unread_key(&order), &(chunks.lists.len() as u64).to_le_bytes());
         let until = cx.now + FOLDER_LIMIT;
         for (chunks, size) in chunks.lists {
             for id in &chunks {
@@ -120,6 +125,24 @@ impl Space {
             let Some(parts) = parts.collect::<Option<Vec<_>>>() else { continue };
             let chunks = decode_list(&parts.concat(), list.size).unwrap_or_default();
             self.keep_purged_chunks(cx, &list.order, chunks.iter().map(|chunk| chunk.id).collect());
+            let key = self.unread_key(&list.order);
+            cx.store.put_local(&key, &cx.store.count(&key).saturating_sub(1).to_le_bytes());
+        }
+    }
+
+    fn unread_key(&self, order: &OpId) -> Vec<u8> {
+        [UNREAD, self.id.as_bytes(), order.as_bytes()].concat()
+    }
+
+    /// Returns how far a keeper is with an order of this device, as [`PurgeMember::state`] has it.
+    ///
+    /// [`PurgeMember::state`]: crate::api::PurgeMember::state
+    pub(crate) fn clearing_state(&self, cx: &Context, order: &OpId, keeper: &NodeId) -> &'static str {
+        match self.is_cleared(cx, order, keeper) {
+            true if cx.store.count(&self.unread_key(order)) > 0 => "partly",
+            true => "confirmed",
+            false if self.tree.absent().files > 0 || !self.tree.conflicts().is_empty() => "blocked",
+            false => "waiting",
         }
     }
 
@@ -144,7 +167,7 @@ impl Space {
     }
 
     /// Whether a keeper has answered that it has nothing of a purged path.
-    pub(crate) fn is_cleared(&self, cx: &Context, order: &OpId, keeper: &NodeId) -> bool {
+    fn is_cleared(&self, cx: &Context, order: &OpId, keeper: &NodeId) -> bool {
         cx.store.local(&self.cleared_key(order, keeper)).is_some()
     }
 

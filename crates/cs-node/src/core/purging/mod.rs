@@ -272,19 +272,13 @@ impl Space {
             let member = |(node, rights): (NodeId, Rights)| {
                 let link = self.links.get(&node);
                 let is_keeper = !rights.contains(Rights::READ);
-                let is_done = if is_keeper {
-                    self.is_cleared(cx, &order.id, &node)
-                } else {
-                    self.purging.is_done(&node, &order.id)
+                let state = match is_keeper {
+                    true => self.clearing_state(cx, &order.id, &node),
+                    false if self.purging.is_done(&node, &order.id) => "confirmed",
+                    false => "waiting",
                 };
-                let is_unable = link.is_some_and(|link| !link.can(ABILITY_PURGING));
-                let state = if is_done {
-                    "confirmed"
-                } else if is_unable {
-                    "unable"
-                } else {
-                    "waiting"
-                };
+                let is_unable = state != "confirmed" && link.is_some_and(|link| !link.can(ABILITY_PURGING));
+                let state = if is_unable { "unable" } else { state };
                 api::PurgeMember {
                     node: node.to_string(),
                     name: cx.name_of(&node),
