@@ -49,6 +49,29 @@ fn a_state_directory_from_a_backup_undoes_no_edit() {
 }
 
 #[test]
+fn a_state_directory_from_a_backup_decides_no_conflict() {
+    let (mut world, _) = world_of(67, &[Access::Write]);
+    world.partition(|node| node == 1);
+    put(&mut world, 1, "f", b"\0loses");
+    world.run_for(30 * SECOND).unwrap();
+    let backup = world.back_up(1);
+    put(&mut world, 0, "f", b"\0wins");
+    world.heal();
+    settled(&mut world);
+    assert_eq!((file(&world, 1, "f").unwrap(), conflicts(&mut world, 0).len()), (b"\0wins".to_vec(), 1));
+    world.set_back(1, &backup, false);
+    world.partition(|node| node == 1);
+    world.start_after(1, SECOND);
+    world.run_for(30 * SECOND).unwrap();
+    world.heal();
+    settled(&mut world);
+    let sides = conflicts(&mut world, 0).into_iter().flat_map(|conflict| conflict.versions);
+    assert_eq!(sides.count(), 2);
+    choose(&mut world, 1, "f", "mine");
+    assert_eq!(file(&world, 0, "f").unwrap(), b"\0loses");
+}
+
+#[test]
 fn new_edits_of_a_restored_machine_conflict_with_those_that_it_lost() {
     let (mut world, _) = world_of(61, &[Access::Write]);
     put(&mut world, 1, "f", b"v1");
