@@ -551,7 +551,7 @@ fn a_late_confirmation_does_not_make_a_placed_version_an_edit() {
     let (theirs, chunks) = file(b"theirs");
     apply(&mut a, "x", &theirs, 9);
     give(&mut a, &chunks);
-    apply(&mut a, "x", &theirs, 9);
+    a.flush().expect("no fuse");
     assert_eq!(a.vfs.get(&path("x")), Some(b"theirs".to_vec()));
 
     a.folder().expect("no fuse").confirm(&path("x"), &mine, &[version(2)]).expect("memory");
