@@ -95,7 +95,9 @@ async fn copies(node: &Shared, space: &str, path: &str) -> Markup {
         @if safety.files == 0 {}
         @else if !holders.is_empty() { p.good { "Also on " (holders.join(", ")) "." } }
         @else if safety.only_here > 0 { p.bad { (count(safety.only_here, "file", "files")) " may be only on this device." } }
-        @else if safety.unaccounted > 0 { p.bad { "No device is known to have " (count(safety.unaccounted, "file", "files")) "." } }
+        @else if safety.unaccounted > 0 {
+            p.bad { "No device is known to have " (count(safety.unaccounted, "file", "files")) "." }
+        }
     }
 }
 
