@@ -178,3 +178,16 @@ fn ignored_files_are_not_shared_by_a_device_that_only_lists_or_frees_or_leaves()
     assert!(world.spaces(1).is_empty());
     assert_eq!(world.spaces(0)[0].operations, operations);
 }
+
+#[test]
+fn content_on_no_device_is_reported_also_if_the_devices_that_are_left_keep_only_parts() {
+    let (mut world, _) = world_of(135, &[Access::Write, Access::Write]);
+    for node in [0, 1] {
+        let free = Request::Free { space: None, paths: vec!["a/first".into()], copies: 1 };
+        world.ask(node, free).unwrap().unwrap();
+        world.run_for(2 * WHILE).unwrap();
+    }
+    world.ask(0, Request::Revoke { space: None, node: world.id(2).to_string() }).unwrap().unwrap();
+    world.run_for(3 * WHILE).unwrap();
+    assert!(crate::healing::finding(&mut world, 0, "At least 1 file is on no device").is_some());
+}

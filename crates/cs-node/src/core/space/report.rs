@@ -295,7 +295,8 @@ impl Space {
         }
         let held = |device: NodeId| {
             let theirs = self.seen.of(&device).filter(|_| !self.is_out_of_sight(&device))?.summary();
-            let is_sure = |it: &Holding| matches!(it.trouble, 0 | NO_FOLDER) && !theirs.scanning;
+            let is_sure =
+                |it: &Holding| matches!(it.trouble, 0 | NO_FOLDER | SKIPS_PATHS) && !theirs.scanning;
             Some(theirs.holding.filter(|it| is_sure(it) && theirs.is_level_with(&mine))?.files)
         };
         let held: u64 = self.other_devices().map(held).sum::<Option<u64>>()?;
