@@ -335,8 +335,8 @@ fn take(told: Told, agent: &mut Agent<DirVfs>, lookout: &mut Lookout, reporter: 
     }
 }
 
-/// Sends reports of a folder to the core, in bursts. An event with edits waits until the read permissions of
-/// its files are known. Later events wait behind it.
+/// Sends reports of a folder to the core, in bursts. An event with edits waits until the read
+/// permissions of its files are known. Later events wait behind it.
 struct Reporter<'a> {
     space: SpaceId,
     news: &'a NewsSender,

@@ -338,8 +338,8 @@ impl<F: Vfs> Folder<F> {
     /// Confirms a local change that the core accepted, or that equals a version that the core
     /// knows. From now on, `content` at `path` belongs to `versions`.
     ///
-    /// Returns false if the user has changed the path again. The next
-    /// scan reports that edit, based on `versions`. Costs one read and one write in the index.
+    /// Returns false if the user has changed the path again. The next scan reports that edit, based
+    /// on `versions`. Costs one read and one write in the index.
     pub fn confirm(
         &mut self,
         path: &RelPath,

@@ -351,6 +351,6 @@ fn code_of(coding: Coding) -> Option<AnyCode> {
     AnyCode::new(coding.data(), coding.locals(), coding.globals()).ok()
 }
 
-fn is_keeper(rights: Rights) -> bool {
+pub(crate) fn is_keeper(rights: Rights) -> bool {
     rights.contains(Rights::RELAY) && !rights.contains(Rights::READ)
 }

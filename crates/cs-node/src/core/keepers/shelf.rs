@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cs_identity::{NodeId, Rights, Signed, Unverified};
+use cs_identity::{NodeId, Rights, Signed, SpaceId, Unverified};
 use cs_shard::Zone;
 use cs_store::segment::{MAX_SEGMENT, SegmentInfo, object_name, parse_name};
 use cs_store::vault::VaultError;
@@ -117,6 +117,11 @@ impl Shelf {
         (self.vault.used(), self.vault.room())
     }
 
+    /// Stores the size of the vault, so that the next start notices a change.
+    fn note_used(&self, cx: &mut Context, space: &SpaceId) {
+        cx.store.put_local(&[USED, space.as_bytes()].concat(), &self.vault.used().to_le_bytes());
+    }
+
     pub(crate) fn peer_gone(&mut self, peer: &NodeId) {
         self.arriving.remove(peer);
     }
@@ -203,7 +208,7 @@ impl Space {
         let losses = cx.store.count(&[LOSSES, self.id.as_bytes()].concat()) + 1;
         cx.store.put_local(&[LOSSES, self.id.as_bytes()].concat(), &losses.to_le_bytes());
         if let Some(shelf) = &mut self.shelf {
-            cx.store.put_local(&[USED, self.id.as_bytes()].concat(), &shelf.vault.used().to_le_bytes());
+            shelf.note_used(cx, &self.id);
             shelf.losses = losses;
             shelf.offer_at.get_or_insert(cx.now + TELL_AFTER);
         }
@@ -222,7 +227,7 @@ impl Space {
         let key = [OFFERS, self.id.as_bytes(), peer.as_bytes()].concat();
         let number = cx.store.count(&key) + 1;
         cx.store.put_local(&key, &number.to_le_bytes());
-        cx.store.put_local(&[USED, self.id.as_bytes()].concat(), &shelf.vault.used().to_le_bytes());
+        shelf.note_used(cx, &self.id);
         let Offer { room, free, place, losses } = shelf.own_offer();
         let what = Keeping::Offer { room, free, place, losses, number: Some(number) };
         self.say_keeping(cx, peer, Lane::Control, what);

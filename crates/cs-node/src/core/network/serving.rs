@@ -1,9 +1,9 @@
 //! Decides whether this node is a hub for the members of its spaces (NODE-23).
 //!
 //! A node is such a hub while its user allows that and devices in every network can reach it. Its
-//! network must not be metered. It needs a global address: either without NAT, or by a port that its router maps. It then
-//! passes on signals and relays for the members, and its hello announces that. A hub for strangers
-//! is a different role, which only the user can choose.
+//! network must not be metered. It needs a global address: either without NAT, or by a port that
+//! its router maps. It then passes on signals and relays for the members, and its hello announces
+//! that. A hub for strangers is a different role, which only the user can choose.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

@@ -6,6 +6,7 @@ use crate::api::{self, Level};
 use crate::core::clocks::WAITS_FOR_CLOCK;
 use crate::core::commands::counted;
 use crate::core::context::Context;
+use crate::core::keepers::is_keeper;
 use crate::core::space::report::{FORKED, REFUSED, REPLACED, show};
 use crate::core::space::{FolderState, Space};
 
@@ -168,7 +169,7 @@ impl Space {
     fn peer_findings(&self, cx: &Context, findings: &mut Findings) {
         let summary = self.summary();
         for (peer, link) in &self.links {
-            let is_keeper = link.rights.contains(Rights::RELAY) && !link.rights.contains(Rights::READ);
+            let is_keeper = is_keeper(link.rights);
             if is_keeper && !self.connected_keepers().contains(peer) {
                 let finding = format!("{} is a keeper, and offers no storage.", cx.called(peer));
                 findings.say(Level::Waiting, finding, Some("`cosync doctor` on that machine says why."));
