@@ -50,25 +50,35 @@ fn a_state_directory_from_a_backup_undoes_no_edit() {
 
 #[test]
 fn a_state_directory_from_a_backup_decides_no_conflict() {
-    let (mut world, _) = world_of(67, &[Access::Write]);
-    world.partition(|node| node == 1);
-    put(&mut world, 1, "f", b"\0loses");
-    world.run_for(30 * SECOND).unwrap();
-    let backup = world.back_up(1);
-    put(&mut world, 0, "f", b"\0wins");
-    world.heal();
-    settled(&mut world);
-    assert_eq!((file(&world, 1, "f").unwrap(), conflicts(&mut world, 0).len()), (b"\0wins".to_vec(), 1));
-    world.set_back(1, &backup, false);
-    world.partition(|node| node == 1);
-    world.start_after(1, SECOND);
-    world.run_for(30 * SECOND).unwrap();
-    world.heal();
-    settled(&mut world);
-    let sides = conflicts(&mut world, 0).into_iter().flat_map(|conflict| conflict.versions);
-    assert_eq!(sides.count(), 2);
-    choose(&mut world, 1, "f", "mine");
-    assert_eq!(file(&world, 0, "f").unwrap(), b"\0loses");
+    // Node 2 has only the losing side. The file may have been edited after the winner was placed.
+    for (meets_first, edit) in [(0, None), (2, None), (0, Some(b"\0edit")), (2, Some(b"\0edit"))] {
+        let (mut world, _) = world_of(67, &[Access::Write, Access::Write]);
+        world.partition(|node| node == 0);
+        put(&mut world, 1, "f", b"\0loses");
+        world.run_for(30 * SECOND).unwrap();
+        let backup = world.back_up(1);
+        put(&mut world, 0, "f", b"\0wins");
+        world.heal();
+        world.partition(|node| node == 2);
+        world.run_for(90 * SECOND).unwrap();
+        assert_eq!([1, 2].map(|node| file(&world, node, "f").unwrap()), [&b"\0wins"[..], b"\0loses"]);
+        world.set_back(1, &backup, false);
+        edit.inspect(|edit| put(&mut world, 1, "f", *edit));
+        world.heal();
+        world.partition(|node| node == 1);
+        world.start_after(1, SECOND);
+        world.run_for(30 * SECOND).unwrap();
+        world.heal();
+        world.partition(|node| node == 2 - meets_first);
+        world.run_for(90 * SECOND).unwrap();
+        world.heal();
+        settled(&mut world);
+        let sides: Vec<_> = conflicts(&mut world, 0).into_iter().flat_map(|one| one.versions).collect();
+        let loser = sides.iter().find(|side| side.what.contains("6 bytes"));
+        let loser = loser.unwrap_or_else(|| panic!("n{meets_first} first, {edit:?}: {sides:?}"));
+        choose(&mut world, 1, "f", &loser.id);
+        assert_eq!(file(&world, 0, "f").unwrap(), b"\0loses");
+    }
 }
 
 #[test]

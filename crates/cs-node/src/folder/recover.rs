@@ -1,5 +1,5 @@
-//! Recovery after a crash: finds replaced files that the index does not list, and records them in
-//! `kept/`.
+//! Recovery after a crash, or after the index was restored from a backup: finds replaced files that
+//! the index does not list, and records them in `kept/`.
 //!
 //! The index is never ahead of the disk, but it may lack the last moves of files. A file may have
 //! moved from the folder to `kept/` or `tmp/`, or from `kept/` to `tmp/`. Each moved file still has
@@ -99,13 +99,14 @@ fn adopt(
     let Ok(stat) = vfs.stat(&kept_path(source)) else { return Ok(()) };
     // This function has no clock, so it uses the ctime, which the rename has set.
     let kept_unix_ms = u64::try_from(stat.ctime_ns / 1_000_000).unwrap_or(0);
-    let (content, versions) = (entry.content.clone(), entry.versions.clone());
+    let Entry { content, versions, .. } = entry;
     let kept = Kept { path: path.clone(), content, versions, kept_unix_ms, stat, becomes: None };
     index.put_kept(source, &kept)?;
     index.put_place(source, &Place::Kept)?;
     // The folder itself moved this file away, so this is not an edit. The next scan reports what is
-    // there instead.
-    Ok(index.put_entry(&path, &Entry::tombstone(entry.versions))?)
+    // there instead, without a base. The moved file may have lost a conflict, and a change that is
+    // based on it would decide that conflict.
+    Ok(index.remove_entry(&path)?)
 }
 
 /// Returns the files in the index, page by page. All are needed, since only their inodes show which

@@ -414,10 +414,6 @@ impl Space {
 
     /// Returns the newest version of a path that has this content and follows all of `seen`. The
     /// versions in `seen`, and those before them, are skipped.
-    ///
-    /// A later version that is in conflict with `seen` counts too, if it also has the same
-    /// modification time. The folder has then placed it and forgotten that. As an edit, the content
-    /// would decide the conflict.
     pub(crate) fn version_with(
         &self,
         cx: &Context,
@@ -436,14 +432,9 @@ impl Space {
         let verdicts = self.verdicts(cx, &versions);
         let counts = |version: &&Signed<Operation>| verdicts.get(&version.id()) == Some(&Verdict::Valid);
         let mut equal = new.filter(counts).filter(is_same);
-        let was_placed = |version: &Signed<Operation>| {
-            let is_exact =
-                matches!(self.open_body(version), Some(Body::File(file)) if file.content == *content);
-            is_exact && *content != Content::Deleted && Some(version.clock) > self.latest(cx, seen)
-        };
         let version = equal.find(|version| {
             let past = past_of(&versions, &[version.id()]);
-            seen.iter().all(|id| past.contains(id)) || was_placed(version)
+            seen.iter().all(|id| past.contains(id))
         });
         version.map(|version| version.id())
     }
