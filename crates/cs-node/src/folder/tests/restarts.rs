@@ -96,10 +96,9 @@ fn a_file_replaced_or_removed_just_before_a_crash_is_kept_and_not_an_edit() {
         let id = file(bytes).1[0].0;
         assert_eq!(a.folder().expect("no fuse").read_chunk(&id), Ok(Some(bytes.to_vec())));
     }
-    let base = heads(&a.log, &path("replaced"));
     let found = changes(&mut a, Scope::All);
     assert_eq!(found.len(), 1, "{found:?}");
-    assert!(found[0].content.same_data(&content) && found[0].base == base, "{found:?}");
+    assert!(found[0].content.same_data(&content) && found[0].base.is_empty(), "{found:?}");
 }
 
 /// A regression: a device had deleted a file, and then all devices were restored to a state before
