@@ -5,17 +5,17 @@ use std::ffi::OsStr;
 use std::fs::File;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use notify::event::ModifyKind;
+use notify::event::{CreateKind, ModifyKind, RenameMode};
 use notify::{Config, Event, EventKind, EventKindMask, RecommendedWatcher, RecursiveMode, Watcher as _};
 
 use super::dir::relative;
 use super::ignore::is_reserved;
-use super::{KEPT, MARKER, RESERVED, RelPath, TMP};
+use super::{MARKER, RESERVED, RelPath};
 
 /// The paths to scan.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -63,7 +63,7 @@ const MAX_PATHS: usize = 4096;
 /// Watches a directory until dropped. It has a thread of its own.
 #[derive(Debug)]
 pub struct Watcher {
-    _watcher: RecommendedWatcher,
+    _watches: Arc<Mutex<Watches>>,
     marker: PathBuf,
     /// Whether the system has reported anything since the last test.
     is_heard: Arc<AtomicBool>,
@@ -86,19 +86,23 @@ impl Watcher {
         // must, since there is no other event for changes through a memory map.
         let kinds = EventKindMask::CORE | EventKindMask::ACCESS_CLOSE;
         let config = Config::default().with_follow_symlinks(false).with_event_kinds(kinds);
-        let mut watcher = RecommendedWatcher::new(sender, config).map_err(fault)?;
-        watcher.watch(&root, RecursiveMode::Recursive).map_err(fault)?;
-        // Each download causes several events in these directories. Where the system cannot leave
-        // them out, `add` drops the events.
-        let own = |name: &[u8]| root.join(RESERVED).join(OsStr::from_bytes(name));
-        [TMP, KEPT].into_iter().for_each(|dir| _ = watcher.unwatch(&own(dir)));
-        let (marker, is_heard) = (own(MARKER), Arc::new(AtomicBool::new(true)));
-        let heard = Arc::clone(&is_heard);
+        let system = RecommendedWatcher::new(sender, config).map_err(|error| fault(&error))?;
+        let watches = Arc::new(Mutex::new(Watches::of(&root, system)?));
+        let marker = root.join(RESERVED).join(OsStr::from_bytes(MARKER));
+        let is_heard = Arc::new(AtomicBool::new(true));
+        // The thread ends when the watches are dropped, so it must not own them.
+        let (heard, shared) = (Arc::clone(&is_heard), Arc::downgrade(&watches));
+        let follow = move |event: notify::Result<Event>| {
+            if let (Ok(event), Some(watches)) = (&event, shared.upgrade()) {
+                watches.lock().unwrap_or_else(PoisonError::into_inner).follow(event)?;
+            }
+            event
+        };
         std::thread::Builder::new()
             .name("cosync-watch".into())
-            .spawn(move || collect(&root, debounce, (&receiver, &heard), tell))
+            .spawn(move || collect(&root, debounce, (&receiver, &heard), follow, tell))
             .map_err(|_| WatchError::Unsupported)?;
-        Ok(Self { _watcher: watcher, marker, is_heard })
+        Ok(Self { _watches: watches, marker, is_heard })
     }
 
     /// Returns whether the system missed the last test, and begins the next one. The test opens the
@@ -114,8 +118,57 @@ impl Watcher {
     /// Replaces the system's watcher by one that watches nothing.
     #[cfg(test)]
     pub(crate) fn plant_blindness(&mut self) {
-        self._watcher = RecommendedWatcher::new(|_| {}, Config::default()).expect("the system has watchers");
+        let blind = RecommendedWatcher::new(|_| {}, Config::default()).expect("the system has watchers");
+        self._watches.lock().expect("nothing has panicked").system = blind;
         self.is_heard = Arc::new(AtomicBool::new(true));
+    }
+}
+
+/// The system's watches for a folder.
+///
+/// Each download causes several events in the directories of `.cosync`. Linux wakes a thread for
+/// each of them, which takes a tenth of the time of a transfer. A recursive watch cannot leave
+/// directories out. So on Linux, each directory in the root has a recursive watch of its own.
+#[derive(Debug)]
+struct Watches {
+    root: PathBuf,
+    system: RecommendedWatcher,
+}
+
+const IS_SPLIT: bool = cfg!(target_os = "linux");
+
+impl Watches {
+    fn of(root: &Path, mut system: RecommendedWatcher) -> Result<Self, WatchError> {
+        let mode = if IS_SPLIT { RecursiveMode::NonRecursive } else { RecursiveMode::Recursive };
+        system.watch(root, mode).map_err(|error| fault(&error))?;
+        let mut watches = Self { root: root.to_owned(), system };
+        for entry in root.read_dir().map_err(|_| WatchError::Unsupported)?.flatten() {
+            if !entry.file_type().is_ok_and(|kind| kind.is_file()) {
+                watches.add(&entry.path()).map_err(|error| fault(&error))?;
+            }
+        }
+        Ok(watches)
+    }
+
+    /// Watches a directory that was created in the root, or moved there.
+    fn follow(&mut self, event: &Event) -> notify::Result<()> {
+        use {EventKind::*, ModifyKind::Name};
+        let is_new = matches!(event.kind, Create(CreateKind::Folder) | Modify(Name(RenameMode::To)));
+        event.paths.iter().filter(|_| is_new).try_for_each(|path| self.add(path))
+    }
+
+    fn add(&mut self, path: &Path) -> notify::Result<()> {
+        let is_dir = || path.symlink_metadata().is_ok_and(|found| found.is_dir());
+        if !IS_SPLIT || path.parent() != Some(&self.root) || !is_dir() {
+            return Ok(());
+        }
+        let mode =
+            if path.ends_with(RESERVED) { RecursiveMode::NonRecursive } else { RecursiveMode::Recursive };
+        match self.system.watch(path, mode) {
+            // The directory is gone again, or cannot be read. A scan finds that out too.
+            Err(error) if fault(&error) != WatchError::TooMany => Ok(()),
+            done => done,
+        }
     }
 }
 
@@ -123,18 +176,20 @@ fn collect(
     root: &Path,
     debounce: Debounce,
     (events, is_heard): (&Receiver<notify::Result<Event>>, &AtomicBool),
+    follow: impl Fn(notify::Result<Event>) -> notify::Result<Event>,
     mut tell: impl FnMut(Dirty),
 ) {
+    let add = |dirty: &mut Dirty, event| add(dirty, root, follow(event));
     while let Ok(first) = events.recv() {
         let mut dirty = Dirty::Paths(BTreeSet::new());
-        add(&mut dirty, root, first);
+        add(&mut dirty, first);
         let latest = Instant::now() + debounce.latest_after;
         loop {
             let wait = debounce.quiet_interval.min(latest.saturating_duration_since(Instant::now()));
             match events.recv_timeout(wait) {
-                Ok(event) if !wait.is_zero() => add(&mut dirty, root, event),
+                Ok(event) if !wait.is_zero() => add(&mut dirty, event),
                 Ok(event) => {
-                    add(&mut dirty, root, event);
+                    add(&mut dirty, event);
                     break;
                 }
                 Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => break,
@@ -179,11 +234,58 @@ fn add(dirty: &mut Dirty, root: &Path, event: notify::Result<Event>) {
     }
 }
 
-fn fault(error: notify::Error) -> WatchError {
-    match error.kind {
+fn fault(error: &notify::Error) -> WatchError {
+    match &error.kind {
         notify::ErrorKind::MaxFilesWatch => WatchError::TooMany,
         notify::ErrorKind::PathNotFound => WatchError::RootMissing,
         notify::ErrorKind::Io(error) if error.raw_os_error() == Some(28) => WatchError::TooMany,
         _ => WatchError::Unsupported,
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::fs;
+    use std::os::unix::fs::MetadataExt;
+
+    use super::*;
+
+    /// Returns whether this process has a watch for a directory (proc_pid_fdinfo(5)).
+    fn is_watched(dir: &Path) -> bool {
+        let watch = format!(" ino:{:x} ", dir.metadata().expect("it exists").ino());
+        let infos = fs::read_dir("/proc/self/fdinfo").expect("Linux has it").flatten();
+        infos.filter_map(|info| fs::read_to_string(info.path()).ok()).any(|info| info.contains(&watch))
+    }
+
+    #[test]
+    fn downloads_are_not_watched_and_directories_stay_watched_wherever_they_move() {
+        let temp = tempfile::tempdir().expect("a temporary directory");
+        let root = temp.path().join("root");
+        for dir in ["root/.cosync/tmp", "root/a/deep", "outside/deep"] {
+            fs::create_dir_all(temp.path().join(dir)).expect("a disk");
+        }
+        let (sender, seen) = mpsc::channel();
+        let _watcher = Watcher::start(&root, Debounce::default(), move |dirty| drop(sender.send(dirty)));
+        assert_eq!([".cosync", ".cosync/tmp"].map(|dir| is_watched(&root.join(dir))), [true, false]);
+        let wait_for = |path: &str| {
+            let path = RelPath::new(path).expect("a path");
+            let has_it = |dirty| matches!(dirty, Dirty::Paths(paths) if paths.contains(&path));
+            while !has_it(seen.recv_timeout(Duration::from_secs(30)).expect(&path.to_string())) {}
+        };
+        fs::create_dir(root.join("new")).expect("a disk");
+        wait_for("new");
+        for (from, to) in [("a", "b"), ("b", "new/c"), ("new/c", "a"), ("../outside", "b")] {
+            fs::rename(root.join(from), root.join(to)).expect("a disk");
+            wait_for(to);
+            let file = format!("{to}/deep/file");
+            fs::write(root.join(&file), from).expect("a disk");
+            wait_for(&file);
+        }
+        fs::remove_dir_all(root.join("a")).expect("a disk");
+        fs::create_dir_all(root.join("a/deep")).expect("a disk");
+        fs::write(root.join("done"), "").expect("a disk");
+        wait_for("done");
+        fs::write(root.join("a/deep/again"), "").expect("a disk");
+        wait_for("a/deep/again");
     }
 }
