@@ -22,6 +22,11 @@ const RELAY_TCP_PORT: u16 = 443;
 /// edits never wait for that.
 const PARK_AFTER: Duration = Duration::from_secs(45);
 
+/// The time between two packets on an idle session. Each wakes both devices, and a hub gets them from
+/// all its clients. It is half of the time after which a silent session ends, and after which the
+/// fastest common routers forget a port.
+const KEEP_ALIVE: Duration = Duration::from_secs(15);
+
 /// Binds the sockets. Hubs and bootstrap nodes relay for others. A hub also relays over TCP, if the
 /// port is free and this user may use it. If the machine has two public addresses, it also helps
 /// others to find out the kind of their NAT.
@@ -76,6 +81,7 @@ fn alternate(listen: &[SocketAddr]) -> Option<Alternate> {
 
 fn config(secret: &SecretKey, options: &Options, extras: Extras) -> EndpointConfig {
     let mut config = EndpointConfig::new(secret.clone());
+    config.keep_alive = KEEP_ALIVE;
     if !options.listen.is_empty() {
         config.listen.clone_from(&options.listen);
     } else if let Some(port) = extras.usual_port {
