@@ -24,6 +24,9 @@ use crate::turn::{self, Client, ClientConfig, Family, Transport, node_credential
 
 /// Datagrams that may wait for a permission.
 const HELD_BACK: usize = 16;
+/// A relay that has sent nothing for this long is asked for an answer with the next keep-alive. So
+/// a relay over UDP is missed within 50 s.
+const SILENCE: Duration = Duration::from_secs(10);
 
 /// An allocation on a relay, or the attempt to get one.
 pub(crate) struct Allocation<'a> {
@@ -35,6 +38,8 @@ pub(crate) struct Allocation<'a> {
     wire: Wire,
     client: Client,
     started: Instant,
+    /// When the last message came from the relay.
+    heard_at: Duration,
     permits: Vec<(IpAddr, oneshot::Sender<()>)>,
     /// Datagrams that wait for a permission.
     held_back: VecDeque<Leaving>,
@@ -72,6 +77,7 @@ impl<'a> Allocation<'a> {
             wire,
             client,
             started,
+            heard_at: Duration::ZERO,
             permits,
             held_back,
             was_up: false,
@@ -134,6 +140,7 @@ impl<'a> Allocation<'a> {
     }
 
     fn input(&mut self, message: &[u8]) {
+        self.heard_at = self.now();
         if let Ok(answer) = Message::from_bytes(message)
             && answer.method() == Method::BINDING
         {
@@ -204,22 +211,33 @@ impl<'a> Allocation<'a> {
         true
     }
 
-    /// Whether a message would only keep a mapping of NATs open that the renewals of a parked
-    /// session keep open already.
-    fn is_needless(&self, message: &[u8]) -> bool {
-        let Wire::Udp(relay) = self.wire else { return false };
+    /// Sends a message of the client. Returns `false` if the stream is broken.
+    ///
+    /// A keep-alive gets no answer, so it cannot show that the relay is gone. If the relay was
+    /// silent, a refresh replaces it. Neither is needed while the relay's node answers the renewals
+    /// of a parked session.
+    async fn send(&mut self, message: Vec<u8>) -> bool {
         let is_keep_alive =
             |it: Message<'_>| (it.class(), it.method()) == (Class::Indication, Method::BINDING);
-        Message::from_bytes(message).is_ok_and(is_keep_alive)
-            && self.shared.peers().parking.registry.hubs().any(|hub| canonical(hub) == canonical(relay))
+        if let Wire::Udp(relay) = self.wire
+            && Message::from_bytes(&message).is_ok_and(is_keep_alive)
+        {
+            if self.shared.peers().parking.registry.hubs().any(|hub| canonical(hub) == canonical(relay)) {
+                return true;
+            }
+            if self.now() > self.heard_at + SILENCE {
+                self.client.renew(self.now());
+                return true;
+            }
+        }
+        self.wire.send(self.shared, message).await
     }
 
     /// Carries out the client's outputs. Returns an error if the allocation has ended.
     async fn carry_out(&mut self) -> Result<(), End> {
         while let Some(output) = self.client.poll_output() {
             let is_well = match output {
-                turn::Output::Send(bytes) if self.is_needless(&bytes) => true,
-                turn::Output::Send(bytes) => self.wire.send(self.shared, bytes).await,
+                turn::Output::Send(bytes) => self.send(bytes).await,
                 turn::Output::Event(event) => self.on_event(event).await?,
             };
             if !is_well {
@@ -274,6 +292,7 @@ impl<'a> Allocation<'a> {
             }
             turn::Event::Refused(code) => return Err(End::Refused(code)),
             turn::Event::Redirected(to) => return Err(End::Redirected(to)),
+            turn::Event::Lost(turn::Loss::Unanswered) => return Err(End::Silent),
             turn::Event::Lost(_) | turn::Event::Closed => return Err(End::Gone),
         }
         Ok(true)

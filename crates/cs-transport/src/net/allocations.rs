@@ -273,8 +273,10 @@ fn choose(shared: &Arc<Shared>) {
 /// Why an allocation ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum End {
-    /// There is no connection or no answer, or the relay gave no reason.
+    /// There is no connection, or the relay gave no reason.
     Gone,
+    /// The relay does not answer.
+    Silent,
     Refused(u16),
     Redirected(SocketAddr),
     /// This machine is in another network.
@@ -340,7 +342,7 @@ fn end_of(shared: &Arc<Shared>, known: &Known, end: End) {
             }
             return leave_alone(shared, known, Some(code));
         }
-        End::Gone | End::Moved => state(shared, &known.relay, RelayState::Unreachable),
+        End::Gone | End::Silent | End::Moved => state(shared, &known.relay, RelayState::Unreachable),
     }
     if known.relay.transport == RelayTransport::Udp && shared.allocations.has_stream() {
         tokio::spawn(judge_udp(shared.clone()));

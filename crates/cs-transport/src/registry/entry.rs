@@ -57,6 +57,11 @@ impl Entry {
         self.received_at.min(self.woken_at.unwrap_or(Duration::MAX)) + self.terms.lifetime
     }
 
+    /// Whether the last datagram was sent again, because it got no answer.
+    pub(crate) fn is_repeating(&self) -> bool {
+        self.pause > PAUSE_FIRST * 2
+    }
+
     pub(crate) fn ends(&self) -> Ends {
         Ends { remote: self.terms.addr, local: self.local }
     }

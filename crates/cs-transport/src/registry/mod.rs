@@ -179,9 +179,9 @@ impl Registry {
         self.outbox.len() >= OUTPUTS_MAX
     }
 
-    /// Returns the addresses of the hubs to which this node sends renewals.
+    /// Returns the addresses of the hubs that answer the renewals of this node.
     pub(crate) fn hubs(&self) -> impl Iterator<Item = SocketAddr> {
-        let terms = self.entries.values().map(|entry| &entry.terms);
+        let terms = self.entries.values().filter(|entry| !entry.is_repeating()).map(|entry| &entry.terms);
         terms.filter(|terms| matches!(terms.role, Role::Client { .. })).map(|terms| terms.addr)
     }
 

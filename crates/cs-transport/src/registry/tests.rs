@@ -172,3 +172,12 @@ proptest! {
         prop_assert_eq!(outputs, []);
     }
 }
+
+#[test]
+fn a_hub_counts_only_while_it_answers() {
+    for answers in [true, false] {
+        let mut sides = pair();
+        run(&mut sides, INTERVAL + Duration::from_secs(2), || answers);
+        assert_eq!(sides[1].hubs().count(), usize::from(answers));
+    }
+}
