@@ -116,7 +116,7 @@ static LIST: [Healing; 13] = [
     Healing {
         trouble: Trouble::Relay,
         found: "A relay did not answer",
-        detector: "the transport asks it for an address",
+        detector: "a request gets no answer; an idle relay is asked every 20 s, or every 2 minutes over TCP",
         remedy: "other relays are used",
         check: "all relays answer",
         limit: "after 2 s, and later every 2 minutes",

@@ -13,8 +13,11 @@ const SLOW: Duration = Duration::from_secs(1);
 
 /// Notes whether a relay is slow, or does not answer. The transport then uses others.
 pub(crate) fn note_troubles(cx: &mut Context, relays: &[RelayReport]) {
-    let is_silent = |relay: &RelayReport| matches!(relay.state, RelayState::Unreachable);
-    let is_slow = |relay: &RelayReport| !is_silent(relay) && relay.rtt > Some(SLOW);
+    // A relay need not answer over both UDP and TCP.
+    let serves =
+        |ip| relays.iter().any(|it| it.addr.ip() == ip && matches!(it.state, RelayState::Allocated { .. }));
+    let is_silent = |relay: &RelayReport| relay.state == RelayState::Unreachable && !serves(relay.addr.ip());
+    let is_slow = |relay: &RelayReport| relay.state != RelayState::Unreachable && relay.rtt > Some(SLOW);
     for (trouble, is_found) in
         [(Trouble::Relay, relays.iter().any(is_silent)), (Trouble::SlowRelay, relays.iter().any(is_slow))]
     {
