@@ -1,8 +1,11 @@
 //! Troubles from the list of `doctor healing`: each test causes one, and checks that it is found
-//! and ends without help from a person.
+//! and ends without help from a person. It prints how long both take.
 
+use crate::keeper_swarms::objects;
+use crate::keeping::{content, until_kept, world_with};
 use crate::stories::{file, join_all, put, world_of};
 use cs_node::api::{Access, Finding, Level, Reply, Request};
+use cs_store::Disk;
 use cs_tests::sim::{Weather, World};
 use std::time::Duration;
 
@@ -24,6 +27,7 @@ fn wait_for(world: &mut World, node: usize, found: &str, level: Level, limit: Du
         assert!(world.now() < begun + limit, "{found}: not {level:?} after {limit:?}");
         world.run_for(SECOND).unwrap();
     }
+    println!("{found}: {level:?} after {:?}", world.now() - begun);
 }
 
 #[test]
@@ -106,4 +110,20 @@ fn a_damaged_index_is_made_again_from_the_log() {
     assert_eq!(entries.len(), 202);
     let found = "The index of the store could not be used";
     wait_for(&mut world, 1, found, Level::Fine, SECOND);
+}
+
+#[test]
+fn content_that_a_keeper_has_lost_is_missed_and_stored_again() {
+    let mut world = world_with(115, 3);
+    put(&mut world, 0, "film", &content(1, 16_000_000));
+    until_kept(&mut world, "film");
+    world.run_for(600 * SECOND).unwrap();
+    world.vaults(2).iter().flat_map(objects).for_each(|(disk, name)| disk.remove(&name).unwrap());
+    wait_for(&mut world, 0, "A keeper may have lost files", Level::Fine, 60 * SECOND);
+    let begun = world.now();
+    while world.vaults(2).iter().flat_map(objects).count() < 4 {
+        assert!(world.now() < begun + 120 * SECOND, "the shards of two segments are not back");
+        world.run_for(SECOND).unwrap();
+    }
+    println!("The shards are back after {:?}", world.now() - begun);
 }

@@ -11,7 +11,7 @@ use crate::lab::{LIMIT, Lab, become_equal};
 const MIB: u64 = 1 << 20;
 
 /// Returns `None` and reports that the test is skipped, if mounting is not allowed.
-fn small_disk(path: PathBuf, mib: u64) -> Option<SmallDisk> {
+pub(crate) fn small_disk(path: PathBuf, mib: u64) -> Option<SmallDisk> {
     let disk = SmallDisk::new(path, mib).unwrap();
     if disk.is_none() {
         skipped("only root can mount the small disk that this test fills");

@@ -9,6 +9,7 @@ mod chaos;
 mod chromium;
 mod dht;
 mod disk;
+mod healing;
 mod lab;
 mod lan;
 mod line;

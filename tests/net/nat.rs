@@ -178,7 +178,7 @@ fn a_firewall_lets_ipv6_out_and_no_strangers_in() {
 }
 
 /// Starts a bootstrap node, and returns its address for others.
-fn hub(lab: &Lab, host: &Host) -> (Node, String) {
+pub(crate) fn hub(lab: &Lab, host: &Host) -> (Node, String) {
     let listen = format!(":{PORT}");
     let setup = Setup::within(host.netns().name(), lab.path("hub"));
     let node = setup.with(&["--role", "bootstrap", "--listen", &listen]).up().unwrap();
@@ -188,7 +188,7 @@ fn hub(lab: &Lab, host: &Host) -> (Node, String) {
 }
 
 /// Starts a node on a host, with a folder.
-fn node(lab: &Lab, name: &str, host: &Host, contact: &str) -> Node {
+pub(crate) fn node(lab: &Lab, name: &str, host: &Host, contact: &str) -> Node {
     let setup = Setup::within(host.netns().name(), lab.path(name));
     setup.with(&["--bootstrap", contact]).up().unwrap()
 }
