@@ -9,7 +9,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cs_node::api::{Reply, Request};
+use cs_node::api::{ProblemCode, Reply, Request};
 use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
@@ -207,14 +207,21 @@ impl<'a> User<'a> {
         let kept = &conflict.versions[self.rng.random_range(0..conflict.versions.len())];
         let path = conflict.path.clone();
         let seen = conflict.versions.iter().map(|version| version.id.clone()).collect();
-        if setup
-            .ask(&Request::Decide { space: None, path: path.clone(), keep: kept.id.clone(), seen })
-            .is_err()
-        {
-            return Ok(());
-        }
+        let how = match setup.ask(&Request::Decide {
+            space: None,
+            path: path.clone(),
+            keep: kept.id.clone(),
+            seen,
+        }) {
+            Ok(_) => "kept",
+            // A node saves a decision once its disk has room. A killed one may have saved it.
+            Err(problem) if matches!(problem.code, ProblemCode::Disk | ProblemCode::NotRunning) => {
+                "may have kept"
+            }
+            Err(_) => return Ok(()),
+        };
         self.note(
-            &format!("kept {} of {} versions of", kept.what, conflict.versions.len()),
+            &format!("{how} {} of {} versions of", kept.what, conflict.versions.len()),
             Path::new(&path),
         );
         // If two sides have the same size, it is not known which was kept.
