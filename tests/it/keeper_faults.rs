@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use cs_node::api::{Level, Request};
+use cs_node::api::{Level, Reply, Request};
 use cs_store::{Disk, DiskFile};
 use cs_tests::sim::World;
 use serde_json::json;
@@ -242,4 +242,38 @@ fn a_stricter_policy_also_applies_to_content_that_keepers_have_already() {
     assert_eq!(safety(&mut world, Some("film")).may_be_lost, Some(2));
     [2, 3].into_iter().for_each(|keeper| world.kill(keeper));
     assert!(comes_back(&mut world, &film, 30 * SECOND));
+}
+
+#[test]
+fn a_policy_for_more_keepers_than_there_are_does_not_lower_the_safety() {
+    let mut world = world_with(16, 4);
+    let (name, value) = ("redundancy".into(), "4+2".into());
+    world.ask(0, Request::SetPolicy { space: None, name, value, path: None }).unwrap().unwrap();
+    put(&mut world, 0, "film", &content(1, 1_000_000));
+    assert_eq!(until_kept(&mut world, "film").may_be_lost, Some(1));
+    assert!(finding(&mut world, 0, "The redundancy 4+2 needs 6 keepers, and the space has 4").is_some());
+    for _ in 0..2 {
+        let keeper = add_machine(&mut world);
+        keep(&mut world, keeper);
+    }
+    world.run_for(HOUR).unwrap();
+    assert_eq!(finding(&mut world, 0, "The redundancy"), None);
+    assert_eq!(safety(&mut world, Some("film")).may_be_lost, Some(2));
+}
+
+#[test]
+fn keepers_that_may_be_lost_together_are_reported() {
+    let mut world = world_with(17, 1);
+    for is_crowded in [false, true] {
+        let keeper = add_machine(&mut world);
+        let invite = Request::InviteKeeper { space: None, expires_s: 3_600 };
+        let Ok(Reply::Invited(invited)) = world.ask(0, invite).unwrap() else { panic!("no invitation") };
+        let (ticket, place) = (invited.invitation, Some("office".to_owned()));
+        world
+            .ask(keeper, Request::Keep { ticket, room: 1 << 30, dir: None, place, limit_s: None })
+            .unwrap()
+            .unwrap();
+        world.run_for(10 * SECOND).unwrap();
+        assert_eq!(finding(&mut world, 0, "2 of the 3 keepers are in one place").is_some(), is_crowded);
+    }
 }

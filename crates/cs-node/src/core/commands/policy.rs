@@ -67,17 +67,17 @@ impl Node {
         };
         space.change_policy(&mut self.cx, path.as_ref(), change)?;
         space.renew_now(&mut self.cx);
-        done(match path {
-            Some(path) => format!("The {name} of `{}` is {value} from now on.", show(&path)),
-            None => format!("The {name} of the space is {value} from now on."),
-        })
+        let of = path.map_or_else(|| "the space".to_owned(), |path| format!("`{}`", show(&path)));
+        let notice = space.too_few_keepers_notice().filter(|_| name == "redundancy");
+        let notice = notice.map(|notice| format!(" {notice}")).unwrap_or_default();
+        done(format!("The {name} of {of} is {value} from now on.{notice}"))
     }
 }
 
 impl Space {
     /// Returns the policies by the path for which they were set. An unset value is inherited from
     /// the parent path.
-    fn stated_policies(&self) -> BTreeMap<BlindPath, Policy> {
+    pub(crate) fn stated_policies(&self) -> BTreeMap<BlindPath, Policy> {
         let stated = self.graph.policies().filter_map(|(_, statement)| match &statement.action {
             Action::Policy { prefix, body } => Some((prefix.clone(), whole(body, Policy::decode).ok()?)),
             _ => None,

@@ -24,8 +24,10 @@
 //! | `confirmed` | a device | knows which versions the keepers have confirmed |
 //! | `reading` | a device | fetches chunks from keepers, and computes missing shards from others |
 //! | `report` | a device | finds what would be lost with this device |
+//! | `advice` | a device | warns if there are too few keepers, or too many in one place |
 //! | `questions` | both | matches answers with questions, and disconnects silent keepers |
 
+mod advice;
 mod answers;
 mod clearing;
 mod confirmed;

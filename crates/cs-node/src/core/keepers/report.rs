@@ -96,7 +96,7 @@ impl Space {
     }
 
     /// Whether a keeper was connected in the last week. Otherwise their confirmations do not count.
-    fn has_recent_keeper(&self, cx: &Context) -> bool {
+    pub(crate) fn has_recent_keeper(&self, cx: &Context) -> bool {
         let is_recent =
             |id| self.seen.of(id).is_some_and(|seen| seen.unix_ms + MOST_PATIENCE_MS > cx.unix_ms());
         self.all_keepers().iter().any(|id| self.links.contains_key(id) || is_recent(id))

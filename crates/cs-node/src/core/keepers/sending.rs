@@ -152,11 +152,18 @@ impl Space {
             Some(Flight { id, coded, waiting, stored: 0, load, until: cx.now + PATIENCE });
     }
 
-    /// Returns the code that a policy asks for, or the default one. If too few connected keepers
-    /// have room for its shards, returns the default code for the keepers with room.
-    fn code_for(&self, wanted: Wanted, bytes: u64) -> AnyCode {
+    /// Returns the code that a policy asks for. Without a policy, or with too few keepers for it,
+    /// returns the default code: the missing shards would be those that give the safety.
+    pub(crate) fn code_of_policy(&self, wanted: Wanted) -> AnyCode {
+        let keepers = self.all_keepers().len();
         let wanted = wanted.and_then(|(data, parity)| AnyCode::new(data.into(), 0, parity.into()).ok());
-        let code = wanted.unwrap_or_else(|| AnyCode::for_nodes(self.all_keepers().len()));
+        wanted.filter(|code| code.total_shards() <= keepers).unwrap_or_else(|| AnyCode::for_nodes(keepers))
+    }
+
+    /// Returns the code for a segment. If too few connected keepers have room for the shards of the
+    /// policy, returns the default code for the keepers with room.
+    fn code_for(&self, wanted: Wanted, bytes: u64) -> AnyCode {
+        let code = self.code_of_policy(wanted);
         let able = self.keepers_with_room(bytes / code.data_shards() as u64);
         if able + code.losses_survived() >= code.total_shards() {
             code

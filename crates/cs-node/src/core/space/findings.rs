@@ -116,7 +116,8 @@ impl Space {
         }
         let notices =
             [self.nowhere_notice(), self.fork_notice(), self.rollback_notice(cx), self.recovery_warning(cx)];
-        for notice in notices.into_iter().flatten() {
+        let of_keepers = [self.too_few_keepers_notice(), self.crowded_place_notice()];
+        for notice in notices.into_iter().chain(of_keepers).flatten() {
             findings.say(Level::Waiting, notice, None);
         }
         if self.drafts.len() > 0 {
