@@ -53,7 +53,7 @@ impl Node {
             let what = format!("There is a conflict in `{}`.", show(&from));
             return refused(ProblemCode::NeedsDecision, what, "Decide it first: `cosync conflicts`.");
         }
-        if !space.survives_rename(&from) {
+        if !space.survives_rename(&self.cx, &from) {
             let what = format!("No device is known to keep `{}` under a new name.", show(&from));
             return refused(
                 ProblemCode::Failed,

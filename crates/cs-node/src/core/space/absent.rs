@@ -58,15 +58,16 @@ impl Space {
 
     /// Whether the content at and below a path would still be stored after a rename. A device that
     /// keeps only some paths removes a file that leaves them, even if it has the last copy.
-    pub(crate) fn survives_rename(&self, path: &RelPath) -> bool {
+    pub(crate) fn survives_rename(&self, cx: &Context, path: &RelPath) -> bool {
         let keeps_all = |device| {
             let summary = self.seen.of(&device).map(|seen| seen.summary());
             summary
                 .is_some_and(|it| it.lacking() == 0 && it.holding.is_none_or(|holding| holding.trouble == 0))
         };
+        let keepers_count = self.has_recent_keeper(cx);
         let is_stored = |node: &Node| {
             let is_empty = node.winner().is_none_or(|head| head.content.size() == 0);
-            is_empty || !node.on_disk.is_empty() || self.confirmation(node).is_some()
+            is_empty || !node.on_disk.is_empty() || keepers_count && self.confirmation(node).is_some()
         };
         self.other_devices().any(keeps_all) || self.tree.below(path).all(|(_, node)| is_stored(node))
     }
