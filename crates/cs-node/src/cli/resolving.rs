@@ -127,7 +127,14 @@ async fn edit(client: &Client, space: &Option<String>, path: &str) -> Result<Rep
             format!("`{}` is not text, and the tool has not changed it.", safe(path)),
             "Choose a version with `--keep`.",
         )),
-        Ok(result) => client.ask(sides.settle(&result)).await,
+        Ok(result) => match sides.broken_json(&result) {
+            None => client.ask(sides.settle(&result)).await,
+            Some(mistake) => Err(Problem::new(
+                ProblemCode::Usage,
+                format!("The result is not JSON: {mistake}."),
+                "The conflict stays as it was.",
+            )),
+        },
         Err(problem) => Err(problem),
     };
     match &mut answer {

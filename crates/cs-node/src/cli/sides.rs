@@ -60,6 +60,13 @@ impl Sides {
         json.or_else(|| three_way::text(base, here, other).ok())
     }
 
+    /// Returns why a result is not JSON, if both sides are.
+    pub(crate) fn broken_json(&self, result: &[u8]) -> Option<serde_json::Error> {
+        let mistake = |text: &[u8]| serde_json::from_slice::<serde::de::IgnoredAny>(text).err();
+        let [_, here, other] = &self.texts;
+        mistake(result).filter(|_| self.is_json && mistake(here).is_none() && mistake(other).is_none())
+    }
+
     /// Returns the request that ends the conflict with this content.
     pub(crate) fn settle(&self, content: &[u8]) -> Request {
         let (space, path, seen) = (self.space.clone(), self.path.clone(), Some(self.seen.clone()));
@@ -72,5 +79,25 @@ pub(crate) fn author(version: &Version) -> String {
     match version.mine {
         true => "This device".to_owned(),
         false => show::called(version.by.as_deref(), &version.author),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_merge_of_two_json_files_must_be_json() {
+        let sides = |other: &str| Sides {
+            space: None,
+            path: "a.json".to_owned(),
+            texts: ["", "[1]", other].map(Vec::from),
+            is_json: true,
+            seen: Vec::new(),
+        };
+        assert!(
+            sides("[2]").broken_json(b"[1 2]").is_some() && sides("[2]").broken_json(b"[1, 2]").is_none()
+        );
+        assert!(sides("[2] // two").broken_json(b"[1, 2] // two").is_none());
     }
 }
