@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use cs_node::api::{Arrival, DeviceHolding, Entry, Freed, Problem, ProblemCode, Reply, Request, Status};
+use cs_node::api::{
+    Arrival, DeviceHolding, Entry, Freed, Problem, ProblemCode, Reply, Request, SpaceState, Status,
+};
 use serde::Serialize;
 
 use crate::cli::args::Command;
@@ -67,8 +69,12 @@ pub(crate) async fn fetch(client: &Client, space: Option<String>, paths: Vec<Str
     for path in &paths {
         let arrival = restore::wait(client, space.clone(), path, "fetching").await?;
         if arrival.files_missing > 0 {
-            let devices = moving::find_space(client, space.as_deref()).await?.devices;
-            return Err(missing(path, &arrival, &devices, now_ms()));
+            let space = moving::find_space(client, space.as_deref()).await?;
+            if space.state == SpaceState::Paused {
+                let what = format!("{} is not here yet: `{}` is paused.", safe(path), safe(&space.name));
+                return Err(Problem::new(ProblemCode::Failed, what, "It is fetched after `cosync resume`."));
+            }
+            return Err(missing(path, &arrival, &space.devices, now_ms()));
         }
         all.files += arrival.files;
         all.bytes += arrival.bytes;
