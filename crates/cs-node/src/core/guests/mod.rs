@@ -16,7 +16,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use cs_identity::SpaceId;
+use cs_identity::{Rights, SpaceId};
 
 use crate::api::{InviteWith, PathProblem, Problem, ProblemCode};
 use crate::core::commands::{Answer, Terms, not_found, rel_path, show};
@@ -96,13 +96,13 @@ impl Node {
     }
 
     /// Returns a problem if the folder for a joined space is inside or around the folder of another
-    /// space. A folder that has failed, or to whose space this device has lost its access, may be
-    /// used again.
+    /// space. A folder that has failed, or in whose space this device may not write, may be used
+    /// again: the invitation may give it more rights there.
     pub(crate) fn overlap(&self, dir: &Path) -> Option<Problem> {
         let is_taken = |space: &&Space| {
             let theirs = space.files.dir.as_deref();
-            let is_lost = space.files.has_failed() || space.rights_of(&self.cx, &self.cx.me).is_empty();
-            overlaps(theirs, dir) && !(is_lost && theirs == Some(dir))
+            let may_write = space.rights_of(&self.cx, &self.cx.me).contains(Rights::WRITE);
+            overlaps(theirs, dir) && (theirs != Some(dir) || may_write && !space.files.has_failed())
         };
         let other = self.spaces.values().find(is_taken)?;
         if other.files.dir.as_deref() == Some(dir) {
