@@ -25,6 +25,7 @@ mod live;
 mod locate;
 #[cfg(feature = "mount")]
 mod mount;
+mod moved;
 mod moving;
 mod net;
 mod overview;
@@ -166,8 +167,10 @@ async fn dispatch(command: Command, client: &Client) -> Result<(), Problem> {
             ignoring::run(client, space.space, patterns, remove).await
         }
         Command::Watch(watch) => watch::run(client, watch).await,
-        Command::Move { space, dir } => moving::relocate(client, space.space, &dir).await,
-        Command::Leave { space, delete_files, .. } => moving::leave(client, space.space, delete_files).await,
+        Command::Move { space, dir } => moving::relocate(client, space.named.space, &dir).await,
+        Command::Leave { space, delete_files, .. } => {
+            moving::leave(client, space.named.space, delete_files).await
+        }
         Command::Keep(keep) => keeping::keep(client, keep).await,
         Command::Status { space: InSpace { space: Some(named) } } => moving::status(client, &named).await,
         Command::Ls { tree: true, .. } => parts::tree(client, command).await,

@@ -9,8 +9,8 @@ use cs_node::folder::{DirVfs, RESERVED, count_old_files};
 
 use crate::cli::client::Client;
 use crate::cli::live::{self, Live};
-use crate::cli::place;
 use crate::cli::words::count;
+use crate::cli::{moved, place};
 
 /// How often the command checks whether the node has closed the space.
 const POLL: Duration = Duration::from_millis(100);
@@ -74,6 +74,7 @@ pub(crate) async fn relocate(client: &Client, named: Option<String>, to: &Path) 
     };
     let folders: Vec<(String, PathBuf)> =
         status.spaces.iter().filter_map(|one| Some((one.name.clone(), one.folder.clone()?.into()))).collect();
+    let named = named.or_else(|| Some(moved::space_at(&status, to)?.id.clone()));
     let space = one_of(status.spaces, named.as_deref())?;
     let Some(from) = space.folder.clone().map(PathBuf::from) else {
         let folder = place::to_begin(&client.home, to)?;

@@ -75,7 +75,7 @@ pub(crate) async fn status(client: &Client) -> Result<(), Problem> {
     };
     let mut text = match (&reply, client.ask(Request::ThisDevice).await) {
         (Reply::Status(status), Ok(Reply::ThisDevice { name, .. })) => {
-            super::show::status(status, name.as_deref(), now_ms())
+            super::show::status(status, name.as_deref(), now_ms()) + &super::moved::hints(status)
         }
         _ => super::show::reply(&reply, now_ms()),
     };

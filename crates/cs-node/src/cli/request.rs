@@ -30,7 +30,7 @@ pub(crate) fn of(command: Command) -> Result<Request, Problem> {
         Command::Want { space, paths, .. } => Request::Want { space: space.space, paths },
         Command::Skip { space, paths, .. } => Request::Skip { space: space.space, paths },
         Command::Rm { space, paths } => Request::Delete { space: space.space, paths },
-        Command::Rename { space, name } => Request::Rename { space: space.space, name },
+        Command::Rename { space, name } => Request::Rename { space: space.named.space, name },
         Command::Who { space } => Request::Who { space: space.space },
         Command::Name { node, name } => Request::Name { node, name },
         Command::Trust { space, node, marginal, withdraw, suggest } => {

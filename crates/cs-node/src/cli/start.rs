@@ -15,7 +15,7 @@ use crate::cli::args::{Join, Node, Share, Up};
 use crate::cli::client::{Client, Line};
 use crate::cli::foreground::{self, Running, Way};
 use crate::cli::live::{self, Live};
-use crate::cli::{background, comparison, invited, place, proposal, text, words};
+use crate::cli::{background, comparison, invited, moved, place, proposal, text, words};
 use crate::config::{Config, Over, RelayPlace, RelayUser, Role};
 use crate::input;
 
@@ -48,6 +48,12 @@ pub(crate) async fn share(client: &Client, share: Share) -> Result<(), Problem> 
     };
 
     with_node(client, &share.node, share.wait.no_wait, async |line: &Line, _live: &mut Live| {
+        if let Ok(Reply::Status(status)) = line.ask(Request::Status).await
+            && let Some(space) = moved::space_at(&status, Path::new(&folder))
+        {
+            let request = Request::Move { space: Some(space.id.clone()), folder };
+            return client.out.reply(&line.ask(request).await?);
+        }
         let reply = live::patiently(client.out, "scanning the folder", line.ask(request)).await?;
         let name =
             if let Reply::Invited(invited) = &reply { words::safe(&invited.name) } else { String::new() };

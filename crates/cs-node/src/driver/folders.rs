@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, TryRecvError, channel}
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use cs_identity::{OpId, SpaceId};
+use cs_identity::{NodeId, OpId, SpaceId};
 
 use crate::core::guests::overlaps;
 use crate::driver::Answer;
@@ -19,7 +20,7 @@ use crate::driver::turns::{Turn, Turns};
 use crate::folder::worker::{Agent, failed};
 use crate::folder::{
     Access, ChunkKey, DirVfs, Dirty, Folder, FolderCommand, FolderError, FolderEvent, IGNORE_FILE, Index,
-    IndexError, KeptLimit, Options, RESERVED, RelPath, Retention, VfsError, replace_index,
+    IndexError, KeptLimit, Options, RESERVED, RelPath, Retention, SPACE_FILE, VfsError, replace_index,
 };
 use crate::home::Home;
 
@@ -54,6 +55,7 @@ pub(crate) enum News {
 
 /// Parameters for opening a folder.
 pub(crate) struct Opening {
+    pub(crate) device: NodeId,
     pub(crate) space: SpaceId,
     pub(crate) dir: PathBuf,
     pub(crate) chunk_key: [u8; 32],
@@ -393,7 +395,18 @@ fn open(home: &Home, opening: &Opening) -> Result<Folder<DirVfs>, FolderError> {
     if matches!(opened, Err(FolderError::Index(IndexError::Corrupt))) {
         replace_index(&open_dir(&opening.dir)?, &home.index(&opening.space.to_string()))?;
     }
-    opened
+    opened.inspect(|_| note_space(opening))
+}
+
+/// Writes the IDs of the space and of this device into the folder, so that it is recognised after a
+/// move.
+fn note_space(Opening { device, space, dir, .. }: &Opening) {
+    let (file, id) = (dir.join(RESERVED).join(SPACE_FILE), format!("{space} {device}\n"));
+    if !file.is_file() || std::fs::read(&file).is_ok_and(|noted| noted != id.as_bytes()) {
+        // After a failure, the user must name the space when the folder has moved.
+        let _ = std::fs::remove_file(&file);
+        let _ = std::fs::File::create_new(file).and_then(|mut file| file.write_all(id.as_bytes()));
+    }
 }
 
 /// Returns the ignore files of the shared folders around a directory, each with the path of the
@@ -439,6 +452,10 @@ fn opening_failed(dir: &Path, error: FolderError) -> FolderEvent {
 mod tests {
     use super::*;
 
+    fn device() -> NodeId {
+        cs_identity::SecretKey::from_bytes([3; 32]).node_id()
+    }
+
     /// A regression: a thread that waited to send its news kept the node from ending.
     #[test]
     fn a_folder_with_a_full_queue_of_events_can_be_closed() {
@@ -451,7 +468,9 @@ mod tests {
         sender.try_send((space, News::Event(FolderEvent::Scanned, Vec::new()))).expect("room for one");
         let mut folders = Folders::new(home, sender);
         let dir = temp.path().join("folder");
-        folders.open(Opening { space, dir, chunk_key: [2; 32], create: true }).expect("a thread");
+        folders
+            .open(Opening { device: device(), space, dir, chunk_key: [2; 32], create: true })
+            .expect("a thread");
         folders.close_all(news);
     }
 
@@ -466,7 +485,8 @@ mod tests {
         let (space, dir) = (SpaceId::from_bytes([1; 32]), temp.path().join("folder"));
         let mut folders = Folders::new(home, sender);
         for _ in 0..20 {
-            let opening = Opening { space, dir: dir.clone(), chunk_key: [2; 32], create: true };
+            let opening =
+                Opening { device: device(), space, dir: dir.clone(), chunk_key: [2; 32], create: true };
             folders.open(opening).expect("a thread");
             let opened = std::iter::from_fn(|| news.blocking_recv()).find_map(|(_, news)| match news {
                 News::Event(FolderEvent::Opened, _) => Some(Ok(())),

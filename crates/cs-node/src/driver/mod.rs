@@ -553,7 +553,8 @@ impl Driver {
                 }
             }
             Output::OpenFolder { space, dir, chunk_key, create } => {
-                if let Err(error) = self.folders.open(Opening { space, dir, chunk_key, create }) {
+                let opening = Opening { device: self.core.id(), space, dir, chunk_key, create };
+                if let Err(error) = self.folders.open(opening) {
                     let event =
                         FolderEvent::Failed { why: format!("cannot start a thread for the folder: {error}") };
                     self.input(Input::Folder { space, event });

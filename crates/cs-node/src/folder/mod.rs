@@ -504,6 +504,9 @@ fn claim(
     Ok(marker)
 }
 
+/// The file in [`RESERVED`] in which a node notes the IDs of the folder's space and device.
+pub const SPACE_FILE: &str = "space";
+
 const TMP: &[u8] = b"tmp";
 const KEPT: &[u8] = b"kept";
 const MARKER: &[u8] = b"folder";

@@ -147,3 +147,37 @@ fn leaving_deletes_files_with_other_copies_and_keeps_the_rest() {
     assert_eq!(problem["exit_code"], 7, "{problem}");
     assert!(lab.path("all/films/film.mp4").exists());
 }
+
+#[test]
+fn a_folder_that_was_moved_by_hand_is_recognised() {
+    let lab = Lab::new();
+    let (_a, b) = pair(&lab);
+    b.share(&lab.folder("music", &[("song", "la")]), &[]);
+    let mut place = lab.path("copy");
+    for command in ["move", "share"] {
+        let new = lab.folder(&format!("for-{command}"), &[]).join("moved");
+        fs::rename(&place, &new).unwrap();
+        if command == "move" {
+            let status = b.run(&["status"]).out;
+            assert!(status.contains(&format!("`all` is at {} now", new.display())), "{status}");
+        }
+        b.json(&[command, new.to_str().unwrap()]);
+        fs::write(new.join(command), "new").unwrap();
+        until_file(&lab.path("all").join(command), "new");
+        place = new;
+    }
+    b.json(&["rename", "all", "films"]);
+    b.json(&["leave", "music"]);
+    assert_eq!(b.space()["name"], "films");
+}
+
+#[test]
+fn a_reader_joins_again_with_its_folder_and_may_then_write() {
+    let lab = Lab::new();
+    let (a, b, copy) = (lab.node("a"), lab.node("b"), lab.path("copy"));
+    b.join(&a.share(&lab.folder("all", &[("x", "old")]), &["--read-only"])["invitation"], &copy);
+    until_file(&copy.join("x"), "old");
+    b.join(&a.json(&["invite"])["invitation"], &copy);
+    fs::write(copy.join("x"), "new").unwrap();
+    until_file(&lab.path("all/x"), "new");
+}

@@ -4,15 +4,15 @@ mod decisions;
 mod limits;
 mod node;
 mod people;
+mod space;
 mod start;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args as ClapArgs, Parser, Subcommand};
+use clap::{Parser, Subcommand};
 
 use crate::cli::complete;
-use crate::cli::locate::Subject;
 use crate::cli::service::ServiceCommand;
 use crate::cli::watch::Watch;
 use crate::input::values::{path, time};
@@ -21,6 +21,7 @@ pub(crate) use decisions::{ConflictsCommand, DeletionsCommand, PolicyCommand};
 pub(crate) use limits::{LimitCommand, LimitTo};
 pub(crate) use node::{ConfigCommand, Demo, DhtCommand, Web};
 pub(crate) use people::{DeviceCommand, Invite};
+pub(crate) use space::{InSpace, SpaceFirst};
 pub(crate) use start::{Join, Keep, Mount, Node, Recover, Share, Up};
 
 /// Keeps folders and documents in sync between devices, without a server.
@@ -318,16 +319,18 @@ pub(crate) enum Command {
         remove: bool,
     },
     /// Rename a space on this device
+    #[command(allow_missing_positional = true)]
     Rename {
         #[command(flatten)]
-        space: InSpace,
+        space: SpaceFirst,
         /// The new name
         name: String,
     },
     /// Move the folder of a space, or tell cosync where you moved it
+    #[command(allow_missing_positional = true)]
     Move {
         #[command(flatten)]
-        space: InSpace,
+        space: SpaceFirst,
         /// The new place of the folder
         #[arg(value_parser = path())]
         dir: PathBuf,
@@ -336,7 +339,7 @@ pub(crate) enum Command {
     #[command(alias = "unshare")]
     Leave {
         #[command(flatten)]
-        space: InSpace,
+        space: SpaceFirst,
         /// Delete the folder on this device if other devices have everything in it
         #[arg(long)]
         delete_files: bool,
@@ -487,70 +490,6 @@ pub(crate) enum Command {
     },
 }
 
-#[derive(Debug, ClapArgs)]
-pub(crate) struct InSpace {
-    /// Name of the space, or the beginning of its ID
-    /// [default: the space of the current directory, or the only one]
-    #[arg(short, long, global = true, value_name = "NAME", add = complete::names_of_spaces())]
-    pub(crate) space: Option<String>,
-}
-
-impl Command {
-    /// Returns the space and paths that the command is about; `None` if it is not about a space.
-    pub(crate) fn subject(&mut self) -> Option<Subject<'_>> {
-        let is_for_all = matches!(
-            self,
-            Self::Status { .. }
-                | Self::Invitations { .. }
-                | Self::Trust { .. }
-                | Self::Pause { .. }
-                | Self::Resume { .. }
-        );
-        let (space, paths) = match self {
-            Self::Ls { space, path, .. }
-            | Self::Safe { space, path }
-            | Self::Log { space, path, .. }
-            | Self::Purge { space, path, .. } => (space, path.iter_mut().collect()),
-            Self::Get { space, path }
-            | Self::Put { space, path, .. }
-            | Self::Set { space, path, .. }
-            | Self::Revert { space, path }
-            | Self::Cat { space, path }
-            | Self::Diff { space, path, .. } => (space, vec![path]),
-            Self::Want { space, paths, .. }
-            | Self::Skip { space, paths, .. }
-            | Self::Free { space, paths, .. }
-            | Self::Fetch { space, paths }
-            | Self::Restore { space, paths }
-            | Self::Rm { space, paths } => (space, paths.iter_mut().collect()),
-            Self::Conflicts { space, command } => {
-                (space, command.as_mut().map(ConflictsCommand::paths).unwrap_or_default())
-            }
-            Self::Deletions { space, command } => {
-                (space, command.as_mut().map(DeletionsCommand::paths).unwrap_or_default())
-            }
-            Self::Policy { space, command } => {
-                (space, command.as_mut().and_then(PolicyCommand::path).into_iter().collect())
-            }
-            Self::Invite(Invite { space, path, .. }) => (space, path.iter_mut().collect()),
-            Self::Mount(Mount { space, guard: false, .. })
-            | Self::Invitations { space, .. }
-            | Self::Ignore { space, .. }
-            | Self::Rename { space, .. }
-            | Self::Move { space, .. }
-            | Self::Leave { space, .. }
-            | Self::Who { space }
-            | Self::Status { space }
-            | Self::Trust { space, .. }
-            | Self::Revoke { space, .. }
-            | Self::Pause { space, .. }
-            | Self::Resume { space } => (space, Vec::new()),
-            _ => return None,
-        };
-        Some(Subject { space: &mut space.space, paths, is_for_all })
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -582,14 +521,5 @@ mod tests {
             AFTER_HELP.lines().filter_map(|line| line.split_whitespace().next()?.parse().ok()).collect();
         let codes: Vec<u8> = std::iter::once(0).chain(all.map(ProblemCode::exit_code)).collect();
         assert_eq!(listed, codes);
-    }
-
-    #[test]
-    fn a_space_may_be_named_anywhere_in_the_line() {
-        for line in ["-s notes conflicts list", "conflicts -s notes list", "conflicts list --space notes"] {
-            let mut args = Args::try_parse_from(["cosync"].into_iter().chain(line.split(' '))).unwrap();
-            let subject = args.command.subject().unwrap();
-            assert_eq!(subject.space.as_deref(), Some("notes"), "{line}");
-        }
     }
 }
