@@ -14,7 +14,7 @@ use super::kept::{keep_again, note_kept};
 use super::record::{Entry, Kept, Place};
 use super::source::kept_path;
 use super::vfs::{Kind, Rename, Stat, Vfs, VfsError};
-use super::{FolderError, KEPT, RelPath, TMP, own};
+use super::{FolderError, KEPT, RelPath, TMP, own, shows_document};
 
 /// Corrects the index and `kept/`, and numbers new sources above those that exist. Reads two
 /// directories, and the whole index if a file was left behind.
@@ -99,14 +99,18 @@ fn adopt(
     let Ok(stat) = vfs.stat(&kept_path(source)) else { return Ok(()) };
     // This function has no clock, so it uses the ctime, which the rename has set.
     let kept_unix_ms = u64::try_from(stat.ctime_ns / 1_000_000).unwrap_or(0);
-    let Entry { content, versions, .. } = entry;
+    let (content, versions) = (entry.content, entry.versions.clone());
     let kept = Kept { path: path.clone(), content, versions, kept_unix_ms, stat, becomes: None };
     index.put_kept(source, &kept)?;
     index.put_place(source, &Place::Kept)?;
     // The folder itself moved this file away, so this is not an edit. The next scan reports what is
     // there instead, without a base. The moved file may have lost a conflict, and a change that is
-    // based on it would decide that conflict.
-    Ok(index.remove_entry(&path)?)
+    // based on it would decide that conflict. The core needs the base of a document's file, to find
+    // the text that it wrote next.
+    match shows_document(&entry.versions) {
+        true => Ok(index.put_entry(&path, &Entry::tombstone(entry.versions))?),
+        false => Ok(index.remove_entry(&path)?),
+    }
 }
 
 /// Returns the files in the index, page by page. All are needed, since only their inodes show which
