@@ -270,7 +270,7 @@ mod tests {
         let wait_for = |path: &str| {
             let path = RelPath::new(path).expect("a path");
             let has_it = |dirty| matches!(dirty, Dirty::Paths(paths) if paths.contains(&path));
-            while !has_it(seen.recv_timeout(Duration::from_secs(30)).expect(&path.to_string())) {}
+            while !has_it(seen.recv_timeout(Duration::from_secs(30)).expect("the change is reported")) {}
         };
         fs::create_dir(root.join("new")).expect("a disk");
         wait_for("new");
