@@ -117,7 +117,8 @@ fn content_that_a_keeper_has_lost_is_missed_and_stored_again() {
     let mut world = world_with(115, 3);
     put(&mut world, 0, "film", &content(1, 16_000_000));
     until_kept(&mut world, "film");
-    world.run_for(600 * SECOND).unwrap();
+    // Keepers are asked again after 10 minutes anyway, so the fault comes later.
+    world.run_for(1500 * SECOND).unwrap();
     world.vaults(2).iter().flat_map(objects).for_each(|(disk, name)| disk.remove(&name).unwrap());
     wait_for(&mut world, 0, "A keeper may have lost files", Level::Fine, 60 * SECOND);
     let begun = world.now();
