@@ -22,9 +22,9 @@ const RELAY_TCP_PORT: u16 = 443;
 /// edits never wait for that.
 const PARK_AFTER: Duration = Duration::from_secs(45);
 
-/// The time between two packets on an idle session. Each wakes both devices, and a hub gets them from
-/// all its clients. It is half of the time after which a silent session ends, and after which the
-/// fastest common routers forget a port.
+/// The time between two packets on an idle session. Each wakes both devices, and a hub gets them
+/// from all its clients. So this is the longest time that the transport allows: half of its idle
+/// timeout.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 /// Binds the sockets. Hubs and bootstrap nodes relay for others. A hub also relays over TCP, if the

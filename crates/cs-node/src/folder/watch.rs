@@ -127,8 +127,8 @@ impl Watcher {
 /// The system's watches for a folder.
 ///
 /// Each download causes several events in the directories of `.cosync`. Linux wakes a thread for
-/// each of them, which takes a tenth of the time of a transfer. A recursive watch cannot leave
-/// directories out. So on Linux, each directory in the root has a recursive watch of its own.
+/// each of them. A recursive watch cannot leave directories out. So on Linux, each directory in the
+/// root has a recursive watch of its own.
 #[derive(Debug)]
 struct Watches {
     root: PathBuf,

@@ -25,7 +25,7 @@ use crate::turn::{self, Client, ClientConfig, Family, Transport, node_credential
 /// Datagrams that may wait for a permission.
 const HELD_BACK: usize = 16;
 /// A relay that has sent nothing for this long is asked for an answer with the next keep-alive. So
-/// a relay over UDP is missed within 50 s.
+/// a relay over UDP is missed within a minute.
 const SILENCE: Duration = Duration::from_secs(10);
 
 /// An allocation on a relay, or the attempt to get one.
