@@ -10,8 +10,9 @@ impl Space {
     /// Returns a notice if a policy needs more keepers than the space has.
     pub(crate) fn too_few_keepers_notice(&self) -> Option<String> {
         let wanted = self.stated_policies().into_values().filter_map(|policy| policy.redundancy);
-        let most = wanted.max_by_key(|wanted| wanted.data + wanted.parity)?;
-        let (needed, keepers) = (usize::from(most.data + most.parity), self.all_keepers().len());
+        let shards = wanted.map(|wanted| (usize::from(wanted.data) + usize::from(wanted.parity), wanted));
+        let (needed, most) = shards.max_by_key(|(needed, _)| *needed)?;
+        let keepers = self.all_keepers().len();
         (keepers < needed && self.keeps.is_none()).then(|| {
             format!(
                 "The redundancy {}+{} needs {needed} keepers, and the space has {keepers}. It applies once there \
