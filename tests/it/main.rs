@@ -7,6 +7,7 @@ mod copying;
 mod deletions;
 mod documents;
 mod epochs;
+mod forked_keys;
 mod freeing;
 mod guests;
 mod healing;

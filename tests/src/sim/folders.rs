@@ -26,17 +26,19 @@ const RESCAN: Duration = Duration::from_secs(600);
 pub(crate) struct Place {
     pub(crate) vfs: MemVfs,
     index: MemIndexFile,
+    /// The space that the index belongs to.
+    space: Option<SpaceId>,
 }
 
 impl Place {
     /// Returns a copy of both.
     pub(crate) fn copy(&self) -> Self {
-        Self { vfs: self.vfs.copy(), index: self.index.copy() }
+        Self { vfs: self.vfs.copy(), index: self.index.copy(), space: self.space }
     }
 
     /// Restores the index from a backup, and the directory too if `is_whole`.
     pub(crate) fn set_back(&mut self, backup: &Self, is_whole: bool) {
-        self.index = backup.index.copy();
+        (self.index, self.space) = (backup.index.copy(), backup.space);
         if is_whole {
             self.vfs = backup.vfs.copy();
         }
@@ -83,7 +85,7 @@ impl World {
         if let Some(vfs) = inside_another(&machine.places, dir) {
             machine.places.entry(dir.to_owned()).or_default().vfs = vfs;
         }
-        let place = match machine.places.get(dir) {
+        let place = match machine.places.get_mut(dir) {
             Some(place) => place,
             None if create => machine.places.entry(dir.to_owned()).or_default(),
             None => {
@@ -91,6 +93,9 @@ impl World {
                 return self.tell_core(node, space, vec![FolderEvent::Failed { why }]);
             }
         };
+        if place.space.replace(space).is_some_and(|before| before != space) {
+            place.forget_index();
+        }
         place.vfs.set_clock(unix_ms);
         let marker = std::array::from_fn(|i| machine.id.as_bytes()[i] ^ space.as_bytes()[i]);
         let options = Options { chunk_key: ChunkKey::new(key), marker, retention: Retention::default() };

@@ -317,6 +317,12 @@ impl ControlGraph {
         self.standing.verdict(op, &|_, _| None)
     }
 
+    /// Whether a fork voids the grant of an operation (rule ID-14), and no cut excludes the
+    /// operation. Nobody has then decided against it, so a writer may want to endorse it.
+    pub fn is_void_by_fork(&self, op: &OpFacts) -> bool {
+        self.standing.is_void_by_fork(op)
+    }
+
     /// Whether `op` may follow `previous`, its backlink, in a log (rule ID-15). Both must have the
     /// same author and document. `op` must have the next number, and no earlier time. Its past must
     /// include all control statements in the past of `previous`. `None` if a head is unknown here.

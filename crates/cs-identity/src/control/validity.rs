@@ -161,6 +161,12 @@ impl Standing {
         self.blockers(grant, op, branch).iter().all(lifts)
     }
 
+    pub(crate) fn is_void_by_fork(&self, op: &OpFacts) -> bool {
+        let Ok(Some(grant)) = self.grant_for(op) else { return false };
+        let blockers = self.blockers(grant, op, &|_, _| None);
+        !blockers.is_empty() && blockers.iter().all(|blocker| matches!(blocker, Blocker::Fork(..)))
+    }
+
     /// All cuts and forks that exclude an operation.
     fn blockers(&self, grant: At, op: &OpFacts, branch: &Branch<'_>) -> Vec<Blocker> {
         let own = self.binding(View::All, grant, &self.bonds(View::All, grant));

@@ -118,7 +118,7 @@ impl Node {
             ));
         }
         let others: Vec<NodeId> = space.other_devices().collect();
-        let manages = |who: &NodeId| space.rights_of(&self.cx, who).contains(Rights::MANAGE);
+        let manages = |who: &NodeId| space.managing_grant_of(who).is_ok();
         if !others.is_empty() && space.may_invite(&self.cx).is_ok() && !others.iter().any(manages) {
             return Err(Problem::new(
                 ProblemCode::Forbidden,
@@ -194,8 +194,8 @@ impl Space {
     /// Returns the members that have left, or whose access has ended, and whose rights this device
     /// must revoke. Of the connected managers, the one with the lowest ID does that.
     pub(crate) fn to_see_off(&self, cx: &Context) -> Vec<NodeId> {
-        let managers = self.links.iter().filter(|(_, link)| link.rights.contains(Rights::MANAGE));
-        let is_first = managers.map(|(id, _)| *id).all(|other| cx.me < other);
+        let mut managers = self.links.keys().filter(|peer| self.managing_grant_of(peer).is_ok());
+        let is_first = managers.all(|other| cx.me < *other);
         if !is_first || self.may_invite(cx).is_err() {
             return Vec::new();
         }

@@ -161,6 +161,7 @@ impl Space {
     ///
     /// - Edits that are not signed yet, and edits that this device may not share or could not read.
     /// - Files that others deleted, and whose deletion is held back here.
+    /// - Edits of a forked log that no writer has endorsed.
     /// - Versions that lost a conflict, if their author is this device or away. Others fetch only
     ///   the winner.
     fn own_changes(&self) -> BTreeMap<&RelPath, Totals> {
@@ -173,8 +174,9 @@ impl Space {
                 })?;
             Some((path, Totals::of(&side.content)))
         });
-        let unread = self.unread_paths().map(|path| (path, Totals { files: 1, bytes: 0 }));
-        unread
+        let without_size = self.unread_paths().chain(&self.vouching.waiting);
+        without_size
+            .map(|path| (path, Totals { files: 1, bytes: 0 }))
             .chain(self.held_contents())
             .chain(refused)
             .chain(drafts)

@@ -85,6 +85,9 @@ impl Space {
         } else if !mine.contains(Rights::WRITE) {
             findings.say(Level::Fine, "This device may read only; its own edits stay here.".into(), None);
         }
+        if let Some(notice) = self.no_manager_notice() {
+            findings.say(Level::Problem, notice, None);
+        }
         for who in self.forked(cx) {
             let whose = if who == cx.me { "This device".to_owned() } else { cx.called(&who) };
             findings.say(
@@ -92,6 +95,13 @@ impl Space {
                 format!("{whose}: {FORKED} What both sides wrote is kept, as conflicts where they differ."),
                 Some("After a restored backup, do nothing. Otherwise `cosync revoke` it, and let its owner join again."),
             );
+            if self.has_forked_statements(&who) && self.rights_of(cx, &who).contains(Rights::MANAGE) {
+                findings.say(
+                    Level::Problem,
+                    format!("{whose} can no longer invite or remove devices, since both histories did that."),
+                    Some("Use another manager. Devices that it invited after its backup must join again."),
+                );
+            }
         }
     }
 

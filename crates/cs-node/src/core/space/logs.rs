@@ -39,11 +39,6 @@ impl Logs {
         self.odd.contains(&(author, document))
     }
 
-    /// Whether any operation of an author is known.
-    pub(crate) fn has_author(&self, author: &NodeId) -> bool {
-        self.ends_of(author).next().is_some()
-    }
-
     /// Returns the last operation of an author in each document, ascending by document.
     pub(crate) fn ends_of(&self, author: &NodeId) -> impl Iterator<Item = (DocumentId, Mark)> {
         let ends = self.ends.range((*author, [0; 16])..=(*author, [0xff; 16]));
@@ -111,7 +106,12 @@ impl Space {
     /// copied disk, or a restored backup.
     pub(crate) fn forked(&self, cx: &Context) -> BTreeSet<NodeId> {
         let is_forked = |key: &&Key| AuthorLog::new(&self.log(cx, **key)).fault(&self.graph).is_some();
-        let writers = self.logs.odd.iter().filter(is_forked).map(|(author, _)| self.device_of(author));
-        writers.chain(self.graph.forks().map(|(author, _)| author)).collect()
+        let writers = self.logs.odd.iter().filter(is_forked).map(|(author, _)| *author);
+        writers.chain(self.graph.forks().map(|(author, _)| author)).map(|key| self.device_of(&key)).collect()
+    }
+
+    /// Whether a key signed two statements with one number. None of its later statements counts.
+    pub(crate) fn has_forked_statements(&self, key: &NodeId) -> bool {
+        self.graph.forks().any(|(author, _)| author == *key)
     }
 }

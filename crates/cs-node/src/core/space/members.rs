@@ -14,10 +14,11 @@
 //! the policy restricts older content, it always begins an epoch. Until then, the reader writes
 //! nothing.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cs_identity::control::{
-    Action, DataFrontier, DocumentId, Frontier, MAX_FRONTIER_DOCUMENTS, Mark, Statement,
+    Action, DataFrontier, DocumentId, Draft, Frontier, MAX_FRONTIER_DOCUMENTS, Mark, Statement,
 };
 use cs_identity::{Area, BlindPath, NodeId, OpId, Rights, SecretKey, Signed};
 use cs_transport::wire::Lane;
@@ -181,12 +182,27 @@ impl Space {
         }
         for key in std::iter::once(who).chain(self.spare_keys_of(&who)) {
             let frontier = self.frontier_of(cx, &key);
-            for (grant, _) in self.graph.grants_of(&key) {
+            for grant in self.unrevoked_grants_of(&key) {
                 self.state(cx, Action::Cut { grant, frontier: frontier.clone(), cascade: false })?;
             }
         }
         self.tell_revoked(cx, who);
         self.rotate(cx)
+    }
+
+    /// Returns the grants of a key that no revocation names. Those that a fork made void are among
+    /// them, since writers endorse what is signed under such a grant (NODE-19).
+    fn unrevoked_grants_of(&self, key: &NodeId) -> BTreeSet<OpId> {
+        let mut grants = BTreeSet::new();
+        for statement in self.graph.statements() {
+            match &statement.action {
+                Action::Cut { grant, .. } => grants.remove(grant),
+                action => {
+                    action.as_grant().is_some_and(|it| it.holder == *key) && grants.insert(statement.id())
+                }
+            };
+        }
+        grants
     }
 
     /// Sends a peer the statements that prove this device's rights (NODE-3).
@@ -306,6 +322,9 @@ impl Space {
     /// Returns the grant by which a member may grant and revoke, and how long a chain of delegated
     /// grants below it may be. The grant is `None` for the creator of the space.
     pub(crate) fn managing_grant_of(&self, who: &NodeId) -> Result<(Option<OpId>, u8), Fault> {
+        if self.has_forked_statements(who) {
+            return Err(Fault::Forbidden);
+        }
         if self.graph.root() == Some(*who) {
             return Ok((None, MANAGER_DEPTH + 1));
         }
@@ -356,6 +375,15 @@ impl Space {
         action: Action,
     ) -> Result<(), Fault> {
         let draft = self.graph.next_draft(key.node_id(), action, cx.unix_ms());
+        self.sign_statement(cx, key, draft)
+    }
+
+    pub(crate) fn sign_statement(
+        &mut self,
+        cx: &mut Context,
+        key: &SecretKey,
+        draft: Draft,
+    ) -> Result<(), Fault> {
         let signed = Statement::sign(key, draft).map_err(|_| Fault::TooLarge)?;
         self.take_statement(cx, signed.bytes())?;
         self.spread_statement(cx, signed.bytes());

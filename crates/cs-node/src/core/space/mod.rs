@@ -165,7 +165,7 @@ pub(crate) struct Space {
     orphans: Orphans,
     /// When this device next tries to sign its drafts.
     sign_at: Option<Duration>,
-    vouching: Vouching,
+    pub(crate) vouching: Vouching,
     spare_keys: SpareKeys,
     /// The last summary of each member. It stays when the member disconnects.
     pub(crate) seen: Seen,
@@ -208,7 +208,11 @@ impl Space {
         let seed = cx.random();
         // Each item is checked before it is passed on. Otherwise honest peers would be blamed for
         // forwarding the invalid items of others.
-        let config = cs_gossip::Config { validate: true, ..cs_gossip::Config::default() };
+        let validate = true;
+        // A neighbour that misses an edit is probed after a second anyway. Idle probes are most of
+        // what an idle device does, and are hardly more frequent than keep-alives this way.
+        let probe_interval = Duration::from_secs(12);
+        let config = cs_gossip::Config { validate, probe_interval, ..cs_gossip::Config::default() };
         let gossip = Gossip::new(config, cx.me, cx.now, seed).expect("the default configuration is valid");
         Self {
             id,

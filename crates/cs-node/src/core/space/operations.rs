@@ -13,7 +13,7 @@
 
 use std::time::Duration;
 
-use cs_identity::control::{OpFacts, Reason, Verdict};
+use cs_identity::control::{OpFacts, Verdict};
 use cs_identity::{OpId, Signed, Unverified};
 use cs_store::Operation;
 
@@ -152,7 +152,6 @@ impl Space {
         }
         self.note_early(cx, operation);
         let verdict = if self.logs.is_odd(&facts) {
-            self.vouch_soon(cx);
             if self.is_own(&operation.author) {
                 self.spare_keys.look_at = Some(cx.now);
             }
@@ -162,6 +161,8 @@ impl Space {
         };
         if verdict == Verdict::Valid {
             cx.note_change(self, || self.operation_entry(operation, body.as_ref()));
+        } else if self.is_frozen(operation, verdict) {
+            self.vouch_soon(cx);
         }
         self.apply(operation, verdict, body);
         Ok(())
@@ -231,9 +232,9 @@ impl Space {
         }
         if verdict != Verdict::Valid {
             self.tree.pass_over(operation.id(), &operation.deps);
-            if verdict == Verdict::Quarantined(Reason::Forked) && !self.is_deletion(operation, body.as_ref())
-            {
+            if self.is_frozen(operation, verdict) && !self.is_deletion(operation, body.as_ref()) {
                 self.tree.note_forked(operation.id());
+                self.vouching.documents.insert(operation.document);
             }
             self.documents.pass_over(operation);
             return;
@@ -297,6 +298,7 @@ impl Space {
         self.sealed.clear();
         self.is_unjudged = false;
         self.rebuild_at = None;
+        self.vouching.documents.clear();
         let odd = self.odd_verdicts(cx);
         for operation in cx.store.locations(&self.id).iter().filter_map(|at| cx.store.operation_at(at)) {
             self.apply(&operation, self.judge(&odd, &operation), None);
@@ -305,6 +307,9 @@ impl Space {
         for (path, versions) in on_disk {
             self.tree.set_on_disk(&path, versions);
         }
+        // A fork may have made endorsements or spare keys void.
+        self.vouch_soon(cx);
+        self.spare_keys.look_at.get_or_insert(cx.now + REBUILD_AFTER);
     }
 
     /// Loads a space from the store when the node starts.
@@ -332,7 +337,7 @@ impl Space {
         if !self.logs.odd_documents().is_empty() {
             // Verdicts on the operations of an odd log need the whole log.
             self.rebuild(cx);
-            // The last run may have ended before this device's turn to endorse.
+        } else if !self.vouching.documents.is_empty() {
             self.vouch_soon(cx);
         }
         self.load_drafts(cx);

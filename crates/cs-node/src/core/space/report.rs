@@ -252,6 +252,7 @@ impl Space {
             self.stranded_notice(),
             self.nowhere_notice(),
             self.fork_notice(),
+            self.no_manager_notice(),
             self.rollback_notice(cx),
         ];
         let notices = notices.into_iter().flatten().map(|why| api::PathProblem { path: String::new(), why });

@@ -4,12 +4,18 @@
 //! on. So the device makes a new key, and a manager admits it. For that, the manager states which
 //! device has the key, and grants it the right to write. The device still connects, reads and
 //! grants with its own key.
+//!
+//! **The issuer.** Spare keys are needed just when devices are being restored, and so when a manager
+//! may have forgotten its last statements. If its own statements forked, it could never manage
+//! again. So it admits spare keys with a key that it can replace, its *issuer*. The issuer is derived
+//! from the manager's key, and admitted by statements that depend only on the manager's earlier
+//! ones. A manager that forgot them signs the same bytes again, which is no fork.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cs_identity::control::{Action, DocumentId, Mark};
-use cs_identity::{Area, NodeId, Rights, SecretKey, SpaceId};
+use cs_identity::control::{Action, DocumentId, Draft, Mark};
+use cs_identity::{Area, NodeId, OpId, Rights, SecretKey, SpaceId};
 use cs_transport::wire::Lane;
 
 use crate::core::context::Context;
@@ -23,12 +29,13 @@ const SPARE_KEY: u8 = 132;
 /// The key prefix in the store, followed by the IDs of the space and of the spare key.
 const KEPT: &[u8] = b"spare-key/";
 
-/// The most spare keys of one device. A device needs a new one only when its state is restored from
-/// a backup again. The limit keeps a hostile device from filling the space.
-const MOST: usize = 64;
+/// The most spare keys of one device, with its issuers. A device needs a new one only when its state
+/// is restored from a backup again. The limit keeps a hostile device from filling the space.
+const MOST: usize = 256;
 
-/// If no manager has admitted the key after this time, this device asks again.
-const ASK_AGAIN_AFTER: Duration = Duration::from_secs(20);
+/// If this device still lacks a key after this time, it tries again. It adds a random time of up to
+/// the same length, or two machines with one key would fork each new issuer at the same moment.
+const ASK_AGAIN_AFTER: Duration = Duration::from_secs(15);
 
 /// The spare keys of a space.
 #[derive(Default)]
@@ -38,10 +45,17 @@ pub(crate) struct SpareKeys {
     /// The device that each admitted key belongs to.
     devices: BTreeMap<NodeId, NodeId>,
     pub(crate) look_at: Option<Duration>,
+    /// Before this time, this device does not try to get another key.
+    rest_until: Duration,
 }
 
 fn kept(space: &SpaceId) -> Vec<u8> {
     [KEPT, space.as_bytes()].concat()
+}
+
+/// Returns the statement that a key belongs to a device.
+fn naming(key: NodeId, device: NodeId) -> Action {
+    Action::Extension { kind: SPARE_KEY, body: [*key.as_bytes(), *device.as_bytes()].concat() }
 }
 
 impl Space {
@@ -94,15 +108,17 @@ impl Space {
         self.spare_keys.secrets.iter().find(counts).cloned()
     }
 
-    /// Returns the keys of this device whose statements count: its own, and the spare ones that may
-    /// write. The statements of a key that forked do not count.
-    pub(crate) fn stating_keys(&self, cx: &Context) -> Vec<SecretKey> {
-        let forked: BTreeSet<NodeId> = self.graph.forks().map(|(author, _)| author).collect();
-        let counts = |key: &&SecretKey| {
-            let id = key.node_id();
-            !forked.contains(&id) && self.rights_of(cx, &id).contains(Rights::WRITE)
-        };
-        std::iter::once(&cx.secret).chain(&self.spare_keys.secrets).filter(counts).cloned().collect()
+    /// Whether a key may write, and its statements count.
+    fn may_state(&self, cx: &Context, key: &NodeId) -> bool {
+        !self.has_forked_statements(key) && self.rights_of(cx, key).contains(Rights::WRITE)
+    }
+
+    /// Returns the keys with which this device may endorse. A manager that can have an issuer does
+    /// not risk its own key for that.
+    pub(crate) fn endorsing_keys(&self, cx: &Context) -> Vec<SecretKey> {
+        let own = self.issuing_grant_of(&cx.me).is_err().then_some(&cx.secret);
+        let keys = self.spare_keys.secrets.iter().chain(own);
+        keys.filter(|key| self.may_state(cx, &key.node_id())).cloned().collect()
     }
 
     /// Loads the spare keys that earlier runs stored.
@@ -114,45 +130,58 @@ impl Space {
         self.spare_keys.look_at = Some(cx.now);
     }
 
-    /// Reads from the control graph which device each spare key belongs to. Only managers can
-    /// declare a spare key. They cannot declare a device's own key to be one, since that would hide
-    /// the device from all others.
+    /// Reads from the control graph which device each spare key belongs to. Only managers and their
+    /// issuers can declare a spare key. They cannot declare a device's own key to be one, since that
+    /// would hide the device from all others.
     pub(crate) fn review_spare_keys(&mut self) {
-        let named = self.graph.statements().filter_map(|statement| {
-            let Action::Extension { kind: SPARE_KEY, body } = &statement.action else { return None };
-            let [key, device] = body.as_chunks::<32>().0 else { return None };
-            let (key, device) = (NodeId::from_bytes(key).ok()?, NodeId::from_bytes(device).ok()?);
-            let may_say =
-                self.ever_had(&statement.author, Rights::MANAGE) && !self.ever_had(&key, Rights::RELAY);
-            may_say.then_some((key, device))
-        });
-        self.spare_keys.devices = named.collect();
+        let mut devices = BTreeMap::new();
+        for statement in self.graph.statements() {
+            let Action::Extension { kind: SPARE_KEY, body } = &statement.action else { continue };
+            let [key, device] = body.as_chunks::<32>().0 else { continue };
+            let (Ok(key), Ok(device)) = (NodeId::from_bytes(key), NodeId::from_bytes(device)) else {
+                continue;
+            };
+            let by = devices.get(&statement.author).unwrap_or(&statement.author);
+            if self.ever_had(by, Rights::MANAGE) && !self.ever_had(&key, Rights::RELAY) {
+                devices.insert(key, device);
+            }
+        }
+        self.spare_keys.devices = devices;
     }
 
-    /// Makes a spare key and has it admitted, if one is needed. That is so if no key of this device
-    /// counts in some document, or if none may make statements.
+    /// Gets a spare key if no key of this device counts in some document.
     pub(crate) fn mend_spare_keys(&mut self, cx: &mut Context) {
         if self.spare_keys.look_at.is_none_or(|at| at > cx.now) {
             return;
         }
-        self.spare_keys.look_at = None;
         let is_lacking = |document: &DocumentId| {
             self.logs.is_odd_log(cx.me, *document) && self.spare_key(cx, *document).is_none()
         };
-        let is_lacking = self.logs.odd_documents().iter().any(is_lacking) || self.stating_keys(cx).is_empty();
-        if !is_lacking || !self.rights_of(cx, &cx.me).contains(Rights::WRITE) {
-            return;
+        let is_lacking = self.logs.odd_documents().iter().any(is_lacking);
+        self.spare_keys.look_at = if is_lacking { self.get_spare_key(cx) } else { None };
+    }
+
+    /// Admits a new spare key of this device, or asks a manager to. Returns when to try again if
+    /// that did not help. `None` if this device may not write.
+    pub(crate) fn get_spare_key(&mut self, cx: &mut Context) -> Option<Duration> {
+        if !self.rights_of(cx, &cx.me).contains(Rights::WRITE) {
+            return None;
         }
-        self.spare_keys.look_at = Some(cx.now + ASK_AGAIN_AFTER);
+        if cx.now < self.spare_keys.rest_until {
+            return Some(self.spare_keys.rest_until);
+        }
         if !self.knows_past(cx) || cx.is_ahead {
-            return;
+            return Some(cx.now + ASK_AGAIN_AFTER);
         }
-        let unused =
-            self.spare_keys.secrets.iter().map(SecretKey::node_id).find(|key| !self.logs.has_author(key));
+        let chance = ASK_AGAIN_AFTER * u32::from(cx.random()[0]) / 255;
+        self.spare_keys.rest_until = cx.now + ASK_AGAIN_AFTER + chance;
+        let mut own = self.spare_keys.secrets.iter().map(SecretKey::node_id);
+        let unused = own.find(|key| !self.ever_had(key, Rights::WRITE));
         let key = unused.unwrap_or_else(|| self.make_spare_key(cx));
         if self.admit_spare_key(cx, cx.me, key).is_err() {
             self.ask_for_spare_key(cx, key);
         }
+        Some(self.spare_keys.rest_until)
     }
 
     fn make_spare_key(&mut self, cx: &mut Context) -> NodeId {
@@ -166,10 +195,8 @@ impl Space {
     /// Asks one connected manager, chosen at random, to admit a key.
     fn ask_for_spare_key(&self, cx: &mut Context, key: NodeId) {
         let chance = usize::from(cx.random()[0]);
-        let may_grant = |peer: &&NodeId| {
-            let link = &self.links[*peer];
-            link.can(ABILITY_SPARE_KEYS) && link.rights.contains(Rights::MANAGE)
-        };
+        let may_grant =
+            |peer: &&NodeId| self.links[*peer].can(ABILITY_SPARE_KEYS) && self.issuing_grant_of(peer).is_ok();
         let managers: Vec<NodeId> = self.links.keys().filter(may_grant).copied().collect();
         if let Some(manager) = managers.get(chance % managers.len().max(1)) {
             let message = Message::SpareKey { space: self.id.into(), key: (*key.as_bytes()).into() };
@@ -199,12 +226,59 @@ impl Space {
         let area = held.map(|(_, held)| held.area.clone());
         let area = area.or_else(|| (self.graph.root() == Some(device)).then(Area::everything));
         let count = self.spare_keys_of(&device).len();
-        let (Some(area), false, ..MOST) = (area, self.is_member(&key), count) else {
+        let (Some(area), false, ..MOST) = (area, self.ever_had(&key, Rights::NONE), count) else {
             return Err(Fault::Forbidden);
         };
-        let parent = self.managing_grant(cx)?;
-        let body = [*key.as_bytes(), *device.as_bytes()].concat();
-        self.state(cx, Action::Extension { kind: SPARE_KEY, body })?;
-        self.state(cx, Action::Grant { parent, holder: key, area, rights: Rights::WRITE, depth: 0 })
+        let issuer = self.issuer(cx)?;
+        let parent = self.graph.grants_of(&issuer.node_id()).first().map(|(grant, _)| *grant);
+        self.state_by(cx, &issuer, naming(key, device))?;
+        self.state_by(
+            cx,
+            &issuer,
+            Action::Grant { parent, holder: key, area, rights: Rights::WRITE, depth: 0 },
+        )
+    }
+
+    /// Returns the grant by which a manager may admit an issuer. `None` for the creator of the
+    /// space.
+    fn issuing_grant_of(&self, who: &NodeId) -> Result<Option<OpId>, Fault> {
+        let (grant, depth) = self.managing_grant_of(who)?;
+        if depth > 1 { Ok(grant) } else { Err(Fault::Forbidden) }
+    }
+
+    /// Returns this manager's first issuer that still counts. Admits the next one if none does.
+    fn issuer(&mut self, cx: &mut Context) -> Result<SecretKey, Fault> {
+        let parent = self.issuing_grant_of(&cx.me)?;
+        for number in 0..=u8::MAX {
+            let mut seed = blake3::Hasher::new_derive_key("cosync 2026 issuer of spare keys");
+            seed.update(&*cx.secret.to_bytes()).update(self.id.as_bytes()).update(&[number]);
+            let issuer = SecretKey::from_bytes(seed.finalize().into());
+            let holder = issuer.node_id();
+            if !self.is_spare_key(&holder) {
+                self.state_repeatably(cx, parent, naming(holder, cx.me))?;
+            }
+            if !self.ever_had(&holder, Rights::WRITE) {
+                let (area, rights) = (Area::everything(), Rights::WRITE);
+                self.state_repeatably(cx, parent, Action::Grant { parent, holder, area, rights, depth: 1 })?;
+            }
+            if self.may_state(cx, &holder) {
+                return Ok(issuer);
+            }
+        }
+        Err(Fault::Forbidden)
+    }
+
+    /// Signs a statement that depends only on this device's last one and on its `grant`. It names
+    /// no other statement, and has the time of the later of the two.
+    fn state_repeatably(
+        &mut self,
+        cx: &mut Context,
+        grant: Option<OpId>,
+        action: Action,
+    ) -> Result<(), Fault> {
+        let granted = grant.and_then(|grant| self.graph.get(&grant)).map_or(0, |grant| grant.unix_ms);
+        let draft = Draft { heads: Vec::from_iter(grant), ..self.graph.next_draft(cx.me, action, granted) };
+        let key = cx.secret.clone();
+        self.sign_statement(cx, &key, draft)
     }
 }

@@ -1,0 +1,157 @@
+//! Managers that are restored from backups again and again: their edits count, and they stay
+//! managers (NODE-19, NODE-28).
+
+use std::time::Duration;
+
+use cs_node::api::{Access, Reply, Request};
+use cs_tests::sim::World;
+
+use crate::set_back::settled;
+use crate::stories::{file, invite, join, put, share, world_of};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Lets `node` act twice from the same backup. Each time another one of the three devices is away,
+/// so that it does not learn what it did before. Then the other two meet, while `node` is down.
+fn twice(world: &mut World, node: usize, mut act: impl FnMut(&mut World, &str)) {
+    let backup = world.back_up(node);
+    for (away, branch) in [((node + 1) % 3, "forgotten"), ((node + 2) % 3, "after")] {
+        world.kill(node);
+        world.heal();
+        world.partition(|other| other == away);
+        world.set_back(node, &backup, true);
+        world.start_after(node, SECOND);
+        world.run_for(20 * SECOND).unwrap();
+        act(world, branch);
+        world.run_for(20 * SECOND).unwrap();
+    }
+    world.kill(node);
+    world.heal();
+    world.run_for(90 * SECOND).unwrap();
+}
+
+fn come_back(world: &mut World, node: usize) {
+    world.start_after(node, SECOND);
+    world.run_for(90 * SECOND).unwrap();
+}
+
+/// Lets a manager invite two devices from the same backup. Both `act`, and then stay away.
+fn fork_statements(world: &mut World, node: usize, mut act: impl FnMut(&mut World, usize, &str)) {
+    let mut newcomers = vec![world.add_machine(), world.add_machine()];
+    twice(world, node, |world, branch| {
+        let (newcomer, invited) = (newcomers.remove(0), invite(world, node, Access::Write));
+        world.ask(newcomer, join(invited.invitation)).unwrap().unwrap();
+        world.run_for(10 * SECOND).unwrap();
+        act(world, newcomer, branch);
+        world.run_for(10 * SECOND).unwrap();
+        world.kill(newcomer);
+    });
+    come_back(world, node);
+}
+
+fn keys_of(world: &mut World, node: usize, name: &str) -> Vec<String> {
+    let get = Request::Get { space: None, path: name.into() };
+    let Some(Ok(Reply::Document { value, .. })) = world.ask_now(node, get) else { panic!("no document") };
+    value.as_object().unwrap().keys().cloned().collect()
+}
+
+fn notices(world: &mut World, node: usize) -> String {
+    world.spaces(node).remove(0).problems.into_iter().map(|problem| problem.why).collect()
+}
+
+fn only_here(world: &mut World, node: usize) -> Vec<String> {
+    let safe = Request::Safe { space: None, path: None };
+    let Some(Ok(Reply::Safe(safety))) = world.ask_now(node, safe) else { panic!("no answer") };
+    safety.examples
+}
+
+#[test]
+fn managers_that_are_restored_while_they_admit_spare_keys_stay_managers() {
+    let (mut world, space) = world_of(6, &[Access::Manage, Access::Manage]);
+    let mut written = Vec::new();
+    for node in 0..3 {
+        // The first round forks its operations. In the others it needs spare keys.
+        for round in 0..3 {
+            twice(&mut world, node, |world, branch| {
+                let key = format!("n{node}, round {round}, {branch}");
+                assert!(world.put_key(node, &space, "doc", &key));
+                put(world, node, "f", format!("\0{key}").as_bytes());
+                written.push(key);
+            });
+        }
+        come_back(&mut world, node);
+    }
+    settled(&mut world);
+    written.sort();
+    for node in 0..3 {
+        assert_eq!(keys_of(&mut world, node, "doc"), written, "n{node}");
+        put(&mut world, node, "f", &[0, node as u8]);
+        let newcomer = world.add_machine();
+        world.run_for(3 * SECOND).unwrap();
+        let invited = invite(&mut world, node, Access::Read);
+        world.ask(newcomer, join(invited.invitation)).unwrap().expect("it is still a manager");
+        settled(&mut world);
+        assert_eq!(file(&world, newcomer, "f").unwrap(), [0, node as u8]);
+    }
+}
+
+/// The device that a manager invited after its backup loses its rights when the manager forks its
+/// statements. What it wrote must not leave the folders with it.
+#[test]
+fn content_stays_when_a_fork_takes_the_rights_of_its_author() {
+    let (mut world, space) = world_of(7, &[Access::Manage, Access::Manage]);
+    fork_statements(&mut world, 1, |world, newcomer, branch| {
+        put(world, newcomer, branch, b"of a newcomer");
+        assert!(world.put_key(newcomer, &space, "doc", branch));
+    });
+    for node in 0..3 {
+        for name in ["after", "forgotten"] {
+            assert_eq!(file(&world, node, name).as_deref(), Some(&b"of a newcomer"[..]), "n{node}: {name}");
+        }
+        assert_eq!(keys_of(&mut world, node, "doc"), ["after", "forgotten"], "n{node}");
+    }
+}
+
+#[test]
+fn edits_that_nobody_can_endorse_are_named_until_a_manager_is_back() {
+    let mut world = world_of(9, &[Access::Read, Access::Read]).0;
+    twice(&mut world, 0, |world, branch| put(world, 0, "f", branch.as_bytes()));
+    for node in [1, 2] {
+        let said = notices(&mut world, node);
+        assert!(said.contains("do not count: f."), "n{node}: {said}");
+        assert_eq!(only_here(&mut world, node), ["f"]);
+    }
+    come_back(&mut world, 0);
+    for node in 0..3 {
+        assert_eq!(notices(&mut world, node), "");
+        assert_eq!(file(&world, node, "f").unwrap(), b"after");
+    }
+}
+
+#[test]
+fn a_space_whose_managers_all_forked_says_so_and_its_way_out_works() {
+    let (mut world, _) = world_of(8, &[Access::Manage, Access::Manage]);
+    for node in 0..3 {
+        assert_eq!(notices(&mut world, 1), "");
+        fork_statements(&mut world, node, |_, _, _| ());
+    }
+    put(&mut world, 1, "f", b"after");
+    world.run_for(30 * SECOND).unwrap();
+    for node in 0..3 {
+        let said = notices(&mut world, node);
+        assert!(said.contains("`cosync leave --keep-files`"), "n{node}: {said}");
+    }
+    assert_eq!(only_here(&mut world, 1), ["f"]);
+
+    for node in 0..3 {
+        world.ask(node, Request::Leave { space: None }).unwrap().unwrap();
+    }
+    world.run_for(30 * SECOND).unwrap();
+    share(&mut world, 1);
+    for node in [0, 2] {
+        let invited = invite(&mut world, 1, Access::Manage);
+        world.ask(node, join(invited.invitation)).unwrap().unwrap();
+    }
+    world.run_for(30 * SECOND).unwrap();
+    assert_eq!(file(&world, 0, "f").unwrap(), b"after");
+}
