@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use cs_node::api::{Access, Reply, Request};
-use cs_tests::sim::World;
+use cs_tests::sim::{Chance, World};
 
 use crate::set_back::settled;
 use crate::stories::{file, invite, join, put, share, world_of};
@@ -92,6 +92,49 @@ fn managers_that_are_restored_while_they_admit_spare_keys_stay_managers() {
         world.ask(newcomer, join(invited.invitation)).unwrap().expect("it is still a manager");
         settled(&mut world);
         assert_eq!(file(&world, newcomer, "f").unwrap(), [0, node as u8]);
+    }
+}
+
+/// Three devices edit, change sides and are restored at random. Each of the two sides has a reader
+/// that is never restored. So every edit stays on some disk, and must count in the end.
+#[test]
+fn no_edit_is_lost_while_restored_devices_change_sides() {
+    let seeds = std::env::var("COSYNC_SEEDS").map_or(2, |count| count.parse().unwrap());
+    for seed in 0..seeds {
+        // The creator is one of three managers, or the only one.
+        let (access, managers) = if seed % 2 == 0 { (Access::Manage, 3) } else { (Access::Write, 1) };
+        let (mut world, space) = world_of(seed, &[access, access, Access::Read, Access::Read]);
+        let mut chance = Chance::new(seed, "restores");
+        let (mut backups, mut written) = ([0, 1, 2].map(|node| vec![world.back_up(node)]), Vec::new());
+        for step in 0..40 {
+            let (node, key) = (chance.index(3), format!("step {step:02}"));
+            let left = [chance.one_in(2), chance.one_in(2), chance.one_in(2), true, false];
+            world.heal();
+            world.partition(|node| left[node]);
+            if chance.one_in(2) {
+                world.set_back(node, &backups[node][chance.index(backups[node].len())], true);
+                world.start_after(node, SECOND);
+            }
+            // Long enough for the devices of each side to find each other.
+            world.run_for(100 * SECOND).unwrap();
+            backups[node].push(world.back_up(node));
+            assert!(world.put_key(node, &space, "doc", &key), "seed {seed}, {key}");
+            put(&mut world, node, &key, b"made");
+            put(&mut world, node, "f", format!("\0{key}").as_bytes());
+            written.push(key);
+            world.run_for(5 * SECOND).unwrap();
+        }
+        world.heal();
+        world.run_for(180 * SECOND).unwrap();
+        for node in 0..5 {
+            assert_eq!(keys_of(&mut world, node, "doc"), written, "seed {seed}, n{node}");
+            let lost: Vec<_> = written.iter().filter(|name| file(&world, node, name).is_none()).collect();
+            assert!(lost.is_empty(), "seed {seed}, n{node}: {lost:?}");
+            assert_eq!(file(&world, node, "f").unwrap(), b"\0step 39", "seed {seed}, n{node}");
+            assert_eq!(notices(&mut world, node), "", "seed {seed}, n{node}");
+        }
+        (0..managers).for_each(|node| drop(invite(&mut world, node, Access::Read)));
+        settled(&mut world);
     }
 }
 

@@ -2,6 +2,10 @@
 //! how long the node takes to find it and to heal it.
 
 use std::fs;
+use std::net::{SocketAddr, UdpSocket};
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use cs_node::api::{Access, Level, Reply, Request};
@@ -10,7 +14,7 @@ use cs_tests::real::{Node, Setup, until_every};
 
 use crate::disk::small_disk;
 use crate::lab::{LIMIT, Lab, Pair, arrives};
-use crate::nat;
+use crate::{matrix, nat};
 
 /// Waits until `doctor` reports a trouble in this state.
 fn wait_for(node: &Node, found: &str, level: Level) {
@@ -79,4 +83,67 @@ fn the_relay_of_a_hub_that_has_parked_the_session_is_missed_and_used_again() {
     wait_for(&node, "A relay did not answer", Level::Waiting);
     let _hub = nat::hub(&lab, &host);
     wait_for(&node, "A relay did not answer", Level::Fine);
+}
+
+/// The hub relays over TCP only, since the home blocks UDP. No reset tells the node that it is gone.
+#[test]
+fn a_relay_over_tcp_that_falls_silent_is_missed_and_used_again() {
+    let Some(internet) = Internet::new() else { return };
+    let Some(home) = internet.home(Kind::Block, 1) else { return };
+    let (lab, host) = (Lab::new(), internet.public("hub", 1));
+    let (hub, contacts) = matrix::hub(&lab, &host);
+    let node = matrix::node(&lab, "a", &home.hosts()[0], &contacts[..1]);
+    wait_for_allocation(&node);
+    let signal =
+        |name| assert!(Command::new("kill").arg(name).arg(hub.pid().to_string()).status().unwrap().success());
+    signal("-STOP");
+    wait_for(&node, "A relay did not answer", Level::Waiting);
+    signal("-CONT");
+    wait_for(&node, "A relay did not answer", Level::Fine);
+}
+
+fn wait_for_allocation(node: &Node) {
+    let is_allocated = || matrix::net(node)?.relays.iter().find(|relay| relay.state == "allocated").map(drop);
+    assert!(until_every(Duration::from_millis(100), LIMIT, is_allocated).is_some());
+}
+
+/// Passes datagrams between one client and `server`, until it has had none for a minute. Holds each
+/// answer back for `delay_ms`.
+fn slow_line(socket: UdpSocket, server: SocketAddr, delay_ms: Arc<AtomicU64>) {
+    socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+    let (socket, mut client, mut buffer) = (Arc::new(socket), server, [0; 2048]);
+    while let Ok((length, from)) = socket.recv_from(&mut buffer) {
+        let (socket, bytes) = (socket.clone(), buffer[..length].to_vec());
+        if from != server {
+            client = from;
+            socket.send_to(&bytes, server).unwrap();
+            continue;
+        }
+        let delay = Duration::from_millis(delay_ms.load(Ordering::Relaxed));
+        std::thread::spawn(move || {
+            std::thread::sleep(delay);
+            socket.send_to(&bytes, client)
+        });
+    }
+}
+
+#[test]
+fn an_idle_relay_that_becomes_slow_is_found_and_so_is_its_recovery() {
+    let Some(internet) = Internet::new() else { return };
+    let Some(home) = internet.home(Kind::Sym, 1) else { return };
+    let (lab, [host, between]) = (Lab::new(), ["hub", "line"].map(|name| internet.public(name, 1)));
+    let (_hub, contacts) = matrix::hub(&lab, &host);
+    let (id, server) = contacts[0].split_once('@').unwrap();
+    let socket = between.netns().enter(|| UdpSocket::bind((between.v4()[0], 0))).unwrap();
+    let (relay, server) = (format!("{id}@{}", socket.local_addr().unwrap()), server.parse().unwrap());
+    let delay_ms = Arc::new(AtomicU64::new(0));
+    let delay = delay_ms.clone();
+    std::thread::spawn(move || slow_line(socket, server, delay));
+    let setup = Setup::within(home.hosts()[0].netns().name(), lab.path("a"));
+    let node = setup.with(&["--relay", &relay]).up().unwrap();
+    wait_for_allocation(&node);
+    delay_ms.store(1200, Ordering::Relaxed);
+    wait_for(&node, "A relay was slow", Level::Waiting);
+    delay_ms.store(0, Ordering::Relaxed);
+    wait_for(&node, "A relay was slow", Level::Fine);
 }

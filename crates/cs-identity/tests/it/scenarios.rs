@@ -229,6 +229,10 @@ fn statements_from_a_fork_on_do_not_count() {
     let earlier = world.write(2, second, 0, &[1, 2], 3000);
     assert_eq!(verdict(&world, 3, &earlier), Verdict::Valid, "before the fork nothing changes");
     assert_eq!(fault(world.grant(1, Some(first), 0, &[1], Rights::READ, 0)), StatementFault::Forked);
+    assert_eq!([&op, &earlier].map(|op| world.devices[3].graph.is_void_by_fork(op)), [true, false]);
+    world.sync_all();
+    world.say(0, 5000, Action::Cut { grant: good, frontier: vec![], cascade: false }).unwrap();
+    assert!(!world.devices[0].graph.is_void_by_fork(&op), "a cut excludes it too");
 }
 
 /// ID-14: a later fork does not void statements inside the frontier of a cut.

@@ -39,7 +39,7 @@ fn id_of(status: &Status, space: &Space) -> String {
     format!("{} {}", space.id, status.node)
 }
 
-fn id_at(dir: &Path) -> Option<String> {
+pub(crate) fn id_at(dir: &Path) -> Option<String> {
     let file = dir.join(RESERVED).join(SPACE_FILE);
     Some(file.is_file().then(|| std::fs::read_to_string(file).ok())??.trim().to_owned())
 }

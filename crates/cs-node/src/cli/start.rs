@@ -48,11 +48,12 @@ pub(crate) async fn share(client: &Client, share: Share) -> Result<(), Problem> 
     };
 
     with_node(client, &share.node, share.wait.no_wait, async |line: &Line, _live: &mut Live| {
-        if let Ok(Reply::Status(status)) = line.ask(Request::Status).await
+        if moved::id_at(Path::new(&folder)).is_some()
+            && let Ok(Reply::Status(status)) = line.ask(Request::Status).await
             && let Some(space) = moved::space_at(&status, Path::new(&folder))
         {
-            let request = Request::Move { space: Some(space.id.clone()), folder };
-            return client.out.reply(&line.ask(request).await?);
+            // The folder was moved by hand. Then it is shared like any folder that has a space.
+            line.ask(Request::Move { space: Some(space.id.clone()), folder: folder.clone() }).await?;
         }
         let reply = live::patiently(client.out, "scanning the folder", line.ask(request)).await?;
         let name =

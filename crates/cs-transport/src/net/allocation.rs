@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
 use super::addresses::canonical;
-use super::allocations::{Command, End, Given, judge_udp, state};
+use super::allocations::{Command, End, Given, judge_udp, measured, state};
 use super::carrier::Wire;
 use super::change::addresses;
 use super::choice::{Known, key};
@@ -19,7 +19,7 @@ use super::nat;
 use super::report::{Relay, RelayCredentials, RelayState};
 use super::routes::{Exit, Leaving};
 use crate::mapping::is_global;
-use crate::stun::{Class, Credentials, Message, Method, binding_request};
+use crate::stun::{Class, Credentials, Message, Method, TransactionId, binding_request};
 use crate::turn::{self, Client, ClientConfig, Family, Transport, node_credentials};
 
 /// Datagrams that may wait for a permission.
@@ -27,6 +27,9 @@ const HELD_BACK: usize = 16;
 /// A relay that has sent nothing for this long is asked for an answer with the next keep-alive. So
 /// a relay over UDP is missed within a minute.
 const SILENCE: Duration = Duration::from_secs(10);
+/// A stream needs no keep-alives. Refreshes at this interval show within a minute that its relay is
+/// gone.
+const STREAM_REFRESH: Duration = Duration::from_secs(30);
 
 /// An allocation on a relay, or the attempt to get one.
 pub(crate) struct Allocation<'a> {
@@ -40,6 +43,8 @@ pub(crate) struct Allocation<'a> {
     started: Instant,
     /// When the last message came from the relay.
     heard_at: Duration,
+    /// The refresh that awaits its answer, and when it was first sent. It measures an idle relay.
+    refresh: Option<(TransactionId, Instant)>,
     permits: Vec<(IpAddr, oneshot::Sender<()>)>,
     /// Datagrams that wait for a permission.
     held_back: VecDeque<Leaving>,
@@ -64,7 +69,10 @@ impl<'a> Allocation<'a> {
             RelayCredentials::Password { username, password } => Credentials::new(username, password).ok()?,
         };
         let transport = if wire.is_stream() { Transport::Tcp } else { Transport::Udp };
-        let config = ClientConfig { family, ..ClientConfig::new(credentials, transport) };
+        let mut config = ClientConfig { family, ..ClientConfig::new(credentials, transport) };
+        if wire.is_stream() {
+            config.refresh_interval = STREAM_REFRESH;
+        }
         let client = Client::new(config, entropy().ok()?);
         let (permits, held_back) = (Vec::new(), VecDeque::new());
         let started = Instant::now();
@@ -78,6 +86,7 @@ impl<'a> Allocation<'a> {
             client,
             started,
             heard_at: Duration::ZERO,
+            refresh: None,
             permits,
             held_back,
             was_up: false,
@@ -141,11 +150,14 @@ impl<'a> Allocation<'a> {
 
     fn input(&mut self, message: &[u8]) {
         self.heard_at = self.now();
-        if let Ok(answer) = Message::from_bytes(message)
-            && answer.method() == Method::BINDING
-        {
-            self.shared.allocations.probe_answered(self.shared, key(self.relay), answer.transaction());
-            return;
+        if let Ok(answer) = Message::from_bytes(message) {
+            if answer.method() == Method::BINDING {
+                self.shared.allocations.probe_answered(self.shared, key(self.relay), answer.transaction());
+                return;
+            }
+            if let Some((_, sent_at)) = self.refresh.take_if(|(asked, _)| *asked == answer.transaction()) {
+                measured(self.shared, self.relay.addr, sent_at.elapsed());
+            }
         }
         match self.client.handle_input(self.started.elapsed(), message) {
             Ok(Some(data)) => {
@@ -217,11 +229,14 @@ impl<'a> Allocation<'a> {
     /// silent, a refresh replaces it. Neither is needed while the relay's node answers the renewals
     /// of a parked session.
     async fn send(&mut self, message: Vec<u8>) -> bool {
-        let is_keep_alive =
-            |it: Message<'_>| (it.class(), it.method()) == (Class::Indication, Method::BINDING);
-        if let Wire::Udp(relay) = self.wire
-            && Message::from_bytes(&message).is_ok_and(is_keep_alive)
+        let head = Message::from_bytes(&message).map(|it| (it.class(), it.method(), it.transaction()));
+        if let Ok((Class::Request, Method::REFRESH, asked)) = head
+            && self.refresh.is_none_or(|(before, _)| before != asked)
         {
+            self.refresh = Some((asked, Instant::now()));
+        }
+        if let (Wire::Udp(relay), Ok((Class::Indication, Method::BINDING, _))) = (&self.wire, head) {
+            let relay = *relay;
             if self.shared.peers().parking.registry.hubs().any(|hub| canonical(hub) == canonical(relay)) {
                 return true;
             }

@@ -133,7 +133,7 @@ impl Allocations {
     pub(crate) fn probe_answered(&self, shared: &Shared, relay: Key, transaction: TransactionId) -> bool {
         let rtt =
             self.lock().get_mut(&relay).and_then(|held| held.load.answered(Instant::now(), transaction));
-        rtt.inspect(|rtt| shared.reach.relay_rtt(relay.0, *rtt)).is_some()
+        rtt.inspect(|rtt| measured(shared, relay.0, *rtt)).is_some()
     }
 
     /// Returns the best of [`Self::by_relays`], if a relay is the only way to the peer: UDP is
@@ -423,6 +423,13 @@ async fn nothing_passes(allocations: &Allocations, patience: Duration) {
         } else if timeout_at(until, changes.changed()).await.is_err() {
             return;
         }
+    }
+}
+
+/// Reports the round trip to a relay.
+pub(crate) fn measured(shared: &Shared, relay: SocketAddr, rtt: Duration) {
+    if let Some(report) = shared.reach.relay_rtt(canonical(relay), rtt) {
+        shared.events.try_send(Event::NatChanged(report));
     }
 }
 

@@ -1,7 +1,7 @@
 //! Detects a change of network: a new address, an unplugged cable, or a wake from sleep (TP-50).
 //!
-//! The kernel of Linux reports changes of addresses at once. On other systems, the addresses are
-//! compared every 2 s. A sleep of more than 10 s also counts as a change.
+//! A sleep of more than 10 s also counts as a change. The kernel of Linux reports both at once. On
+//! other systems, the addresses and the clocks are compared every 2 s.
 //!
 //! QUIC lets only the dialler of a connection move to another address. So a node that accepted a
 //! session, and lost its address, dials the peer. It uses the addresses of the session, and the
@@ -16,11 +16,14 @@ use noq::{FourTuple, NetworkChangeHint, PathId};
 #[cfg(target_os = "linux")]
 use rustix::{
     net::{AddressFamily, SocketFlags, SocketType, bind, netlink, socket_with},
-    time::{ClockId, clock_gettime},
+    time::{
+        ClockId, Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, clock_gettime, timerfd_create,
+        timerfd_settime,
+    },
 };
-#[cfg(target_os = "linux")]
-use tokio::net::UdpSocket;
 use tokio::time::{Instant, sleep};
+#[cfg(target_os = "linux")]
+use tokio::{io::AsyncReadExt, net::UdpSocket, net::unix::pipe};
 
 use super::connection::Link;
 use super::dial;
@@ -28,8 +31,8 @@ use super::endpoint::Shared;
 use super::event::Event;
 use super::routes::is_route;
 
-/// Interval at which the clocks are compared. If the kernel does not report changes, the addresses
-/// are read at this interval too.
+/// Interval at which the clocks and the addresses are compared, if the kernel does not report
+/// changes.
 const LOOK: Duration = Duration::from_secs(2);
 /// Interval at which the addresses are read although the kernel should report changes. In some
 /// sandboxes it never does.
@@ -97,7 +100,7 @@ pub(crate) async fn watch(shared: Weak<Shared>) {
         let _ = shared.reach.moved(before.clone());
     }
     loop {
-        let has_news = news.came_within(LOOK).await;
+        let has_news = news.next().await;
         let Some(shared) = shared.upgrade() else { return };
         let has_slept = slept.has_slept();
         if !has_news && !has_slept && read_at.elapsed() < LOOK_ANYWAY {
@@ -112,40 +115,58 @@ pub(crate) async fn watch(shared: Weak<Shared>) {
     }
 }
 
-/// Notices of changed addresses from the kernel. There are none without netlink.
-struct News(#[cfg(target_os = "linux")] Option<UdpSocket>);
+/// What the kernel reports. Nothing without netlink or timers.
+struct News(#[cfg(target_os = "linux")] Option<Kernel>);
 
 #[cfg(target_os = "linux")]
-impl News {
-    fn listen() -> Self {
+struct Kernel {
+    /// Notices of changed addresses. They are datagrams, so a UDP socket can read them.
+    notices: UdpSocket,
+    /// Expires every [`SLEPT`] by a clock that continues during sleep. So it has expired when the
+    /// machine wakes from a longer sleep (timerfd_create(2)). It is read like a pipe.
+    timer: pipe::Receiver,
+}
+
+#[cfg(target_os = "linux")]
+impl Kernel {
+    fn listen() -> std::io::Result<Self> {
         /// Changes of links, and of IPv4 and IPv6 addresses (RTMGRP_LINK, _IPV4_IFADDR and
         /// _IPV6_IFADDR of rtnetlink(7)).
         const GROUPS: u32 = 0x1 | 0x10 | 0x100;
         let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
         // Without a protocol, it is NETLINK_ROUTE.
-        let socket = socket_with(AddressFamily::NETLINK, SocketType::RAW, flags, None);
-        let bound = socket.and_then(|socket| {
-            bind(&socket, &netlink::SocketAddrNetlink::new(0, GROUPS))?;
-            Ok(socket)
-        });
-        // The notices are datagrams, so a UDP socket can read them.
-        Self(bound.ok().and_then(|socket| UdpSocket::from_std(socket.into()).ok()))
+        let socket = socket_with(AddressFamily::NETLINK, SocketType::RAW, flags, None)?;
+        bind(&socket, &netlink::SocketAddrNetlink::new(0, GROUPS))?;
+        let timer = timerfd_create(TimerfdClockId::Boottime, TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC)?;
+        let interval = SLEPT.try_into().map_err(std::io::Error::other)?;
+        let times = Itimerspec { it_interval: interval, it_value: interval };
+        timerfd_settime(&timer, TimerfdTimerFlags::empty(), &times)?;
+        let timer = pipe::Receiver::from_owned_fd_unchecked(timer)?;
+        Ok(Self { notices: UdpSocket::from_std(socket.into())?, timer })
+    }
+}
+
+#[cfg(target_os = "linux")]
+impl News {
+    fn listen() -> Self {
+        Self(Kernel::listen().ok())
     }
 
-    /// Waits for a notice, and for those that follow it. Their content is ignored, because the
-    /// addresses are read again. Returns `false` if the addresses stayed the same for `limit`.
-    async fn came_within(&mut self, limit: Duration) -> bool {
-        let Some(socket) = &self.0 else {
-            sleep(limit).await;
+    /// Waits until it is time to compare the clocks. Returns `true` if the addresses may have
+    /// changed too. The content of notices is ignored, because the addresses are read again.
+    async fn next(&mut self) -> bool {
+        let Some(Kernel { notices, timer }) = &mut self.0 else {
+            sleep(LOOK).await;
             return true;
         };
-        let mut buffer = [0; 8192];
-        // An error means that the socket's buffer overflowed.
-        if tokio::time::timeout(limit, socket.recv(&mut buffer)).await.is_err() {
-            return false;
+        let (mut buffer, mut count) = ([0; 8192], [0; 8]);
+        tokio::select! {
+            // An error means that the socket's buffer overflowed.
+            _ = notices.recv(&mut buffer) => {}
+            Ok(_) = timer.read(&mut count) => return false,
         }
         sleep(SETTLE).await;
-        while socket.try_recv(&mut buffer).is_ok() {}
+        while notices.try_recv(&mut buffer).is_ok() {}
         true
     }
 }
@@ -156,8 +177,8 @@ impl News {
         Self()
     }
 
-    async fn came_within(&mut self, limit: Duration) -> bool {
-        sleep(limit).await;
+    async fn next(&mut self) -> bool {
+        sleep(LOOK).await;
         true
     }
 }
@@ -232,7 +253,8 @@ mod tests {
             assert!(news.0.is_some(), "without netlink, the addresses are read at intervals");
             let added = Command::new("ip").args(["address", "add", "192.0.2.1/32", "dev", "lo"]).status();
             assert!(added.unwrap().success());
-            assert!(news.came_within(Duration::from_secs(20)).await);
+            assert!(news.next().await);
+            assert_eq!(timeout(3 * SLEPT, news.next()).await, Ok(false), "the timer expires");
             return;
         }
         let can_run = Command::new("unshare").args(["-rn", "ip", "link", "set", "lo", "up"]).output();

@@ -27,7 +27,7 @@ use tokio::net::UdpSocket;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::addresses::{canonical, reachable};
-use super::allocations::Reflector;
+use super::allocations::{Reflector, measured};
 use super::endpoint::{Shared, entropy};
 use super::event::Event;
 use super::punching::is_private;
@@ -78,7 +78,7 @@ pub(crate) async fn look(shared: &Shared) -> Outside {
     let asked = servers.iter().map(|server| async move {
         let asked_at = Instant::now();
         let seen = observe(shared, *server, OBSERVE).await.ok()?;
-        shared.reach.relay_rtt(*server, asked_at.elapsed());
+        measured(shared, *server, asked_at.elapsed());
         Some(View { server: *server, seen })
     });
     let mut reflectors = shared.allocations.reflectors(shared);

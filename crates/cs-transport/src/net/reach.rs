@@ -139,11 +139,13 @@ impl Reach {
         Some(known.nat.clone())
     }
 
-    /// Notes the round trip to a relay.
-    pub(crate) fn relay_rtt(&self, relay: SocketAddr, rtt: Duration) {
+    /// Notes the round trip to a relay. Returns the report if that changed by more than jitter does.
+    pub(crate) fn relay_rtt(&self, relay: SocketAddr, rtt: Duration) -> Option<NatReport> {
+        const JITTER: Duration = Duration::from_millis(100);
         let mut known = self.lock();
         let reports = known.nat.relays.iter_mut().filter(|one| canonical(one.addr) == relay);
-        reports.for_each(|one| one.rtt = Some(rtt));
+        let change = reports.map(|one| one.rtt.replace(rtt).unwrap_or_default().abs_diff(rtt)).max()?;
+        (change > JITTER).then(|| known.nat.clone())
     }
 
     /// Notes how the NAT maps addresses, and how it counts ports. Returns the report if it changed.

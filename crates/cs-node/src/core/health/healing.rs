@@ -116,7 +116,7 @@ static LIST: [Healing; 13] = [
     Healing {
         trouble: Trouble::Relay,
         found: "A relay did not answer",
-        detector: "a request gets no answer; an idle relay is asked every 20 s, or every 2 minutes over TCP",
+        detector: "a request gets no answer; an idle relay is asked every 20 s, or every 30 s over TCP",
         remedy: "other relays are used",
         check: "all relays answer",
         limit: "after 2 s, and later every 2 minutes",
@@ -128,7 +128,7 @@ static LIST: [Healing; 13] = [
         detector: "it takes more than a second to answer",
         remedy: "a faster relay is used, if there is one",
         check: "all relays answer within a second",
-        limit: "every 2 s while requests go through relays",
+        limit: "every 2 s while requests go through relays, and otherwise with each refresh",
     },
     // cs-dht, DHT-16
     Healing {
