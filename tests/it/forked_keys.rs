@@ -105,6 +105,8 @@ fn no_edit_is_lost_while_restored_devices_change_sides() {
         let (access, managers) = if seed % 2 == 0 { (Access::Manage, 3) } else { (Access::Write, 1) };
         let (mut world, space) = world_of(seed, &[access, access, Access::Read, Access::Read]);
         let mut chance = Chance::new(seed, "restores");
+        assert!(world.put_key(0, &space, "doc", "first"));
+        settled(&mut world);
         let (mut backups, mut written) = ([0, 1, 2].map(|node| vec![world.back_up(node)]), Vec::new());
         for step in 0..40 {
             let (node, key) = (chance.index(3), format!("step {step:02}"));
@@ -112,7 +114,7 @@ fn no_edit_is_lost_while_restored_devices_change_sides() {
             world.heal();
             world.partition(|node| left[node]);
             if chance.one_in(2) {
-                world.set_back(node, &backups[node][chance.index(backups[node].len())], true);
+                world.set_back(node, &backups[node][chance.index(backups[node].len())], chance.one_in(2));
                 world.start_after(node, SECOND);
             }
             // Long enough for the devices of each side to find each other.
@@ -127,7 +129,7 @@ fn no_edit_is_lost_while_restored_devices_change_sides() {
         world.heal();
         world.run_for(180 * SECOND).unwrap();
         for node in 0..5 {
-            assert_eq!(keys_of(&mut world, node, "doc"), written, "seed {seed}, n{node}");
+            assert_eq!(keys_of(&mut world, node, "doc")[1..], written, "seed {seed}, n{node}");
             let lost: Vec<_> = written.iter().filter(|name| file(&world, node, name).is_none()).collect();
             assert!(lost.is_empty(), "seed {seed}, n{node}: {lost:?}");
             assert_eq!(file(&world, node, "f").unwrap(), b"\0step 39", "seed {seed}, n{node}");
@@ -153,6 +155,15 @@ fn content_stays_when_a_fork_takes_the_rights_of_its_author() {
         }
         assert_eq!(keys_of(&mut world, node, "doc"), ["after", "forgotten"], "n{node}");
     }
+    // It was away when the fork was found. Another manager invites it again.
+    come_back(&mut world, 3);
+    assert!(notices(&mut world, 3).contains("restored from a backup"), "{:?}", world.spaces(3));
+    let invited = invite(&mut world, 0, Access::Write);
+    world.ask(3, join(invited.invitation)).unwrap().unwrap();
+    world.run_for(20 * SECOND).unwrap();
+    put(&mut world, 3, "forgotten", b"it is back");
+    world.run_for(20 * SECOND).unwrap();
+    assert_eq!(file(&world, 2, "forgotten").unwrap(), b"it is back");
 }
 
 #[test]

@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
-use cs_node::api::{Level, Reply, Request};
+use cs_node::api::{Level, Request};
 use cs_store::{Disk, DiskFile};
 use cs_tests::sim::World;
 use serde_json::json;
 
 use crate::healing::finding;
 use crate::keeper_swarms::objects;
-use crate::keeping::{content, keep, keep_up_to, safety, until_kept, used, world_with};
+use crate::keeping::{content, keep, keep_at, keep_up_to, safety, until_kept, used, world_with};
 use crate::stories::{conflicts, file, put};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -263,17 +263,15 @@ fn a_policy_for_more_keepers_than_there_are_does_not_lower_the_safety() {
 
 #[test]
 fn keepers_that_may_be_lost_together_are_reported() {
-    let mut world = world_with(17, 1);
-    for is_crowded in [false, true] {
+    let (mut world, found) = (world_with(17, 2), "2 of the 4 keepers are in one place");
+    for _ in 0..2 {
         let keeper = add_machine(&mut world);
-        let invite = Request::InviteKeeper { space: None, expires_s: 3_600 };
-        let Ok(Reply::Invited(invited)) = world.ask(0, invite).unwrap() else { panic!("no invitation") };
-        let (ticket, place) = (invited.invitation, Some("office".to_owned()));
-        world
-            .ask(keeper, Request::Keep { ticket, room: 1 << 30, dir: None, place, limit_s: None })
-            .unwrap()
-            .unwrap();
+        keep_at(&mut world, keeper, 1 << 30, "office".to_owned());
+    }
+    for (value, path, is_crowded) in [("3+1", None, true), ("2+2", None, false), ("3+1", Some("a"), true)] {
+        let (name, value, path) = ("redundancy".into(), value.into(), path.map(str::to_owned));
+        world.ask(0, Request::SetPolicy { space: None, name, value, path }).unwrap().unwrap();
         world.run_for(10 * SECOND).unwrap();
-        assert_eq!(finding(&mut world, 0, "2 of the 3 keepers are in one place").is_some(), is_crowded);
+        assert_eq!(finding(&mut world, 0, found).is_some(), is_crowded);
     }
 }

@@ -18,9 +18,13 @@ pub(crate) fn keep(world: &mut World, node: usize) {
 }
 
 pub(crate) fn keep_up_to(world: &mut World, node: usize, room: u64) {
+    keep_at(world, node, room, format!("place {node}"));
+}
+
+pub(crate) fn keep_at(world: &mut World, node: usize, room: u64, place: String) {
     let invite = Request::InviteKeeper { space: None, expires_s: 3_600 };
     let Reply::Invited(invited) = world.ask(0, invite).unwrap().unwrap() else { panic!("no invitation") };
-    let place = Some(format!("place {node}"));
+    let place = Some(place);
     let request = Request::Keep { ticket: invited.invitation, room, dir: None, place, limit_s: None };
     assert!(matches!(world.ask(node, request).unwrap(), Ok(Reply::Joined { .. })));
 }

@@ -30,9 +30,13 @@ impl Space {
         let sizes: Vec<usize> = places.into_values().collect();
         let (keepers, most) = (self.all_keepers().len(), *sizes.iter().max()?);
         let root = self.graph.policy_at(&cs_identity::BlindPath::root()).redundancy;
-        let code = self.code_of_policy(root.map(|wanted| (wanted.data, wanted.parity)));
+        let of_paths = self.stated_policies().into_values().filter_map(|policy| policy.redundancy);
+        let mut codes = of_paths
+            .map(Some)
+            .chain([root])
+            .map(|wanted| self.code_of_policy(wanted.map(|it| (it.data, it.parity))));
         let is_known = sizes.iter().sum::<usize>() == keepers && self.keeps.is_none();
-        (is_known && most > 1 && is_crowded(&sizes, &code)).then(|| {
+        (is_known && most > 1 && codes.any(|code| is_crowded(&sizes, &code))).then(|| {
             format!(
                 "{most} of the {keepers} keepers are in one place. If they are lost together, the others do not \
                  have all files. Add keepers in other places, or more parity: `cosync policy set redundancy`."

@@ -228,8 +228,8 @@ impl Space {
         (0..parts.len()).rev().zip(parts).map(message).collect()
     }
 
-    /// Sends a revoked device the statements that revoked it. The device gets nothing else, so only
-    /// these statements can explain that to its user.
+    /// Sends a device the statements that revoked it, or that made its grant void. The device gets
+    /// nothing else, so only these statements can explain that to its user.
     pub(crate) fn tell_revoked(&self, cx: &mut Context, who: NodeId) {
         let is_theirs = |grant: &OpId| {
             let grant = self.graph.get(grant).and_then(|s| s.action.as_grant());
@@ -239,9 +239,24 @@ impl Space {
             .graph
             .statements()
             .filter(|s| matches!(&s.action, Action::Cut { grant, .. } if is_theirs(grant)));
-        for credentials in in_parts(cuts) {
+        let forks = if self.has_void_grant(&who) { self.proof_of_forks() } else { Vec::new() };
+        for credentials in in_parts(cuts.chain(forks)) {
             self.send_open(cx, who, credentials);
         }
+    }
+
+    /// Whether a device has lost its rights without a revocation of its own grant.
+    pub(crate) fn has_void_grant(&self, who: &NodeId) -> bool {
+        !self.is_member(who) && !self.unrevoked_grants_of(who).is_empty()
+    }
+
+    /// Returns the statements at which logs fork, after all those that they build on.
+    fn proof_of_forks(&self) -> Vec<&Signed<Statement>> {
+        let forks: BTreeSet<(NodeId, u64)> = self.graph.forks().collect();
+        let twins = self.graph.statements().filter(|one| forks.contains(&(one.author, one.seq)));
+        let twins: Vec<OpId> = twins.map(Signed::id).collect();
+        let later: BTreeSet<OpId> = self.graph.since(&twins).map(Signed::id).collect();
+        self.graph.statements().filter(|one| !later.contains(&one.id())).collect()
     }
 
     /// Begins a new epoch, and gives its key to everybody who may still read.

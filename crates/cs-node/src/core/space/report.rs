@@ -32,6 +32,12 @@ const REVOKED: [&str; 2] = [
     "Ask a manager of the space for a new invitation.",
 ];
 
+/// Shown for a space in which this device's grant is void, with advice.
+const VOID: [&str; 2] = [
+    "This device has no access any more: the device that invited it was revoked, or restored from a backup.",
+    REVOKED[1],
+];
+
 /// Shown for a space in which this device's access has expired, with advice.
 const ENDED: [&str; 2] = [
     "The access of this device has ended, at the time that its invitation set.",
@@ -214,12 +220,13 @@ impl Space {
     /// only the right to relay.
     pub(crate) fn lost_access(&self, cx: &Context) -> Option<[&'static str; 2]> {
         let needed = if self.keeps.is_some() { Rights::RELAY } else { Rights::READ };
-        let why = match self.graph.root() {
+        let why = || match self.graph.root() {
             None => FORGOTTEN,
             Some(_) if self.ended_at(cx, &cx.me).is_some() => ENDED,
+            Some(_) if self.has_void_grant(&cx.me) => VOID,
             Some(_) => REVOKED,
         };
-        (!self.rights_of(cx, &cx.me).contains(needed)).then_some(why)
+        (!self.rights_of(cx, &cx.me).contains(needed)).then(why)
     }
 
     fn state_now(&self, cx: &Context) -> SpaceState {
