@@ -4,6 +4,7 @@
 use crate::byzantine::warned;
 use crate::stories::{conflicts, file, path, put, world_of};
 use cs_node::api::{Access, Ours, Reply, Request};
+use cs_node::folder::{RelPath, Vfs};
 use cs_store::MemDisk;
 use cs_tests::sim::{Backup, World};
 use std::time::Duration;
@@ -48,21 +49,50 @@ fn a_state_directory_from_a_backup_undoes_no_edit() {
     assert!(conflicts(&mut world, 0).is_empty());
 }
 
+/// What became of the losing side of a conflict in the folder of a device, after its backup.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Loser {
+    Kept,
+    /// The device ran from an older backup in between, and gave the old version another number.
+    KeptByAnOlderState,
+    Removed,
+}
+
 #[test]
 fn a_state_directory_from_a_backup_decides_no_conflict() {
     // Node 2 has only the losing side. The file may have been edited after the winner was placed.
-    for (meets_first, edit) in [(0, None), (2, None), (0, Some(b"\0edit")), (2, Some(b"\0edit"))] {
+    let cases = [(0, None), (2, None), (0, Some(b"\0edit")), (2, Some(b"\0edit"))];
+    let kinds = [Loser::Kept, Loser::KeptByAnOlderState, Loser::Removed];
+    for (loser_is, (meets_first, edit)) in kinds.into_iter().flat_map(|kind| cases.map(|case| (kind, case))) {
+        if loser_is == Loser::Removed && edit.is_some() {
+            // Nothing on the disk shows then which version the user saw.
+            continue;
+        }
         let (mut world, _) = world_of(67, &[Access::Write, Access::Write]);
+        let older = world.back_up(1);
         world.partition(|node| node == 0);
-        put(&mut world, 1, "f", b"\0loses");
-        world.run_for(30 * SECOND).unwrap();
+        for text in [b"\0first", b"\0again", b"\0loses"] {
+            put(&mut world, 1, "f", text);
+            world.run_for(30 * SECOND).unwrap();
+        }
         let backup = world.back_up(1);
+        if loser_is == Loser::KeptByAnOlderState {
+            world.set_back(1, &older, false);
+            world.start_after(1, SECOND);
+            world.run_for(30 * SECOND).unwrap();
+        }
         put(&mut world, 0, "f", b"\0wins");
         world.heal();
         world.partition(|node| node == 2);
         world.run_for(90 * SECOND).unwrap();
         assert_eq!([1, 2].map(|node| file(&world, node, "f").unwrap()), [&b"\0wins"[..], b"\0loses"]);
         world.set_back(1, &backup, false);
+        if loser_is == Loser::Removed {
+            let (vfs, kept) = (world.directory(1, "/d").unwrap(), path(".cosync/kept"));
+            for (name, _) in vfs.list(Some(&kept)).unwrap() {
+                vfs.remove_file(&RelPath::under(Some(&kept), &name).unwrap()).unwrap();
+            }
+        }
         edit.inspect(|edit| put(&mut world, 1, "f", *edit));
         world.heal();
         world.partition(|node| node == 1);
@@ -75,7 +105,8 @@ fn a_state_directory_from_a_backup_decides_no_conflict() {
         settled(&mut world);
         let sides: Vec<_> = conflicts(&mut world, 0).into_iter().flat_map(|one| one.versions).collect();
         let loser = sides.iter().find(|side| side.what.contains("6 bytes"));
-        let loser = loser.unwrap_or_else(|| panic!("n{meets_first} first, {edit:?}: {sides:?}"));
+        let loser =
+            loser.unwrap_or_else(|| panic!("{loser_is:?}, n{meets_first} first, {edit:?}: {sides:?}"));
         choose(&mut world, 1, "f", &loser.id);
         assert_eq!(file(&world, 0, "f").unwrap(), b"\0loses");
     }

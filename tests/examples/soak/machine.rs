@@ -186,8 +186,9 @@ impl Machine {
         Ok(())
     }
 
-    /// Copies the content of its small disks to `to`, for a later analysis.
+    /// Ends its node, and copies the content of its small disks to `to`, for a later analysis.
     pub(crate) fn preserve(&self, to: &Path) -> io::Result<()> {
+        self.node().take().map(Node::kill).transpose()?;
         for place in ["state/home", "files/folder"] {
             copy_dir(&self.dir.join(place), &to.join(self.name).join(place))?;
         }

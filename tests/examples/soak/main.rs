@@ -214,7 +214,9 @@ fn run(world: &World, args: &Args, dir: &Path) -> Result<(), String> {
         return Ok(());
     }
     for machine in &world.machines {
-        machine.preserve(&dir.join("found")).map_err(|error| format!("the state cannot be kept: {error}"))?;
+        if let Err(error) = machine.preserve(&dir.join("found")) {
+            wrong.push(format!("the state of {} cannot be kept: {error}", machine.name));
+        }
     }
     Err(wrong.join("\n"))
 }

@@ -158,7 +158,9 @@ impl<F: Vfs> Folder<F> {
     pub fn flush(&mut self, unix_ms: u64) -> Result<Vec<(RelPath, Placed)>, FolderError> {
         self.check_root()?;
         if self.needs_flush() {
-            if !self.is_replaced && unix_ms.abs_diff(self.marked_ms) >= MARK_INTERVAL_MS {
+            // A marker that does not match the index must still show that after a crash.
+            let is_matching = !self.is_replaced && self.ran_until.is_none();
+            if is_matching && unix_ms.abs_diff(self.marked_ms) >= MARK_INTERVAL_MS {
                 marker::renew(&self.vfs, &mut self.index, &self.marker)?;
                 self.marked_ms = unix_ms;
             }

@@ -73,12 +73,12 @@ impl<F: Vfs> Folder<F> {
         Ok(())
     }
 
-    /// Finds the kept files that the index does not know. A new index knows none of them.
+    /// Returns the kept files that the index does not know. A new index knows none of them.
     ///
     /// If index and folder were restored from backups of different times, they may use one number
     /// for two files. The index would then remove the wrong file, so its row for that number is
     /// dropped.
-    pub(crate) fn find_strays(&mut self) -> Result<(), FolderError> {
+    pub(crate) fn find_strays(&mut self) -> Result<Vec<Stat>, FolderError> {
         let listed = self.vfs.list(Some(&own(&[KEPT]))).map_err(FolderError::Disk)?;
         let files = listed.iter().filter(|(_, stat)| stat.kind == Kind::File);
         let mut strays: BTreeMap<SourceId, Stat> =
@@ -90,8 +90,8 @@ impl<F: Vfs> Folder<F> {
                 strays.remove(&source);
             }
         }
-        self.strays.left = strays.into_keys().collect();
-        Ok(())
+        self.strays.left = strays.keys().copied().collect();
+        Ok(strays.into_values().collect())
     }
 
     /// Reads a part of a kept file that the index does not know, so that the version can be

@@ -77,12 +77,15 @@ pub(crate) fn renew(vfs: &impl Vfs, index: &mut Index, marker: &[u8]) -> Result<
 /// crash between two syncs leaves a smaller gap.
 const BEHIND_NS: i64 = 5_000_000_000;
 
-/// Returns whether the index is an older copy: the marker was renewed after the index was saved.
-pub(crate) fn is_newer(vfs: &impl Vfs, index: &mut Index) -> Result<bool, FolderError> {
+/// Checks whether the index is an older copy: the marker was renewed after the index was saved.
+/// Then returns the latest ctime that a file can have which the node placed in the meantime.
+pub(crate) fn ran_until(vfs: &impl Vfs, index: &mut Index) -> Result<Option<i64>, FolderError> {
     let seen = index.meta(SEEN)?;
-    let Some([_, time, ..]) = seen.as_ref().map(|seen| seen.as_chunks::<8>().0) else { return Ok(false) };
+    // The modification time is compared, since `chmod` and `chown` change the ctime.
+    let Some([_, _, written]) = seen.as_ref().map(|seen| seen.as_chunks::<8>().0) else { return Ok(None) };
     let stat = vfs.stat(&own(&[MARKER])).map_err(FolderError::Disk)?;
-    Ok(stat.ctime_ns.saturating_sub(i64::from_be_bytes(*time)) > BEHIND_NS)
+    let is_behind = stat.mtime_ns.saturating_sub(i64::from_be_bytes(*written)) > BEHIND_NS;
+    Ok(is_behind.then(|| stat.mtime_ns.saturating_add(BEHIND_NS)))
 }
 
 /// Returns whether the directory is not the one that [`remember`] saw last. Either it is a copy, or

@@ -185,7 +185,7 @@ impl<F: Vfs> Folder<F> {
             self.index.put_meta(RULES, &self.rules.text)?;
             self.unsynced = true;
         }
-        self.is_behind = false;
+        self.ran_until = None;
         if self.is_replaced {
             self.is_replaced = false;
             super::marker::remember(&self.vfs, &mut self.index)?;

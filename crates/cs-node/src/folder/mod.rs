@@ -211,8 +211,9 @@ pub struct Folder<F: Vfs> {
     /// Whether the directory is a copy of the one that the index knows. Then missing files do not
     /// count as deleted.
     is_replaced: bool,
-    /// Whether the index is older than the directory. Cleared when the first full scan ends.
-    is_behind: bool,
+    /// Set if the index is older than the directory: the ctime up to which the node has changed
+    /// files without this index. Cleared when the first full scan ends.
+    ran_until: Option<i64>,
     /// Paths that are missing although nobody deleted them.
     lost: BTreeSet<RelPath>,
     /// Whether the disk also finds a name by another spelling: in another case or Unicode form.
@@ -271,7 +272,7 @@ impl<F: Vfs> Folder<F> {
         recover::recover(&vfs, &mut index)?;
         index.commit()?;
         let is_replaced = marker::is_replaced(&vfs, &mut index)?;
-        let is_behind = marker::is_newer(&vfs, &mut index)?;
+        let ran_until = marker::ran_until(&vfs, &mut index)?;
         let bytes = index.all_kept()?.iter().map(|(_, kept)| kept.stat.size).sum();
         let keeping = Keeping::of(bytes);
         let mut rules = IgnoreRules::none();
@@ -299,7 +300,7 @@ impl<F: Vfs> Folder<F> {
             outer_rules: Vec::new(),
             former_rules,
             is_replaced,
-            is_behind,
+            ran_until,
             lost: BTreeSet::new(),
             linked: BTreeMap::new(),
             busy: Busy::default(),
@@ -318,7 +319,8 @@ impl<F: Vfs> Folder<F> {
             strays: Strays::default(),
             freed: Vec::new(),
         };
-        folder.find_strays()?;
+        let strays = folder.find_strays()?;
+        folder.forget_replaced(&strays)?;
         Ok(folder)
     }
 

@@ -14,7 +14,7 @@ use super::kept::{keep_again, note_kept};
 use super::record::{Entry, Kept, Place};
 use super::source::kept_path;
 use super::vfs::{Kind, Rename, Stat, Vfs, VfsError};
-use super::{FolderError, KEPT, RelPath, TMP, own, shows_document};
+use super::{Folder, FolderError, KEPT, RelPath, TMP, own, shows_document};
 
 /// Corrects the index and `kept/`, and numbers new sources above those that exist. Reads two
 /// directories, and the whole index if a file was left behind.
@@ -103,13 +103,38 @@ fn adopt(
     let kept = Kept { path: path.clone(), content, versions, kept_unix_ms, stat, becomes: None };
     index.put_kept(source, &kept)?;
     index.put_place(source, &Place::Kept)?;
-    // The folder itself moved this file away, so this is not an edit. The next scan reports what is
-    // there instead, without a base. The moved file may have lost a conflict, and a change that is
-    // based on it would decide that conflict. The core needs the base of a document's file, to find
-    // the text that it wrote next.
-    match shows_document(&entry.versions) {
-        true => Ok(index.put_entry(&path, &Entry::tombstone(entry.versions))?),
-        false => Ok(index.remove_entry(&path)?),
+    forget_base(index, &path, entry.versions)
+}
+
+impl<F: Vfs> Folder<F> {
+    /// Forgets the files of the index that are among `strays`, the kept files that it does not know.
+    /// They have another number than in the index if the node ran from another backup in between.
+    pub(crate) fn forget_replaced(&mut self, strays: &[Stat]) -> Result<(), FolderError> {
+        if strays.is_empty() {
+            return Ok(());
+        }
+        let strays: BTreeMap<u64, &Stat> = strays.iter().map(|stat| (stat.inode, stat)).collect();
+        let is_kept = |stat: Stat| strays.get(&stat.inode).is_some_and(|stray| stray.same_file(&stat));
+        for (path, entry) in self.index.all(|entry| entry.stat.is_some_and(is_kept))? {
+            // A file with several names can be in both places.
+            if self.vfs.stat(&path).ok().zip(entry.stat).is_none_or(|(now, then)| !now.same_file(&then)) {
+                self.forget_source(&entry)?;
+                forget_base(&mut self.index, &path, entry.versions)?;
+                self.unsynced = true;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Notes that the folder itself moved a file away, so that this is not an edit. The next scan reports
+/// what is there instead, without a base. The moved file may have lost a conflict, and a change that
+/// is based on it would decide that conflict. The core needs the base of a document's file, to find
+/// the text that it wrote next.
+fn forget_base(index: &mut Index, path: &RelPath, versions: Vec<Version>) -> Result<(), FolderError> {
+    match shows_document(&versions) {
+        true => Ok(index.put_entry(path, &Entry::tombstone(versions))?),
+        false => Ok(index.remove_entry(path)?),
     }
 }
 

@@ -492,9 +492,10 @@ impl<F: Vfs> Folder<F> {
             self.look_at_other_names(scan, path, &stat);
             let is_file = matches!(content, Content::File { .. });
             // If the folder was restored from a backup, the base version of a changed file is
-            // unknown. The same holds for the file of a document if the index was restored. The
-            // node may have rewritten that file after the backup.
-            let is_baseless = self.is_replaced || self.is_behind && shows_document(&entry.versions);
+            // unknown. If the index was restored, that holds for files that the node may have
+            // written after the backup, and for the files of all documents.
+            let is_unseen = |until: i64| stat.ctime_ns <= until || shows_document(&entry.versions);
+            let is_baseless = self.is_replaced || self.ran_until.is_some_and(is_unseen);
             let versions = if is_baseless { Vec::new() } else { entry.versions };
             let place = Place::Path(path.clone());
             let source =
