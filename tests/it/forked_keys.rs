@@ -1,13 +1,16 @@
-//! Managers that are restored from backups again and again: their edits count, and they stay
+//! Devices that are restored from backups again and again: their edits count, and managers stay
 //! managers (NODE-19, NODE-28).
 
+use std::collections::BTreeSet;
+use std::ops::Range;
 use std::time::Duration;
 
 use cs_node::api::{Access, Reply, Request};
+use cs_node::folder::Vfs;
 use cs_tests::sim::{Chance, World};
 
 use crate::set_back::settled;
-use crate::stories::{file, invite, join, put, share, world_of};
+use crate::stories::{conflicts, file, invite, join, path, put, share, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -47,6 +50,10 @@ fn fork_statements(world: &mut World, node: usize, mut act: impl FnMut(&mut Worl
         world.kill(newcomer);
     });
     come_back(world, node);
+}
+
+fn seeds() -> Range<u64> {
+    0..std::env::var("COSYNC_SEEDS").map_or(2, |count| count.parse().unwrap())
 }
 
 fn keys_of(world: &mut World, node: usize, name: &str) -> Vec<String> {
@@ -99,8 +106,7 @@ fn managers_that_are_restored_while_they_admit_spare_keys_stay_managers() {
 /// that is never restored. So every edit stays on some disk, and must count in the end.
 #[test]
 fn no_edit_is_lost_while_restored_devices_change_sides() {
-    let seeds = std::env::var("COSYNC_SEEDS").map_or(2, |count| count.parse().unwrap());
-    for seed in 0..seeds {
+    for seed in seeds() {
         // The creator is one of three managers, or the only one.
         let (access, managers) = if seed % 2 == 0 { (Access::Manage, 3) } else { (Access::Write, 1) };
         let (mut world, space) = world_of(seed, &[access, access, Access::Read, Access::Read]);
@@ -208,4 +214,55 @@ fn a_space_whose_managers_all_forked_says_so_and_its_way_out_works() {
     }
     world.run_for(30 * SECOND).unwrap();
     assert_eq!(file(&world, 0, "f").unwrap(), b"after");
+}
+
+/// Devices edit a few files, and are restored at short intervals. Only a user who has a version in
+/// the folder replaces it. So all others that a reader has had must be in the folder or in a
+/// conflict at the end. Each content has a size of its own.
+#[test]
+fn restored_devices_replace_no_version_that_their_user_did_not() {
+    const NAMES: [&str; 4] = ["f", "g", "h", "i"];
+    for seed in seeds() {
+        let accesses = [Access::Manage, Access::Write, Access::Read, Access::Read];
+        let (mut world, mut chance) = (world_of(seed, &accesses).0, Chance::new(seed, "restores"));
+        let mut backups = [0, 1, 2].map(|node| vec![world.back_up(node)]);
+        let (mut shared, mut replaced) = (BTreeSet::new(), BTreeSet::new());
+        for size in 1..100 {
+            let (node, name) = (chance.index(3), NAMES[chance.index(4)]);
+            if chance.one_in(4) {
+                let left = [chance.one_in(2), chance.one_in(2), chance.one_in(2), true, false];
+                world.heal();
+                world.partition(|node| left[node]);
+            }
+            if chance.one_in(3) {
+                let recent = &backups[node][backups[node].len().saturating_sub(4)..];
+                world.set_back(node, &recent[chance.index(recent.len())], chance.one_in(3));
+                world.start_after(node, SECOND);
+            }
+            world.run_for(chance.span(15 * SECOND)).unwrap();
+            if chance.one_in(2) {
+                backups[node].push(world.back_up(node));
+            }
+            replaced.extend(file(&world, node, name).map(|old| old.len()));
+            if chance.one_in(6) {
+                world.edit(node, "/d", &[name], |vfs| _ = vfs.remove_file(&path(name)));
+            } else {
+                // Two files are texts of one line, which cannot be merged.
+                put(&mut world, node, name, &vec![if name < "h" { 0 } else { b'a' }; size]);
+            }
+            world.run_for(chance.span(3 * SECOND)).unwrap();
+            for (reader, name) in [3, 4].into_iter().flat_map(|reader| NAMES.map(|name| (reader, name))) {
+                shared.extend(file(&world, reader, name).map(|bytes| (bytes.len(), name)));
+            }
+        }
+        world.heal();
+        world.run_for(240 * SECOND).unwrap();
+        let sides: Vec<_> = conflicts(&mut world, 3).into_iter().flat_map(|one| one.versions).collect();
+        let is_left = |size: usize, name: &str| {
+            file(&world, 3, name).is_some_and(|bytes| bytes.len() == size)
+                || sides.iter().any(|side| side.what.contains(&format!(" {size} byte")))
+        };
+        shared.retain(|(size, name)| !replaced.contains(size) && !is_left(*size, name));
+        assert!(shared.is_empty(), "seed {seed}: {shared:?}");
+    }
 }
