@@ -12,7 +12,7 @@ use crate::core::context::Context;
 use crate::core::space::files::tree::{Node, Totals};
 use crate::core::space::files::{Files, FolderState, TROUBLE_RETRY};
 use crate::core::space::{Fault, Space};
-use crate::folder::worker::{is_out_of_reach, is_warning, may_hide_content};
+use crate::folder::worker::{DISK_FULL, is_out_of_reach, is_warning, may_hide_content};
 use crate::folder::{Content, FolderCommand, RelPath};
 
 impl Files {
@@ -86,6 +86,10 @@ impl Space {
         self.give_up(&path);
         self.files.take_back(&path);
         self.files.stuck.insert(path.clone());
+        if why.starts_with(DISK_FULL) {
+            // A summary that was sent during this attempt did not name the full disk.
+            self.changed(cx.now);
+        }
         self.files.troubles.insert(path, why);
         self.files.retry_at = Some(cx.now + TROUBLE_RETRY);
     }
