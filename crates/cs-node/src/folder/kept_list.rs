@@ -31,6 +31,8 @@ const STEP_BYTES: u64 = 16 << 20;
 pub(crate) struct Strays {
     left: BTreeSet<SourceId>,
     reading: Option<(SourceId, Stat, Chunker)>,
+    /// What the list says about them. It is read once, since there may be thousands.
+    lines: BTreeMap<SourceId, Line>,
 }
 
 impl<F: Vfs> Folder<F> {
@@ -46,7 +48,8 @@ impl<F: Vfs> Folder<F> {
     /// Rewrites the list if more than `MAX_SLACK` bytes of it are about files that are gone.
     pub(crate) fn shorten_list(&mut self) -> Result<(), FolderError> {
         let Ok(stat) = self.vfs.stat(&kept_list()) else { return Ok(()) };
-        if stat.size <= MAX_SLACK {
+        // The lines of strays are not in the index, and would be lost.
+        if stat.size <= MAX_SLACK || !self.strays.left.is_empty() || self.strays.reading.is_some() {
             return Ok(());
         }
         if stat.size - MAX_SLACK > self.lines()?.len() as u64 {
@@ -91,6 +94,10 @@ impl<F: Vfs> Folder<F> {
             }
         }
         self.strays.left = strays.keys().copied().collect();
+        if !strays.is_empty() {
+            self.strays.lines = read_list(&self.vfs);
+            self.strays.lines.retain(|source, _| strays.contains_key(source));
+        }
         Ok(strays.into_values().collect())
     }
 
@@ -129,7 +136,7 @@ impl<F: Vfs> Folder<F> {
             let blobs: Vec<_> = full.blobs.iter().map(|(chunk, _)| *chunk).collect();
             return Ok(self.index.remove_source(source, &full.list, &blobs)?);
         };
-        let known = read_list(&self.vfs).remove(&former);
+        let known = self.strays.lines.remove(&former);
         let (kept_unix_ms, versions, path) = known.unwrap_or_else(|| {
             let since = u64::try_from(stat.ctime_ns.max(stat.mtime_ns) / 1_000_000).unwrap_or(0);
             (since, Vec::new(), kept_path(source))
