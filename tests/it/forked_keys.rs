@@ -216,9 +216,9 @@ fn a_space_whose_managers_all_forked_says_so_and_its_way_out_works() {
     assert_eq!(file(&world, 0, "f").unwrap(), b"after");
 }
 
-/// Devices edit a few files, and are restored at short intervals. Only a user who has a version in
-/// the folder replaces it. So all others that a reader has had must be in the folder or in a
-/// conflict at the end. Each content has a size of its own.
+/// Devices edit a few files, and are often restored. The test notes each content that reaches a
+/// reader, and each that a user overwrites or deletes. A content that no user removed must end up in
+/// the folder or in a conflict. The test tells contents apart by their sizes.
 #[test]
 fn restored_devices_replace_no_version_that_their_user_did_not() {
     const NAMES: [&str; 4] = ["f", "g", "h", "i"];
