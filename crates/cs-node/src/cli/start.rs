@@ -52,8 +52,12 @@ pub(crate) async fn share(client: &Client, share: Share) -> Result<(), Problem> 
             && let Ok(Reply::Status(status)) = line.ask(Request::Status).await
             && let Some(space) = moved::space_at(&status, Path::new(&folder))
         {
-            // The folder was moved by hand. Then it is shared like any folder that has a space.
-            line.ask(Request::Move { space: Some(space.id.clone()), folder: folder.clone() }).await?;
+            // The folder was moved by hand. Only a manager also gets an invitation.
+            let request = Request::Move { space: Some(space.id.clone()), folder: folder.clone() };
+            let moved = line.ask(request).await?;
+            if space.access != "manage" {
+                return client.out.reply(&moved);
+            }
         }
         let reply = live::patiently(client.out, "scanning the folder", line.ask(request)).await?;
         let name =
