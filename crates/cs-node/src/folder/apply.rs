@@ -199,6 +199,7 @@ impl<F: Vfs> Folder<F> {
             }
         }
         self.hold_limit(unix_ms)?;
+        self.complete_list()?;
         Ok(results)
     }
 

@@ -289,8 +289,19 @@ impl Index {
         list: &[ChunkRef],
         blobs: &[(ChunkRef, Vec<u8>)],
     ) -> Result<SourceId, IndexError> {
-        let source = self.next_source()?;
-        self.put_meta("source", &(source + 1).to_be_bytes())?;
+        let source = self.new_source()?;
+        self.put_source(source, place, list, blobs)?;
+        Ok(source)
+    }
+
+    /// Adds a file that provides chunks, under a number that no other source has.
+    pub(crate) fn put_source(
+        &mut self,
+        source: SourceId,
+        place: &Place,
+        list: &[ChunkRef],
+        blobs: &[(ChunkRef, Vec<u8>)],
+    ) -> Result<(), IndexError> {
         self.put_place(source, place)?;
         let (transaction, chunks) = self.with_chunks()?;
         chunks.add(transaction, source, list).map_err(fault)?;
@@ -298,6 +309,18 @@ impl Index {
         for (chunk, bytes) in blobs {
             table.insert(located(&chunk.id, source).as_slice(), bytes.as_slice()).map_err(fault)?;
         }
+        Ok(())
+    }
+
+    pub(crate) fn has_source(&mut self, source: SourceId) -> Result<bool, IndexError> {
+        let table = self.transaction()?.open_table(SOURCES).map_err(fault)?;
+        Ok(table.get(source).map_err(fault)?.is_some())
+    }
+
+    /// Returns a number that no source has had.
+    pub(crate) fn new_source(&mut self) -> Result<SourceId, IndexError> {
+        let source = self.next_source()?;
+        self.put_meta("source", &(source + 1).to_be_bytes())?;
         Ok(source)
     }
 

@@ -55,6 +55,7 @@ impl<F: Vfs> Folder<F> {
         for dir in [KEPT, TMP] {
             removed += self.remove_orphans(&own(&[dir]), &known, unix_ms, age_max)?;
         }
+        self.complete_list()?;
         self.shorten_list()?;
         Ok(removed)
     }

@@ -7,6 +7,9 @@
 //! Each line has the number of a file, the Unix time in milliseconds when it was kept, its
 //! versions, and its path. In the path, `%`, control characters and line ends are written as `%XX`.
 //! A later line replaces an earlier one with the same number.
+//!
+//! The index may be restored from a backup at any moment, so a line is written before its file gets
+//! that number. Lines that did not fit on a full disk are added when there is room.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,13 +39,38 @@ pub(crate) struct Strays {
 }
 
 impl<F: Vfs> Folder<F> {
-    /// Adds a kept file to the list. A failure matters only if the index is lost later.
-    pub(crate) fn list_kept(&self, source: SourceId, kept: &Kept) {
-        let append = || {
-            let file = self.vfs.open_or_create(&kept_list())?;
-            file.write_at(file.stat()?.size, line(source, kept).as_slice())
-        };
-        let _: Result<(), VfsError> = append();
+    /// Adds a file to the list, before it is moved among the old versions.
+    pub(crate) fn list_kept(&mut self, source: SourceId, kept: &Kept) -> Result<(), VfsError> {
+        self.append(&line(source, kept))
+    }
+
+    fn append(&mut self, lines: &[u8]) -> Result<(), VfsError> {
+        let appended = self.vfs.open_or_create(&kept_list()).and_then(|file| {
+            let end = file.stat()?.size;
+            // A part of a line would spoil the next one.
+            file.write_at(end, lines).or_else(|error| file.set_len(end).and(Err(error)))
+        });
+        self.keeping.is_list_behind |= appended.is_err();
+        appended
+    }
+
+    /// Adds the old versions that the list lacks, if it may lack any.
+    pub(crate) fn complete_list(&mut self) -> Result<(), FolderError> {
+        if !self.keeping.is_list_behind || self.vfs.free_bytes() == Some(0) {
+            return Ok(());
+        }
+        self.keeping.is_list_behind = false;
+        let (listed, mut lacking) = (read_list(&self.vfs), Vec::new());
+        for (source, kept) in self.index.all_kept()? {
+            let is_listed = listed.get(&source).is_some_and(|(_, versions, _)| *versions == kept.versions);
+            if !is_listed && !self.is_base(&kept)? {
+                lacking.extend(line(source, &kept));
+            }
+        }
+        if !lacking.is_empty() && self.append(&lacking).is_ok() {
+            self.unsynced = true;
+        }
+        Ok(())
     }
 
     /// Rewrites the list if more than `MAX_SLACK` bytes of it are about files that are gone.
@@ -130,21 +158,23 @@ impl<F: Vfs> Folder<F> {
         list: Vec<super::ChunkRef>,
     ) -> Result<(), FolderError> {
         let (content, full) = self.file_content(&stat, list);
-        let source = self.index.add_source(&Place::Kept, &full.list, &full.blobs)?;
-        let renamed = self.vfs.rename(&kept_path(former), &kept_path(source), Rename::NoReplace);
-        let Ok(stat) = renamed.and_then(|()| self.vfs.stat(&kept_path(source))) else {
-            let blobs: Vec<_> = full.blobs.iter().map(|(chunk, _)| *chunk).collect();
-            return Ok(self.index.remove_source(source, &full.list, &blobs)?);
-        };
-        let known = self.strays.lines.remove(&former);
-        let (kept_unix_ms, versions, path) = known.unwrap_or_else(|| {
+        let (kept_unix_ms, versions, path) = self.strays.lines.remove(&former).unwrap_or_else(|| {
             let since = u64::try_from(stat.ctime_ns.max(stat.mtime_ns) / 1_000_000).unwrap_or(0);
-            (since, Vec::new(), kept_path(source))
+            (since, Vec::new(), kept_path(former))
         });
-        let kept = Kept { path, content, versions, kept_unix_ms, stat, becomes: None };
+        let mut kept = Kept { path, content, versions, kept_unix_ms, stat, becomes: None };
+        let mut source = former;
+        if self.index.has_source(former)? {
+            // The index uses this number for another file.
+            source = self.index.new_source()?;
+            let _ = self.list_kept(source, &kept);
+            let renamed = self.vfs.rename(&kept_path(former), &kept_path(source), Rename::NoReplace);
+            let Ok(stat) = renamed.and_then(|()| self.vfs.stat(&kept_path(source))) else { return Ok(()) };
+            kept.stat = stat;
+        }
+        self.index.put_source(source, &Place::Kept, &full.list, &full.blobs)?;
         self.index.put_kept(source, &kept)?;
         self.keeping.bytes = self.keeping.bytes.saturating_add(stat.size);
-        self.list_kept(source, &kept);
         self.unsynced = true;
         Ok(())
     }

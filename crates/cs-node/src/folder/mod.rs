@@ -321,6 +321,7 @@ impl<F: Vfs> Folder<F> {
         };
         let strays = folder.find_strays()?;
         folder.forget_replaced(&strays)?;
+        folder.complete_list()?;
         Ok(folder)
     }
 

@@ -277,6 +277,21 @@ impl<F: Vfs> Folder<F> {
         let Some(source) = entry.source else {
             return Ok(self.vfs.remove_file(from).map_err(|error| Placed::Refused(why(error))));
         };
+        let Some(known) = entry.stat else { return Ok(Err(Placed::Edited)) };
+        let mut kept = Kept {
+            path: path.clone(),
+            content: entry.content.clone(),
+            versions: entry.versions.clone(),
+            kept_unix_ms: unix_ms,
+            stat: known,
+            becomes: None,
+        };
+        // Other files go without their line, so that deleting can still free a full disk.
+        if let Err(error) = self.list_kept(source, &kept)
+            && self.keeping.protects(&kept)
+        {
+            return Ok(Err(Placed::Refused(why(error))));
+        }
         let to = kept_path(source);
         match self.vfs.rename(from, &to, Rename::NoReplace) {
             Ok(()) => {}
@@ -284,23 +299,14 @@ impl<F: Vfs> Folder<F> {
             Err(error) => return Ok(Err(Placed::Refused(why(error)))),
         }
         self.unsynced = true;
-        let stat = self.vfs.stat(&to).map_err(FolderError::Disk)?;
-        if !entry.stat.is_some_and(|known| self.vfs.is_moved_file(from, &known, &stat)) {
+        kept.stat = self.vfs.stat(&to).map_err(FolderError::Disk)?;
+        if !self.vfs.is_moved_file(from, &known, &kept.stat) {
             self.vfs.rename(&to, from, Rename::NoReplace).map_err(FolderError::Disk)?;
             return Ok(Err(Placed::Edited));
         }
-        let kept = Kept {
-            path: path.clone(),
-            content: entry.content.clone(),
-            versions: entry.versions.clone(),
-            kept_unix_ms: unix_ms,
-            stat,
-            becomes: None,
-        };
         self.index.put_kept(source, &kept)?;
         self.index.put_place(source, &Place::Kept)?;
-        self.keeping.bytes = self.keeping.bytes.saturating_add(stat.size);
-        self.list_kept(source, &kept);
+        self.keeping.bytes = self.keeping.bytes.saturating_add(kept.stat.size);
         self.drop_copies(source, &kept)?;
         Ok(Ok(()))
     }

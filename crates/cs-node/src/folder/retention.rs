@@ -74,6 +74,8 @@ pub(crate) struct Keeping {
     protected: BTreeSet<OpId>,
     /// Whether `protected` may still lack versions. Then nothing is removed.
     is_on_hold: bool,
+    /// Whether the list of old versions may lack lines.
+    pub(crate) is_list_behind: bool,
 }
 
 /// A warning that a version of a file will be removed.
@@ -112,7 +114,12 @@ impl Notice {
 impl Keeping {
     /// Creates the state for this many bytes of old versions.
     pub(crate) fn of(bytes: u64) -> Self {
-        Self { bytes, ..Self::default() }
+        Self { bytes, is_list_behind: bytes > 0, ..Self::default() }
+    }
+
+    /// Whether this version must stay, since no other device may have it.
+    pub(crate) fn protects(&self, kept: &Kept) -> bool {
+        kept.versions.iter().any(|version| self.protected.contains(version))
     }
 
     /// Ends the warning about a path that has a file again.
@@ -234,9 +241,7 @@ impl<F: Vfs> Folder<F> {
         }
         let leaving: BTreeSet<SourceId> = self.staged.values().filter_map(|staged| staged.source).collect();
         let mut all = self.index.all_kept()?;
-        let protected = &self.keeping.protected;
-        let may_go = |kept: &Kept| kept.versions.iter().all(|version| !protected.contains(version));
-        all.retain(|(source, kept)| !leaving.contains(source) && may_go(kept));
+        all.retain(|(source, kept)| !leaving.contains(source) && !self.keeping.protects(kept));
         all.sort_by_key(|(source, kept)| (kept.kept_unix_ms, *source));
         Ok(all)
     }

@@ -175,6 +175,58 @@ fn old_versions_outlive_the_index() {
     assert_eq!(a.folder().expect("no fuse").expire(a_month_later(before[0].kept_unix_ms)), Ok(1));
 }
 
+/// Returns the old versions that a device finds after it has lost its index. Its disk is full while
+/// it reads them.
+fn found_again(peer: &mut Peer) -> Vec<(RelPath, Vec<Version>)> {
+    peer.index = MemIndexFile::new();
+    peer.vfs.clear_faults();
+    peer.restart();
+    peer.vfs.inject(Fault::Full);
+    while peer.folder().expect("no fuse").adopt_kept().expect("memory") {}
+    let kept = peer.folder().expect("no fuse").kept().expect("memory");
+    kept.into_iter().map(|kept| (kept.path, kept.versions)).collect()
+}
+
+#[test]
+fn an_old_version_keeps_its_path_if_the_index_is_lost_twice_on_a_full_disk() {
+    let mut a = Peer::new(0);
+    replace(&mut a, "x", b"one", 1);
+    replace(&mut a, "x", b"two", 2);
+    for _ in 0..2 {
+        assert_eq!(found_again(&mut a), [(path("x"), vec![version(1)])]);
+    }
+}
+
+#[test]
+fn a_version_that_was_kept_on_a_full_disk_is_listed_when_there_is_room() {
+    for restarts in [false, true] {
+        let mut a = Peer::new(0);
+        replace(&mut a, "x", b"one", 1);
+        a.vfs.inject(Fault::Full);
+        assert_eq!(apply(&mut a, "x", &Content::Deleted, 2), Applied::Done);
+        a.flush().expect("no fuse");
+        a.vfs.clear_faults();
+        if restarts {
+            a.restart();
+        } else {
+            a.flush().expect("no fuse");
+        }
+        assert_eq!(found_again(&mut a), [(path("x"), vec![version(1)])], "restarts: {restarts}");
+    }
+}
+
+#[test]
+fn a_side_of_a_conflict_stays_in_the_folder_until_it_can_be_listed() {
+    let mut a = Peer::new(0);
+    replace(&mut a, "x", b"one", 1);
+    a.folder().expect("no fuse").protect([version(1)].into());
+    a.vfs.inject(Fault::Full);
+    assert_eq!(apply(&mut a, "x", &Content::Deleted, 2), Applied::Refused(Why::Disk(VfsError::Full)));
+    assert_eq!(a.vfs.get(&path("x")), Some(b"one".to_vec()));
+    a.vfs.clear_faults();
+    assert_eq!(apply(&mut a, "x", &Content::Deleted, 2), Applied::Done);
+}
+
 /// The folder and the index were restored from backups of different times.
 #[test]
 fn no_old_version_is_lost_if_the_index_confuses_two_of_them() {
