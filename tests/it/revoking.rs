@@ -1,11 +1,12 @@
-//! Revokes devices that have written many files (NODE-41).
+//! Revokes devices that have written many files (NODE-41), or whose files are still on their way.
 
 use std::time::Duration;
 
 use cs_identity::control::MAX_FRONTIER_DOCUMENTS;
-use cs_node::api::{Access, Request};
+use cs_node::api::{Access, Request, SpaceState};
 use cs_tests::sim::World;
 
+use crate::keeping::content;
 use crate::stories::{file, invite, path, put, world_of};
 
 const WHILE: Duration = Duration::from_secs(60);
@@ -45,4 +46,33 @@ fn a_device_joins_a_space_whose_statements_exceed_one_message() {
     world.ask(node, Request::Join { ticket, folder: None, limit_s: None }).unwrap().unwrap();
     world.run_for(WHILE).unwrap();
     assert_eq!(world.spaces(node)[0].files, world.spaces(0)[0].files);
+}
+
+#[test]
+fn nobody_waits_for_the_content_of_a_version_that_no_longer_counts() {
+    for has_asked_others in [false, true] {
+        for name in ["a/first", "new"] {
+            let (mut world, _) = world_of(3, &[Access::Write, Access::Write, Access::Write]);
+            world.kill(0);
+            world.kill(3);
+            put(&mut world, 1, name, &content(1, 3_000_000));
+            while world.spaces(2)[0].bytes_wanted == 0 {
+                world.run_for(Duration::from_millis(1)).unwrap();
+            }
+            world.kill(1);
+            if has_asked_others {
+                world.start_after(3, Duration::ZERO);
+            }
+            world.run_for(WHILE).unwrap();
+            world.partition(|node| node == 0);
+            world.start_after(0, Duration::ZERO);
+            world.run_for(WHILE).unwrap();
+            world.ask(0, Request::Revoke { space: None, node: world.id(1).to_string() }).unwrap().unwrap();
+            world.heal();
+            world.run_for(5 * WHILE).unwrap();
+            let space = world.spaces(2).remove(0);
+            let found = (space.state, space.bytes_wanted, space.problems);
+            assert_eq!(found, (SpaceState::UpToDate, 0, Vec::new()), "{name}, {has_asked_others}");
+        }
+    }
 }

@@ -293,6 +293,8 @@ impl Space {
         let parts = self.tree.parts().clone();
         self.tree = Tree::default();
         self.tree.keep_parts(parts);
+        // The versions that these paths wait for may no longer count.
+        self.files.call_off_stranded();
         self.documents = Documents::default();
         self.rendering.doubt_all();
         self.sealed.clear();

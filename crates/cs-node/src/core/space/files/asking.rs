@@ -39,7 +39,7 @@ impl Space {
         let window = |peer: &NodeId| cx.window(peer, peers.len());
         let asks = self.files.fetch.assign_within(cx.now, &peers, window);
         self.send_asks(cx, asks);
-        while self.files.note_stranded() && self.files.state == FolderState::Ready {
+        while self.files.note_stranded(&self.tree) && self.files.state == FolderState::Ready {
             self.apply_unsettled(cx);
         }
     }

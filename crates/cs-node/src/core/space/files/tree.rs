@@ -357,6 +357,11 @@ impl Tree {
         &self.unsettled
     }
 
+    /// Returns the versions that the folder must still get at a path.
+    pub(crate) fn wanted(&self, path: &RelPath) -> Option<Vec<OpId>> {
+        self.node(path).filter(|_| self.unsettled.contains(path)).map(Node::winning)
+    }
+
     /// Returns the paths that became settled since the last call: the folder need not change there
     /// any more.
     pub(crate) fn take_settled(&mut self) -> Vec<RelPath> {
