@@ -19,6 +19,7 @@ mod nat;
 mod observer;
 mod paths;
 mod proxy;
+mod restored;
 mod secrecy;
 mod sync;
 mod tls;

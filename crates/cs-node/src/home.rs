@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use cs_identity::SecretKey;
@@ -14,6 +15,9 @@ const KEY: &str = "identity.key";
 
 /// The file with the ID that belongs to the key.
 const NAMED: &str = "identity.id";
+
+/// An empty file whose ctime shows whether the directory is a copy.
+const STAMP: &str = "stamp";
 
 /// A state directory. One node at a time uses it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,6 +75,20 @@ impl Home {
 
     pub(crate) fn index(&self, space: &str) -> PathBuf {
         self.0.join("folders").join(format!("{space}.redb"))
+    }
+
+    /// Returns bytes that differ in any copy of the directory, since no program can set a ctime.
+    pub(crate) fn stamp(&self) -> Vec<u8> {
+        let time = fs::metadata(self.0.join(STAMP)).map(|file| [file.ctime(), file.ctime_nsec()]);
+        time.into_iter().flatten().flat_map(i64::to_be_bytes).collect()
+    }
+
+    /// Changes the stamp and returns it. A program that restores only changed files then restores
+    /// the stamp too.
+    pub(crate) fn renew_stamp(&self) -> Vec<u8> {
+        // If this fails, the stamp stays as it is.
+        let _ = write_private(&self.0.join(STAMP), &[]);
+        self.stamp()
     }
 
     /// Creates the directories. Only their owner can read them.

@@ -520,6 +520,9 @@ pub enum Request {
     /// Creates a recovery key. With it, all spaces that this device manages can be restored from
     /// keepers.
     RecoveryKey,
+    /// Lets a device that was restored from a backup invite and revoke, although it has met no
+    /// other member since. This is for when all others are gone.
+    TakeOver,
     /// Restores a space from keepers when all its devices are gone.
     Recover {
         /// The key from `RecoveryKey`.

@@ -133,6 +133,7 @@ fn device(command: DeviceCommand) -> Request {
         DeviceCommand::Add { node, consent, label } => Request::DeviceAdd { node, label, consent },
         DeviceCommand::Remove { node } => Request::DeviceRemove { node },
         DeviceCommand::RecoveryKey => Request::RecoveryKey,
+        DeviceCommand::TakeOver => Request::TakeOver,
         DeviceCommand::Recover { person, key } if key == "-" => {
             let key = std::io::read_to_string(std::io::stdin()).unwrap_or_default();
             Request::DeviceRecover { person, key }

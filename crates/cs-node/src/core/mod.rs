@@ -295,6 +295,16 @@ impl<D: Disk> NodeCore<D> {
         }
     }
 
+    /// Checks whether the state directory is a copy. `found` is its stamp at the start.
+    pub(crate) fn check_stamp(&mut self, found: &[u8]) {
+        self.node.check_stamp(found);
+    }
+
+    /// Stores the new stamp of the state directory.
+    pub(crate) fn keep_stamp(&mut self, stamp: &[u8]) {
+        self.node.keep_stamp(stamp);
+    }
+
     /// Sets how many seconds local time is ahead of UTC. Rate limits for certain times of the day
     /// use local time. The default is UTC.
     pub fn set_utc_offset(&mut self, seconds: i32) {

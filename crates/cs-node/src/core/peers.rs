@@ -571,6 +571,6 @@ fn mistake_of_peer(fault: Fault) -> Option<&'static str> {
         Fault::Flood => "more requests at once than a device may make",
         Fault::Reconciliation => "a reconciliation message that no honest device sends",
         Fault::Report => "a health report that no honest device sends",
-        Fault::NoKey | Fault::TooLarge | Fault::Disk | Fault::NoPlace => return None,
+        Fault::NoKey | Fault::TooLarge | Fault::Disk | Fault::NoPlace | Fault::Restored => return None,
     })
 }

@@ -154,6 +154,7 @@ impl Handle {
 /// ```
 pub struct Driver {
     core: NodeCore<DirDisk>,
+    home: Home,
     clock: Monotonic,
     endpoint: Endpoint,
     events: Events,
@@ -227,6 +228,8 @@ impl Driver {
         };
         let mut core = NodeCore::new(config, secret, store, clock.now(), Box::new(random));
         core.set_index_state(recovery.index);
+        core.check_stamp(&home.stamp());
+        core.keep_stamp(&home.renew_stamp());
         core.set_on_lan(options.lan);
         core.set_name(&rustix::system::uname().nodename().to_string_lossy());
         core.set_utc_offset(utc_offset_s());
@@ -248,6 +251,7 @@ impl Driver {
         });
         let driver = Self {
             core,
+            home: home.clone(),
             clock,
             endpoint,
             events,
@@ -340,7 +344,8 @@ impl Driver {
     /// Ends sessions, folders and store at the same time. Requests that still wait get the answer
     /// that the node has ended.
     async fn end(self) -> Result<(), StoreError> {
-        let Self { core, endpoint, events, mut router, folders, news, asked, answers, lan, .. } = self;
+        let Self { mut core, home, endpoint, events, mut router, folders, news, asked, answers, lan, .. } =
+            self;
         // Drops the receivers. Otherwise the transport could wait for ever for room in its queue of
         // events.
         drop((asked, answers, events));
@@ -358,6 +363,7 @@ impl Driver {
         };
         let network = async { tokio::join!(router.close(), neighbours, farewell) };
         let disk = tokio::task::spawn_blocking(move || {
+            core.keep_stamp(&home.renew_stamp());
             core.close();
             folders.close_all(news);
         });

@@ -89,6 +89,11 @@ pub(crate) enum DeviceCommand {
     /// Anybody who has the key can read and manage the spaces. Keep it on paper or in a safe.
     /// `cosync revoke` makes the key invalid.
     RecoveryKey,
+    /// Invite and revoke with a device that was restored from a backup, when all others are gone
+    ///
+    /// Such a device normally waits until it has met another one, which tells it what the backup
+    /// lacks. If it does not wait and such a device comes back, it can lose the right to manage.
+    TakeOver,
     /// Replace your lost or stolen first device with this device
     Recover {
         /// Full ID of the device on which you first ran `device add`

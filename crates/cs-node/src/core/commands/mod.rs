@@ -172,7 +172,19 @@ impl Node {
 
     /// Answers requests about devices, rights and the settings of spaces.
     fn answer_about_devices(&mut self, request: Request) -> Answer {
+        // These sign statements in several spaces, and must not stop halfway.
+        if matches!(
+            request,
+            Request::DeviceAdd { .. }
+                | Request::DeviceRemove { .. }
+                | Request::DeviceRecover { .. }
+                | Request::RecoveryKey
+                | Request::Trust { space: None, .. }
+        ) {
+            self.check_none_restored()?;
+        }
         match request {
+            Request::TakeOver => self.take_over(),
             Request::Who { space } => self.who(space.as_deref()),
             Request::Name { node, name } => self.set_petname(&node, name.as_deref()),
             Request::Devices => self.devices(),

@@ -237,6 +237,7 @@ impl Space {
     /// Notes that a member has sent everything that this device lacked, its own operations
     /// included.
     pub(crate) fn learnt_past(&mut self, cx: &mut Context) {
+        self.set_restored(cx, false);
         if !std::mem::replace(&mut self.drafts.knows_past, true) {
             self.prune_unknown();
             self.sign_soon(cx);

@@ -114,6 +114,9 @@ impl Space {
             };
             findings.say(Level::Waiting, finding.into(), Some(advice));
         }
+        if let Some(notice) = self.restored_notice(cx) {
+            findings.say(Level::Waiting, notice, Some(super::restored::ADVICE));
+        }
         if let Some(notice) = self.stranded_notice() {
             findings.say(
                 Level::Waiting,

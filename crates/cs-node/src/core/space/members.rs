@@ -378,6 +378,7 @@ impl Space {
 
     /// Signs a control statement with this device's key, applies it, and sends it to peers.
     pub(crate) fn state(&mut self, cx: &mut Context, action: Action) -> Result<(), Fault> {
+        self.check_not_restored()?;
         let key = cx.secret.clone();
         self.state_by(cx, &key, action)
     }

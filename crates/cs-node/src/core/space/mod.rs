@@ -48,6 +48,7 @@ mod orphans;
 mod past;
 mod pulling;
 pub(crate) mod report;
+pub(crate) mod restored;
 mod scope;
 mod seen;
 mod settings;
@@ -126,6 +127,10 @@ pub(crate) enum Fault {
     Disk,
     #[error("the document has no such place")]
     NoPlace,
+    #[error(
+        "the state directory was restored or copied, and may lack changes that this device made to members"
+    )]
+    Restored,
 }
 
 /// The state of one space.
@@ -137,6 +142,8 @@ pub(crate) struct Space {
     pub(crate) paused: bool,
     /// When the pause ends, as Unix time in milliseconds. `None` if it has no end.
     pub(crate) paused_until: Option<u64>,
+    /// Whether the state directory is a copy, and no member has been met since (see `restored`).
+    is_restored: bool,
     /// When this device removes the space, which it has left.
     pub(crate) ends_at: Option<Duration>,
     /// The `leave` commands that are answered once the space is removed.
@@ -220,6 +227,7 @@ impl Space {
             name,
             paused: false,
             paused_until: None,
+            is_restored: false,
             ends_at: None,
             leavers: Vec::new(),
             only_here_at_goodbye: 0,

@@ -13,7 +13,7 @@ use crate::core::context::Context;
 use crate::core::parts::Parts;
 use crate::core::space::files::tree::{Head, Node};
 use crate::core::space::link::Link;
-use crate::core::space::{FolderState, Space, Summary, access_name};
+use crate::core::space::{FolderState, Space, Summary, access_name, restored};
 use crate::folder::worker::DISK_FULL;
 use crate::folder::{Content, RelPath, is_reserved, is_within};
 use crate::wire::Holding;
@@ -260,6 +260,7 @@ impl Space {
             self.nowhere_notice(),
             self.fork_notice(),
             self.no_manager_notice(),
+            self.restored_notice(cx).map(|notice| format!("{notice} {}", restored::ADVICE)),
             self.rollback_notice(cx),
         ];
         let notices = notices.into_iter().flatten().map(|why| api::PathProblem { path: String::new(), why });

@@ -36,6 +36,9 @@ pub(crate) struct Settings {
     /// When the pause ends, as Unix time in milliseconds. `None` if it has no end.
     #[n(5)]
     pub(crate) paused_until: Option<u64>,
+    /// Whether this device was restored, and has met no member since. `None` means no.
+    #[n(6)]
+    pub(crate) is_restored: Option<bool>,
 }
 
 impl Settings {
@@ -63,6 +66,7 @@ impl Node {
             let mut space = Space::new(&mut self.cx, id, settings.name, dir, Keyring::default());
             space.paused = settings.paused;
             space.paused_until = settings.paused_until;
+            space.is_restored = settings.is_restored.unwrap_or_default();
             space.keeps = settings.keeps;
             space.tree.keep_parts(settings.parts.unwrap_or_default());
             space.load(&mut self.cx);
@@ -101,6 +105,7 @@ impl Space {
             keeps: self.keeps.clone(),
             parts,
             paused_until: self.paused_until,
+            is_restored: self.is_restored.then_some(true),
         }
     }
 
