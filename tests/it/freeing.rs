@@ -142,6 +142,7 @@ fn a_renamed_freed_file_stays_freed_and_a_copy_of_it_is_fetched() {
     rename(&mut world, 0, "notes/x", "notes/y");
     assert_eq!((holders(&world, "movies/one"), holders(&world, "notes/y")), (vec![0], vec![0]));
     assert_eq!(world.spaces(1)[0].files_elsewhere, 2);
+    assert_eq!(world.spaces(0)[0].devices[0].trouble.as_deref(), Some("keeps only a part"));
     // `movies` was freed as a whole, so new files in it are listed but not fetched. In `notes`,
     // only one file was freed.
     put(&mut world, 0, "movies/two", b"new");
@@ -275,13 +276,21 @@ fn rename_on(world: &mut World, node: usize, from: &str, to: &str) {
 /// NODE-24.
 #[test]
 fn a_freed_directory_can_be_fetched_after_it_was_renamed() {
-    let (mut world, _) = with_film(131, 1);
-    free(&mut world, 1, "films", 1);
-    rename_on(&mut world, 0, "films", "movies");
-    assert_eq!(holders(&world, "movies/one"), [0]);
-    world.ask(1, Request::Want { space: None, paths: vec!["movies".into()] }).unwrap().unwrap();
-    world.run_for(30 * SECOND).unwrap();
-    assert_eq!(holders(&world, "movies/one"), [0, 1]);
+    for restarts in [false, true] {
+        let (mut world, _) = with_film(131, 1);
+        free(&mut world, 1, "films", 1);
+        rename_on(&mut world, 0, "films", "movies");
+        assert_eq!(holders(&world, "movies/one"), [0]);
+        world.kill(0);
+        world.ask(1, Request::Want { space: None, paths: vec!["movies".into()] }).unwrap().unwrap();
+        if restarts {
+            world.kill(1);
+            world.start_after(1, SECOND);
+        }
+        world.start_after(0, 2 * SECOND);
+        world.run_for(60 * SECOND).unwrap();
+        assert_eq!(holders(&world, "movies/one"), [0, 1], "restarts: {restarts}");
+    }
 }
 
 /// NODE-24.

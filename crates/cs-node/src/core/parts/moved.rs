@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_identity::OpId;
+use minicbor::bytes::ByteVec;
 
 use crate::core::context::Context;
 use crate::core::space::Space;
@@ -29,12 +30,17 @@ const BYTES_A_SECOND: u64 = 32 << 20;
 /// by at most this: an hour, in units of the hybrid clock.
 const TOGETHER: u64 = (60 * 60_000) << 16;
 
+/// The most bytes of wanted paths that are stored. They share one fact of the store with the parts.
+const STORED_BYTES: usize = 256 << 10;
+
 /// New files whose content exists under another name that is not kept here.
 #[derive(Debug, Default)]
 pub(crate) struct Moved {
     /// The files that wait, with the old name, and when the wait ends.
     waiting: BTreeMap<RelPath, (RelPath, Duration)>,
     copies: BTreeSet<RelPath>,
+    /// Paths that the user asked for, until all files at and below them are here.
+    wanted: BTreeSet<RelPath>,
     pub(crate) look_at: Option<Duration>,
 }
 
@@ -42,25 +48,54 @@ impl Moved {
     pub(crate) fn holds(&self, path: &RelPath) -> bool {
         self.waiting.contains_key(path)
     }
+
+    /// Whether a file is fetched even if it looks renamed.
+    fn is_fetched(&self, path: &RelPath) -> bool {
+        self.copies.contains(path)
+            || path.ancestors().chain([path.clone()]).any(|at| self.wanted.contains(&at))
+    }
+
+    /// Returns the wanted paths for the store, so that a restart does not end their fetch.
+    pub(crate) fn stored(&self) -> Option<Vec<ByteVec>> {
+        let mut bytes = 0;
+        let fitting = self.wanted.iter().map(RelPath::as_bytes).take_while(|path| {
+            bytes += path.len() + 3;
+            bytes <= STORED_BYTES
+        });
+        Some(fitting.map(|path| path.to_vec().into()).collect()).filter(|_| !self.wanted.is_empty())
+    }
+
+    pub(crate) fn load(&mut self, stored: Vec<ByteVec>) {
+        self.wanted = stored.into_iter().filter_map(|path| RelPath::new(path.to_vec()).ok()).collect();
+    }
 }
 
 impl Space {
     /// Lets the files at and below a path be fetched, even if they were only renamed.
     pub(crate) fn want_moved(&mut self, path: &RelPath) {
         self.moved.waiting.retain(|held, _| !path.holds(held));
-        let absent = self.tree.below(path).filter(|(_, node)| node.on_disk.is_empty() && !node.is_gone());
-        self.moved.copies.extend(absent.map(|(path, _)| path.clone()));
+        self.moved.wanted.insert(path.clone());
+    }
+
+    /// Forgets the wanted paths whose files have all arrived.
+    fn forget_fetched(&mut self, cx: &mut Context) {
+        let (unsettled, had_some) = (self.tree.unsettled(), !self.moved.wanted.is_empty());
+        self.moved.wanted.retain(|path| unsettled.range(path..).next().is_some_and(|next| path.holds(next)));
+        if had_some && self.moved.wanted.is_empty() {
+            self.keep_settings(cx);
+        }
     }
 
     /// Removes from `batch` the new files that may only have been renamed, and makes them wait.
-    pub(crate) fn hold_moved(&mut self, cx: &Context, batch: &mut Vec<(RelPath, Content, Vec<OpId>)>) {
+    pub(crate) fn hold_moved(&mut self, cx: &mut Context, batch: &mut Vec<(RelPath, Content, Vec<OpId>)>) {
+        self.forget_fetched(cx);
         let mut new: BTreeMap<ChunkId, Vec<(RelPath, Head)>> = BTreeMap::new();
         for (path, content, _) in &*batch {
             let node = self.tree.node(path).filter(|node| node.on_disk.is_empty());
             let (Some(first), Some(head)) = (content.refs().first(), node.and_then(Node::winner)) else {
                 continue;
             };
-            if self.tree.parts().has_gaps_around(path) && !self.moved.copies.contains(path) {
+            if self.tree.parts().has_gaps_around(path) && !self.moved.is_fetched(path) {
                 new.entry(first.id).or_default().push((path.clone(), head.clone()));
             }
         }

@@ -68,7 +68,7 @@ fn trouble(code: u8) -> Option<&'static str> {
         FULL_DISK => Some("disk full"),
         FOLDER_FAILED => Some("its folder cannot be used"),
         NO_FOLDER => Some("keeps no folder"),
-        ONLY_A_PART => Some("keeps only a part"),
+        ONLY_A_PART | SKIPS_PATHS => Some("keeps only a part"),
         _ => Some("in trouble: `cosync doctor` there says more"),
     }
 }

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use cs_identity::SpaceId;
+use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
 use crate::core::Event;
@@ -39,6 +40,9 @@ pub(crate) struct Settings {
     /// Whether this device was restored, and has met no member since. `None` means no.
     #[n(6)]
     pub(crate) is_restored: Option<bool>,
+    /// Paths that the user asked for and that have not arrived completely.
+    #[n(7)]
+    pub(crate) wanted: Option<Vec<ByteVec>>,
 }
 
 impl Settings {
@@ -68,6 +72,7 @@ impl Node {
             space.paused_until = settings.paused_until;
             space.is_restored = settings.is_restored.unwrap_or_default();
             space.keeps = settings.keeps;
+            space.moved.load(settings.wanted.unwrap_or_default());
             space.tree.keep_parts(settings.parts.unwrap_or_default());
             space.load(&mut self.cx);
             space.load_joining(&self.cx);
@@ -106,6 +111,7 @@ impl Space {
             parts,
             paused_until: self.paused_until,
             is_restored: self.is_restored.then_some(true),
+            wanted: self.moved.stored(),
         }
     }
 
