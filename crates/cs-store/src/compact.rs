@@ -10,11 +10,12 @@
 use std::collections::BTreeSet;
 use std::io;
 
+use crate::LocalFact;
 use crate::catalog::Catalog;
 use crate::disk::{Disk, DiskFile};
 use crate::fault::StoreError;
 use crate::format::{
-    Batch, BatchHeader, Kind, SEGMENT_HEADER, SegmentHeader, first_bytes, records, split_local,
+    Batch, BatchHeader, Kind, RECORD_HEADER, SEGMENT_HEADER, SegmentHeader, first_bytes, records, split_local,
 };
 use crate::keys;
 use crate::log::{segment_name, segment_numbers};
@@ -25,42 +26,55 @@ use crate::scan::{Next, SegmentReader};
 /// Small batches are joined up to this length, since each has a header.
 const BATCH_BYTES: usize = 64 << 10;
 
+/// How many facts are read from the index at once.
+const PAGE: usize = 32;
+
+/// The most keys that a copy remembers. A keeper has millions of facts.
+const REMEMBERED: usize = 1 << 16;
+
 /// Reads the live records of the log: all signed records, and the present values of local facts.
 pub(crate) struct Sieve<'a, D> {
     disk: &'a D,
     catalog: &'a Catalog,
-    /// Short hashes of the keys that were copied. The log may set a fact to the same value several
-    /// times.
-    passed: BTreeSet<[u8; 16]>,
 }
 
 impl<'a, D: Disk> Sieve<'a, D> {
     pub(crate) fn new(disk: &'a D, catalog: &'a Catalog) -> Self {
-        Self { disk, catalog, passed: BTreeSet::new() }
+        Self { disk, catalog }
     }
 
-    /// Returns the size of the live records in bytes.
-    pub(crate) fn measure(mut self) -> Result<u64, StoreError> {
+    /// Returns the size of the live records in bytes. The facts are read from the index in its own
+    /// order, which is much quicker than looking each one up.
+    pub(crate) fn measure(self) -> Result<u64, StoreError> {
         let mut bytes = 0;
         for number in segment_numbers(&self.disk.names().map_err(failed)?) {
             let (header, reader) = self.open(number)?;
-            self.sift(&header, &reader, |_, batch| {
-                bytes += batch.body().len() as u64;
+            sift(&header, &reader, &mut |_| Ok(false), |_, batch| {
+                bytes += batch.body().len();
                 Ok(())
             })?;
         }
-        Ok(bytes)
+        let mut from = Vec::new();
+        loop {
+            let page = self.catalog.local_page(&[], &from, PAGE)?;
+            let Some((last, _)) = page.last() else { return Ok(bytes as u64) };
+            from = [last.as_slice(), &[0]].concat();
+            let size = |(key, value): &LocalFact| RECORD_HEADER + size_of::<u16>() + key.len() + value.len();
+            bytes += page.iter().map(size).sum::<usize>();
+        }
     }
 
     /// Writes a durable copy of each segment.
-    pub(crate) fn copy(mut self) -> Result<(), StoreError> {
+    pub(crate) fn copy(self) -> Result<(), StoreError> {
+        let mut passed = BTreeSet::new();
+        let mut counts = |payload: &[u8]| self.counts(&mut passed, payload);
         for number in segment_numbers(&self.disk.names().map_err(failed)?) {
             let (header, reader) = self.open(number)?;
             let header = SegmentHeader { generation: header.generation.saturating_add(1), ..header };
             let file = self.disk.open(&copy_name(number)).map_err(failed)?;
             file.set_size(0).and_then(|()| file.write_at(0, &header.encode())).map_err(failed)?;
             let mut offset = SEGMENT_HEADER;
-            self.sift(&header, &reader, |batch_number, batch| {
+            sift(&header, &reader, &mut counts, |batch_number, batch| {
                 let head =
                     BatchHeader::new(&header.salt, number, offset, batch_number, batch.count(), batch.body());
                 let bytes = [head.encode().as_slice(), batch.body()].concat();
@@ -80,45 +94,49 @@ impl<'a, D: Disk> Sieve<'a, D> {
         }
     }
 
-    /// Passes the live records of a segment to `take`, in new batches. Each new batch gets the
-    /// number of the last old batch that it replaces.
-    fn sift(
-        &mut self,
-        segment: &SegmentHeader,
-        reader: &SegmentReader<D::File>,
-        mut take: impl FnMut(u64, &Batch) -> io::Result<()>,
-    ) -> Result<(), StoreError> {
-        let (mut offset, mut last, mut kept) = (SEGMENT_HEADER, 0, Batch::default());
-        loop {
-            let corrupt = StoreError::Corrupt { segment: segment.number, offset };
-            let next = match reader.next(offset, last).map_err(failed)? {
-                Next::Batch { header, body, end } => Some((header.number, body, end)),
-                Next::End => None,
-                Next::Broken { .. } => return Err(corrupt),
-            };
-            let is_full =
-                next.as_ref().is_none_or(|(_, body, _)| kept.body().len() + body.len() > BATCH_BYTES);
-            if is_full && kept.count() > 0 {
-                take(last, &kept).map_err(failed)?;
-                kept.clear();
-            }
-            let Some((number, body, end)) = next else { return Ok(()) };
-            for record in records(&body) {
-                let record = record.ok_or(corrupt)?;
-                let kind = Kind::from_byte(record.kind).ok_or(corrupt)?;
-                if kind.is_signed() || kind == Kind::LocalPut && self.counts(record.payload)? {
-                    kept.push(kind, &[record.payload]).ok_or(corrupt)?;
-                }
-            }
-            (offset, last) = (end, number);
-        }
-    }
-
-    /// Returns whether a record is the first one with the present value of its fact.
-    fn counts(&mut self, payload: &[u8]) -> Result<bool, StoreError> {
+    /// Returns whether a record has the present value of its fact, and is not a repetition.
+    /// `passed` has short hashes of the last keys that counted. Repetitions of earlier ones stay in
+    /// the log, which does no harm.
+    fn counts(&self, passed: &mut BTreeSet<[u8; 16]>, payload: &[u8]) -> Result<bool, StoreError> {
         let Some((key, value)) = split_local(payload) else { return Ok(true) };
         let is_present = self.catalog.index.read(&keys::local(key), |known| known == value)? == Some(true);
-        Ok(is_present && self.passed.insert(first_bytes(&blake3::hash(key))))
+        if passed.len() >= REMEMBERED {
+            passed.clear();
+        }
+        Ok(is_present && passed.insert(first_bytes(&blake3::hash(key))))
+    }
+}
+
+/// Passes the signed records of a segment to `take`, and the facts that `counts` accepts. They are in
+/// new batches. Each gets the number of the last old batch that it replaces.
+fn sift<F: DiskFile>(
+    segment: &SegmentHeader,
+    reader: &SegmentReader<F>,
+    counts: &mut impl FnMut(&[u8]) -> Result<bool, StoreError>,
+    mut take: impl FnMut(u64, &Batch) -> io::Result<()>,
+) -> Result<(), StoreError> {
+    let (mut offset, mut last, mut kept) = (SEGMENT_HEADER, 0, Batch::default());
+    loop {
+        let corrupt = StoreError::Corrupt { segment: segment.number, offset };
+        let next = match reader.next(offset, last).map_err(failed)? {
+            Next::Batch { header, body, end } => Some((header.number, body, end)),
+            Next::End => None,
+            Next::Broken { .. } => return Err(corrupt),
+        };
+        let is_full = next.as_ref().is_none_or(|(_, body, _)| kept.body().len() + body.len() > BATCH_BYTES);
+        if is_full && kept.count() > 0 {
+            take(last, &kept).map_err(failed)?;
+            kept.clear();
+        }
+        let Some((number, body, end)) = next else { return Ok(()) };
+        for record in records(&body) {
+            let record = record.ok_or(corrupt)?;
+            let kind = Kind::from_byte(record.kind).ok_or(corrupt)?;
+            if kind.is_signed() || kind == Kind::LocalPut && counts(record.payload)? {
+                kept.push(kind, &[record.payload]).ok_or(corrupt)?;
+            }
+        }
+        (offset, last) = (end, number);
     }
 }
 

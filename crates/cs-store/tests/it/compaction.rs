@@ -57,6 +57,23 @@ proptest! {
 }
 
 #[test]
+fn more_facts_than_a_compaction_remembers_are_all_measured_and_kept() {
+    let (mut store, _) = open(&MemDisk::new());
+    for value in [b"old", b"new"] {
+        for key in 0..70_000_u32 {
+            store.put_local(&key.to_be_bytes(), value).unwrap();
+            if key % 10_000 == 0 {
+                store.commit().unwrap();
+            }
+        }
+    }
+    let (before, live) = (content(&store), store.live_bytes().unwrap());
+    store.compact().unwrap();
+    assert!(content(&store) == before);
+    assert!((live..live + 2_000).contains(&store.log_bytes()), "{live}, {}", store.log_bytes());
+}
+
+#[test]
 fn a_power_cut_at_any_step_of_a_compaction_changes_no_content() {
     let worn = worn_disk();
     for calls in 0.. {
