@@ -72,6 +72,12 @@ fn a_manager_revokes_its_only_other_device_after_a_restart_or_after_it_takes_ove
         let revoke = Request::Revoke { space: None, node: b.status().unwrap().node };
         b.stop().unwrap();
         if is_killed { a.kill() } else { a.stop().map(drop) }.unwrap();
+        // A start that fails after it has opened the store is no restore either.
+        let socket = setups[0].home().join("api.sock");
+        let _ = fs::remove_file(&socket);
+        fs::create_dir(&socket).unwrap();
+        assert!(setups[0].up().is_err());
+        fs::remove_dir(&socket).unwrap();
         if is_restored {
             fs::rename(setups[0].home(), lab.path("backup")).unwrap();
             copy_changed(&lab.path("backup"), setups[0].home());

@@ -300,9 +300,9 @@ impl<D: Disk> NodeCore<D> {
         self.node.check_stamp(found);
     }
 
-    /// Stores the new stamp of the state directory.
-    pub(crate) fn keep_stamp(&mut self, stamp: &[u8]) {
-        self.node.keep_stamp(stamp);
+    /// Gives the state directory a new stamp by `renew`, and stores it.
+    pub(crate) fn keep_stamp(&mut self, renew: impl FnOnce() -> Vec<u8>) {
+        self.node.keep_stamp(renew);
     }
 
     /// Sets how many seconds local time is ahead of UTC. Rate limits for certain times of the day

@@ -229,7 +229,7 @@ impl Driver {
         let mut core = NodeCore::new(config, secret, store, clock.now(), Box::new(random));
         core.set_index_state(recovery.index);
         core.check_stamp(&home.stamp());
-        core.keep_stamp(&home.renew_stamp());
+        core.keep_stamp(|| home.renew_stamp());
         core.set_on_lan(options.lan);
         core.set_name(&rustix::system::uname().nodename().to_string_lossy());
         core.set_utc_offset(utc_offset_s());
@@ -363,7 +363,7 @@ impl Driver {
         };
         let network = async { tokio::join!(router.close(), neighbours, farewell) };
         let disk = tokio::task::spawn_blocking(move || {
-            core.keep_stamp(&home.renew_stamp());
+            core.keep_stamp(|| home.renew_stamp());
             core.close();
             folders.close_all(news);
         });

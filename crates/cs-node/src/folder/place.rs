@@ -286,13 +286,18 @@ impl<F: Vfs> Folder<F> {
             stat: known,
             becomes: None,
         };
-        // Other files go without their line, so that deleting can still free a full disk.
+        let to = kept_path(source);
+        if self.vfs.stat(&to).is_ok() {
+            // The index was restored, and does not know that file yet. Its line must stay.
+            return Ok(Err(Placed::Refused(why(VfsError::Exists))));
+        }
+        // Only protected files need their line. Others go without it, so that deleting can still
+        // free a full disk.
         if let Err(error) = self.list_kept(source, &kept)
             && self.keeping.protects(&kept)
         {
             return Ok(Err(Placed::Refused(why(error))));
         }
-        let to = kept_path(source);
         match self.vfs.rename(from, &to, Rename::NoReplace) {
             Ok(()) => {}
             Err(VfsError::NotFound) => return Ok(Err(Placed::Edited)),

@@ -227,6 +227,22 @@ fn a_side_of_a_conflict_stays_in_the_folder_until_it_can_be_listed() {
     assert_eq!(apply(&mut a, "x", &Content::Deleted, 2), Applied::Done);
 }
 
+#[test]
+fn an_old_version_keeps_its_line_if_a_restored_index_has_its_number_for_a_file_in_the_folder() {
+    let mut a = Peer::new(0);
+    replace(&mut a, "x", b"one", 1);
+    replace(&mut a, "x", b"another", 2);
+    let [first, second] = [1, 2].map(super::super::source::kept_path);
+    a.vfs.rename(&first, &second, Rename::NoReplace).expect("it is there");
+    let list = path(".cosync/kept/list");
+    let mut line = a.vfs.get(&list).expect("it is there");
+    line[15] = b'2';
+    assert!(a.vfs.put(&list, &line));
+    a.restart();
+    assert_eq!(apply(&mut a, "x", &Content::Deleted, 3), Applied::Refused(Why::Disk(VfsError::Exists)));
+    assert_eq!(found_again(&mut a), [(path("x"), vec![version(1)])]);
+}
+
 /// The folder and the index were restored from backups of different times.
 #[test]
 fn no_old_version_is_lost_if_the_index_confuses_two_of_them() {
