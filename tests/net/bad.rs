@@ -51,8 +51,8 @@ fn a_second_node_on_the_same_state_is_refused_and_the_first_goes_on() {
 fn a_damaged_log_is_reported_and_salvaged_on_request() {
     // Statements are early in the log, and operations later. Damage in any place must not lose a
     // file. It may hit a record that a newer one has replaced; then nothing is lost.
-    let told = [1, 3, 6, 9].into_iter().filter(|tenth| salvage(*tenth)).count();
-    assert!(told >= 2, "only {told} damages were told");
+    let told: Vec<usize> = (1..10).filter(|tenth| salvage(*tenth)).collect();
+    assert!(told.len() >= 2, "damage was told only at these tenths: {told:?}");
 }
 
 /// Damages the log at this many tenths of its length, and salvages it. Returns whether a start

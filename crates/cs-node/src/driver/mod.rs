@@ -228,8 +228,6 @@ impl Driver {
         };
         let mut core = NodeCore::new(config, secret, store, clock.now(), Box::new(random));
         core.set_index_state(recovery.index);
-        core.check_stamp(&home.stamp());
-        core.keep_stamp(|| home.renew_stamp());
         core.set_on_lan(options.lan);
         core.set_name(&rustix::system::uname().nodename().to_string_lossy());
         core.set_utc_offset(utc_offset_s());
@@ -240,6 +238,8 @@ impl Driver {
         if let Some(error) = core.broken() {
             return Err(StartError::Broken(error));
         }
+        core.check_stamp(&home.stamp());
+        core.keep_stamp(|| home.renew_stamp());
         let (asked_sender, asked) = mpsc::channel(REQUESTS);
         let (news_sender, news) = mpsc::channel(NEWS);
         let (inbox_sender, inbox) = mpsc::unbounded_channel();

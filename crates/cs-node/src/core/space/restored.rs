@@ -32,7 +32,7 @@ impl Node {
     /// Renews the stamp and stores it at once, or the next start would take the directory for a
     /// copy. So the stamp stays as it is while the store cannot be written.
     pub(crate) fn keep_stamp(&mut self, renew: impl FnOnce() -> Vec<u8>) {
-        if self.cx.store.commit().is_ok() {
+        if self.broken().is_none() && self.cx.store.commit().is_ok() {
             self.cx.store.put_local(STAMP, &renew());
             // If this fails, it is tried again before the next output.
             let _ = self.cx.store.commit();
