@@ -1,7 +1,7 @@
 //! Nodes as processes, which end with the test, and functions that wait for a condition.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Read};
+use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::mpsc::channel;
@@ -122,9 +122,12 @@ impl Node {
 
     /// Starts another command that runs until it is ended, and prints one object.
     pub(crate) fn serve(&self, args: &[&str]) -> (Foreground, Value) {
-        let args = [args, &["--json"]].concat();
-        let mut child = self
-            .command(&args)
+        let command = self.command(&[args, &["--json"]].concat());
+        // If the tests run under `nohup`, the command would inherit that it ignores signals.
+        let mut child = Command::new("env")
+            .args(["--default-signal=HUP,INT", "--unset=COSYNC_HOME", "--unset=COSYNC_LOG"])
+            .arg(command.get_program())
+            .args(command.get_args())
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -163,8 +166,9 @@ impl Foreground {
 
     /// Waits for its end, and returns its exit code and standard error.
     pub(crate) fn end(mut self) -> (Option<i32>, String) {
-        let mut err = String::new();
-        self.0.stderr.take().unwrap().read_to_string(&mut err).unwrap();
+        let (stderr, (sender, text)) = (self.0.stderr.take().unwrap(), channel());
+        std::thread::spawn(move || sender.send(std::io::read_to_string(stderr).unwrap()));
+        let err = text.recv_timeout(DEADLINE).expect("the process ends");
         (self.0.wait().unwrap().code(), err)
     }
 }

@@ -135,16 +135,15 @@ fn a_node_in_the_background_keeps_no_file_of_its_caller_open() {
 fn a_node_that_was_started_by_nohup_goes_on_ignoring_the_end_of_its_terminal() {
     let lab = Lab::new();
     let a = lab.node("a");
-    for (prefix, is_ignored) in [("trap '' HUP; ", 1), ("", 0)] {
+    for (option, is_ignored) in [("--ignore-signal=HUP", 1), ("--default-signal=HUP", 0)] {
         let up = a.command(&[&["up", "--json"], LOCAL.as_slice()].concat());
-        let mut script = std::process::Command::new("sh");
-        let script = script.arg("-c").arg(format!("{prefix}exec \"$0\" \"$@\""));
+        let mut env = std::process::Command::new("env");
         let mut child =
-            script.arg(up.get_program()).args(up.get_args()).stdout(Stdio::null()).spawn().unwrap();
+            env.arg(option).arg(up.get_program()).args(up.get_args()).stdout(Stdio::null()).spawn().unwrap();
         until("it runs", || (a.run(&["status"]).code == 0).then_some(()));
         let status = fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap();
         let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).unwrap().trim();
-        assert_eq!(u64::from_str_radix(ignored, 16).unwrap() & 1, is_ignored, "{prefix}");
+        assert_eq!(u64::from_str_radix(ignored, 16).unwrap() & 1, is_ignored, "{option}");
         a.json(&["down"]);
         assert!(child.wait().unwrap().success());
     }
