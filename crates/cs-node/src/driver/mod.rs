@@ -190,6 +190,22 @@ enum Arrived {
     Metered(bool),
 }
 
+/// Tells a new core about its machine and its state directory.
+fn settle_in(core: &mut NodeCore<DirDisk>, home: &Home) -> Result<(), StartError> {
+    core.set_name(&rustix::system::uname().nodename().to_string_lossy());
+    core.set_utc_offset(utc_offset_s());
+    let own = home.clone();
+    core.set_vaults(move |space, dir, room| {
+        Vault::open(dir.map_or_else(|| own.vault(&space.to_string()), Path::to_owned), room)
+    });
+    if let Some(error) = core.broken() {
+        return Err(StartError::Broken(error));
+    }
+    core.check_stamp(&home.stamp());
+    core.keep_stamp(|| home.renew_stamp());
+    Ok(())
+}
+
 impl std::fmt::Debug for Driver {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Driver").field("core", &self.core).finish_non_exhaustive()
@@ -229,17 +245,7 @@ impl Driver {
         let mut core = NodeCore::new(config, secret, store, clock.now(), Box::new(random));
         core.set_index_state(recovery.index);
         core.set_on_lan(options.lan);
-        core.set_name(&rustix::system::uname().nodename().to_string_lossy());
-        core.set_utc_offset(utc_offset_s());
-        let own = home.clone();
-        core.set_vaults(move |space, dir, room| {
-            Vault::open(dir.map_or_else(|| own.vault(&space.to_string()), Path::to_owned), room)
-        });
-        if let Some(error) = core.broken() {
-            return Err(StartError::Broken(error));
-        }
-        core.check_stamp(&home.stamp());
-        core.keep_stamp(|| home.renew_stamp());
+        settle_in(&mut core, home)?;
         let (asked_sender, asked) = mpsc::channel(REQUESTS);
         let (news_sender, news) = mpsc::channel(NEWS);
         let (inbox_sender, inbox) = mpsc::unbounded_channel();

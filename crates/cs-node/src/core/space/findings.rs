@@ -133,6 +133,11 @@ impl Space {
         for notice in notices.into_iter().chain(of_keepers).flatten() {
             findings.say(Level::Waiting, notice, None);
         }
+        self.change_findings(cx, findings);
+    }
+
+    /// Reports changes that wait.
+    fn change_findings(&self, cx: &Context, findings: &mut Findings) {
         if self.drafts.len() > 0 {
             let (why, advice) = if cx.is_ahead {
                 (WAITS_FOR_CLOCK, "They are safe here, and shared once the wrong clock is corrected.")

@@ -38,7 +38,7 @@ use crate::core::space::files::comparison::Joining;
 use crate::core::space::files::fetch::Fetch;
 use crate::core::space::files::ignoring::IgnoreFile;
 use crate::core::space::files::serving::Desk;
-use crate::core::space::files::tree::{Node, Totals, Tree};
+use crate::core::space::files::tree::{Node, Totals};
 use crate::core::space::keys::document_id;
 use crate::core::space::{Body, Fault, Space};
 use crate::folder::{
@@ -72,7 +72,7 @@ pub(crate) enum FolderState {
     Failed(String),
 }
 
-/// The state of the folder, and the work on its paths. [`Tree`] has their versions.
+/// The state of the folder, and the work on its paths. [`Tree`](tree::Tree) has their versions.
 #[derive(Debug)]
 pub(crate) struct Files {
     pub(crate) dir: Option<PathBuf>,
@@ -203,36 +203,6 @@ impl Files {
         self.applying.clear();
         self.has_leftovers |= !self.stranded.is_empty();
         self.stranded.clear();
-    }
-
-    /// Calls off the paths whose content no connected device has.
-    pub(crate) fn call_off_stranded(&mut self) {
-        self.stranded.clone().iter().for_each(|path| self.call_off(path));
-    }
-
-    /// Notes the paths whose content no connected device has, unless `tree` no longer wants that
-    /// content there. Drops the chunks that no path needs. Returns whether any chunks were parked
-    /// since the last call.
-    fn note_stranded(&mut self, tree: &Tree) -> bool {
-        let parked = self.fetch.take_parked();
-        if !parked.is_empty() {
-            let is_parked =
-                |(_, versions): &(&RelPath, &Vec<OpId>)| versions.iter().any(|v| parked.contains(v));
-            let paths: Vec<RelPath> =
-                self.applying.iter().filter(is_parked).map(|(p, _)| p.clone()).collect();
-            for path in paths {
-                if self.applying.get(&path) == tree.wanted(&path).as_ref() {
-                    self.stranded.insert(path);
-                } else {
-                    self.call_off(&path);
-                }
-            }
-        }
-        if std::mem::take(&mut self.has_leftovers) || !parked.is_empty() {
-            let under_way: BTreeSet<&OpId> = self.applying.values().flatten().collect();
-            self.fetch.forget(|version| under_way.contains(version));
-        }
-        !parked.is_empty()
     }
 
     pub(crate) fn timeout(&self) -> Option<Duration> {

@@ -9,7 +9,7 @@ use cs_identity::OpId;
 
 use crate::core::context::Context;
 
-use crate::core::space::files::tree::{Node, Totals};
+use crate::core::space::files::tree::{Node, Totals, Tree};
 use crate::core::space::files::{Files, FolderState, TROUBLE_RETRY};
 use crate::core::space::{Fault, Space};
 use crate::folder::worker::{DISK_FULL, is_out_of_reach, is_warning, may_hide_content};
@@ -20,6 +20,36 @@ impl Files {
     /// any device is connected.
     pub(crate) fn is_unavailable(&self, path: &RelPath, has_source: bool) -> bool {
         self.stranded.contains(path) || !has_source && self.applying.contains_key(path)
+    }
+
+    /// Calls off the paths whose content no connected device has.
+    pub(crate) fn call_off_stranded(&mut self) {
+        self.stranded.clone().iter().for_each(|path| self.call_off(path));
+    }
+
+    /// Notes the paths whose content no connected device has, unless `tree` no longer wants that
+    /// content there. Drops the chunks that no path needs. Returns whether any chunks were parked
+    /// since the last call.
+    pub(crate) fn note_stranded(&mut self, tree: &Tree) -> bool {
+        let parked = self.fetch.take_parked();
+        if !parked.is_empty() {
+            let is_parked =
+                |(_, versions): &(&RelPath, &Vec<OpId>)| versions.iter().any(|v| parked.contains(v));
+            let paths: Vec<RelPath> =
+                self.applying.iter().filter(is_parked).map(|(p, _)| p.clone()).collect();
+            for path in paths {
+                if self.applying.get(&path) == tree.wanted(&path).as_ref() {
+                    self.stranded.insert(path);
+                } else {
+                    self.call_off(&path);
+                }
+            }
+        }
+        if std::mem::take(&mut self.has_leftovers) || !parked.is_empty() {
+            let under_way: BTreeSet<&OpId> = self.applying.values().flatten().collect();
+            self.fetch.forget(|version| under_way.contains(version));
+        }
+        !parked.is_empty()
     }
 
     /// Whether the folder cannot read a path, or a directory above it.
