@@ -29,13 +29,11 @@ mod turns;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
 use cs_dht::Contact;
 use cs_identity::{NodeId, SpaceId};
-use cs_store::vault::Vault;
 use cs_store::{DirDisk, Recovery, StoreError};
 use cs_transport::net::{self, BindError, DialFault, Endpoint, Events, Rates, RpcToken};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -190,22 +188,6 @@ enum Arrived {
     Metered(bool),
 }
 
-/// Tells a new core about its machine and its state directory.
-fn settle_in(core: &mut NodeCore<DirDisk>, home: &Home) -> Result<(), StartError> {
-    core.set_name(&rustix::system::uname().nodename().to_string_lossy());
-    core.set_utc_offset(utc_offset_s());
-    let own = home.clone();
-    core.set_vaults(move |space, dir, room| {
-        Vault::open(dir.map_or_else(|| own.vault(&space.to_string()), Path::to_owned), room)
-    });
-    if let Some(error) = core.broken() {
-        return Err(StartError::Broken(error));
-    }
-    core.check_stamp(&home.stamp());
-    core.keep_stamp(|| home.renew_stamp());
-    Ok(())
-}
-
 impl std::fmt::Debug for Driver {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Driver").field("core", &self.core).finish_non_exhaustive()
@@ -245,7 +227,7 @@ impl Driver {
         let mut core = NodeCore::new(config, secret, store, clock.now(), Box::new(random));
         core.set_index_state(recovery.index);
         core.set_on_lan(options.lan);
-        settle_in(&mut core, home)?;
+        store::settle_in(&mut core, home)?;
         let (asked_sender, asked) = mpsc::channel(REQUESTS);
         let (news_sender, news) = mpsc::channel(NEWS);
         let (inbox_sender, inbox) = mpsc::unbounded_channel();

@@ -1,8 +1,12 @@
-//! Opens the store in the state directory.
+//! Opens the store in the state directory, and connects a core to that directory.
 
+use std::path::Path;
+
+use cs_store::vault::Vault;
 use cs_store::{DirDisk, OnDamage, OpenOptions, Recovery, Store};
 
-use super::{StartError, random};
+use super::{StartError, random, utc_offset_s};
+use crate::core::NodeCore;
 use crate::home::Home;
 
 pub(crate) fn open_store(home: &Home, is_salvaged: bool) -> Result<(Store<DirDisk>, Recovery), StartError> {
@@ -20,4 +24,20 @@ pub(crate) fn open_store(home: &Home, is_salvaged: bool) -> Result<(Store<DirDis
         cs_store::OpenError::Locked => StartError::Locked(shown()),
         other => StartError::Store(other),
     })
+}
+
+/// Tells a new core about its machine and its state directory.
+pub(crate) fn settle_in(core: &mut NodeCore<DirDisk>, home: &Home) -> Result<(), StartError> {
+    core.set_name(&rustix::system::uname().nodename().to_string_lossy());
+    core.set_utc_offset(utc_offset_s());
+    let own = home.clone();
+    core.set_vaults(move |space, dir, room| {
+        Vault::open(dir.map_or_else(|| own.vault(&space.to_string()), Path::to_owned), room)
+    });
+    if let Some(error) = core.broken() {
+        return Err(StartError::Broken(error));
+    }
+    core.check_stamp(&home.stamp());
+    core.keep_stamp(|| home.renew_stamp());
+    Ok(())
 }
