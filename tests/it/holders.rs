@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cs_node::api::{Access, Reply, Request};
-use cs_tests::sim::{Weather, World};
+use cs_tests::sim::{Chance, Weather, World};
 
 use crate::stories::{file, join_all, put};
 
@@ -43,4 +43,28 @@ fn a_device_that_becomes_slow_does_not_delay_what_another_one_has_too() {
     world.slow_down(1, 50);
     world.run_for(30 * SECOND).unwrap();
     assert!(has_all(&world, 2));
+}
+
+/// The source loses the chunks that its folder had not read yet. Its other edits arrive all the
+/// time, so it never looks silent.
+#[test]
+fn a_file_arrives_soon_after_the_folder_of_its_source_failed_in_the_middle() {
+    for seed in 610..614 {
+        let mut world = World::new(seed, 2, Weather::default());
+        join_all(&mut world, &[Access::Write]);
+        let film = Chance::new(seed, "film").noise(2 << 20);
+        put(&mut world, 0, "film", &film);
+        let end = world.now() + 10 * SECOND;
+        while sent(&mut world, 0) < 100_000 {
+            assert!(world.now() < end);
+            world.run_for(SECOND / 1000).unwrap();
+        }
+        world.fail_folders(0);
+        assert!(sent(&mut world, 0) < film.len() as u64);
+        for n in 0..9 {
+            put(&mut world, 0, "note", &[n]);
+            world.run_for(SECOND).unwrap();
+        }
+        assert!(file(&world, 1, "film") == Some(film), "seed {seed}");
+    }
 }

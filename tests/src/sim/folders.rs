@@ -120,6 +120,18 @@ impl World {
         self.tell_core(node, space, news);
     }
 
+    /// Lets the open folders of a machine fail, as after an error of the disk. They lose the
+    /// commands that they have not executed. The core opens them again.
+    pub fn fail_folders(&mut self, node: usize) {
+        let Some(process) = &self.machines[node].process else { return };
+        for space in process.folders.keys().copied().collect::<Vec<_>>() {
+            self.tell_core(node, space, vec![FolderEvent::Failed { why: "the disk failed".to_owned() }]);
+            if let Some(process) = &mut self.machines[node].process {
+                process.folders.remove(&space);
+            }
+        }
+    }
+
     /// Returns how many versions the folders of a machine must not remove from their old versions.
     #[must_use]
     pub fn protected(&self, node: usize) -> usize {

@@ -86,6 +86,10 @@ impl Space {
             }
             // The folder checks the bytes against the ID before it writes them.
             Some(data) => {
+                if self.files.fetch.was_nowhere(&id) {
+                    // The peer may have other missing content too.
+                    self.fetch_again(cx);
+                }
                 if self.files.fetch.arrived(cx.now, from, &id) {
                     self.files.bytes_received += data.len() as u64;
                     if self.is_merged_from(&id) && self.keys.names_chunk(&id, &data) {

@@ -4,9 +4,11 @@
 //! chunks that it was asked for and has not sent. Its window limits these bytes.
 //! [`Fetch::assign_within`] fills the windows. Among the peers with room, [`Holders`] chooses the
 //! one that answers best. If a chunk is unusually late, a second peer is asked for it too. A chunk
-//! returns to the queue if the peer refuses it, or has sent no chunk for 10 s. A chunk that all
-//! peers refused three times is *parked*. It returns to the queue when a peer may have it now. For
-//! example, a summary shows that a member waits for fewer files, or has scanned its folder.
+//! returns to the queue if the peer refuses it, has sent no chunk for 10 s, or has sent one that
+//! was asked for 10 s later. A chunk that all peers refused three times is *parked*. It returns to
+//! the queue when a peer may have it now. For example, a summary shows that a member waits for
+//! fewer files, or has scanned its folder. Not every such change shows. So each peer is also asked
+//! once more after 2 s, and then at growing intervals.
 //!
 //! [`Fetch`] is plain data and sends nothing. Each step costs O(log n) for n wanted chunks.
 //!
@@ -44,6 +46,14 @@ const SMALL: u64 = ChunkRef::MAX_LEN as u64;
 /// How many times all peers are asked for a chunk before it is parked.
 const ROUNDS: u32 = 3;
 
+/// How long a chunk is parked at first. The time then grows fourfold, up to [`LONGEST_REST`].
+const FIRST_REST: Duration = Duration::from_secs(2);
+
+const LONGEST_REST: Duration = Duration::from_secs(3600);
+
+/// The shortest time between two searches for overdue chunks. Each goes through all chunks.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
+
 #[derive(Debug)]
 struct Wanted {
     len: u32,
@@ -59,6 +69,8 @@ struct Wanted {
     /// reason.
     is_urgent: bool,
     rounds: u32,
+    /// How long the chunk was last parked. Zero if there was a reason to ask again since then.
+    rest: Duration,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,8 +80,10 @@ enum State {
         of: NodeId,
         at: Duration,
     },
-    /// All peers refused it. It waits for [`Fetch::retry`].
-    Parked,
+    /// All peers refused it. It waits for [`Fetch::retry`], or until this time.
+    Parked {
+        until: Duration,
+    },
 }
 
 /// Requests to send: a peer, chunks with the version that each belongs to, and whether other peers
@@ -93,15 +107,40 @@ pub(crate) struct Fetch {
     unwritten: u64,
     /// The versions whose chunks were parked since [`Fetch::take_parked`].
     parked: BTreeSet<OpId>,
+    /// When the first open request may be overdue, or the first parked chunk is asked for again.
+    expire_at: Option<Duration>,
 }
 
 impl Wanted {
-    /// Puts a parked chunk back into the queue. Returns whether it was parked.
+    /// Lets the next request name another version. A peer refuses a chunk if it does not know the
+    /// version, for example because that is still a draft.
+    fn name_next_version(&mut self) {
+        if let Some(next) = self.others.pop() {
+            self.others.insert(0, std::mem::replace(&mut self.version, next));
+        }
+    }
+
+    fn is_parked(&self) -> bool {
+        matches!(self.state, State::Parked { .. })
+    }
+
+    /// Parks the chunk. Returns until when.
+    fn park(&mut self, now: Duration) -> Duration {
+        self.rest = (4 * self.rest).clamp(FIRST_REST, LONGEST_REST);
+        self.state = State::Parked { until: now + self.rest };
+        now + self.rest
+    }
+
+    /// Notes that a peer may have the chunk now. Returns whether it was parked, and so must be put
+    /// back into the queue.
     fn unpark(&mut self) -> bool {
-        let was_parked = self.state == State::Parked;
-        if was_parked {
-            (self.state, self.rounds) = (State::Queued, 0);
+        let was_parked = self.is_parked();
+        if !std::mem::take(&mut self.rest).is_zero() {
+            self.rounds = 0;
             self.refused.clear();
+        }
+        if was_parked {
+            self.state = State::Queued;
         }
         was_parked
     }
@@ -113,9 +152,20 @@ struct Owing {
     bytes: u64,
     /// When the last chunk came from it.
     heard_at: Duration,
-    /// Whether the peer was silent for too long. Other peers are asked first until it sends a
+    /// The time of the latest request that it has answered.
+    answered: Duration,
+    /// Whether a request to the peer was overdue. Other peers are asked first until it sends a
     /// chunk.
     is_silent: bool,
+}
+
+impl Owing {
+    /// Returns when the request from `asked_at` is overdue. A slow peer gets more time with each
+    /// chunk that it sends. But one that answers much later requests has lost this one.
+    fn overdue_at(&self, asked_at: Duration) -> Duration {
+        let is_lost = asked_at + PATIENCE <= self.answered;
+        PATIENCE + if is_lost { asked_at } else { asked_at.max(self.heard_at) }
+    }
 }
 
 impl Fetch {
@@ -148,6 +198,7 @@ impl Fetch {
                 refused,
                 is_urgent: false,
                 rounds: 0,
+                rest: Duration::ZERO,
             };
             self.wanted.insert(chunk.id, wanted);
             let queue = if bytes <= SMALL { &mut self.small } else { &mut self.queue };
@@ -162,6 +213,9 @@ impl Fetch {
         let peer = self.peers.entry(from).or_default();
         (peer.heard_at, peer.is_silent) = (now, false);
         let Some(wanted) = self.wanted.remove(id) else { return false };
+        if let State::Asked { at, .. } = wanted.state {
+            peer.answered = peer.answered.max(at);
+        }
         self.bytes -= u64::from(wanted.len);
         self.unwritten += u64::from(wanted.len);
         self.release_all(&wanted);
@@ -252,40 +306,36 @@ impl Fetch {
         vec![(peer, vec![(wanted.version, id)], true)]
     }
 
-    /// Requeues the chunks that silent peers owe. Returns when to call this again.
-    ///
-    /// A slow peer is not silent: each chunk that it sends restarts its timeout.
-    pub(crate) fn expire(&mut self, now: Duration) -> Option<Duration> {
-        let silent = self.requeue_silent(now);
-        for peer in silent {
-            self.peers.entry(peer).or_default().is_silent = true;
-        }
-        let asked = self.wanted.values().filter_map(|w| match w.state {
-            State::Asked { of, at } => Some(at.max(self.peers.get(&of)?.heard_at) + PATIENCE),
-            _ => None,
-        });
-        asked.min()
+    /// Returns when to call [`Fetch::expire`] and [`Holders::late`].
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        self.expire_at.into_iter().chain(self.holders.timeout()).min()
     }
 
-    /// Requeues the chunks that silent peers owe, and returns these peers.
-    fn requeue_silent(&mut self, now: Duration) -> BTreeSet<NodeId> {
-        let mut silent = BTreeSet::new();
+    /// Requeues the chunks that are overdue, or were parked for long enough.
+    pub(crate) fn expire(&mut self, now: Duration) {
+        if self.expire_at.take_if(|at| *at <= now).is_none() {
+            return;
+        }
         let mut released = Vec::new();
         for (id, wanted) in &mut self.wanted {
-            let State::Asked { of, at } = wanted.state else { continue };
-            let heard_at = self.peers.get(&of).map_or(Duration::ZERO, |peer| peer.heard_at);
-            if at.max(heard_at) + PATIENCE > now {
+            let due_at = match wanted.state {
+                State::Queued => continue,
+                State::Asked { of, at } => self.peers.entry(of).or_default().overdue_at(at),
+                State::Parked { until } => until,
+            };
+            if due_at > now {
+                at_the_latest(&mut self.expire_at, due_at.max(now + SEARCH_INTERVAL));
                 continue;
             }
-            wanted.state = State::Queued;
             self.queue.push_back(*id);
-            self.holders.drop(&Need::Chunk(*id));
-            released
-                .extend([Some(of), wanted.second.take()].into_iter().flatten().map(|of| (of, wanted.len)));
-            silent.insert(of);
+            if let State::Asked { of, .. } = std::mem::replace(&mut wanted.state, State::Queued) {
+                self.peers.entry(of).or_default().is_silent = true;
+                self.holders.drop(&Need::Chunk(*id));
+                let asked = [Some(of), wanted.second.take()].into_iter().flatten();
+                released.extend(asked.map(|of| (of, wanted.len)));
+            }
         }
         released.into_iter().for_each(|(of, len)| self.release(of, len));
-        silent
     }
 
     /// Notes that no peer owes a chunk any more.
@@ -311,7 +361,7 @@ impl Fetch {
     pub(crate) fn forget(&mut self, is_needed: impl Fn(&OpId) -> bool) {
         let bytes = &mut self.bytes;
         self.wanted.retain(|_, wanted| {
-            if wanted.state != State::Parked || is_needed(&wanted.version) {
+            if !wanted.is_parked() || is_needed(&wanted.version) {
                 return true;
             }
             wanted.others.retain(&is_needed);
@@ -382,9 +432,10 @@ impl Fetch {
             }
             if peers.iter().all(|p| wanted.refused.contains(p)) {
                 wanted.refused.clear();
+                wanted.name_next_version();
                 wanted.rounds += 1;
                 if wanted.rounds >= ROUNDS {
-                    wanted.state = State::Parked;
+                    at_the_latest(&mut self.expire_at, wanted.park(now));
                     self.parked.insert(wanted.version);
                     self.parked.extend(&wanted.others);
                     continue;
@@ -411,6 +462,7 @@ impl Fetch {
             };
             self.peers.entry(of).or_default().bytes += len;
             wanted.state = State::Asked { of, at: now };
+            at_the_latest(&mut self.expire_at, now + PATIENCE);
             let has_others = able.len() > 1 && !wanted.is_urgent;
             asks.entry((of, has_others)).or_default().push((wanted.version, id));
         }
@@ -457,7 +509,12 @@ impl Fetch {
 
     /// Whether a chunk is wanted and not parked.
     pub(crate) fn is_coming(&self, id: &[u8; 32]) -> bool {
-        self.wanted.get(id).is_some_and(|wanted| wanted.state != State::Parked)
+        self.wanted.get(id).is_some_and(|wanted| !wanted.is_parked())
+    }
+
+    /// Whether all peers have refused a chunk, and nothing has shown since then that one has it.
+    pub(crate) fn was_nowhere(&self, id: &[u8; 32]) -> bool {
+        self.wanted.get(id).is_some_and(|wanted| !wanted.rest.is_zero())
     }
 
     /// Returns the number of bytes that are still to come.
@@ -468,8 +525,12 @@ impl Fetch {
     /// Returns the number of parked chunks.
     #[cfg(test)]
     fn parked(&self) -> usize {
-        self.wanted.values().filter(|w| w.state == State::Parked).count()
+        self.wanted.values().filter(|w| w.is_parked()).count()
     }
+}
+
+fn at_the_latest(timer: &mut Option<Duration>, at: Duration) {
+    *timer = Some(timer.map_or(at, |planned| planned.min(at)));
 }
 
 #[cfg(test)]

@@ -207,8 +207,8 @@ impl Files {
 
     pub(crate) fn timeout(&self) -> Option<Duration> {
         let joining = [self.joining.decide_at, self.joining.ignore_file.until];
-        let others = [self.deletions.decide_at, self.retry_at, self.reopen_at];
-        joining.into_iter().chain(others).flatten().chain(self.fetch.holders.timeout()).min()
+        let others = [self.deletions.decide_at, self.retry_at, self.reopen_at, self.fetch.timeout()];
+        joining.into_iter().chain(others).flatten().min()
     }
 }
 
@@ -234,9 +234,7 @@ impl Space {
             FolderEvent::Kept { versions } => self.take_kept(cx, versions),
             FolderEvent::WrongChunk { from, .. } => self.distrust(cx, from),
             FolderEvent::Opened => {
-                // The folder has lost earlier requests to read chunks.
-                self.links.values_mut().for_each(|link| link.serving.clear());
-                self.files.desk = Desk::default();
+                self.refuse_unread_chunks(cx);
                 self.scan_first(cx);
             }
             FolderEvent::Failed { why } => self.folder_failed(cx, why),
@@ -293,6 +291,7 @@ impl Space {
         cx.trouble(Trouble::Folder, Of::Space(self.id));
         self.files.state = FolderState::Failed(why);
         self.files.reopen_at = Some(cx.now + REOPEN_AFTER);
+        self.refuse_unread_chunks(cx);
     }
 
     fn scanned(&mut self, cx: &mut Context) {
@@ -568,9 +567,7 @@ impl Space {
             self.fetch_again(cx);
             self.write_again(cx);
         }
-        if let Some(next) = self.files.fetch.expire(cx.now) {
-            self.files.retry_at = Some(self.files.retry_at.map_or(next, |at| at.min(next)));
-        }
+        self.files.fetch.expire(cx.now);
         self.settle(cx);
     }
 }

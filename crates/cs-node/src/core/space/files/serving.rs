@@ -120,6 +120,16 @@ impl Space {
         self.send(cx, to, Lane::Control, &message);
     }
 
+    /// Refuses the chunks that the folder was asked to read, after it failed or was opened again.
+    /// It has lost these commands, and the peers would wait for them.
+    pub(crate) fn refuse_unread_chunks(&mut self, cx: &mut Context) {
+        self.files.desk = Desk::default();
+        let unread = self.links.iter_mut().map(|(peer, link)| (*peer, std::mem::take(&mut link.serving)));
+        for (peer, chunks) in unread.collect::<Vec<_>>() {
+            chunks.into_keys().for_each(|id| self.refuse_chunk(cx, peer, id, false));
+        }
+    }
+
     pub(crate) fn send_chunk(&mut self, cx: &mut Context, to: NodeId, id: [u8; 32], data: Option<Vec<u8>>) {
         let Some(link) = self.links.get_mut(&to) else { return };
         if link.serving.remove(&id).is_some() {

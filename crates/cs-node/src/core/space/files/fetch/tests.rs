@@ -21,6 +21,12 @@ fn asked(asks: &Asks, of: NodeId) -> usize {
     asks.iter().filter(|(p, ..)| *p == of).map(|(_, pairs, _)| pairs.len()).sum()
 }
 
+/// Requeues what is overdue. Returns when the next request may be.
+fn expire(fetch: &mut Fetch, now: Duration) -> Option<Duration> {
+    fetch.expire(now);
+    fetch.expire_at
+}
+
 #[test]
 fn one_peer_is_asked_for_no_more_than_its_window_and_two_share_the_rest() {
     let mut fetch = Fetch::default();
@@ -109,8 +115,8 @@ fn another_peer_is_asked_if_one_refuses_is_silent_or_disconnects() {
     fetch.refused(NOW, first, &[1; 32]);
     let (second, ..) = fetch.assign(NOW, &both)[0];
     assert_ne!(first, second);
-    assert_eq!(fetch.expire(NOW), Some(NOW + PATIENCE));
-    assert_eq!(fetch.expire(NOW + PATIENCE), None);
+    assert_eq!(expire(&mut fetch, NOW), Some(NOW + PATIENCE));
+    assert_eq!(expire(&mut fetch, NOW + PATIENCE), None);
     assert_eq!(asked(&fetch.assign(NOW, &[second]), second), 1, "after the silence it is asked again");
     fetch.peer_gone(NOW, second);
     assert_eq!(asked(&fetch.assign(NOW, &[second]), second), 1);
@@ -123,11 +129,38 @@ fn a_slow_peer_keeps_its_requests_and_a_silent_one_is_asked_last() {
     fetch.assign(NOW, &[peer(1)]);
     let later = NOW + PATIENCE - Duration::from_secs(1);
     assert!(fetch.arrived(later, peer(1), &[1; 32]));
-    assert_eq!(fetch.expire(NOW + PATIENCE), Some(later + PATIENCE), "it sent something");
+    assert_eq!(expire(&mut fetch, NOW + PATIENCE), Some(later + PATIENCE), "it sent something");
     assert!(fetch.assign(later, &[peer(1)]).is_empty());
-    assert_eq!(fetch.expire(later + PATIENCE), None);
+    assert_eq!(expire(&mut fetch, later + PATIENCE), None);
     let asks = fetch.assign(later + PATIENCE, &[peer(1), peer(2)]);
     assert_eq!((asked(&asks, peer(1)), asked(&asks, peer(2))), (0, 2), "now the other has its turn");
+}
+
+#[test]
+fn a_request_that_a_peer_lost_is_repeated_although_the_peer_answers_later_ones() {
+    let mut fetch = Fetch::default();
+    fetch.want(version(), &[chunk(0, 10)]);
+    fetch.assign(NOW, &[peer(1)]);
+    let is_repeated = |n: &u8| {
+        let now = NOW + PATIENCE / 2 * u32::from(*n);
+        fetch.expire(now);
+        fetch.want(version(), &[chunk(*n, 10)]);
+        let asks = fetch.assign(now, &[peer(1)]);
+        assert!(fetch.arrived(now, peer(1), &[*n; 32]));
+        asks[0].1.contains(&(version(), [0; 32]))
+    };
+    assert_eq!((1..100).find(is_repeated), Some(3));
+}
+
+#[test]
+fn a_chunk_that_is_refused_for_one_version_is_asked_for_as_part_of_another() {
+    let mut fetch = Fetch::default();
+    let [draft, signed] = [1, 2].map(|n| OpId::from_bytes([n; 32]));
+    fetch.want(draft, &[chunk(1, 10)]);
+    fetch.want(signed, &[chunk(1, 10)]);
+    assert_eq!(fetch.assign(NOW, &[peer(1)])[0].1, [(draft, [1; 32])]);
+    fetch.refused(NOW, peer(1), &[1; 32]);
+    assert_eq!(fetch.assign(NOW, &[peer(1)])[0].1, [(signed, [1; 32])]);
 }
 
 #[test]
@@ -146,6 +179,25 @@ fn a_chunk_that_no_peer_has_is_parked_until_something_changes() {
     assert!(fetch.take_parked().is_empty(), "told once");
     fetch.retry();
     assert_eq!(asked(&fetch.assign(NOW, &[peer(2)]), peer(2)), 1);
+}
+
+#[test]
+fn a_parked_chunk_is_asked_for_once_more_at_growing_intervals() {
+    let (mut fetch, mut now) = (Fetch::default(), NOW);
+    fetch.want(version(), &[chunk(1, 10)]);
+    let mut asked_after = Vec::new();
+    while asked_after.len() < 11 {
+        while !fetch.assign(now, &[peer(1)]).is_empty() {
+            asked_after.push((now - NOW).as_secs());
+            fetch.refused(now, peer(1), &[1; 32]);
+        }
+        now = fetch.expire_at.unwrap();
+        fetch.expire(now);
+    }
+    assert_eq!(asked_after, [0, 0, 0, 2, 10, 42, 170, 682, 2730, 6330, 9930]);
+    assert!(fetch.was_nowhere(&[1; 32]));
+    fetch.retry();
+    assert!(!fetch.was_nowhere(&[1; 32]));
 }
 
 #[test]
