@@ -8,7 +8,7 @@ use cs_tests::real::{Node, Setup, until_every};
 use serde_json::json;
 
 use crate::cases::Bench;
-use crate::keepers::{cpu, size};
+use crate::keepers::{cpu, room};
 use crate::rows::{Failure, Metric};
 
 /// How many programs write at once.
@@ -16,7 +16,7 @@ const WRITERS: usize = 16;
 
 pub(crate) fn beside_files(bench: &Bench) -> Result<(), Failure> {
     let (files, documents) = (costs(bench, false)?, costs(bench, true)?);
-    let metrics = [("CPU of both", "s"), ("peak RSS", "MiB"), ("state", "MB")];
+    let metrics = [("CPU of both", "s"), ("peak RSS", "MiB"), ("state on disk", "MB")];
     for ((metric, unit), (ours, of_files)) in metrics.into_iter().zip(documents.into_iter().zip(files)) {
         Metric { row: "documents", metric, unit, goal: Some(of_files) }
             .print(ours, Some(("files", of_files)));
@@ -61,6 +61,7 @@ fn costs(bench: &Bench, as_documents: bool) -> Result<[f64; 3], Failure> {
     let used = until_every(Duration::from_secs(2), Duration::from_secs(900), rests);
     let used = used.ok_or_else(|| Failure::new("not everything arrives"))?;
     let peak = nodes.iter().filter_map(|node| Some(node.usage()?.peak)).max().unwrap_or(0);
-    let state = size(setups[1].home())? + size(&to.join(".cosync"))?;
+    // Lengths would mislead: an index ends in a hole, and each copy of a small file takes a block.
+    let state = room(setups[1].home())? + room(&to.join(".cosync"))?;
     Ok([used, peak as f64 / f64::from(1 << 20), state as f64 / 1e6])
 }

@@ -5,6 +5,7 @@
 //! processor time on transport encryption, while cosync does.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -179,6 +180,15 @@ fn ended_children() -> Result<f64, Failure> {
 
 /// Returns the total size of all files below a directory, without `.cosync`.
 pub(crate) fn size(dir: &Path) -> Result<u64, std::io::Error> {
+    sum_files(dir, fs::Metadata::len)
+}
+
+/// Returns the room that the same files take on the disk, as `du` counts it.
+pub(crate) fn room(dir: &Path) -> Result<u64, std::io::Error> {
+    sum_files(dir, |file| file.blocks() * 512)
+}
+
+fn sum_files(dir: &Path, measure: fn(&fs::Metadata) -> u64) -> Result<u64, std::io::Error> {
     let mut dirs: Vec<PathBuf> = vec![dir.to_owned()];
     let mut bytes = 0;
     while let Some(dir) = dirs.pop() {
@@ -189,7 +199,7 @@ pub(crate) fn size(dir: &Path) -> Result<u64, std::io::Error> {
                     dirs.push(entry.path());
                 }
             } else {
-                bytes += entry.metadata()?.len();
+                bytes += measure(&entry.metadata()?);
             }
         }
     }
