@@ -39,7 +39,7 @@ fn main() -> ExitCode {
     let script = swarm(args.seed, args.nodes, args.steps);
     println!("seed {} nodes {} steps {}", args.seed, args.nodes, args.steps);
     let begun = Instant::now();
-    match run(&script, LIMIT, args.trace) {
+    match run(&script, LIMIT, args.trace && !args.shrink) {
         Ok(outcome) => {
             let (virtually, really) = (outcome.summary.virtual_time, begun.elapsed());
             println!(
@@ -61,7 +61,9 @@ fn main() -> ExitCode {
         Err(violation) => {
             println!("FAILED: {violation}");
             if args.shrink {
-                report(&shrink(&script, 200, |less| run(less, LIMIT, false).is_err()));
+                let fails_alike =
+                    |less: &Script| run(less, LIMIT, false).is_err_and(|it| it.is_like(&violation));
+                report(&shrink(&script, 400, fails_alike), args.trace);
             }
             println!(
                 "replay: cargo run -p cs-tests --example sim -- --seed {} --nodes {} --steps {} --trace",
@@ -72,12 +74,12 @@ fn main() -> ExitCode {
     }
 }
 
-fn report(least: &Script) {
+fn report(least: &Script, trace: bool) {
     println!("{} steps suffice:", least.steps.len());
     for step in &least.steps {
         println!("  {step}");
     }
-    if let Err(violation) = run(least, LIMIT, false) {
+    if let Err(violation) = run(least, LIMIT, trace) {
         println!("  {violation}");
     }
 }

@@ -6,6 +6,7 @@ mod clocks;
 mod copying;
 mod deletions;
 mod documents;
+mod drafts;
 mod epochs;
 mod forked_keys;
 mod freeing;

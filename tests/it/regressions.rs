@@ -2,7 +2,7 @@
 
 use crate::machines::GossipMachine;
 use crate::stories::{file, path, put, world_of};
-use cs_node::api::{Access, Request};
+use cs_node::api::{Access, ProblemCode, Request};
 use cs_node::folder::Vfs;
 use cs_tests::laws::broken_laws;
 use cs_tests::sim::{Action, Means, Script, Step, Weather, World, run};
@@ -40,6 +40,30 @@ fn files_that_a_revocation_does_not_accept_are_removed_from_the_folder() {
     world.run_for(5 * SECOND).unwrap();
     world.converge(LIMIT).unwrap();
     assert_eq!((file(&world, 0, "late"), file(&world, 2, "late")), (None, None));
+}
+
+/// The same happened to the file of a new document.
+#[test]
+fn documents_that_a_revocation_does_not_accept_are_removed_from_the_folder() {
+    let (mut world, space) = world_of(38, &[Access::Write, Access::Write]);
+    world.partition(|node| node == 0);
+    assert!(world.put_key(1, &space, "late.json", "unknown to whoever revokes"));
+    world.run_for(40 * SECOND).unwrap();
+    assert!(file(&world, 2, "late.json").is_some());
+    let request = Request::Revoke { space: None, node: world.id(1).to_string() };
+    world.ask(0, request).unwrap().unwrap();
+    world.expel(&space, 1);
+    world.converge(LIMIT).unwrap();
+    assert_eq!([0, 1, 2].map(|node| file(&world, node, "late.json").is_some()), [false, true, false]);
+}
+
+/// A manager that did not know of a new member yet claimed to have revoked it.
+#[test]
+fn revoking_a_device_that_is_not_known_as_a_member_is_an_error() {
+    let (mut world, _) = world_of(39, &[]);
+    let stranger = world.add_machine();
+    let request = Request::Revoke { space: None, node: world.id(stranger).to_string() };
+    assert_eq!(world.ask(0, request).unwrap().unwrap_err().code, ProblemCode::NotFound);
 }
 
 /// A device that stayed connected after it was revoked kept all others in the state `syncing`.

@@ -76,6 +76,19 @@ pub enum Violation {
     Panic(String),
 }
 
+impl Violation {
+    /// Whether two violations begin with the same words. Numbers and names may differ.
+    #[must_use]
+    pub fn is_like(&self, other: &Self) -> bool {
+        let words = |violation: &Self| -> Vec<String> {
+            let text = violation.to_string();
+            let words = text.split(' ').filter(|word| !word.contains(|c: char| c.is_ascii_digit()));
+            words.take(5).map(str::to_owned).collect()
+        };
+        words(self) == words(other)
+    }
+}
+
 /// Everything that nodes have confirmed, and that must not be lost.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
@@ -150,8 +163,10 @@ impl World {
     /// that a running machine has must still be there.
     pub fn forgive(&mut self, node: usize) {
         self.ledger.set_back.insert(node);
-        let others: Vec<usize> =
-            (0..self.len()).filter(|other| *other != node && self.is_up(*other)).collect();
+        // A machine with a full disk may still lose what it knows.
+        let keeps =
+            |other: &usize| *other != node && self.is_up(*other) && !self.machines[*other].disk_is_full;
+        let others: Vec<usize> = (0..self.len()).filter(keeps).collect();
         let spaces: Vec<SpaceId> = self.ledger.confirmed.keys().map(|(_, space)| *space).collect();
         for space in spaces {
             let known: BTreeSet<Said> =
@@ -287,6 +302,23 @@ impl World {
                 self.ask_now(node, Request::Deletions { space: Some(space.id), accept: true });
             }
         }
+    }
+
+    /// Deletes the files that are still missing and that one of `authors` wrote, as a person would
+    /// who knows that their content is gone. Returns whether there were any.
+    pub(crate) fn delete_missing(&mut self, authors: &BTreeSet<usize>) -> bool {
+        let authors: Vec<String> = authors.iter().map(|author| self.id(*author).to_string()).collect();
+        let mut has_deleted = false;
+        for (id, members) in self.members() {
+            let entries = self.entries(members[0].0, &id).into_iter();
+            let missing = entries.filter(|entry| entry.pending && authors.contains(&entry.author));
+            let paths: Vec<String> = missing.map(|entry| entry.path).collect();
+            if !paths.is_empty() {
+                let answer = self.ask_now(members[0].0, Request::Delete { space: Some(id), paths });
+                has_deleted |= matches!(answer, Some(Ok(_)));
+            }
+        }
+        has_deleted
     }
 
     /// Returns the members of every space, with the state that each reports.

@@ -7,7 +7,7 @@ use crate::sim::world::{Summary, World};
 use cs_node::api::{Access, Reply, Request};
 use cs_node::core::CommandId;
 use cs_node::folder::{RelPath, Rename, Vfs};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
@@ -83,6 +83,8 @@ pub enum Action {
     Move { node: usize, down_ms: u64 },
     /// The disk of the state directory is full, or has room again.
     FillDisk { node: usize, full: bool },
+    /// The open folders fail, and the node opens them again.
+    FailFolders { node: usize },
     /// The wall clock is wrong by this much.
     Skew { node: usize, skew_ms: i64 },
     /// A session breaks.
@@ -174,6 +176,9 @@ struct Stage {
     members: BTreeMap<(usize, usize), bool>,
     pending: Vec<(usize, CommandId, Then)>,
     backups: BTreeMap<usize, Backup>,
+    /// Machines that may have taken the only copy of a content with them: their folders were
+    /// restored, or their rights revoked.
+    gone: BTreeSet<usize>,
     stamp: u64,
     done: usize,
 }
@@ -208,7 +213,16 @@ impl Stage {
         let mut world = World::new(script.seed, script.nodes, Weather::default());
         world.tells = tells;
         let (spaces, members) = (BTreeMap::new(), BTreeMap::new());
-        Self { world, spaces, members, pending: Vec::new(), backups: BTreeMap::new(), stamp: 0, done: 0 }
+        Self {
+            world,
+            spaces,
+            members,
+            pending: Vec::new(),
+            backups: BTreeMap::new(),
+            gone: BTreeSet::new(),
+            stamp: 0,
+            done: 0,
+        }
     }
 
     fn is_member(&self, node: usize, space: usize) -> bool {
@@ -253,6 +267,7 @@ impl Stage {
             Action::SetBack { node, is_whole, down_ms } => {
                 if let Some(backup) = self.backups.get(&(node % nodes)) {
                     world.set_back(node % nodes, backup, is_whole);
+                    self.gone.extend(is_whole.then_some(node % nodes));
                     world.start_after(node % nodes, Duration::from_millis(down_ms));
                 }
             }
@@ -277,6 +292,7 @@ impl Stage {
             Action::Sleep { node, asleep: false } => world.wake(node % nodes),
             Action::FillDisk { node, full } => world.fill_disk(node % nodes, full),
             Action::Skew { node, skew_ms } => world.skew_clock(node % nodes, skew_ms),
+            Action::FailFolders { node } => world.fail_folders(node % nodes),
             Action::DropSession { a, b } => _ = world.drop_session(a % nodes, b % nodes),
             Action::Cut { from, to } => world.cut(from % nodes, to % nodes),
             Action::Partition { sides } => world.partition(|node| sides >> (node % 64) & 1 == 1),
@@ -402,6 +418,7 @@ impl Stage {
         let done = matches!(self.world.ask_now(node, request), Some(Ok(_)));
         if done {
             self.world.expel(&id, who);
+            self.gone.insert(who);
             self.members.insert((who, space), false);
         }
         done
@@ -461,7 +478,12 @@ impl Stage {
         if let Some((node, ..)) = self.pending.first() {
             return Err(Violation::NoAnswer { node: *node });
         }
-        let converged_after = self.world.converge(limit)?;
+        let converged_after = loop {
+            match self.world.converge(limit) {
+                Err(Violation::Diverged(_)) if self.world.delete_missing(&self.gone) => {}
+                other => break other?,
+            }
+        };
         Ok(Outcome { summary: self.world.summary(), converged_after, done: self.done })
     }
 }

@@ -70,7 +70,8 @@ fn action(chance: &mut Chance, nodes: usize, spaces: usize) -> Action {
         84..85 => Action::Move { node: node.max(1), down_ms },
         85..87 => Action::FillDisk { node, full: chance.one_in(2) },
         87..88 => Action::Skew { node, skew_ms: chance.below(600_000) as i64 - 300_000 },
-        88..92 => Action::DropSession { a: node, b: other },
+        88..90 => Action::FailFolders { node },
+        90..92 => Action::DropSession { a: node, b: other },
         92..95 => Action::Cut { from: node, to: other },
         95..97 => Action::Partition {
             sides: u64::from_le_bytes(chance.bytes()[..8].try_into().expect("eight bytes")),

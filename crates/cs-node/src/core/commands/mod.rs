@@ -23,7 +23,7 @@ pub(crate) use widening::Deferred;
 use std::path::PathBuf;
 
 use cs_crypto::invite::{Code, CodeError};
-use cs_identity::SpaceId;
+use cs_identity::{Rights, SpaceId};
 
 use crate::api::{API_VERSION, Ours, Problem, ProblemCode, Reply, Request, Status};
 use crate::core::joining::{Joining, Means};
@@ -414,6 +414,13 @@ impl Node {
         }
         let name = self.cx.called(&who);
         let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
+        if !space.ever_had(&who, Rights::NONE) {
+            return Err(not_found(
+                format!("{name} is not known here as a member of `{}`, so nothing was revoked.", space.name),
+                "`cosync who` lists the members. If another device has just invited it, revoke it there, or wait \
+                 until this device is up to date.",
+            ));
+        }
         space.revoke(&mut self.cx, who)?;
         done(format!(
             "{name} ({}) no longer has access. It keeps the files that it has, and gets no changes from now on.",

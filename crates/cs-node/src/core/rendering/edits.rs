@@ -15,7 +15,7 @@ use crate::core::merging::Reading;
 use crate::core::rendering::shown::Shown;
 use crate::core::rendering::{Job, Left, text};
 use crate::core::space::{Fault, Space};
-use crate::folder::{Content, FolderCommand, LocalChange, RelPath};
+use crate::folder::{Content, FileVersion, FolderCommand, LocalChange, RelPath};
 
 /// The wait before a file is read again, if it changed while it was read.
 const READ_AGAIN: Duration = Duration::from_secs(1);
@@ -94,6 +94,25 @@ impl Space {
             }
         }
         others
+    }
+
+    /// Reads a file that the folder holds as the version `draft` again, if it would be the text of
+    /// a document had it been found only now. Returns whether it is.
+    pub(crate) fn take_as_text(&mut self, cx: &mut Context, draft: OpId, file: &FileVersion) -> bool {
+        let FileVersion { path, content, .. } = file;
+        let is_here =
+            self.files.is_open() && self.tree.node(path).is_some_and(|node| node.on_disk == [draft]);
+        if !is_here || self.documents.entry_ever(path).is_none() || content.size() > MAX_TEXT {
+            return false;
+        }
+        self.tree.set_on_disk(path, Vec::new());
+        let change = LocalChange { path: path.clone(), base: Vec::new(), content: content.clone() };
+        if !self.is_of_document(&change) {
+            self.tree.set_on_disk(path, vec![draft]);
+            return false;
+        }
+        self.read_text(cx, path, content.clone(), Some(change));
+        true
     }
 
     fn is_of_document(&self, change: &LocalChange) -> bool {

@@ -43,7 +43,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_crdt::{Path, Value};
-use cs_identity::OpId;
+use cs_identity::{OpId, Rights};
 
 use crate::core::context::Context;
 use crate::core::merging::Reading;
@@ -235,6 +235,24 @@ impl Space {
     pub(crate) fn render_all(&mut self) {
         let documents = self.documents.iter().map(|(path, _)| path);
         self.rendering.due.extend(documents.chain(self.rendering.shown.keys()).cloned().collect::<Vec<_>>());
+    }
+
+    /// Checks the files of documents of which no change counts any more, as after a revocation.
+    pub(crate) fn render_void(&mut self, cx: &Context) {
+        let placing = self.rendering.jobs.iter().filter_map(|(path, job)| match job {
+            Job::Placing { shown, .. } => Some((path, shown)),
+            _ => None,
+        });
+        let void = self.rendering.shown.iter().chain(placing).filter(|(_, shown)| self.is_void(cx, shown));
+        let paths: Vec<RelPath> = void.map(|(path, _)| path.clone()).collect();
+        self.rendering.due.extend(paths);
+    }
+
+    /// Whether a file shows only changes that do not count. A revoked device keeps its files.
+    fn is_void(&self, cx: &Context, shown: &Shown) -> bool {
+        !shown.seen().is_empty()
+            && shown.seen().iter().all(|change| self.tree.is_void(change))
+            && self.rights_of(cx, &cx.me).contains(Rights::READ)
     }
 
     /// Notes that the file at this path may differ from its document.

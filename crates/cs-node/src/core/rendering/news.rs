@@ -43,7 +43,7 @@ impl Space {
         }
         Ok(match event {
             FolderEvent::Holds { paths } => {
-                let rest = paths.into_iter().filter(|(path, versions)| !self.find_shown(cx, path, versions));
+                let rest = paths.into_iter().filter(|(path, versions)| !self.holds_text(cx, path, versions));
                 Some(FolderEvent::Holds { paths: rest.collect() })
             }
             FolderEvent::Changed { mut changes } => {
@@ -52,6 +52,17 @@ impl Space {
             }
             other => Some(other),
         })
+    }
+
+    /// Takes a file that the folder holds when it opens. Returns `true` if it belongs to a document.
+    fn holds_text(&mut self, cx: &Context, path: &RelPath, versions: &[OpId]) -> bool {
+        // The node stopped while it read the file of a draft as a text. The document replaces that
+        // file, which then stays among the old versions.
+        let was_draft = self.documents.entry(path).is_some() && self.drafts.resolve(versions).is_empty();
+        if was_draft {
+            self.note_unknown(versions);
+        }
+        was_draft || self.find_shown(cx, path, versions)
     }
 
     /// Takes the report that the folder has placed or removed a file. Returns `true` if that was

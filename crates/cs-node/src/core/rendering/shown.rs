@@ -15,7 +15,7 @@ use minicbor::{Decode, Encode};
 use crate::core::context::Context;
 use crate::core::space::Space;
 use crate::core::space::version::Version;
-use crate::folder::{Content, LocalChange, RelPath, version_of_document};
+use crate::folder::{Content, LocalChange, RelPath, shows_document, version_of_document};
 
 /// The key prefix of the rows. The space's ID, a hash of the path, and the ID of the text follow.
 const SHOWN: &[u8] = b"shown/";
@@ -149,9 +149,11 @@ impl Space {
 
     /// Takes a file that the folder reports. Returns `true` if it is the file of a document.
     pub(crate) fn find_shown(&mut self, cx: &Context, path: &RelPath, versions: &[OpId]) -> bool {
-        let ([id], Some(_)) = (versions, self.documents.entry_ever(path)) else { return false };
+        let ([id], true) = (versions, shows_document(versions)) else { return false };
         let row = cx.store.local(&[key(&self.id, path).as_slice(), id.as_bytes()].concat());
         let shown = row.and_then(|row| Shown::from_row(*id, &row));
+        let shown =
+            shown.filter(|shown| self.documents.entry_ever(path).is_some() || self.is_void(cx, shown));
         let is_document = shown.is_some();
         self.rendering.shown.extend(shown.map(|shown| (path.clone(), shown)));
         is_document

@@ -148,6 +148,8 @@ pub(crate) struct Drafts {
     by_path: BTreeMap<RelPath, BTreeSet<(u64, OpId)>>,
     /// The operations that drafts became. The folder may still use the IDs of the drafts.
     signed: BTreeMap<OpId, Vec<OpId>>,
+    /// The drafts in `signed` that were read from the store.
+    pub(crate) of_earlier_runs: Vec<OpId>,
 }
 
 impl Drafts {
@@ -183,9 +185,14 @@ impl Drafts {
         versions.iter().flat_map(signed).collect()
     }
 
-    /// Notes the operations that a draft of an earlier run became.
+    /// Notes the operations that a draft became.
     pub(crate) fn became(&mut self, draft: OpId, operations: Vec<OpId>) {
         self.signed.insert(draft, operations);
+    }
+
+    /// Forgets the operations that a draft became.
+    pub(crate) fn forget(&mut self, draft: &OpId) {
+        self.signed.remove(draft);
     }
 
     /// Adds the drafts that became one of these versions, since the folder may still use their IDs.
@@ -344,10 +351,13 @@ impl Space {
         let drafts = self.drafts.take();
         let paths: BTreeSet<RelPath> = drafts.iter().map(|(_, draft)| draft.path().clone()).collect();
         paths.iter().for_each(|path| self.without_drafts(cx, path));
+        let texts = self.find_texts(cx, &drafts);
         let mut drafts = drafts.into_iter();
         let last_change = cx.changes.last();
         while let Some((id, draft)) = drafts.next() {
-            let signed = match self.sign_draft(cx, &draft) {
+            let signed =
+                if texts.contains(draft.path()) { Ok(Vec::new()) } else { self.sign_draft(cx, &draft) };
+            let signed = match signed {
                 Err(Fault::NoKey | Fault::Disk) => {
                     // Both faults are temporary. This draft and those after it wait.
                     self.sign_at = Some(cx.now + RETRY_AFTER);
@@ -364,7 +374,10 @@ impl Space {
                 }
                 Ok(signed) => signed,
             };
-            self.drafts.signed.insert(id, signed);
+            match draft.edit {
+                Edit::File(_) => self.keep_signed_draft(cx, id, signed),
+                Edit::Document { .. } => self.drafts.became(id, signed),
+            }
             for (row, _) in cx.store.local_prefix(&key(&self.id, &id)) {
                 cx.store.remove_local(&row);
             }
@@ -373,6 +386,25 @@ impl Space {
         cx.changes.forget_after(last_change);
         self.confirm_signed(cx, paths);
         self.settle(cx);
+    }
+
+    /// Returns the paths whose drafts are files, although a document has arrived there since. Such
+    /// a file is read as the text of that document, and its drafts are not signed. After a restore,
+    /// it may be the very text that this device wrote.
+    fn find_texts(&mut self, cx: &mut Context, drafts: &[(OpId, Draft)]) -> BTreeSet<RelPath> {
+        let of_documents: BTreeSet<&RelPath> = drafts
+            .iter()
+            .map(|(_, it)| it)
+            .filter(|it| !matches!(it.edit, Edit::File(_)))
+            .map(Draft::path)
+            .collect();
+        let text = |(id, draft): &(OpId, Draft)| match &draft.edit {
+            Edit::File(file) if !of_documents.contains(&file.path) => {
+                self.take_as_text(cx, *id, file).then(|| file.path.clone())
+            }
+            _ => None,
+        };
+        drafts.iter().filter_map(text).collect()
     }
 
     /// Returns the operations that a draft became. Empty for a document, since the folder does not

@@ -123,7 +123,7 @@ impl Space {
                 notice,
                 Some(
                     "It comes when a device that has it is back. If none has it any more, `cosync restore PATH` \
-                     brings back the version before.",
+                     brings back the version before, and `cosync rm PATH` deletes the file.",
                 ),
             );
         }

@@ -52,6 +52,7 @@ pub(crate) mod restored;
 mod scope;
 mod seen;
 mod settings;
+mod signed_drafts;
 mod spare_keys;
 mod statements;
 mod sync;

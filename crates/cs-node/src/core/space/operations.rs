@@ -306,6 +306,7 @@ impl Space {
             self.apply(&operation, self.judge(&odd, &operation), None);
         }
         self.show_drafts();
+        self.render_void(cx);
         for (path, versions) in on_disk {
             self.tree.set_on_disk(&path, versions);
         }
@@ -342,6 +343,7 @@ impl Space {
         } else if !self.vouching.documents.is_empty() {
             self.vouch_soon(cx);
         }
+        self.load_signed_drafts(cx);
         self.load_drafts(cx);
     }
 

@@ -38,7 +38,7 @@ use crate::core::space::files::comparison::Joining;
 use crate::core::space::files::fetch::Fetch;
 use crate::core::space::files::ignoring::IgnoreFile;
 use crate::core::space::files::serving::Desk;
-use crate::core::space::files::tree::{Node, Totals};
+use crate::core::space::files::tree::{Head, Node, Totals};
 use crate::core::space::keys::document_id;
 use crate::core::space::{Body, Fault, Space};
 use crate::folder::{
@@ -235,6 +235,7 @@ impl Space {
             FolderEvent::WrongChunk { from, .. } => self.distrust(cx, from),
             FolderEvent::Opened => {
                 self.refuse_unread_chunks(cx);
+                self.forget_signed_drafts(cx);
                 self.scan_first(cx);
             }
             FolderEvent::Failed { why } => self.folder_failed(cx, why),
@@ -466,18 +467,25 @@ impl Space {
             return Some(base);
         }
         // Only a folder that was just opened can have forgotten a version.
-        let placed = self.files.is_scanning().then(|| self.placed_before_a_crash(cx, change)).flatten();
+        let placed =
+            self.files.is_scanning().then(|| self.placed_before_a_crash(cx, change, &base)).flatten();
         placed.map(|version| vec![version])
     }
 
     /// Returns a version that the folder had placed, but that its index lost in a crash. That
-    /// version is later than the one in the index, and has the content and modification time of the
-    /// change. If the change counted as an edit, it would undo newer versions.
-    fn placed_before_a_crash(&self, cx: &Context, change: &LocalChange) -> Option<OpId> {
+    /// version is later than `base`, the versions in the index, and has the content and modification
+    /// time of the change. If the change counted as an edit, it would undo newer versions.
+    fn placed_before_a_crash(&self, cx: &Context, change: &LocalChange, base: &[OpId]) -> Option<OpId> {
+        let heads = self.tree.node(&change.path).map(Node::heads).unwrap_or_default();
+        let stands = |head: &Head| base.contains(&head.id) && head.content != Content::Deleted;
+        if change.content == Content::Deleted && heads.iter().any(stands) {
+            // An edit survives a concurrent deletion, so only the user can have removed this file.
+            return None;
+        }
         let path = self.keys.blind(&change.path)?.ok()?;
         let versions = cx.store.document(&self.id, &document_id(KIND_FILE, &path));
-        let is_base = |operation: &&Signed<Operation>| change.base.contains(&operation.id());
-        let remembered = versions.iter().filter(is_base).map(|operation| operation.clock).max();
+        let signed = versions.iter().filter(|operation| base.contains(&operation.id())).map(|it| it.clock);
+        let remembered = signed.chain(base.iter().filter_map(|id| Some(self.drafts.get(id)?.clock))).max();
         let says_the_same = |operation: &&Signed<Operation>| match self.open_body(operation) {
             Some(Body::File(file)) => file.content == change.content,
             _ => false,

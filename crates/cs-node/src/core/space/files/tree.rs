@@ -372,9 +372,12 @@ impl Tree {
     /// Whether all versions that the folder holds at a path were put in quarantine, and none of
     /// them because of a fork. Then nothing belongs there any more.
     pub(crate) fn is_withdrawn(&self, node: &Node) -> bool {
-        let is_passed_over =
-            |version: &OpId| self.transparent.contains_key(version) && !self.forked.contains(version);
-        node.heads.is_empty() && !node.on_disk.is_empty() && node.on_disk.iter().all(is_passed_over)
+        node.heads.is_empty() && !node.on_disk.is_empty() && node.on_disk.iter().all(|id| self.is_void(id))
+    }
+
+    /// Whether an operation does not count, and no writer will endorse it.
+    pub(crate) fn is_void(&self, id: &OpId) -> bool {
+        self.transparent.contains_key(id) && !self.forked.contains(id)
     }
 
     /// Whether the folder holds a version that does not count because a log forked, and nothing
