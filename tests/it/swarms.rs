@@ -28,6 +28,14 @@ fn a_few_nodes_converge_after_random_faults() {
     }
 }
 
+/// With so few nodes, many faults hit the same node and the same file.
+#[test]
+fn two_or_three_nodes_converge_after_many_random_faults() {
+    for seed in 1..=100 {
+        survives(seed, 2 + seed as usize % 2, 150);
+    }
+}
+
 #[test]
 fn thirty_nodes_in_three_spaces_converge_after_partitions_crashes_and_churn() {
     survives(1, 30, 200);

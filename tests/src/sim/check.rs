@@ -103,7 +103,7 @@ pub(crate) struct Ledger {
     pub(crate) revoked: BTreeSet<(String, usize)>,
     /// Machines that were restored to an older state. Other machines know what these had confirmed,
     /// and send it again.
-    set_back: BTreeSet<usize>,
+    pub(crate) set_back: BTreeSet<usize>,
     /// Number of messages for which a node blamed the sender.
     pub(crate) faults: u64,
 }
@@ -159,8 +159,8 @@ impl World {
         self.ledger.puts.retain(|put| put.node != node || put.space != space);
     }
 
-    /// Notes that a machine was restored to an older state. Of its confirmed contents, only those
-    /// that a running machine has must still be there.
+    /// Notes that a machine was restored to an older state. Of the contents that it and
+    /// other restored machines confirmed, only those that a running machine has must still be there.
     pub fn forgive(&mut self, node: usize) {
         self.ledger.set_back.insert(node);
         // A machine with a full disk may still lose what it knows.
@@ -171,16 +171,19 @@ impl World {
         for space in spaces {
             let known: BTreeSet<Said> =
                 others.iter().flat_map(|other| self.logged(*other, &space.to_string())).collect();
-            if let Some(said) = self.ledger.confirmed.get_mut(&(node, space)) {
-                said.retain(|said| known.contains(said));
+            for author in &self.ledger.set_back {
+                if let Some(said) = self.ledger.confirmed.get_mut(&(*author, space)) {
+                    said.retain(|said| known.contains(said));
+                }
             }
         }
         for put in std::mem::take(&mut self.ledger.puts) {
+            let is_safe = !self.ledger.set_back.contains(&put.node);
             let mut has = |other: &usize| {
                 let there = self.document(*other, &put.space, &put.path);
                 there.is_some_and(|value| value.get(&put.key).is_some())
             };
-            if put.node != node || others.iter().any(&mut has) {
+            if is_safe || others.iter().any(&mut has) {
                 self.ledger.puts.push(put);
             }
         }
@@ -304,25 +307,8 @@ impl World {
         }
     }
 
-    /// Deletes the files that are still missing and that one of `authors` wrote, as a person would
-    /// who knows that their content is gone. Returns whether there were any.
-    pub(crate) fn delete_missing(&mut self, authors: &BTreeSet<usize>) -> bool {
-        let authors: Vec<String> = authors.iter().map(|author| self.id(*author).to_string()).collect();
-        let mut has_deleted = false;
-        for (id, members) in self.members() {
-            let entries = self.entries(members[0].0, &id).into_iter();
-            let missing = entries.filter(|entry| entry.pending && authors.contains(&entry.author));
-            let paths: Vec<String> = missing.map(|entry| entry.path).collect();
-            if !paths.is_empty() {
-                let answer = self.ask_now(members[0].0, Request::Delete { space: Some(id), paths });
-                has_deleted |= matches!(answer, Some(Ok(_)));
-            }
-        }
-        has_deleted
-    }
-
     /// Returns the members of every space, with the state that each reports.
-    fn members(&mut self) -> BTreeMap<String, Vec<(usize, api::Space)>> {
+    pub(crate) fn members(&mut self) -> BTreeMap<String, Vec<(usize, api::Space)>> {
         let mut members: BTreeMap<String, Vec<(usize, api::Space)>> = BTreeMap::new();
         for node in 0..self.len() {
             for space in self.spaces(node) {
@@ -364,7 +350,7 @@ impl World {
         None
     }
 
-    fn entries(&mut self, node: usize, space: &str) -> Vec<api::Entry> {
+    pub(crate) fn entries(&mut self, node: usize, space: &str) -> Vec<api::Entry> {
         let request = Request::List { space: Some(space.to_owned()), prefix: String::new() };
         match self.ask_now(node, request) {
             Some(Ok(Reply::Entries { entries })) => entries,

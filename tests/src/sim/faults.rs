@@ -35,6 +35,7 @@ impl World {
         self.kill(node);
         let machine = &mut self.machines[node];
         machine.disk = backup.disk.crash(0);
+        machine.disk.set_capacity(machine.disk_is_full.then_some(0));
         if is_whole {
             *machine.vaults.lock().expect("nothing panics while it is held") = copies(&backup.vaults);
         }

@@ -12,6 +12,7 @@
 //! After every event, the world checks the conditions in [`Violation`]. [`World::converge`] ends
 //! all faults, and checks that all members of a space become equal within bounded virtual time.
 
+mod advice;
 mod chance;
 mod check;
 mod faults;

@@ -7,7 +7,7 @@ use crate::sim::world::{Summary, World};
 use cs_node::api::{Access, Reply, Request};
 use cs_node::core::CommandId;
 use cs_node::folder::{RelPath, Rename, Vfs};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
@@ -176,9 +176,6 @@ struct Stage {
     members: BTreeMap<(usize, usize), bool>,
     pending: Vec<(usize, CommandId, Then)>,
     backups: BTreeMap<usize, Backup>,
-    /// Machines that may have taken the only copy of a content with them: their folders were
-    /// restored, or their rights revoked.
-    gone: BTreeSet<usize>,
     stamp: u64,
     done: usize,
 }
@@ -213,16 +210,7 @@ impl Stage {
         let mut world = World::new(script.seed, script.nodes, Weather::default());
         world.tells = tells;
         let (spaces, members) = (BTreeMap::new(), BTreeMap::new());
-        Self {
-            world,
-            spaces,
-            members,
-            pending: Vec::new(),
-            backups: BTreeMap::new(),
-            gone: BTreeSet::new(),
-            stamp: 0,
-            done: 0,
-        }
+        Self { world, spaces, members, pending: Vec::new(), backups: BTreeMap::new(), stamp: 0, done: 0 }
     }
 
     fn is_member(&self, node: usize, space: usize) -> bool {
@@ -267,7 +255,6 @@ impl Stage {
             Action::SetBack { node, is_whole, down_ms } => {
                 if let Some(backup) = self.backups.get(&(node % nodes)) {
                     world.set_back(node % nodes, backup, is_whole);
-                    self.gone.extend(is_whole.then_some(node % nodes));
                     world.start_after(node % nodes, Duration::from_millis(down_ms));
                 }
             }
@@ -418,7 +405,8 @@ impl Stage {
         let done = matches!(self.world.ask_now(node, request), Some(Ok(_)));
         if done {
             self.world.expel(&id, who);
-            self.gone.insert(who);
+            // A restore could undo the revocation, and the script would not know who is a member.
+            self.backups.remove(&node);
             self.members.insert((who, space), false);
         }
         done
@@ -480,7 +468,7 @@ impl Stage {
         }
         let converged_after = loop {
             match self.world.converge(limit) {
-                Err(Violation::Diverged(_)) if self.world.delete_missing(&self.gone) => {}
+                Err(Violation::Diverged(_)) if self.world.follow_advice() => {}
                 other => break other?,
             }
         };

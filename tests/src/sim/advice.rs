@@ -1,0 +1,47 @@
+//! Follows the advice that nodes give when a restore or a revocation leaves a choice to a person.
+
+use cs_node::api::{Request, Space};
+use cs_node::folder::{RelPath, Rename, Vfs};
+
+use crate::sim::world::World;
+
+impl World {
+    /// Makes the choices that are open on one member of each space. Returns whether there were any.
+    pub(crate) fn follow_advice(&mut self) -> bool {
+        let mut has_chosen = false;
+        for (node, space) in self.members().into_values().filter_map(|members| members.into_iter().next()) {
+            has_chosen |= self.delete_missing(node, &space) | self.make_way_for_documents(node, &space);
+        }
+        has_chosen
+    }
+
+    /// Deletes the missing files whose author was restored or revoked. It may have taken the only
+    /// copy with it.
+    fn delete_missing(&mut self, node: usize, space: &Space) -> bool {
+        let revoked = self.ledger.revoked.iter().map(|(_, node)| node);
+        let gone: Vec<String> =
+            revoked.chain(&self.ledger.set_back).map(|author| self.id(*author).to_string()).collect();
+        let entries = self.entries(node, &space.id).into_iter();
+        let missing = entries.filter(|entry| entry.pending && gone.contains(&entry.author));
+        let paths: Vec<String> = missing.map(|entry| entry.path).collect();
+        let space = Some(space.id.clone());
+        !paths.is_empty() && matches!(self.ask_now(node, Request::Delete { space, paths }), Some(Ok(_)))
+    }
+
+    /// Renames files that have the name of a document. A restored machine shares the text of a
+    /// document as a file if nobody has told it of the document in time.
+    fn make_way_for_documents(&mut self, node: usize, space: &Space) -> bool {
+        let Some(dir) = space.folder.as_ref().filter(|_| !self.ledger.set_back.is_empty()) else {
+            return false;
+        };
+        let mut has_renamed = false;
+        for problem in space.problems.iter().filter(|it| it.why.starts_with("a document and a file")) {
+            let names = [problem.path.as_str(), &format!("{} as a file", problem.path)];
+            let [Ok(from), Ok(to)] = names.map(RelPath::new) else { continue };
+            self.edit(node, dir, &names, |vfs| {
+                has_renamed |= vfs.rename(&from, &to, Rename::NoReplace).is_ok()
+            });
+        }
+        has_renamed
+    }
+}
