@@ -1,4 +1,4 @@
-//! Follows the advice that nodes give when a restore or a revocation leaves a choice to a person.
+//! Follows the advice that nodes give when only a person can end a wait.
 
 use cs_node::api::{Request, Space};
 use cs_node::folder::{RelPath, Rename, Vfs};
@@ -15,14 +15,15 @@ impl World {
         has_chosen
     }
 
-    /// Deletes the missing files whose author was restored or revoked. It may have taken the only
-    /// copy with it.
+    /// Deletes missing files whose only copy may be gone. Either their author was restored or
+    /// revoked, or a user chose a side of a conflict that another user had just overwritten.
     fn delete_missing(&mut self, node: usize, space: &Space) -> bool {
         let revoked = self.ledger.revoked.iter().map(|(_, node)| node);
         let gone: Vec<String> =
             revoked.chain(&self.ledger.set_back).map(|author| self.id(*author).to_string()).collect();
         let entries = self.entries(node, &space.id).into_iter();
-        let missing = entries.filter(|entry| entry.pending && gone.contains(&entry.author));
+        let is_chosen = |path: &String| self.ledger.decided.contains(path) || path.contains(" (version ");
+        let missing = entries.filter(|it| it.pending && (gone.contains(&it.author) || is_chosen(&it.path)));
         let paths: Vec<String> = missing.map(|entry| entry.path).collect();
         let space = Some(space.id.clone());
         !paths.is_empty() && matches!(self.ask_now(node, Request::Delete { space, paths }), Some(Ok(_)))

@@ -104,6 +104,8 @@ pub(crate) struct Ledger {
     /// Machines that were restored to an older state. Other machines know what these had confirmed,
     /// and send it again.
     pub(crate) set_back: BTreeSet<usize>,
+    /// Paths at which a user decided a conflict.
+    pub(crate) decided: BTreeSet<String>,
     /// Number of messages for which a node blamed the sender.
     pub(crate) faults: u64,
 }
@@ -373,17 +375,19 @@ impl World {
     }
 
     fn picture(&mut self, node: usize, space: &api::Space) -> Picture {
-        let vfs = space.folder.as_ref().and_then(|dir| self.directory(node, dir));
-        let files = vfs.map(|vfs| {
-            let contents = vfs.contents();
-            contents
-                .into_iter()
-                .map(|(path, content)| (format!("{path:?}"), format!("{content:?}")))
-                .collect()
-        });
         let entries = self.entries(node, &space.id);
         let paths: Vec<String> =
             entries.iter().filter(|e| e.kind == "document").map(|e| e.path.clone()).collect();
+        let vfs = space.folder.as_ref().and_then(|dir| self.directory(node, dir));
+        let files = vfs.map(|vfs| {
+            let contents = vfs.contents().into_iter().map(|(path, content)| {
+                // Each device keeps its own layout of a document.
+                let is_document = paths.iter().any(|document| document.as_bytes() == path.as_bytes());
+                let value = is_document.then(|| serde_json::from_slice::<serde_json::Value>(&content.2).ok());
+                (format!("{path:?}"), value.flatten().map_or_else(|| format!("{content:?}"), sorted))
+            });
+            contents.collect()
+        });
         let documents =
             paths.into_iter().map(|path| (path.clone(), self.document(node, &space.id, &path))).collect();
         Picture { operations: space.operations, conflicts: space.conflicts, files, documents }
@@ -462,6 +466,12 @@ impl Picture {
         let path = first_unlike(&self.documents, &other.documents)?;
         Some(format!("document {path}: {:?} and {:?}", self.documents.get(&path), other.documents.get(&path)))
     }
+}
+
+/// Returns a value as a text that does not depend on the order of keys.
+fn sorted(mut value: serde_json::Value) -> String {
+    value.sort_all_objects();
+    value.to_string()
 }
 
 fn first_unlike<V: PartialEq>(mine: &BTreeMap<String, V>, theirs: &BTreeMap<String, V>) -> Option<String> {

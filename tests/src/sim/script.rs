@@ -7,6 +7,7 @@ use crate::sim::world::{Summary, World};
 use cs_node::api::{Access, Reply, Request};
 use cs_node::core::CommandId;
 use cs_node::folder::{RelPath, Rename, Vfs};
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -62,6 +63,10 @@ pub enum Action {
     Rename { node: usize, space: usize, from: usize, to: usize },
     /// A program adds a key to a JSON document.
     Put { node: usize, space: usize, document: usize },
+    /// A user adds a key to the file of a JSON document.
+    EditDocument { node: usize, space: usize, document: usize },
+    /// A user decides the first conflict. `keep` is `mine`, `theirs`, `newest` or `both`.
+    Resolve { node: usize, space: usize, keep: &'static str },
     /// A manager revokes the rights of a device.
     Revoke { node: usize, space: usize, who: usize },
     /// A user pauses a space or resumes it.
@@ -239,6 +244,10 @@ impl Stage {
             Action::Delete { node, space, file } => self.delete(node % nodes, space, file),
             Action::Rename { node, space, from, to } => self.rename(node % nodes, space, from, to),
             Action::Put { node, space, document } => self.put(node % nodes, space, document),
+            Action::EditDocument { node, space, document } => {
+                self.edit_document(node % nodes, space, document)
+            }
+            Action::Resolve { node, space, keep } => self.resolve(node % nodes, space, keep),
             Action::Revoke { node, space, who } => self.revoke(node % nodes, space, who % nodes),
             Action::Pause { node, space, paused } => self.pause(node % nodes, space, paused),
             ref fault => {
@@ -385,6 +394,37 @@ impl Stage {
         self.stamp += 1;
         let key = format!("k{}", self.stamp);
         self.is_member(node, space) && self.world.put_key(node, &id, &format!("doc{document}"), &key)
+    }
+
+    fn edit_document(&mut self, node: usize, space: usize, document: usize) -> bool {
+        let name = format!("doc{document}");
+        let Ok(path) = RelPath::new(name.as_bytes()) else { return false };
+        let there = self.world.directory(node, &dir(space)).and_then(|vfs| vfs.get(&path));
+        let Some(Ok(Value::Object(mut keys))) = there.map(|text| serde_json::from_slice(&text)) else {
+            return false;
+        };
+        self.stamp += 1;
+        keys.insert(format!("typed{}", self.stamp), node.into());
+        let (text, mut written) = (Value::Object(keys).to_string(), false);
+        // A power cut could otherwise leave a text that only a person can correct.
+        self.world.edit(node, &dir(space), &[&name], |vfs| {
+            written = vfs.put(&path, text.as_bytes());
+            vfs.must_last(&path);
+            written &= vfs.sync().is_ok();
+        });
+        written
+    }
+
+    fn resolve(&mut self, node: usize, space: usize, keep: &str) -> bool {
+        let Some(space) = self.spaces.get(&space).cloned().map(Some) else { return false };
+        let answer = self.world.ask_now(node, Request::Conflicts { space: space.clone(), path: None });
+        let Some(Ok(Reply::Conflicts { conflicts })) = answer else { return false };
+        let Some(path) = conflicts.into_iter().next().map(|conflict| conflict.path) else { return false };
+        self.world.ledger.decided.insert(path.clone());
+        matches!(
+            self.world.ask_now(node, Request::Resolve { space, path, keep: keep.to_owned() }),
+            Some(Ok(_))
+        )
     }
 
     fn revoke(&mut self, node: usize, space: usize, who: usize) -> bool {

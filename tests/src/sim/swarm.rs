@@ -40,7 +40,9 @@ fn action(chance: &mut Chance, nodes: usize, spaces: usize) -> Action {
     let down_ms = if chance.one_in(3) { chance.below(40_000) } else { chance.below(2_000) };
     match chance.below(100) {
         0..6 => Action::Type { node, space, text: chance.index(3), line: chance.index(LINES) },
-        6..34 => {
+        6..9 => Action::EditDocument { node, space, document: chance.index(4) },
+        9..11 => Action::Resolve { node, space, keep: ["mine", "theirs", "newest", "both"][chance.index(4)] },
+        11..34 => {
             let len = if chance.one_in(12) { 200_000 + chance.index(1_000_000) } else { chance.index(3_000) };
             Action::Write { node, space, file: chance.index(FILES), len }
         }
