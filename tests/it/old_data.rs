@@ -89,3 +89,29 @@ fn a_file_that_the_folder_knows_only_as_a_draft_is_protected() {
     world.run_for(10 * SECOND).unwrap();
     assert_eq!(world.protected(1), 1);
 }
+
+/// A backup of a running node may copy its store earlier than the index of its folder.
+#[test]
+fn the_file_of_a_document_follows_it_although_the_store_does_not_know_that_text() {
+    for is_deleted in [false, true] {
+        let (mut world, space) = world_of(77, &[Access::Write]);
+        assert!(world.put_key(0, &space, "todo.json", "first"));
+        settled(&mut world);
+        let store = world.disk(1).crash(0);
+        assert!(world.put_key(0, &space, "todo.json", "second"));
+        settled(&mut world);
+        world.run_for(10 * SECOND).unwrap();
+        world.kill(1);
+        world.put_back(1, store);
+        world.forgive(1);
+        if is_deleted {
+            world.edit(0, "/d", &["todo.json"], |vfs| vfs.remove_all(&path("todo.json")));
+            // Its keys need not survive.
+            world.forgive(0);
+        } else {
+            assert!(world.put_key(0, &space, "todo.json", "third"));
+        }
+        settled(&mut world);
+        assert_eq!(file(&world, 1, "todo.json").is_none(), is_deleted);
+    }
+}

@@ -124,6 +124,14 @@ impl Content {
         }
     }
 
+    /// Returns an ID that stands for every version of a file with these bytes. `None` unless this
+    /// is a file with content.
+    pub(crate) fn any_version(&self) -> Option<Version> {
+        let (first, rest) = self.refs().split_first()?;
+        let fold = |id: [u8; 32], chunk: &ChunkRef| *blake3::keyed_hash(&id, &chunk.id).as_bytes();
+        Some(Version::from_bytes(rest.iter().fold(first.id, fold)))
+    }
+
     /// Returns the references to chunks that the operation itself holds. Empty unless this is a
     /// file.
     pub fn refs(&self) -> &[ChunkRef] {

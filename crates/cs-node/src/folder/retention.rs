@@ -119,7 +119,10 @@ impl Keeping {
 
     /// Whether this version must stay, since no other device may have it.
     pub(crate) fn protects(&self, kept: &Kept) -> bool {
-        kept.versions.iter().any(|version| self.protected.contains(version))
+        kept.versions
+            .iter()
+            .chain(&kept.content.any_version())
+            .any(|version| self.protected.contains(version))
     }
 
     /// Ends the warning about a path that has a file again.

@@ -49,6 +49,7 @@ use crate::core::context::Context;
 use crate::core::merging::Reading;
 use crate::core::rendering::files::Written;
 use crate::core::rendering::shown::Shown;
+use crate::core::space::documents::Entry;
 use crate::core::space::drafts::Edit;
 use crate::core::space::files::made::Made;
 use crate::core::space::{FolderState, Space};
@@ -272,12 +273,15 @@ impl Space {
         let is_kept = stays || self.tree.parts().keeps(path);
         let entry = self.documents.entry(path).filter(|_| is_kept && self.has_room(path));
         let (Some(_), Some(shown)) = (entry, shown) else {
+            let is_deleted = self.documents.entry_ever(path).is_some_and(Entry::is_gone);
             match (entry, shown) {
                 (Some(_), _) if is_early => {}
                 (Some(_), _) => self.place_text(cx, path, None),
                 // If an ordinary file has this name, it replaces the document's file, and nothing
                 // must be removed.
-                (None, Some(_)) if !self.has_file(path) => self.remove_text(cx, path),
+                (None, _) if self.has_file(path) => {}
+                (None, Some(_)) => self.remove_text(cx, path),
+                (None, None) if self.has_unknown_text(path) && is_deleted => self.remove_text(cx, path),
                 _ => {}
             }
             return;

@@ -5,7 +5,7 @@ use cs_identity::OpId;
 use crate::core::context::Context;
 use crate::core::rendering::Job;
 use crate::core::space::{Fault, Space};
-use crate::folder::{ChunkId, FolderEvent, RelPath};
+use crate::folder::{ChunkId, FolderEvent, RelPath, shows_document};
 
 impl Space {
     /// Handles the part of an event that is about files of documents. Returns the rest of the
@@ -61,6 +61,9 @@ impl Space {
         let was_draft = self.documents.entry(path).is_some() && self.drafts.resolve(versions).is_empty();
         if was_draft {
             self.note_unknown(versions);
+        }
+        if shows_document(versions) {
+            self.rendering.due.insert(path.clone());
         }
         was_draft || self.find_shown(cx, path, versions)
     }

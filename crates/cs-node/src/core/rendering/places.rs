@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::core::space::files::tree::Node;
 use crate::core::space::{FolderState, Space};
-use crate::folder::{RelPath, is_reserved};
+use crate::folder::{RelPath, is_reserved, shows_document};
 
 /// Shown by `status` and `doctor` for a document that has no file.
 const HAS_FILE: &str = "a document and a file have this name, and the folder has the file; `cosync get` and `put` use the \
@@ -71,5 +71,5 @@ impl Space {
 }
 
 fn is_there(node: &Node) -> bool {
-    !node.is_gone() || !node.is_settled()
+    !node.is_gone() || !node.is_settled() && !shows_document(&node.on_disk)
 }

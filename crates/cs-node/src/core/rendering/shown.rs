@@ -13,6 +13,7 @@ use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
 use crate::core::context::Context;
+use crate::core::rendering::Job;
 use crate::core::space::Space;
 use crate::core::space::version::Version;
 use crate::folder::{Content, LocalChange, RelPath, shows_document, version_of_document};
@@ -131,6 +132,7 @@ impl Space {
 
     /// Notes that the folder holds this text now.
     pub(crate) fn note_shown(&mut self, cx: &mut Context, path: &RelPath, shown: Shown) {
+        self.forget_unknown_text(path);
         let id = shown.id;
         let before = self.rendering.shown.insert(path.clone(), shown);
         if let Some(oldest) = before.filter(|before| before.id != id).and_then(|before| before.before) {
@@ -140,10 +142,30 @@ impl Space {
 
     /// Notes that the folder no longer holds a file of this document.
     pub(crate) fn forget_shown(&mut self, cx: &mut Context, path: &RelPath) {
-        if self.rendering.shown.remove(path).is_some() {
-            for (key, _) in cx.store.local_prefix(&key(&self.id, path)) {
+        self.forget_unknown_text(path);
+        if self.rendering.shown.remove(path).is_none() {
+            return;
+        }
+        let placing = match self.rendering.jobs.get(path) {
+            Some(Job::Placing { shown, .. }) => Some(shown.id),
+            _ => None,
+        };
+        for (key, _) in cx.store.local_prefix(&key(&self.id, path)) {
+            if placing.is_none_or(|id| !key.ends_with(id.as_bytes())) {
                 cx.store.remove_local(&key);
             }
+        }
+    }
+
+    /// Whether the folder holds a text whose row is lost, as after a restore. Its document
+    /// replaces it.
+    pub(crate) fn has_unknown_text(&self, path: &RelPath) -> bool {
+        self.tree.node(path).is_some_and(|node| shows_document(&node.on_disk))
+    }
+
+    fn forget_unknown_text(&mut self, path: &RelPath) {
+        if self.has_unknown_text(path) {
+            self.tree.set_on_disk(path, Vec::new());
         }
     }
 

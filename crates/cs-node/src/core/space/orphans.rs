@@ -44,10 +44,9 @@ impl Space {
     /// Takes old versions that the folder has, and remembers those without an operation.
     pub(crate) fn take_kept(&mut self, cx: &Context, kept: Vec<KeptVersion>) {
         for KeptVersion { path, content, versions, kept_unix_ms } in kept {
-            let Some(id) = versions.first().copied() else { continue };
-            if versions.iter().any(|id| self.is_known_version(id)) || shows_document(&versions) {
-                continue;
-            }
+            // A known version among them may be a deletion that lost against this content.
+            let unknown = versions.iter().copied().find(|id| !self.is_known_version(id));
+            let Some(id) = unknown.filter(|_| !shows_document(&versions)) else { continue };
             let equal = self.file_versions(cx, &path).into_iter();
             let equal: Vec<OpId> =
                 equal.filter(|head| head.content.same_bytes(&content)).map(|head| head.id).collect();

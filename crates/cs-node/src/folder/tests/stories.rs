@@ -480,7 +480,9 @@ fn the_sides_of_a_conflict_are_kept_whatever_their_age() {
     assert_eq!(apply(&mut a, "x", &Content::Deleted, 9), Applied::Done);
     let late = a.now_ms + 1000 * 24 * 3600 * 1000;
     let folder = a.folder().expect("no fuse");
-    let steps = [(true, Vec::new(), true), (false, ours, true), (false, Vec::new(), false)];
+    let by_bytes = Vec::from_iter(file(b"ours").0.any_version());
+    let steps =
+        [(true, Vec::new(), true), (false, ours, true), (false, by_bytes, true), (false, Vec::new(), false)];
     for (is_on_hold, protected, is_there) in steps {
         folder.hold_old_versions(is_on_hold);
         folder.protect(protected.into_iter().collect());

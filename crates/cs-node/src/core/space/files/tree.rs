@@ -416,13 +416,12 @@ impl Tree {
     }
 
     /// Returns all versions of the paths in conflict, and the versions of logs that forked. This
-    /// device may have the only copy of their content.
+    /// device may have the only copy of their content. The folder may know a side by another ID,
+    /// such as that of its draft, so each is also named by its bytes.
     pub(crate) fn open_sides(&self) -> BTreeSet<OpId> {
-        let nodes = self.conflicts.iter().filter_map(|path| self.nodes.get(path));
-        nodes
-            .flat_map(|node| node.heads.iter().map(|head| head.id))
-            .chain(self.forked.iter().copied())
-            .collect()
+        let sides = self.conflicts.iter().filter_map(|path| self.nodes.get(path)).flat_map(Node::heads);
+        let names = |side: &Head| std::iter::once(side.id).chain(side.content.any_version());
+        sides.flat_map(names).chain(self.forked.iter().copied()).collect()
     }
 
     /// Returns the totals of the paths that are not deleted.

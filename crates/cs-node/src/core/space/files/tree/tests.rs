@@ -1,7 +1,7 @@
 //! Which version belongs in the folder, and what is a conflict (NODE-9).
 
 use super::*;
-use crate::folder::ChunkList;
+use crate::folder::{ChunkList, ChunkRef};
 use cs_identity::SecretKey;
 
 fn path(text: &str) -> RelPath {
@@ -65,6 +65,19 @@ fn a_file_leaves_the_folder_with_a_revoked_version_but_not_with_a_forked_one() {
     assert!(is_withdrawn(&tree));
     tree.note_forked(id(1));
     assert!(!is_withdrawn(&tree));
+}
+
+#[test]
+fn the_sides_of_a_conflict_are_protected_by_their_bytes_too() {
+    let (mut tree, at) = (Tree::default(), path("a"));
+    let with_chunk = |n: u8, mtime_ns| {
+        let chunks = ChunkList::Inline(vec![ChunkRef { id: [n; 32], len: 1 }]);
+        Content::File { size: 1, exec: false, mtime_ns, chunks }
+    };
+    tree.add(&at, &[], head(1, 1, with_chunk(11, 0)));
+    tree.add(&at, &[], head(2, 2, with_chunk(12, 0)));
+    let is_protected = |n| tree.open_sides().contains(&with_chunk(n, 7).any_version().unwrap());
+    assert_eq!([11, 12, 13].map(is_protected), [true, true, false]);
 }
 
 #[test]
