@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use cs_node::api::Access;
+use cs_node::api::{Access, Reply, Request};
 use cs_node::folder::{Vfs, VfsFile};
 use cs_tests::sim::World;
 
@@ -113,5 +113,36 @@ fn the_file_of_a_document_follows_it_although_the_store_does_not_know_that_text(
         }
         settled(&mut world);
         assert_eq!(file(&world, 1, "todo.json").is_none(), is_deleted);
+    }
+}
+
+/// The folder knows such a version by two IDs, its own and that of the deletion.
+#[test]
+fn an_old_version_that_won_against_a_deletion_is_listed_after_its_operation_is_lost() {
+    let log = |world: &mut World| -> Vec<String> {
+        let request = Request::Log { space: None, path: Some("a/first".into()), limit: 100 };
+        let Ok(Ok(Reply::Log { entries })) = world.ask(1, request) else { panic!("no log") };
+        entries.into_iter().map(|entry| entry.content).collect()
+    };
+    for seed in 80..88 {
+        let (mut world, _) = world_of(seed, &[Access::Write]);
+        let before_all = world.back_up(1);
+        world.partition(|node| node == 0);
+        world.edit(0, "/d", &["a/first"], |vfs| vfs.remove_all(&path("a/first")));
+        put(&mut world, 1, "a/first", b"wins");
+        world.run_for(5 * SECOND).unwrap();
+        let (with_deletion, content) = (world.back_up(0), log(&mut world).remove(0));
+        settled(&mut world);
+        put(&mut world, 0, "a/first", b"later");
+        settled(&mut world);
+        world.set_back(1, &before_all, false);
+        world.set_back(0, &with_deletion, true);
+        if seed % 2 == 0 {
+            // The device first learns of the deletion, and reads its old versions at the next start.
+            settled(&mut world);
+            world.kill(1);
+        }
+        settled(&mut world);
+        assert!(log(&mut world).contains(&content), "seed {seed}");
     }
 }

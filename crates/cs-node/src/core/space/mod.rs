@@ -9,7 +9,8 @@
 //!   lacks, and `pulling` transfers it. `link` has the state of one connected peer, and `seen` the
 //!   last state of each member. `neighbours` chooses the peers in a large space, and `scope` the
 //!   operations for each peer.
-//! - **Own edits**: `writing` signs them. `drafts` keeps them while this device may not sign.
+//! - **Own edits**: `writing` signs them. `drafts` keeps them while this device may not sign, and
+//!   `signed_drafts` remembers what they became.
 //! - **Rights and keys**: `members`, `keys`. `ending` handles time-limited access.
 //! - **Keys that are used on two machines**: `logs` finds forked logs, `forks` rescues their
 //!   content, and `spare_keys` gives the device another key to write with.

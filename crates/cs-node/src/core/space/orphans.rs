@@ -44,16 +44,19 @@ impl Space {
     /// Takes old versions that the folder has, and remembers those without an operation.
     pub(crate) fn take_kept(&mut self, cx: &Context, kept: Vec<KeptVersion>) {
         for KeptVersion { path, content, versions, kept_unix_ms } in kept {
-            // A known version among them may be a deletion that lost against this content.
-            let unknown = versions.iter().copied().find(|id| !self.is_known_version(id));
-            let Some(id) = unknown.filter(|_| !shows_document(&versions)) else { continue };
+            // The content belongs to one of the versions. The others may be deletions that lost
+            // against it, and their operations say nothing about the content.
+            let unknown: Vec<OpId> =
+                versions.iter().copied().filter(|id| !self.is_known_version(id)).collect();
+            let Some(&first) = unknown.first().filter(|_| !shows_document(&versions)) else { continue };
             let equal = self.file_versions(cx, &path).into_iter();
             let equal: Vec<OpId> =
                 equal.filter(|head| head.content.same_bytes(&content)).map(|head| head.id).collect();
             if !equal.is_empty() {
-                self.drafts.became(id, equal);
+                self.drafts.became(first, equal);
                 continue;
             }
+            let id = content.any_version().filter(|_| unknown.len() > 1).unwrap_or(first);
             let of_path = self.orphans.entry(path).or_default();
             of_path.push(Head { id, author: self.me, clock: kept_unix_ms << 16, content });
             of_path.sort_by_key(|orphan| orphan.clock);
