@@ -361,10 +361,13 @@ impl Fetch {
     pub(crate) fn forget(&mut self, is_needed: impl Fn(&OpId) -> bool) {
         let bytes = &mut self.bytes;
         self.wanted.retain(|_, wanted| {
-            if !wanted.is_parked() || is_needed(&wanted.version) {
+            if !wanted.is_parked() {
                 return true;
             }
             wanted.others.retain(&is_needed);
+            if is_needed(&wanted.version) {
+                return true;
+            }
             let next = wanted.others.pop();
             match next {
                 Some(version) => wanted.version = version,
