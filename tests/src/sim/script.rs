@@ -445,7 +445,7 @@ impl Stage {
         let done = matches!(self.world.ask_now(node, request), Some(Ok(_)));
         if done {
             self.world.expel(&id, who);
-            // A restore could undo the revocation, and the script would not know who is a member.
+            // This machine's backup lacks the revocation, so it must not be restored.
             self.backups.remove(&node);
             self.members.insert((who, space), false);
         }

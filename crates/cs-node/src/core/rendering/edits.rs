@@ -96,8 +96,8 @@ impl Space {
         others
     }
 
-    /// Reads a file that the folder holds as the version `draft` again, if it would be the text of
-    /// a document had it been found only now. Returns whether it is.
+    /// Reads the file of a draft as the text of a document, if a document has arrived at its path.
+    /// Returns whether it did so.
     pub(crate) fn take_as_text(&mut self, cx: &mut Context, draft: OpId, file: &FileVersion) -> bool {
         let FileVersion { path, content, .. } = file;
         let is_here =

@@ -62,10 +62,12 @@ impl Space {
         if was_draft {
             self.note_unknown(versions);
         }
-        if shows_document(versions) {
+        let is_text = was_draft || self.find_shown(cx, path, versions);
+        if !is_text && shows_document(versions) {
+            // Its row is lost. All other texts are checked once the folder is open.
             self.rendering.due.insert(path.clone());
         }
-        was_draft || self.find_shown(cx, path, versions)
+        is_text
     }
 
     /// Takes the report that the folder has placed or removed a file. Returns `true` if that was
