@@ -1,7 +1,7 @@
 //! Runs a random script in a simulated world, and repeats it exactly:
-//! `sim --seed N --nodes N --steps N [--trace]`.
+//! `sim --seed N --nodes N --steps N [--restores] [--trace]`.
 
-use cs_tests::sim::{Script, run, shrink, swarm};
+use cs_tests::sim::{Script, restores, run, shrink, swarm};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -9,17 +9,19 @@ struct Args {
     seed: u64,
     nodes: usize,
     steps: usize,
+    restores: bool,
     trace: bool,
     shrink: bool,
 }
 
 fn parse(mut args: impl Iterator<Item = String>) -> Option<Args> {
-    let mut parsed = Args { seed: 1, nodes: 30, steps: 200, trace: false, shrink: false };
+    let mut parsed = Args { seed: 1, nodes: 30, steps: 200, restores: false, trace: false, shrink: false };
     while let Some(arg) = args.next() {
         match arg.as_str() {
             "--seed" => parsed.seed = args.next()?.parse().ok()?,
             "--nodes" => parsed.nodes = args.next()?.parse().ok()?,
             "--steps" => parsed.steps = args.next()?.parse().ok()?,
+            "--restores" => parsed.restores = true,
             "--trace" => parsed.trace = true,
             "--shrink" => parsed.shrink = true,
             _ => return None,
@@ -33,10 +35,12 @@ const LIMIT: Duration = Duration::from_secs(600);
 
 fn main() -> ExitCode {
     let Some(args) = parse(std::env::args().skip(1)) else {
-        eprintln!("usage: sim [--seed N] [--nodes N] [--steps N] [--trace] [--shrink]");
+        eprintln!("usage: sim [--seed N] [--nodes N] [--steps N] [--restores] [--trace] [--shrink]");
         return ExitCode::from(2);
     };
-    let script = swarm(args.seed, args.nodes, args.steps);
+    let kind = if args.restores { restores } else { swarm };
+    let option = if args.restores { " --restores" } else { "" };
+    let script = kind(args.seed, args.nodes, args.steps);
     println!("seed {} nodes {} steps {}", args.seed, args.nodes, args.steps);
     let begun = Instant::now();
     match run(&script, LIMIT, args.trace && !args.shrink) {
@@ -66,7 +70,7 @@ fn main() -> ExitCode {
                 report(&shrink(&script, 400, fails_alike), args.trace);
             }
             println!(
-                "replay: cargo run -p cs-tests --example sim -- --seed {} --nodes {} --steps {} --trace",
+                "replay: cargo run -p cs-tests --example sim -- --seed {} --nodes {} --steps {}{option} --trace",
                 args.seed, args.nodes, args.steps
             );
             ExitCode::FAILURE

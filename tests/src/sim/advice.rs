@@ -25,6 +25,9 @@ impl World {
         let is_chosen = |path: &String| self.ledger.decided.contains(path) || path.contains(" (version ");
         let missing = entries.filter(|it| it.pending && (gone.contains(&it.author) || is_chosen(&it.path)));
         let paths: Vec<String> = missing.map(|entry| entry.path).collect();
+        if let Some(stamps) = &mut self.ledger.stamps {
+            paths.iter().for_each(|path| stamps.decided(path));
+        }
         let space = Some(space.id.clone());
         !paths.is_empty() && matches!(self.ask_now(node, Request::Delete { space, paths }), Some(Ok(_)))
     }

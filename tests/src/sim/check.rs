@@ -1,5 +1,6 @@
 //! Conditions that must always hold in a simulated world, and those that must hold at its end.
 
+use crate::sim::eviction::Stamps;
 use crate::sim::world::World;
 use cs_identity::SpaceId;
 use cs_node::api::{self, Reply, Request, SpaceState};
@@ -31,6 +32,14 @@ pub enum Violation {
         node: usize,
         /// The missing content.
         what: String,
+    },
+    /// A node removed its last copy of a content that no user had replaced.
+    #[error("n{node} removed an old version that no user had replaced: {stamp}")]
+    Evicted {
+        /// The number of the node that removed it.
+        node: usize,
+        /// The first line of the content.
+        stamp: String,
     },
     /// A store cannot be opened after a crash.
     #[error("n{node} cannot open its store: {error}")]
@@ -106,6 +115,8 @@ pub(crate) struct Ledger {
     pub(crate) set_back: BTreeSet<usize>,
     /// Paths at which a user decided a conflict.
     pub(crate) decided: BTreeSet<String>,
+    /// The contents of files. `None` unless folders have no room for old versions.
+    pub(crate) stamps: Option<Stamps>,
     /// Number of messages for which a node blamed the sender.
     pub(crate) faults: u64,
 }
@@ -415,13 +426,18 @@ impl World {
     fn check_nothing_lost(&mut self) -> Result<(), Violation> {
         let confirmed = self.ledger.confirmed.clone();
         for (id, members) in self.members() {
-            for (node, _) in &members {
-                let known = self.logged(*node, &id);
+            let logs: Vec<_> = members.iter().map(|(node, _)| self.logged(*node, &id)).collect();
+            // After restores, the operation of a content may be lost everywhere. Then only the
+            // devices that still have the content list it.
+            let anywhere: BTreeSet<Said> = logs.iter().flatten().cloned().collect();
+            for ((node, _), logged) in members.iter().zip(&logs) {
                 for ((author, space), said) in &confirmed {
                     if space.to_string() != id || self.ledger.revoked.contains(&(id.clone(), *author)) {
                         continue;
                     }
-                    if let Some((path, content)) = unknown(said, &known) {
+                    let may_be_lost = self.ledger.set_back.len() > 1 && self.ledger.set_back.contains(author);
+                    if let Some((path, content)) = unknown(said, if may_be_lost { &anywhere } else { logged })
+                    {
                         let what = format!("content {content} of {path}, written by n{author}");
                         return Err(Violation::Forgot { node: *node, what });
                     }

@@ -50,6 +50,15 @@ impl World {
         self.tell(|| format!("n{node} is set back, whole: {is_whole}"));
     }
 
+    /// Gives the files of a machine that is down new inode numbers, as if they were copied back.
+    pub fn renumber(&mut self, node: usize) {
+        let unix_ms = self.machines[node].unix_ms(self.now());
+        for place in self.machines[node].places.values() {
+            place.vfs.set_clock(unix_ms);
+            place.vfs.renumber(unix_ms);
+        }
+    }
+
     /// Starts a machine's process after this time, unless it runs.
     pub fn start_after(&mut self, node: usize, after: Duration) {
         self.machines[node].boot_planned = true;

@@ -7,7 +7,8 @@ use cs_identity::SpaceId;
 use cs_node::Agent;
 use cs_node::core::{FolderCommand, FolderEvent, Input};
 use cs_node::folder::{
-    ChunkKey, Folder, FolderError, IGNORE_FILE, Index, MemIndexFile, MemVfs, Options, RelPath, Retention,
+    ChunkKey, Folder, FolderError, IGNORE_FILE, Index, KeptLimit, MemIndexFile, MemVfs, Options, RelPath,
+    Retention,
 };
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -62,6 +63,7 @@ pub(crate) struct Open {
     pub(crate) agent: Agent<MemVfs>,
     pub(crate) dir: PathBuf,
     step_due: bool,
+    has_told_kept: bool,
     /// When the folder's last event (*news*) reaches the core. Later events must not overtake it.
     news_at: Duration,
 }
@@ -105,10 +107,14 @@ impl World {
             .and_then(|mut folder| folder.keep_bases().map(|()| folder));
         let mut news = Vec::new();
         match opened {
-            Ok(folder) => {
+            Ok(mut folder) => {
+                if self.ledger.stamps.is_some() {
+                    folder.set_kept_limit(KeptLimit::Bytes(0));
+                }
+                folder.hold_old_versions(true);
                 let agent = Agent::new(folder, &mut |event| news.push(event));
-                let open =
-                    Open { agent, dir: dir.to_owned(), step_due: false, news_at: now + machine.opening };
+                let (dir, news_at) = (dir.to_owned(), now + machine.opening);
+                let open = Open { agent, dir, step_due: false, has_told_kept: false, news_at };
                 let life = machine.life;
                 if let Some(process) = &mut machine.process {
                     process.folders.insert(space, open);
@@ -142,15 +148,28 @@ impl World {
     /// Passes a command of the core to a folder.
     pub(crate) fn command_folder(&mut self, node: usize, space: SpaceId, command: FolderCommand) {
         let Some(process) = &mut self.machines[node].process else { return };
-        let (access, sides) = (process.core.access_of(&space, &command), process.core.open_sides(&space));
+        let access = process.core.access_of(&space, &command);
         let freed = process.core.freed_by(&space, &command);
         let purged = process.core.purged_by(&space, &command);
         let Some(open) = process.folders.get_mut(&space) else { return };
-        open.agent.protect(sides);
+        if matches!(command, FolderCommand::Apply { .. }) {
+            open.agent.protect(process.core.open_sides(&space));
+        }
         open.agent.expect_freed(freed);
         open.agent.purge(purged);
         open.agent.expect_access(access);
         open.agent.command(command);
+        self.evict(node, space, self.machines[node].unix_ms(self.now()));
+        self.want_step(node, space);
+    }
+
+    /// Lets a folder remove old versions, except those that the core protects.
+    pub(crate) fn end_hold(&mut self, node: usize, space: SpaceId) {
+        let Some(process) = &mut self.machines[node].process else { return };
+        let Some(open) = process.folders.get_mut(&space) else { return };
+        open.agent.protect(process.core.open_sides(&space));
+        open.agent.end_hold();
+        self.evict(node, space, self.machines[node].unix_ms(self.now()));
         self.want_step(node, space);
     }
 
@@ -193,8 +212,20 @@ impl World {
         });
         self.watch(node, &placed.collect::<Vec<_>>(), Some(space));
         self.tell_core(node, space, news);
-        if more {
+        self.tell_end_of_kept(node, space);
+        let has_evicted = self.evict(node, space, unix_ms);
+        if more || has_evicted {
             self.want_step(node, space);
+        }
+    }
+
+    /// Tells the core, behind all other news, once the folder has listed its old versions.
+    fn tell_end_of_kept(&mut self, node: usize, space: SpaceId) {
+        let (now, life) = (self.now(), self.machines[node].life);
+        let Some(open) = self.folder(node, &space) else { return };
+        if open.agent.has_told_kept() && !std::mem::replace(&mut open.has_told_kept, true) {
+            let at = open.news_at.max(now);
+            self.plan(at, node, Happening::KeptTold { life, space });
         }
     }
 
@@ -225,7 +256,10 @@ impl World {
         let unix_ms = machine.unix_ms(now);
         let place = machine.places.entry(PathBuf::from(dir)).or_default();
         place.vfs.set_clock(unix_ms);
-        edit(&place.vfs);
+        match &mut self.ledger.stamps {
+            Some(stamps) => stamps.watch(&place.vfs, edit),
+            None => edit(&place.vfs),
+        }
         let paths: Vec<PathBuf> = paths.iter().map(|path| Path::new(dir).join(path)).collect();
         self.watch(node, &paths, None);
     }

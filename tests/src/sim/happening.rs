@@ -43,6 +43,8 @@ pub(crate) enum Happening {
     FolderStep { life: u32, space: SpaceId },
     /// An event of a folder reaches the core.
     News { life: u32, space: SpaceId, event: FolderEvent },
+    /// The core has got the list of all old versions of a folder.
+    KeptTold { life: u32, space: SpaceId },
     /// The watcher of a folder saw a change.
     Watched { life: u32, space: SpaceId, path: RelPath },
     /// A full scan is due.
@@ -70,6 +72,7 @@ impl Happening {
             Self::News { .. } => 14,
             Self::Watched { .. } => 15,
             Self::Rescan { .. } => 16,
+            Self::KeptTold { .. } => 17,
         }
     }
 
@@ -99,6 +102,7 @@ impl Happening {
             | Self::Unanswered { life, .. }
             | Self::FolderStep { life, .. }
             | Self::News { life, .. }
+            | Self::KeptTold { life, .. }
             | Self::Watched { life, .. }
             | Self::Rescan { life, .. } => Some(*life),
         }

@@ -15,6 +15,7 @@
 mod advice;
 mod chance;
 mod check;
+mod eviction;
 mod faults;
 mod folders;
 mod happening;
@@ -30,5 +31,5 @@ pub use check::Violation;
 pub use faults::Backup;
 pub use network::Weather;
 pub use script::{Action, LINES, Means, Outcome, Script, Step, blank_text, run, shrink};
-pub use swarm::swarm;
+pub use swarm::{restores, swarm};
 pub use world::{Summary, World};

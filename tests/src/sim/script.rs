@@ -49,6 +49,8 @@ pub enum Means {
     reason = "the fields are what their names say: places of machines and numbers of things"
 )]
 pub enum Action {
+    /// Folders that are opened from now on have no room for old versions.
+    EvictAtOnce,
     /// Shares a folder in a new space.
     Share { node: usize, space: usize },
     /// One member invites a device, which joins at once.
@@ -79,9 +81,10 @@ pub enum Action {
     Stop { node: usize, down_ms: u64 },
     /// The disks of the machine are copied.
     BackUp { node: usize },
-    /// The state directory, or the whole machine, is restored from the last copy. The process
-    /// starts again after a while.
-    SetBack { node: usize, is_whole: bool, down_ms: u64 },
+    /// The state directory, or the whole machine, is restored from a copy. `age` is the number of
+    /// newer copies. The newest copy is a snapshot of the disk, and older ones are copies of its
+    /// files. The process starts again after a while.
+    SetBack { node: usize, age: usize, is_whole: bool, down_ms: u64 },
     /// The machine sleeps, or wakes.
     Sleep { node: usize, asleep: bool },
     /// The machine has another address after a restart.
@@ -165,6 +168,9 @@ pub fn shrink(script: &Script, mut tries: usize, mut fails: impl FnMut(&Script) 
     least
 }
 
+/// How often a person follows the advice of a node at the end, at most.
+const ADVICE_ROUNDS: usize = 4;
+
 /// What to do when an answer arrives.
 enum Then {
     Shared { space: usize },
@@ -180,7 +186,8 @@ struct Stage {
     /// Whether a node (first) is a member of a space (second).
     members: BTreeMap<(usize, usize), bool>,
     pending: Vec<(usize, CommandId, Then)>,
-    backups: BTreeMap<usize, Backup>,
+    /// The copies of each machine, the newest first.
+    backups: BTreeMap<usize, Vec<Backup>>,
     stamp: u64,
     done: usize,
 }
@@ -260,10 +267,18 @@ impl Stage {
     fn fault(&mut self, action: &Action, nodes: usize) {
         let world = &mut self.world;
         match *action {
-            Action::BackUp { node } => _ = self.backups.insert(node % nodes, world.back_up(node % nodes)),
-            Action::SetBack { node, is_whole, down_ms } => {
-                if let Some(backup) = self.backups.get(&(node % nodes)) {
+            Action::EvictAtOnce => world.evict_at_once(),
+            Action::BackUp { node } => {
+                self.backups.entry(node % nodes).or_default().insert(0, world.back_up(node % nodes));
+            }
+            Action::SetBack { node, age, is_whole, down_ms } => {
+                if let Some(backup) =
+                    self.backups.get(&(node % nodes)).and_then(|all| all.get(age).or(all.last()))
+                {
                     world.set_back(node % nodes, backup, is_whole);
+                    if is_whole && age > 0 {
+                        world.renumber(node % nodes);
+                    }
                     world.start_after(node % nodes, Duration::from_millis(down_ms));
                 }
             }
@@ -421,6 +436,7 @@ impl Stage {
         let Some(Ok(Reply::Conflicts { conflicts })) = answer else { return false };
         let Some(path) = conflicts.into_iter().next().map(|conflict| conflict.path) else { return false };
         self.world.ledger.decided.insert(path.clone());
+        self.world.ledger.stamps.iter_mut().for_each(|stamps| stamps.decided(&path));
         matches!(
             self.world.ask_now(node, Request::Resolve { space, path, keep: keep.to_owned() }),
             Some(Ok(_))
@@ -506,12 +522,13 @@ impl Stage {
         if let Some((node, ..)) = self.pending.first() {
             return Err(Violation::NoAnswer { node: *node });
         }
-        let converged_after = loop {
-            match self.world.converge(limit) {
-                Err(Violation::Diverged(_)) if self.world.follow_advice() => {}
-                other => break other?,
+        let mut converged = self.world.converge(limit);
+        for _ in 0..ADVICE_ROUNDS {
+            if matches!(converged, Err(Violation::Diverged(_))) && self.world.follow_advice() {
+                converged = self.world.converge(limit);
             }
-        };
+        }
+        let converged_after = converged?;
         Ok(Outcome { summary: self.world.summary(), converged_after, done: self.done })
     }
 }

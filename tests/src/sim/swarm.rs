@@ -62,7 +62,7 @@ fn action(chance: &mut Chance, nodes: usize, spaces: usize) -> Action {
         67..68 => Action::Revoke { node, space, who: other },
         68..70 => Action::Pause { node, space, paused: chance.one_in(2) },
         70..71 if chance.one_in(2) => Action::BackUp { node },
-        70..71 => Action::SetBack { node, is_whole: chance.one_in(2), down_ms },
+        70..71 => Action::SetBack { node, age: 0, is_whole: chance.one_in(2), down_ms },
         71..75 => Action::Kill { node, down_ms },
         75..79 => Action::CutPower { node, down_ms },
         79..81 => Action::Stop { node, down_ms },
@@ -78,6 +78,46 @@ fn action(chance: &mut Chance, nodes: usize, spaces: usize) -> Action {
         95..97 => Action::Partition {
             sides: u64::from_le_bytes(chance.bytes()[..8].try_into().expect("eight bytes")),
         },
+        _ => Action::Heal,
+    }
+}
+
+/// Number of files in a script of [`restores`]. With so few, most are in conflict at some time.
+const CONTESTED: usize = 5;
+
+/// Returns a random script in which machines without room for old versions edit a few files, and
+/// are restored from backups again and again.
+#[must_use]
+pub fn restores(seed: u64, nodes: usize, actions: usize) -> Script {
+    let mut chance = Chance::new(seed, "restores");
+    let mut steps = vec![
+        Step { after_ms: 0, action: Action::EvictAtOnce },
+        Step { after_ms: 3_000, action: Action::Share { node: 0, space: 0 } },
+    ];
+    let join = |node| Action::Join { inviter: 0, node, space: 0, means: Means::Invitation };
+    steps.extend((1..nodes).map(|node| Step { after_ms: 300, action: join(node) }));
+    steps.extend((0..nodes).map(|node| Step { after_ms: 5_000, action: Action::BackUp { node } }));
+    for _ in 0..actions {
+        let after_ms = if chance.one_in(3) { chance.below(6_000) } else { chance.below(250) };
+        steps.push(Step { after_ms, action: around_restores(&mut chance, nodes) });
+    }
+    Script { seed, nodes, steps }
+}
+
+fn around_restores(chance: &mut Chance, nodes: usize) -> Action {
+    let (node, space, file) = (chance.index(nodes), 0, chance.index(CONTESTED));
+    let down_ms = 1 + if chance.one_in(3) { chance.below(20_000) } else { chance.below(1_000) };
+    match chance.below(100) {
+        0..40 => Action::Write { node, space, file, len: 100 + chance.index(100) },
+        40..46 => Action::Delete { node, space, file },
+        46..48 => Action::Rename { node, space, from: file, to: chance.index(CONTESTED) },
+        48..51 => Action::Resolve { node, space, keep: ["mine", "theirs", "newest"][chance.index(3)] },
+        51..65 => Action::BackUp { node },
+        65..77 => Action::SetBack { node, age: chance.index(4), is_whole: chance.one_in(3), down_ms },
+        77..85 => Action::Kill { node, down_ms },
+        85..88 => Action::FillDisk { node, full: chance.one_in(2) },
+        88..89 => Action::FailFolders { node },
+        89..93 => Action::Partition { sides: 1 << node },
         _ => Action::Heal,
     }
 }

@@ -279,6 +279,7 @@ impl World {
             Happening::Unanswered { rpc, .. } => self.input(node, Input::RpcFailed { rpc }),
             Happening::FolderStep { space, .. } => self.step_folder(node, space),
             Happening::News { space, event, .. } => self.news(node, space, event),
+            Happening::KeptTold { space, .. } => self.end_hold(node, space),
             Happening::Watched { space, path, .. } => self.scan_folder(node, space, Some(path)),
             Happening::Rescan { space, .. } => self.scan_folder(node, space, None),
         }

@@ -163,7 +163,7 @@ impl<F: Vfs> Folder<F> {
 
     /// Stops or resumes the removal of old versions. After a start, the core must first see all of
     /// them, to find those that exist only on this device.
-    pub(crate) fn hold_old_versions(&mut self, is_on_hold: bool) {
+    pub fn hold_old_versions(&mut self, is_on_hold: bool) {
         self.keeping.is_on_hold = is_on_hold;
         self.keeping.look_above = 0;
     }

@@ -118,12 +118,12 @@ impl<F: Vfs> Agent<F> {
     }
 
     /// Returns whether all old versions were reported to the core.
-    pub(crate) fn has_told_kept(&self) -> bool {
+    pub fn has_told_kept(&self) -> bool {
         self.untold.as_ref().is_some_and(Vec::is_empty)
     }
 
     /// Ends [`Folder::hold_old_versions`].
-    pub(crate) fn end_hold(&mut self) {
+    pub fn end_hold(&mut self) {
         self.folder.hold_old_versions(false);
     }
 

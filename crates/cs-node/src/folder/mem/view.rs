@@ -12,6 +12,21 @@ impl MemVfs {
         Self { state: Arc::new(Mutex::new(self.lock().clone())), root: self.root.clone() }
     }
 
+    /// Gives all files new inode numbers and the present ctime, as when they are copied back from a
+    /// backup. The numbers begin above `first`. All changes become durable.
+    pub fn renumber(&self, first: u64) {
+        let mut state = self.lock();
+        let tree = &mut state.now;
+        tree.names.values_mut().for_each(|inode| *inode += first);
+        tree.inodes = std::mem::take(&mut tree.inodes).into_iter().map(|(n, it)| (n + first, it)).collect();
+        tree.inodes.values_mut().for_each(|inode| inode.ctime_ns = tree.clock_ns);
+        tree.next_inode += first;
+        state.durable = state.now.clone();
+        state.since.clear();
+        state.must_last.clear();
+        state.unsynced.clear();
+    }
+
     /// Returns a directory in this one. Both share their files, faults and clock. Faults name paths
     /// of the whole file system.
     #[must_use]
