@@ -83,6 +83,7 @@ impl<F: Vfs> Folder<F> {
         versions: &[Version],
         unix_ms: u64,
     ) -> Result<Applied, FolderError> {
+        self.overtaken.remove(path);
         self.keeping.unix_ms = unix_ms;
         let applied = self.apply_inner(path, content, versions, unix_ms)?;
         match &applied {
@@ -170,6 +171,11 @@ impl<F: Vfs> Folder<F> {
         }
         let mut results = Vec::new();
         for (path, staged) in core::mem::take(&mut self.staged) {
+            if self.overtaken.remove(&path) {
+                self.discard_staged(&staged)?;
+                results.push((path, Placed::Edited));
+                continue;
+            }
             let placed = self.place_staged(&path, &staged, unix_ms)?;
             match placed {
                 Placed::Done => self.downloads.forget_tmp(&staged.tmp, &staged.full.list),

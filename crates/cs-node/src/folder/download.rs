@@ -73,6 +73,11 @@ impl Downloads {
         self.have.get(id).cloned()
     }
 
+    /// Returns whether a file is being fetched for this path.
+    pub(crate) fn has(&self, path: &RelPath) -> bool {
+        self.by_path.contains_key(path)
+    }
+
     /// Returns the temporary files in use.
     pub(crate) fn files(&self) -> impl Iterator<Item = RelPath> + '_ {
         self.by_path.values().map(|download| download.tmp.clone())
@@ -257,10 +262,7 @@ impl<F: Vfs> Folder<F> {
             self.discard(&download);
         }
         if let Some(staged) = self.staged.remove(path) {
-            self.unstage(&staged)?;
-            if staged.source.is_none() {
-                let _ = self.vfs.remove_file(&staged.tmp);
-            }
+            self.discard_staged(&staged)?;
         }
         if let Some(unfit) = self.downloads.unfit.remove(path) {
             self.discard_unfit(&unfit);
@@ -290,6 +292,15 @@ impl<F: Vfs> Folder<F> {
         let Some(kept) = self.index.kept(source)? else { return Ok(()) };
         self.unsynced = true;
         Ok(keep_again(&self.vfs, &mut self.index, source, &kept, &staged.tmp)?)
+    }
+
+    /// Removes a complete file that is not wanted any more, unless it is an old version.
+    pub(crate) fn discard_staged(&mut self, staged: &Staged) -> Result<(), FolderError> {
+        self.unstage(staged)?;
+        if staged.source.is_none() {
+            let _ = self.vfs.remove_file(&staged.tmp);
+        }
+        Ok(())
     }
 
     fn discard(&mut self, download: &Download) {

@@ -51,7 +51,8 @@ impl<F: Vfs> Folder<F> {
         };
         let kept = self.index.all_kept()?.into_iter().map(|(source, _)| kept_path(source));
         let staged = self.staged.values().map(|staged| staged.tmp.clone());
-        let known = kept.chain(staged).chain(self.downloads.files()).chain([kept_list()]).collect();
+        let in_use = self.downloads.files().chain(self.strays.files());
+        let known = kept.chain(staged).chain(in_use).chain([kept_list()]).collect();
         for dir in [KEPT, TMP] {
             removed += self.remove_orphans(&own(&[dir]), &known, unix_ms, age_max)?;
         }

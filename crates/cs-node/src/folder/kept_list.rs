@@ -38,6 +38,21 @@ pub(crate) struct Strays {
     lines: BTreeMap<SourceId, Line>,
 }
 
+impl Strays {
+    /// Returns the files that the index has not adopted yet.
+    pub(crate) fn files(&self) -> impl Iterator<Item = RelPath> {
+        self.left
+            .iter()
+            .chain(self.reading.iter().map(|(source, ..)| source))
+            .map(|source| kept_path(*source))
+    }
+
+    /// Returns the paths that the files had, as far as the list knows them.
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &RelPath> {
+        self.lines.values().map(|(.., path)| path)
+    }
+}
+
 impl<F: Vfs> Folder<F> {
     /// Adds a file to the list, before it is moved among the old versions.
     pub(crate) fn list_kept(&mut self, source: SourceId, kept: &Kept) -> Result<(), VfsError> {
@@ -77,7 +92,7 @@ impl<F: Vfs> Folder<F> {
     pub(crate) fn shorten_list(&mut self) -> Result<(), FolderError> {
         let Ok(stat) = self.vfs.stat(&kept_list()) else { return Ok(()) };
         // The lines of strays are not in the index, and would be lost.
-        if stat.size <= MAX_SLACK || !self.strays.left.is_empty() || self.strays.reading.is_some() {
+        if stat.size <= MAX_SLACK || self.strays.files().next().is_some() {
             return Ok(());
         }
         if stat.size - MAX_SLACK > self.lines()?.len() as u64 {
@@ -108,14 +123,14 @@ impl<F: Vfs> Folder<F> {
     ///
     /// If index and folder were restored from backups of different times, they may use one number
     /// for two files. The index would then remove the wrong file, so its row for that number is
-    /// dropped.
+    /// dropped. So are the rows of files that are gone.
     pub(crate) fn find_strays(&mut self) -> Result<Vec<Stat>, FolderError> {
         let listed = self.vfs.list(Some(&own(&[KEPT]))).map_err(FolderError::Disk)?;
         let files = listed.iter().filter(|(_, stat)| stat.kind == Kind::File);
         let mut strays: BTreeMap<SourceId, Stat> =
             files.filter_map(|(name, stat)| Some((number(name)?, *stat))).collect();
         for (source, kept) in self.index.all_kept()? {
-            if strays.get(&source).is_some_and(|stat| !stat.may_be_copy(&kept.stat)) {
+            if strays.get(&source).is_none_or(|stat| !stat.may_be_copy(&kept.stat)) {
                 self.forget_row(source, &kept)?;
             } else {
                 strays.remove(&source);

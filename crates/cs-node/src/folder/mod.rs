@@ -234,6 +234,9 @@ pub struct Folder<F: Vfs> {
     /// Paths with a change that the core refused. The change stays on disk until another version is
     /// applied there.
     withdrawn: BTreeSet<RelPath>,
+    /// Paths at which an edit was confirmed while another version was being fetched. That version
+    /// is placed only if it is applied again.
+    overtaken: BTreeSet<RelPath>,
     /// The expected read permissions of files that are being applied, if known.
     expected: BTreeMap<RelPath, Access>,
     scan_problems: BTreeMap<RelPath, Why>,
@@ -310,6 +313,7 @@ impl<F: Vfs> Folder<F> {
             dirty,
             awaiting: BTreeSet::new(),
             withdrawn: BTreeSet::new(),
+            overtaken: BTreeSet::new(),
             expected: BTreeMap::new(),
             scan_problems: BTreeMap::new(),
             apply_problems: BTreeMap::new(),
@@ -360,6 +364,9 @@ impl<F: Vfs> Folder<F> {
         if !same && !entry.pending {
             // Another version was placed here meanwhile. Its content does not belong to `versions`.
             return Ok(true);
+        }
+        if entry.pending && (self.downloads.has(path) || self.staged.contains_key(path)) {
+            self.overtaken.insert(path.clone());
         }
         // The version that could not be applied may have lost against this change.
         self.apply_problems.remove(path);

@@ -107,17 +107,23 @@ fn adopt(
 }
 
 impl<F: Vfs> Folder<F> {
-    /// Forgets the files of the index that are among `strays`, the kept files that it does not know.
-    /// They have another number than in the index if the node ran from another backup in between.
+    /// Forgets the files of the index that the folder has replaced since. The proof is in `strays`,
+    /// the kept files that the index does not know. A stray has the inode of such a file, unless the
+    /// folder was copied in between. Then its line in the list still names the path.
     pub(crate) fn forget_replaced(&mut self, strays: &[Stat]) -> Result<(), FolderError> {
         if strays.is_empty() {
             return Ok(());
         }
         let strays: BTreeMap<u64, &Stat> = strays.iter().map(|stat| (stat.inode, stat)).collect();
         let is_kept = |stat: Stat| strays.get(&stat.inode).is_some_and(|stray| stray.same_file(&stat));
-        for (path, entry) in self.index.all(|entry| entry.stat.is_some_and(is_kept))? {
+        let mut replaced = BTreeMap::from_iter(self.index.all(|entry| entry.stat.is_some_and(is_kept))?);
+        for path in self.strays.paths() {
+            let entry = self.index.entry(path)?.filter(|entry| entry.source.is_some());
+            replaced.extend(entry.map(|entry| (path.clone(), entry)));
+        }
+        for (path, entry) in replaced {
             // A file with several names can be in both places.
-            if self.vfs.stat(&path).ok().zip(entry.stat).is_none_or(|(now, then)| !now.same_file(&then)) {
+            if self.vfs.stat(&path).ok().zip(entry.stat).is_none_or(|(now, then)| !now.may_be_copy(&then)) {
                 self.forget_source(&entry)?;
                 forget_base(&mut self.index, &path, entry.versions)?;
                 self.unsynced = true;

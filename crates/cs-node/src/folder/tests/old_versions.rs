@@ -260,6 +260,55 @@ fn no_old_version_is_lost_if_the_index_confuses_two_of_them() {
     assert_eq!((folder.kept().expect("memory").len(), folder.kept_bytes()), (2, 10));
 }
 
+/// Returns a peer whose index was restored to a time when `x` held version 1. Version 2 has
+/// replaced that since.
+fn with_restored_index() -> Peer {
+    let mut a = Peer::new(0);
+    replace(&mut a, "x", b"one", 1);
+    let backup = a.index.copy();
+    replace(&mut a, "x", b"another", 2);
+    a.folder = None;
+    a.index = backup;
+    a
+}
+
+#[test]
+fn an_old_version_that_a_restored_index_lacks_does_not_expire_before_it_is_adopted() {
+    let mut a = with_restored_index();
+    a.index = MemIndexFile::new();
+    a.restart();
+    let later = a_month_later(a.now_ms);
+    assert_eq!(a.folder().expect("no fuse").expire(later), Ok(0));
+    while a.folder().expect("no fuse").adopt_kept().expect("memory") {}
+    assert!(held(&mut a, b"one"));
+}
+
+/// On exFAT, inode numbers change with each mount.
+#[test]
+fn an_edit_is_not_based_on_a_version_that_the_list_shows_as_replaced() {
+    let mut a = with_restored_index();
+    let kept = super::super::source::kept_path(1);
+    a.vfs.remove_file(&kept).expect("it is there");
+    assert!(a.vfs.put(&kept, b"one"));
+    a.now_ms += HOUR_MS;
+    a.vfs.set_clock(a.now_ms);
+    assert!(a.vfs.put(&path("x"), b"edited"));
+    a.restart();
+    let bases: Vec<_> = changes(&mut a, Scope::All).into_iter().map(|change| change.base).collect();
+    assert_eq!(bases, [[]]);
+}
+
+#[test]
+fn an_old_version_whose_file_is_gone_is_not_listed_after_a_restart() {
+    let mut a = Peer::new(0);
+    replace(&mut a, "x", b"one", 1);
+    replace(&mut a, "x", b"another", 2);
+    a.vfs.remove_file(&super::super::source::kept_path(1)).expect("it is there");
+    a.restart();
+    let folder = a.folder().expect("no fuse");
+    assert_eq!((folder.kept().expect("memory"), folder.kept_bytes()), (Vec::new(), 0));
+}
+
 fn a_month_later(unix_ms: u64) -> u64 {
     unix_ms + Duration::from_secs(31 * 24 * 3600).as_millis() as u64
 }

@@ -181,3 +181,23 @@ fn a_reported_edit_survives_a_power_cut_and_an_unreported_one_may_not() {
     };
     assert_eq!([true, false].map(survives), [true, false]);
 }
+
+#[test]
+fn a_download_does_not_replace_an_edit_that_was_confirmed_meanwhile() {
+    for is_applied_again in [false, true] {
+        let mut a = Peer::new(0);
+        let (theirs, chunks) = file(b"theirs");
+        assert!(matches!(apply(&mut a, "x", &theirs, 1), Applied::Needs(_)));
+        assert!(a.vfs.put(&path("x"), b"mine"));
+        a.tick();
+        assert_eq!(a.scan().ok(), Some(1));
+        if is_applied_again {
+            apply(&mut a, "x", &theirs, 1);
+        }
+        give(&mut a, &chunks);
+        a.flush().expect("no fuse");
+        let expected: &[u8] = if is_applied_again { b"theirs" } else { b"mine" };
+        assert_eq!(a.vfs.get(&path("x")).as_deref(), Some(expected));
+        assert_eq!(a.vfs.list(Some(&path(".cosync/tmp"))), Ok(Vec::new()));
+    }
+}
