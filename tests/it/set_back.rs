@@ -6,7 +6,7 @@ use crate::stories::{conflicts, file, path, put, world_of};
 use cs_node::api::{Access, Ours, Reply, Request};
 use cs_node::folder::{RelPath, Vfs};
 use cs_store::MemDisk;
-use cs_tests::sim::{Backup, World};
+use cs_tests::sim::{Action, Backup, Means, Script, Step, World, run};
 use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_secs(300);
@@ -625,5 +625,25 @@ fn a_fork_of_many_files_loses_none() {
     settled(&mut world);
     for node in 0..3 {
         assert_eq!(conflicts(&mut world, node).len(), names.len(), "n{node} has both sides");
+    }
+}
+
+/// The founder is alone in its backup, so it learns from the other member that it has a past.
+#[test]
+fn a_founder_that_gets_only_a_part_of_its_statements_back_signs_no_new_one() {
+    for cut_after_ms in (0..1_000).step_by(25) {
+        let steps = [
+            (3_000, Action::Share { node: 0, space: 0 }),
+            (300, Action::Join { inviter: 0, node: 1, space: 0, means: Means::Invitation }),
+            (300, Action::BackUp { node: 0 }),
+            (5_000, Action::Kill { node: 1, down_ms: 5_000 }),
+            (0, Action::SetBack { node: 0, age: 0, is_whole: false, down_ms: 100 }),
+            (5_000 + cut_after_ms, Action::Partition { sides: 1 }),
+            (5_000, Action::Heal),
+            (20_000, Action::Kill { node: 1, down_ms: 100 }),
+        ];
+        let steps = steps.map(|(after_ms, action)| Step { after_ms, action }).to_vec();
+        let outcome = run(&Script { seed: 332, nodes: 2, steps }, LIMIT, false);
+        assert!(outcome.is_ok(), "cut after {cut_after_ms} ms: {outcome:?}");
     }
 }

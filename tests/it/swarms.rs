@@ -1,6 +1,6 @@
 //! Random worlds. A failure prints its seed, and `cargo run -p cs-tests --example sim` repeats it.
 
-use cs_tests::sim::{Outcome, run, swarm};
+use cs_tests::sim::{Outcome, restores, run, swarm};
 use std::time::Duration;
 
 /// Time limit for all members to become equal after the last fault.
@@ -39,4 +39,16 @@ fn two_or_three_nodes_converge_after_many_random_faults() {
 #[test]
 fn thirty_nodes_in_three_spaces_converge_after_partitions_crashes_and_churn() {
     survives(1, 30, 200);
+}
+
+#[test]
+fn machines_without_room_remove_only_replaced_versions_after_many_restores() {
+    for seed in 1..=100 {
+        let nodes = 2 + seed as usize % 2;
+        if let Err(violation) = run(&restores(seed, nodes, 150), LIMIT, false) {
+            panic!(
+                "{violation}\nreplay: cargo run -p cs-tests --example sim -- --seed {seed} --nodes {nodes} --steps 150 --restores --trace"
+            );
+        }
+    }
 }

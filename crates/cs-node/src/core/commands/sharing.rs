@@ -138,7 +138,7 @@ impl Node {
         let first_epoch = keys.boxes_for(&mut self.cx, id, &[me]);
         let mut space = Space::new(&mut self.cx, id, creating.name.clone(), Some(creating.dir.clone()), keys);
         space.has_no_past();
-        space.take_statement(&mut self.cx, creating.genesis.bytes())?;
+        space.add_statement(&mut self.cx, creating.genesis.clone())?;
         for epoch in first_epoch {
             space.state(&mut self.cx, epoch)?;
         }

@@ -212,7 +212,7 @@ impl Space {
     /// with the IDs that they had as drafts. Versions whose operations are lost are included, since
     /// they may have been in conflict too.
     pub(crate) fn open_sides(&self) -> BTreeSet<OpId> {
-        let mut sides = self.tree.open_sides();
+        let mut sides = self.tree.open_sides(self.files.applying.keys());
         if !sides.is_empty() {
             self.drafts.add_drafts_of(&mut sides);
         }
@@ -266,8 +266,8 @@ impl Space {
         }
     }
 
-    /// Notes that a peer sent an operation of this device that was not here. There may be more of
-    /// them.
+    /// Notes that a peer sent an operation or statement of this device that was not here. There may
+    /// be more of them.
     pub(crate) fn forgot_past(&mut self) {
         self.drafts.knows_past = false;
     }

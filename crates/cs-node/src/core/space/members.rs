@@ -401,7 +401,7 @@ impl Space {
         draft: Draft,
     ) -> Result<(), Fault> {
         let signed = Statement::sign(key, draft).map_err(|_| Fault::TooLarge)?;
-        self.take_statement(cx, signed.bytes())?;
+        self.add_statement(cx, signed.clone())?;
         self.spread_statement(cx, signed.bytes());
         Ok(())
     }

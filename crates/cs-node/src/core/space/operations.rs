@@ -20,7 +20,7 @@ use cs_store::Operation;
 use crate::core::context::Context;
 use crate::core::space::body::Body;
 use crate::core::space::documents::Documents;
-use crate::core::space::files::tree::{Head, Tree};
+use crate::core::space::files::tree::Head;
 use crate::core::space::keys::document_id;
 use crate::core::space::{Fault, Space};
 use crate::folder::{Content, FileVersion};
@@ -234,6 +234,9 @@ impl Space {
             self.tree.pass_over(operation.id(), &operation.deps);
             if self.is_frozen(operation, verdict) && !self.is_deletion(operation, body.as_ref()) {
                 self.tree.note_forked(operation.id());
+                if let Some(Body::File(file)) = body.or_else(|| self.open_body(operation)) {
+                    self.tree.guard(file.path);
+                }
                 self.vouching.documents.insert(operation.document);
             }
             self.documents.pass_over(operation);
@@ -290,9 +293,6 @@ impl Space {
     /// space.
     pub(crate) fn rebuild(&mut self, cx: &Context) {
         let on_disk = self.tree.take_on_disk();
-        let parts = self.tree.parts().clone();
-        self.tree = Tree::default();
-        self.tree.keep_parts(parts);
         // The versions that these paths wait for may no longer count.
         self.files.call_off_stranded();
         self.documents = Documents::default();

@@ -11,7 +11,7 @@ use cs_identity::OpId;
 
 use crate::core::context::Context;
 use crate::core::space::Space;
-use crate::core::space::files::tree::Head;
+use crate::core::space::files::tree::{Head, Node};
 use crate::folder::{KeptVersion, RelPath, shows_document};
 
 /// The versions whose operations are lost, by path, the oldest first.
@@ -44,6 +44,11 @@ impl Space {
     /// Takes old versions that the folder has, and remembers those without an operation.
     pub(crate) fn take_kept(&mut self, cx: &Context, kept: Vec<KeptVersion>) {
         for KeptVersion { path, content, versions, kept_unix_ms } in kept {
+            // After a restore, this device may not know yet why the version left the folder.
+            let heads = self.tree.node(&path).map(Node::heads).unwrap_or_default();
+            if heads.iter().any(|head| head.content.same_bytes(&content)) {
+                self.tree.guard(path.clone());
+            }
             // The content belongs to one of the versions. The others may be deletions that lost
             // against it, and their operations say nothing about the content.
             let unknown: Vec<OpId> =
@@ -57,6 +62,7 @@ impl Space {
                 continue;
             }
             let id = content.any_version().filter(|_| unknown.len() > 1).unwrap_or(first);
+            self.tree.guard(path.clone());
             let of_path = self.orphans.entry(path).or_default();
             of_path.push(Head { id, author: self.me, clock: kept_unix_ms << 16, content });
             of_path.sort_by_key(|orphan| orphan.clock);

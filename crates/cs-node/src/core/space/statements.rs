@@ -14,7 +14,7 @@ use std::rc::Rc;
 
 use cs_crypto::epoch::{Announcement, EpochId, Epochs};
 use cs_identity::control::{Action, Statement};
-use cs_identity::{NodeId, OpId, Unverified};
+use cs_identity::{NodeId, OpId, Signed, Unverified};
 
 use crate::core::context::Context;
 use crate::core::space::{Fault, Space};
@@ -31,6 +31,18 @@ impl Space {
         if signed.space() != self.id {
             return Err(Fault::OtherSpace);
         }
+        if self.is_own(&signed.author) {
+            self.forgot_past();
+        }
+        self.add_statement(cx, signed)
+    }
+
+    /// Adds a statement of this space. Returns `false` if it was known, or waits for others.
+    pub(crate) fn add_statement(
+        &mut self,
+        cx: &mut Context,
+        signed: Signed<Statement>,
+    ) -> Result<bool, Fault> {
         let before = self.graph.len();
         self.graph.insert(signed).map_err(|_| Fault::Forbidden)?;
         if self.graph.len() == before {

@@ -169,6 +169,8 @@ pub(crate) struct Tree {
     /// Paths that left `unsettled` since the last [`Tree::take_settled`].
     settled: BTreeSet<RelPath>,
     conflicts: BTreeSet<RelPath>,
+    /// Paths at which an old version in the folder may be the only copy of a head.
+    guarded: BTreeSet<RelPath>,
     /// Paths whose conflict began, changed or ended since the last [`Tree::take_disputed`].
     disputed: BTreeSet<RelPath>,
     totals: Totals,
@@ -267,9 +269,11 @@ impl Tree {
         paths.iter().for_each(|path| self.set_on_disk(path, Vec::new()));
     }
 
-    /// Removes all paths, and returns what the folder holds of them. Used to build the tree again.
+    /// Forgets all versions, and returns what the folder holds. Used to build the tree again.
     pub(crate) fn take_on_disk(&mut self) -> Vec<(RelPath, Vec<OpId>)> {
-        let nodes = std::mem::take(&mut self.nodes);
+        let Self { nodes, parts, mut guarded, mut conflicts, .. } = std::mem::take(self);
+        guarded.append(&mut conflicts);
+        *self = Self { parts, guarded, ..Self::default() };
         nodes.into_iter().filter(|(_, n)| !n.on_disk.is_empty()).map(|(path, n)| (path, n.on_disk)).collect()
     }
 
@@ -295,6 +299,10 @@ impl Tree {
         }
         let (was, is) = (self.conflicts.contains(path), node.in_conflict());
         note(&mut self.conflicts, path, is);
+        if was && !is {
+            // The side that remains may still be among the old versions.
+            self.guarded.insert(path.clone());
+        }
         if was || is {
             self.disputed.insert(path.clone());
         }
@@ -385,9 +393,11 @@ impl Tree {
     /// before.
     pub(crate) fn awaits_endorsement(&self, node: &Node) -> bool {
         let is_forked = |version: &OpId| self.forked.contains(version);
+        let is_beaten =
+            |id: &OpId| node.heads.iter().any(|it| it.id == *id && it.content == Content::Deleted);
         let before = resolve(&self.transparent, &node.on_disk);
-        !node.on_disk.is_empty()
-            && node.on_disk.iter().all(is_forked)
+        node.on_disk.iter().any(is_forked)
+            && node.on_disk.iter().all(|version| is_forked(version) || is_beaten(version))
             && node.heads.iter().all(|head| before.contains(&head.id))
     }
 
@@ -415,11 +425,21 @@ impl Tree {
         resolve(&self.transparent, deps)
     }
 
-    /// Returns all versions of the paths in conflict, and the versions of logs that forked. This
-    /// device may have the only copy of their content. The folder may know a side by another ID,
-    /// such as that of its draft, so each is also named by its bytes.
-    pub(crate) fn open_sides(&self) -> BTreeSet<OpId> {
-        let sides = self.conflicts.iter().filter_map(|path| self.nodes.get(path)).flat_map(Node::heads);
+    /// Notes that an old version of a path may be a head, now or later.
+    pub(crate) fn guard(&mut self, path: RelPath) {
+        self.guarded.insert(path);
+    }
+
+    /// Returns the versions that count, but may exist only among the old versions of this device:
+    /// the sides of conflicts, heads that wait to return to the folder, and versions of logs that
+    /// forked. The folder may know one by another ID, such as that of its draft, so each head is
+    /// also named by its bytes. `applying` are the paths at which the folder may still place
+    /// a version that was requested earlier.
+    pub(crate) fn open_sides<'a>(&'a self, applying: impl Iterator<Item = &'a RelPath>) -> BTreeSet<OpId> {
+        let moving = applying.filter(|path| self.guarded.contains(path));
+        let paths = self.conflicts.iter().chain(self.guarded.intersection(&self.unsettled)).chain(moving);
+        let heads = paths.filter_map(|path| self.nodes.get(path)).flat_map(Node::heads);
+        let sides = heads.filter(|head| head.content != Content::Deleted);
         let names = |side: &Head| std::iter::once(side.id).chain(side.content.any_version());
         sides.flat_map(names).chain(self.forked.iter().copied()).collect()
     }
