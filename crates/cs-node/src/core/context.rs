@@ -207,3 +207,8 @@ impl Context {
         self.push(Output::Event(event));
     }
 }
+
+/// Sets a timer to `at`, unless it is set to an earlier time.
+pub(crate) fn at_the_latest(timer: &mut Option<Duration>, at: Duration) {
+    *timer = Some(timer.map_or(at, |planned| planned.min(at)));
+}

@@ -17,7 +17,7 @@ use std::time::Duration;
 use cs_erasure::AnyCode;
 use cs_identity::{NodeId, OpId};
 
-use crate::core::context::Context;
+use crate::core::context::{Context, at_the_latest};
 use crate::core::health::healing::{Of, Trouble};
 use crate::core::space::Space;
 use crate::core::space::files::tree::Node;
@@ -79,7 +79,8 @@ impl Confirmed {
 
     pub(crate) fn doubt_soon(&mut self, now: Duration) {
         let at = now + DOUBT_AFTER;
-        (self.doubt_at, self.doubts) = (Some(self.doubt_at.map_or(at, |planned| planned.min(at))), 0);
+        at_the_latest(&mut self.doubt_at, at);
+        self.doubts = 0;
     }
 }
 

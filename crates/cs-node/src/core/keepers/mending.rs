@@ -19,7 +19,7 @@ use cs_identity::{NodeId, Signed};
 use cs_store::segment::{Piece, SegmentInfo};
 use cs_transport::wire::Lane;
 
-use crate::core::context::Context;
+use crate::core::context::{Context, at_the_latest};
 use crate::core::health::healing::{Of, Trouble};
 use crate::core::keepers::shelf::{Row, Walk};
 use crate::core::keepers::{Question, Segment, code_of, info_name, shard_name, shards_in};
@@ -104,7 +104,7 @@ impl Space {
         if self.shelf.is_some() {
             let at = now + SETTLING;
             let mending = &mut self.keepers.mending;
-            mending.at = Some(mending.at.map_or(at, |planned| planned.min(at)));
+            at_the_latest(&mut mending.at, at);
         }
     }
 

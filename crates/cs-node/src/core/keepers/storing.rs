@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use cs_identity::{NodeId, OpId, Rights};
 
-use crate::core::context::Context;
+use crate::core::context::{Context, at_the_latest};
 use crate::core::health::healing::{Of, Trouble};
 use crate::core::keepers::answers::Looked;
 use crate::core::keepers::packing::Sweep;
@@ -120,7 +120,7 @@ impl Storing {
     }
 
     fn search_by(&mut self, at: Duration) {
-        self.search_at = Some(self.search_at.map_or(at, |planned| planned.min(at)));
+        at_the_latest(&mut self.search_at, at);
     }
 }
 

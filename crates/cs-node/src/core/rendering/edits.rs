@@ -10,7 +10,7 @@ use std::time::Duration;
 use cs_crdt::{Path, Value};
 use cs_identity::OpId;
 
-use crate::core::context::Context;
+use crate::core::context::{Context, at_the_latest};
 use crate::core::merging::Reading;
 use crate::core::rendering::shown::Shown;
 use crate::core::rendering::{Job, Left, text};
@@ -193,7 +193,7 @@ impl Space {
         self.tell_folder(cx, FolderCommand::Withdraw { path: path.clone() });
         self.files.unwritten.insert(path.clone());
         let at = cx.now + READ_AGAIN;
-        self.files.retry_at = Some(self.files.retry_at.map_or(at, |planned| planned.min(at)));
+        at_the_latest(&mut self.files.retry_at, at);
     }
 
     fn take_edit(&mut self, cx: &mut Context, change: LocalChange, text: &[u8]) {

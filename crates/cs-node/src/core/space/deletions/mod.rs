@@ -22,7 +22,7 @@ use std::time::Duration;
 use cs_identity::NodeId;
 
 use crate::api;
-use crate::core::context::Context;
+use crate::core::context::{Context, at_the_latest};
 use crate::core::ports::Event;
 use crate::core::space::deletions::doomed::{Doomed, Sorted};
 use crate::core::space::deletions::guard::{Amount, Guard, PATIENCE, QUIET, Verdict};
@@ -100,7 +100,7 @@ impl<'a> Plan<'a> {
     }
 
     fn wait(&mut self, at: Duration, paths: Vec<&'a RelPath>) {
-        self.look_at = Some(self.look_at.map_or(at, |planned| planned.min(at)));
+        at_the_latest(&mut self.look_at, at);
         self.wait.extend(paths);
     }
 
@@ -141,7 +141,7 @@ impl Deletions {
     }
 
     fn look_at(&mut self, at: Duration) {
-        self.decide_at = Some(self.decide_at.map_or(at, |planned| planned.min(at)));
+        at_the_latest(&mut self.decide_at, at);
     }
 }
 

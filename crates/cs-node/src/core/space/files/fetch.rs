@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use cs_identity::{NodeId, OpId};
 
+use crate::core::context::at_the_latest;
 use crate::core::space::holders::{Holders, Need};
 use crate::folder::ChunkRef;
 use crate::wire::MAX_IDS;
@@ -530,10 +531,6 @@ impl Fetch {
     fn parked(&self) -> usize {
         self.wanted.values().filter(|w| w.is_parked()).count()
     }
-}
-
-fn at_the_latest(timer: &mut Option<Duration>, at: Duration) {
-    *timer = Some(timer.map_or(at, |planned| planned.min(at)));
 }
 
 #[cfg(test)]
