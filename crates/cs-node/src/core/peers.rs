@@ -494,10 +494,7 @@ impl Node {
         means: &Means,
         wants_to_keep: bool,
     ) -> Result<bool, Problem> {
-        let mut taken = Ok(());
-        for statement in statements {
-            taken = taken.and(space.take_statement(&mut self.cx, statement).map(|_| ()));
-        }
+        let (_, mut taken) = space.take_statements(&mut self.cx, statements);
         if let Means::Recovery(recovering) = means {
             taken = taken.and_then(|()| space.let_in_by(&mut self.cx, recovering.secret()));
         }

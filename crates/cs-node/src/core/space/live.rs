@@ -157,7 +157,7 @@ impl Space {
         let mut fault = Ok(());
         for (id, payload) in self.pump_gossip(cx) {
             let taken = match minicbor::decode(&payload) {
-                Ok(Live::Statement(bytes)) => self.take_statement(cx, &bytes).map(|_| ()),
+                Ok(Live::Statement(bytes)) => self.take_statements(cx, &[bytes.into()]).1,
                 Ok(Live::Operation(bytes)) => self.take_operation(cx, &bytes).map(|_| ()),
                 Err(_) => Err(Fault::Malformed),
             };

@@ -23,9 +23,7 @@ impl Space {
                     interest.map_or(Some(Interest::default()), |bytes| Interest::from_bytes(&bytes));
                 let interest = interest.ok_or(Fault::Malformed)?;
                 self.links.entry(peer).and_modify(|link| link.interest = interest);
-                for statement in &credentials {
-                    self.take_statement(cx, statement)?;
-                }
+                self.take_statements(cx, &credentials).1?;
                 self.review_link(cx, peer);
                 self.changed(cx.now);
                 self.seek_statements(cx, peer);

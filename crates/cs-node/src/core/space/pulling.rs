@@ -184,7 +184,10 @@ impl Space {
         let results: Vec<Result<bool, Fault>> = match set {
             // Operations from a former member are ignored: it could have backdated them (NODE-41).
             Set::Operations if !may_relay => Vec::new(),
-            Set::Control => items.iter().map(|item| self.take_statement(cx, item)).collect(),
+            Set::Control => {
+                let (is_new, fault) = self.take_statements(cx, items);
+                vec![Ok(is_new), fault.map(|()| false)]
+            }
             Set::Operations => {
                 let taken = self.take_operations(cx, items.iter().map(|item| item.as_slice()));
                 taken.into_iter().map(|taken| Ok(taken? != Taken::Known)).collect()

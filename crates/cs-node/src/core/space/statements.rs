@@ -15,17 +15,33 @@ use std::rc::Rc;
 use cs_crypto::epoch::{Announcement, EpochId, Epochs};
 use cs_identity::control::{Action, Statement};
 use cs_identity::{NodeId, OpId, Signed, Unverified};
+use minicbor::bytes::ByteVec;
 
 use crate::core::context::Context;
 use crate::core::space::{Fault, Space};
 use crate::folder::FolderCommand;
 
 impl Space {
-    /// Checks and takes a control statement. Returns `false` if it was known, or waits for others.
-    pub(crate) fn take_statement(&mut self, cx: &mut Context, bytes: &[u8]) -> Result<bool, Fault> {
+    /// Checks and takes control statements. Returns whether any was new, and the first fault. A bad
+    /// statement does not stop the good ones. What depends on them is updated once for all, since
+    /// that may read the whole history.
+    pub(crate) fn take_statements(&mut self, cx: &mut Context, all: &[ByteVec]) -> (bool, Result<(), Fault>) {
+        let before = self.graph.len();
+        let fault = all.iter().fold(Ok(()), |fault, bytes| fault.and(self.insert_received(bytes)));
+        (self.graph.len() > before, self.absorb_statements(cx, before).and(fault))
+    }
+
+    /// Takes a statement that this device has just signed.
+    pub(crate) fn add_statement(&mut self, cx: &mut Context, signed: Signed<Statement>) -> Result<(), Fault> {
+        let before = self.graph.len();
+        self.graph.insert(signed).map_err(|_| Fault::Forbidden)?;
+        self.absorb_statements(cx, before)
+    }
+
+    fn insert_received(&mut self, bytes: &[u8]) -> Result<(), Fault> {
         let unverified = Unverified::<Statement>::from_bytes(bytes).map_err(|_| Fault::Malformed)?;
         if self.graph.get(&unverified.id()).is_some() {
-            return Ok(false);
+            return Ok(());
         }
         let signed = unverified.verify().map_err(|_| Fault::Malformed)?;
         if signed.space() != self.id {
@@ -34,27 +50,20 @@ impl Space {
         if self.is_own(&signed.author) {
             self.forgot_past();
         }
-        self.add_statement(cx, signed)
+        self.graph.insert(signed).map(drop).map_err(|_| Fault::Forbidden)
     }
 
-    /// Adds a statement of this space. Returns `false` if it was known, or waits for others.
-    pub(crate) fn add_statement(
-        &mut self,
-        cx: &mut Context,
-        signed: Signed<Statement>,
-    ) -> Result<bool, Fault> {
-        let before = self.graph.len();
-        self.graph.insert(signed).map_err(|_| Fault::Forbidden)?;
+    /// Stores and applies the new statements, if the graph has more than `before` now.
+    fn absorb_statements(&mut self, cx: &mut Context, before: usize) -> Result<(), Fault> {
         if self.graph.len() == before {
-            return Ok(false);
+            return Ok(());
         }
         let new = self.store_new_statements(cx)?;
-        self.control_changed(cx, &new)?;
-        Ok(true)
+        self.control_changed(cx, &new)
     }
 
-    /// Stores the statements that the graph accepted: the new one, and those that had waited for
-    /// it.
+    /// Stores the statements that the graph accepted: the new ones, and those that had waited for
+    /// them.
     fn store_new_statements(&mut self, cx: &mut Context) -> Result<Vec<OpId>, Fault> {
         let new: Vec<OpId> = self.graph.ids().filter(|id| !self.control.contains(id.as_bytes())).collect();
         for id in &new {
