@@ -631,19 +631,20 @@ fn a_fork_of_many_files_loses_none() {
 /// The founder is alone in its backup, so it learns from the other member that it has a past.
 #[test]
 fn a_founder_that_gets_only_a_part_of_its_statements_back_signs_no_new_one() {
-    for cut_after_ms in (0..1_000).step_by(25) {
+    for kill_after_ms in (4_800..5_800).step_by(100) {
         let steps = [
             (3_000, Action::Share { node: 0, space: 0 }),
             (300, Action::Join { inviter: 0, node: 1, space: 0, means: Means::Invitation }),
-            (300, Action::BackUp { node: 0 }),
-            (5_000, Action::Kill { node: 1, down_ms: 5_000 }),
-            (0, Action::SetBack { node: 0, age: 0, is_whole: false, down_ms: 100 }),
-            (5_000 + cut_after_ms, Action::Partition { sides: 1 }),
-            (5_000, Action::Heal),
-            (20_000, Action::Kill { node: 1, down_ms: 100 }),
+            (5_000, Action::BackUp { node: 0 }),
+            (4_709, Action::Write { node: 0, space: 0, file: 2, len: 112 }),
+            (99, Action::Kill { node: 1, down_ms: 7_715 }),
+            (3_051, Action::SetBack { node: 0, age: 0, is_whole: false, down_ms: 747 }),
+            (kill_after_ms, Action::Write { node: 1, space: 0, file: 0, len: 112 }),
+            (58, Action::Kill { node: 1, down_ms: 940 }),
+            (3_755, Action::Kill { node: 1, down_ms: 621 }),
         ];
         let steps = steps.map(|(after_ms, action)| Step { after_ms, action }).to_vec();
-        let outcome = run(&Script { seed: 332, nodes: 2, steps }, LIMIT, false);
-        assert!(outcome.is_ok(), "cut after {cut_after_ms} ms: {outcome:?}");
+        let outcome = run(&Script { seed: 331, nodes: 2, steps }, LIMIT, false);
+        assert!(outcome.is_ok(), "killed after {kill_after_ms} ms: {outcome:?}");
     }
 }
