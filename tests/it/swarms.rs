@@ -46,9 +46,8 @@ fn machines_without_room_remove_only_replaced_versions_after_many_restores() {
     for seed in 1..=100 {
         let nodes = 2 + seed as usize % 2;
         if let Err(violation) = run(&restores(seed, nodes, 150), LIMIT, false) {
-            panic!(
-                "{violation}\nreplay: cargo run -p cs-tests --example sim -- --seed {seed} --nodes {nodes} --steps 150 --restores --trace"
-            );
+            let options = format!("--seed {seed} --nodes {nodes} --steps 150 --restores --trace");
+            panic!("{violation}\nreplay: cargo run -p cs-tests --example sim -- {options}");
         }
     }
 }

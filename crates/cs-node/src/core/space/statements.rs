@@ -27,7 +27,10 @@ impl Space {
     /// that may read the whole history.
     pub(crate) fn take_statements(&mut self, cx: &mut Context, all: &[ByteVec]) -> (bool, Result<(), Fault>) {
         let before = self.graph.len();
-        let fault = all.iter().fold(Ok(()), |fault, bytes| fault.and(self.insert_received(bytes)));
+        let mut fault = Ok(());
+        for bytes in all {
+            fault = fault.and(self.insert_received(bytes));
+        }
         (self.graph.len() > before, self.absorb_statements(cx, before).and(fault))
     }
 
