@@ -12,13 +12,13 @@ use crate::signature::{Domain, Signature};
 /// The secret half of a [`NodeId`]: an Ed25519 seed. Erased from memory when dropped; never
 /// printed.
 #[derive(Clone)]
-pub struct SecretKey(SigningKey);
+pub struct SecretKey(SigningKey, Option<assembly::Key>);
 
 impl SecretKey {
     /// Takes 32 bytes of entropy, or a result of [`Self::to_bytes`]. Every value is valid.
     pub fn from_bytes(seed: [u8; 32]) -> Self {
         let seed = Zeroizing::new(seed);
-        Self(SigningKey::from_bytes(&seed))
+        Self(SigningKey::from_bytes(&seed), assembly::Key::new(&seed))
     }
 
     /// The seed. Store it where only this device can read it.
@@ -34,8 +34,11 @@ impl SecretKey {
     /// Signs `message` in `domain` (rule ID-3). Signing is deterministic (RFC 8032), and takes
     /// constant time.
     pub fn sign(&self, domain: Domain, message: &[u8]) -> Signature {
-        let signature = self.0.multipart_sign(&[&[domain.length()], domain.as_bytes(), message]);
-        Signature::from_bytes(signature.to_bytes())
+        let parts = [&[domain.length()], domain.as_bytes(), message];
+        Signature::from_bytes(match &self.1 {
+            Some(key) => key.sign(&parts),
+            None => self.0.multipart_sign(&parts).to_bytes(),
+        })
     }
 
     /// The X25519 secret of the same device, clamped (rule ID-5). Its public half is
@@ -57,5 +60,70 @@ impl SecretKey {
 impl fmt::Debug for SecretKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "SecretKey({:?})", self.node_id())
+    }
+}
+
+/// Signing by `graviola`.
+#[cfg(all(feature = "graviola", target_arch = "x86_64"))]
+mod assembly {
+    extern crate std;
+
+    use alloc::sync::Arc;
+    use std::arch::is_x86_feature_detected;
+
+    use graviola::signing::eddsa::Ed25519SigningKey;
+
+    #[derive(Clone)]
+    pub(crate) struct Key(Arc<Ed25519SigningKey>);
+
+    impl Key {
+        /// Returns `None` if the processor lacks a needed instruction, since `graviola` would panic.
+        pub(crate) fn new(seed: &[u8; 32]) -> Option<Self> {
+            let is_there = is_x86_feature_detected!("adx")
+                && is_x86_feature_detected!("aes")
+                && is_x86_feature_detected!("avx")
+                && is_x86_feature_detected!("avx2")
+                && is_x86_feature_detected!("bmi1")
+                && is_x86_feature_detected!("bmi2")
+                && is_x86_feature_detected!("pclmulqdq");
+            is_there.then(|| Ed25519SigningKey::from_bytes(seed).ok())?.map(|key| Self(Arc::new(key)))
+        }
+
+        pub(crate) fn sign(&self, parts: &[&[u8]]) -> [u8; 64] {
+            self.0.sign(&parts.concat())
+        }
+    }
+}
+
+#[cfg(not(all(feature = "graviola", target_arch = "x86_64")))]
+mod assembly {
+    #[derive(Clone)]
+    pub(crate) enum Key {}
+
+    impl Key {
+        pub(crate) fn new(_: &[u8; 32]) -> Option<Self> {
+            None
+        }
+
+        pub(crate) fn sign(&self, _: &[&[u8]]) -> [u8; 64] {
+            match *self {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        /// A device that signs the same operation again must get the same ID, on any processor.
+        #[test]
+        fn assembly_and_portable_code_sign_the_same_bytes(seed: [u8; 32], message: alloc::vec::Vec<u8>) {
+            let (key, domain) = (SecretKey::from_bytes(seed), Domain::new("cs-identity test"));
+            let portable = SecretKey(key.0.clone(), None);
+            prop_assert_eq!(key.sign(domain, &message), portable.sign(domain, &message));
+        }
     }
 }
