@@ -19,6 +19,8 @@ const LEAF_MAX: usize = 256;
 const LEAF_MIN: usize = 64;
 /// Maximum number of sketches that one leaf caches, each of at most 384 bytes.
 const CACHED: usize = 6;
+/// A cached sketch takes this many changes at once. That takes about as long as one change alone.
+const TOGGLED_MAX: usize = 8;
 /// The numbers of syndromes that a leaf caches. A request is rounded up to one of them, so the
 /// cache can also serve the next request.
 const DEPTHS: [usize; 4] = [8, 32, 64, 96];
@@ -31,9 +33,31 @@ struct Leaf {
     elements: Vec<Element>,
     /// The last 32 bits of each hash, stored together so that a search reads little memory.
     tails: Vec<u32>,
-    /// Syndromes of all elements, for each `Cut` that was requested. They are computed on the first
-    /// request, and updated with every change.
-    sketches: Mutex<Vec<(Cut, Vec<u32>)>>,
+    /// A sketch for each `Cut` that was requested. It is computed on the first request, and then
+    /// follows every change.
+    sketches: Mutex<Vec<Cached>>,
+}
+
+/// The syndromes of a leaf for one `Cut`.
+#[derive(Clone)]
+struct Cached {
+    cut: Cut,
+    sums: Vec<u32>,
+    /// Short ids that were added or removed, and are not in `sums` yet.
+    toggled: Vec<u32>,
+}
+
+impl Cached {
+    fn toggle(&mut self, element: &Element) {
+        self.toggled.push(self.cut.short(element.hash));
+        if self.toggled.len() == TOGGLED_MAX {
+            self.catch_up();
+        }
+    }
+
+    fn catch_up(&mut self) {
+        self.cut.field().add_odd_powers(&mut self.sums, &std::mem::take(&mut self.toggled));
+    }
 }
 
 impl Leaf {
@@ -43,19 +67,20 @@ impl Leaf {
     }
 
     fn toggle_sketches(&mut self, element: &Element) {
-        for (cut, sums) in self.sketches.get_mut().unwrap_or_else(PoisonError::into_inner) {
-            cut.field().add_odd_powers(sums, &[cut.short(element.hash)]);
+        for cached in self.sketches.get_mut().unwrap_or_else(PoisonError::into_inner) {
+            cached.toggle(element);
         }
     }
 
     /// Adds the syndromes of all elements to `sums`. Returns how many multiplications that took.
     fn add_sketch(&self, cut: Cut, sums: &mut [u32]) -> u64 {
         let mut sketches = self.sketches.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, known)) = sketches.iter().find(|(c, known)| *c == cut && known.len() >= sums.len()) {
-            sums.iter_mut().zip(known).for_each(|(sum, known)| *sum ^= known);
+        if let Some(known) = sketches.iter_mut().find(|it| it.cut == cut && it.sums.len() >= sums.len()) {
+            known.catch_up();
+            sums.iter_mut().zip(&known.sums).for_each(|(sum, known)| *sum ^= known);
             return 0;
         }
-        sketches.retain(|(c, _)| *c != cut);
+        sketches.retain(|cached| cached.cut != cut);
         if sketches.len() >= CACHED {
             sketches.remove(0);
         }
@@ -63,7 +88,7 @@ impl Leaf {
         let mut fresh = vec![0; depth];
         add_powers(cut, &mut fresh, self.elements.iter());
         sums.iter_mut().zip(&fresh).for_each(|(sum, fresh)| *sum ^= fresh);
-        sketches.push((cut, fresh));
+        sketches.push(Cached { cut, sums: fresh, toggled: Vec::new() });
         (self.elements.len() * depth) as u64
     }
 }
