@@ -210,15 +210,14 @@ impl BlindKey {
     /// The tags of a whole path below this key. Costs two hashes for each component.
     #[must_use]
     pub fn tags(&self, components: &[&[u8]]) -> Vec<[u8; 16]> {
-        let mut here = self.clone();
-        components
-            .iter()
-            .map(|component| {
-                let tag = here.tag(component);
+        let (mut here, mut tags) = (self.clone(), Vec::with_capacity(components.len()));
+        for component in components {
+            tags.push(here.tag(component));
+            if tags.len() < components.len() {
                 here = here.child(component);
-                tag
-            })
-            .collect()
+            }
+        }
+        tags
     }
 }
 
