@@ -107,7 +107,8 @@ impl Catalog {
         self.put_record(id, Kind::Operation, place);
         self.index.put(&keys::order(space, path, document, *clock, id), &keys::encode_place(place));
         let lies = keys::document(space, document, path);
-        if !self.index.contains(&lies)? {
+        // The first operation of a document nearly always brings a new key, so it needs no look-up.
+        if filing.parents.is_empty() || !self.index.contains(&lies)? {
             self.index.put(&lies, &[]);
         }
         self.move_tips(space, filing)
