@@ -6,16 +6,11 @@
 
 use std::collections::BTreeMap;
 
-use redb::{Error, ReadableTable, ReadableTableMetadata, TableDefinition, WriteTransaction};
+use redb::{Error, ReadableTable, ReadableTableMetadata};
 
 use super::content::{ChunkId, ChunkRef};
 use super::index::{MAX_PLACES, SourceId, located};
-
-/// The offset and the length of a chunk in its file.
-type Range = (u64, u32);
-
-const BY_CHUNK: TableDefinition<'_, &[u8], Range> = TableDefinition::new("chunks");
-const NEW: TableDefinition<'_, (SourceId, ChunkId), Range> = TableDefinition::new("new chunks");
+use super::tables::{Range, Tables};
 
 /// While the first table has fewer rows than this, new rows move to it with each commit.
 const SMALL: u64 = 4_096;
@@ -23,14 +18,14 @@ const SMALL: u64 = 4_096;
 /// Otherwise new rows move when they reach this number, or a quarter of the first table.
 const MOST_NEW: u64 = 131_072;
 
-/// A copy of the table [`NEW`] in memory, ordered by chunk.
+/// A copy of the second table in memory, ordered by chunk.
 #[derive(Default)]
 pub(crate) struct ChunkTable(BTreeMap<(ChunkId, SourceId), Range>);
 
 impl ChunkTable {
-    pub(crate) fn load(transaction: &WriteTransaction) -> Result<Self, Error> {
+    pub(crate) fn load(tables: &Tables<'_>) -> Result<Self, Error> {
         let mut new = BTreeMap::new();
-        for row in transaction.open_table(NEW)?.iter()? {
+        for row in tables.new_chunks.iter()? {
             let (key, range) = row?;
             let (source, id) = key.value();
             new.insert((id, source), range.value());
@@ -40,66 +35,52 @@ impl ChunkTable {
 
     pub(crate) fn add(
         &mut self,
-        transaction: &WriteTransaction,
+        tables: &mut Tables<'_>,
         source: SourceId,
         list: &[ChunkRef],
     ) -> Result<(), Error> {
-        let (mut new, mut offset) = (transaction.open_table(NEW)?, 0);
+        let mut offset = 0;
         for chunk in list {
-            new.insert((source, chunk.id), (offset, chunk.len))?;
+            tables.new_chunks.insert((source, chunk.id), (offset, chunk.len))?;
             self.0.insert((chunk.id, source), (offset, chunk.len));
             offset += u64::from(chunk.len);
         }
         Ok(())
     }
 
-    /// Moves the new rows if there are enough of them. Call this before a commit.
-    pub(crate) fn settle(&mut self, transaction: &WriteTransaction) -> Result<(), Error> {
-        let others = transaction.open_table(BY_CHUNK)?.len()?;
-        if others < SMALL || self.0.len() as u64 >= (others / 4).min(MOST_NEW) {
-            self.move_new(transaction)?;
-        }
-        Ok(())
+    /// Returns whether there are enough new rows to move them.
+    pub(crate) fn is_due(&self, tables: &Tables<'_>) -> Result<bool, Error> {
+        let (new, others) = (self.0.len() as u64, tables.chunks.len()?);
+        Ok(new > 0 && (others < SMALL || new >= (others / 4).min(MOST_NEW)))
     }
 
-    /// Moves all new rows to the first table. The first release of cosync reads only that table.
-    pub(crate) fn move_new(&mut self, transaction: &WriteTransaction) -> Result<(), Error> {
-        if self.0.is_empty() {
-            return Ok(());
-        }
-        let mut table = transaction.open_table(BY_CHUNK)?;
+    /// Writes all new rows to the first table. The same commit must empty the second one.
+    pub(crate) fn move_new(&mut self, tables: &mut Tables<'_>) -> Result<(), Error> {
         for ((id, source), range) in std::mem::take(&mut self.0) {
-            table.insert(located(&id, source).as_slice(), range)?;
+            tables.chunks.insert(located(&id, source).as_slice(), range)?;
         }
-        transaction.delete_table(NEW)?;
         Ok(())
     }
 
     pub(crate) fn remove(
         &mut self,
-        transaction: &WriteTransaction,
+        tables: &mut Tables<'_>,
         source: SourceId,
         list: &[ChunkRef],
     ) -> Result<(), Error> {
-        let (mut new, mut table) = (transaction.open_table(NEW)?, transaction.open_table(BY_CHUNK)?);
         for chunk in list {
             match self.0.remove(&(chunk.id, source)) {
-                Some(_) => new.remove((source, chunk.id))?,
-                None => table.remove(located(&chunk.id, source).as_slice())?,
+                Some(_) => tables.new_chunks.remove((source, chunk.id))?,
+                None => tables.chunks.remove(located(&chunk.id, source).as_slice())?,
             };
         }
         Ok(())
     }
 
     /// Returns the first [`MAX_PLACES`] files that have a chunk.
-    pub(crate) fn find(
-        &self,
-        transaction: &WriteTransaction,
-        id: &ChunkId,
-    ) -> Result<Vec<(SourceId, Range)>, Error> {
+    pub(crate) fn find(&self, tables: &Tables<'_>, id: &ChunkId) -> Result<Vec<(SourceId, Range)>, Error> {
         let (from, to, mut found) = (located(id, 0), located(id, u64::MAX), Vec::new());
-        for row in transaction.open_table(BY_CHUNK)?.range(from.as_slice()..=to.as_slice())?.take(MAX_PLACES)
-        {
+        for row in tables.chunks.range(from.as_slice()..=to.as_slice())?.take(MAX_PLACES) {
             let (key, range) = row?;
             found.extend(key.value().last_chunk().map(|source| (u64::from_be_bytes(*source), range.value())));
         }

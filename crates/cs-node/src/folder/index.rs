@@ -7,18 +7,14 @@
 
 use std::path::Path;
 
-use redb::{Database, ReadableTable, StorageBackend, TableDefinition, WriteTransaction};
+use redb::{Database, Error, ReadableTable, StorageBackend};
 
 use super::chunk_table::ChunkTable;
 use super::content::{ChunkId, ChunkRef, Content, Version};
 use super::path::RelPath;
 use super::record::{Entry, Kept, Place};
-
-const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
-const ENTRIES: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("entries");
-const SOURCES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("sources");
-const BLOBS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("blobs");
-const KEPT: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("kept");
+use super::tables::{Tables, Transaction};
+use super::wire::DecodeError;
 
 /// The layout of the tables. An index with another layout is refused, and can be deleted safely.
 const FORMAT: u8 = 1;
@@ -50,7 +46,7 @@ pub enum IndexError {
 /// The persistent index of a folder.
 pub struct Index {
     database: Database,
-    open: Option<WriteTransaction>,
+    open: Option<Transaction>,
     chunks: ChunkTable,
     removals: u64,
 }
@@ -82,7 +78,7 @@ impl Index {
         // Writes the new index under another name first. A crash must not leave an index without a
         // marker, which would accept any directory as its folder.
         let fresh = path.with_extension("new");
-        let io = |error| fault(redb::Error::Io(error));
+        let io = |error| fault(Error::Io(error));
         match std::fs::remove_file(&fresh) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(io(error)),
             _ => {}
@@ -113,58 +109,66 @@ impl Index {
             Some(_) => {}
             None => index.put_meta("format", &[FORMAT])?,
         }
-        let transaction = index.transaction()?;
-        transaction.open_table(ENTRIES).map_err(fault)?;
-        transaction.open_table(SOURCES).map_err(fault)?;
-        transaction.open_table(BLOBS).map_err(fault)?;
-        transaction.open_table(KEPT).map_err(fault)?;
-        index.chunks = ChunkTable::load(transaction).map_err(fault)?;
+        index.load_chunks()?;
         index.commit()?;
         Ok(index)
     }
 
-    fn transaction(&mut self) -> Result<&WriteTransaction, IndexError> {
-        Ok(self.with_chunks()?.0)
+    fn load_chunks(&mut self) -> Result<(), IndexError> {
+        self.with(|tables, chunks| ChunkTable::load(tables).map(|loaded| *chunks = loaded))
     }
 
-    fn with_chunks(&mut self) -> Result<(&WriteTransaction, &mut ChunkTable), IndexError> {
+    /// Runs a function on the tables. Begins a transaction if none is open.
+    fn with<T>(
+        &mut self,
+        work: impl FnOnce(&mut Tables<'_>, &mut ChunkTable) -> Result<T, Error>,
+    ) -> Result<T, IndexError> {
         let transaction = match self.open.take() {
             Some(open) => open,
-            None => self.database.begin_write().map_err(fault)?,
+            None => Transaction::begin(&self.database).map_err(fault)?,
         };
-        Ok((self.open.insert(transaction), &mut self.chunks))
+        self.open
+            .insert(transaction)
+            .with_dependent_mut(|_, tables| work(tables, &mut self.chunks))
+            .map_err(fault)
     }
 
     /// Makes all changes durable, with one fsync of the file.
     pub(crate) fn commit(&mut self) -> Result<(), IndexError> {
-        let Some(transaction) = self.open.take() else { return Ok(()) };
-        self.chunks.settle(&transaction).map_err(fault)?;
-        transaction.commit().map_err(fault)
+        if self.open.is_some() && self.with(|tables, chunks| chunks.is_due(tables))? {
+            return self.commit_with_chunks_moved();
+        }
+        self.open.take().map_or(Ok(()), Transaction::commit).map_err(fault)
     }
 
-    /// Drops what was not committed, and leaves the file in a form that the first release can read.
+    fn commit_with_chunks_moved(&mut self) -> Result<(), IndexError> {
+        let moved = self.with(|tables, chunks| chunks.move_new(tables));
+        let transaction = self.open.take();
+        moved?;
+        transaction.map_or(Ok(()), Transaction::commit_without_new_chunks).map_err(fault)
+    }
+
+    /// Drops what was not committed, and leaves the file in a form that the first release can read:
+    /// it knows only one table of chunks.
     pub(crate) fn close(mut self) -> Result<(), IndexError> {
         self.open = None;
-        let transaction = self.transaction()?;
-        ChunkTable::load(transaction).and_then(|mut chunks| chunks.move_new(transaction)).map_err(fault)?;
-        self.chunks = ChunkTable::default();
-        self.commit()
+        self.load_chunks()?;
+        self.commit_with_chunks_moved()
     }
 
     pub(crate) fn meta(&mut self, name: &str) -> Result<Option<Vec<u8>>, IndexError> {
-        let table = self.transaction()?.open_table(META).map_err(fault)?;
-        Ok(table.get(name).map_err(fault)?.map(|value| value.value().to_vec()))
+        self.with(|tables, _| Ok(tables.meta.get(name)?.map(|value| value.value().to_vec())))
     }
 
     pub(crate) fn put_meta(&mut self, name: &str, value: &[u8]) -> Result<(), IndexError> {
-        self.transaction()?.open_table(META).map_err(fault)?.insert(name, value).map_err(fault)?;
-        Ok(())
+        self.with(|tables, _| Ok(tables.meta.insert(name, value).map(drop)?))
     }
 
     pub(crate) fn entry(&mut self, path: &RelPath) -> Result<Option<Entry>, IndexError> {
-        let table = self.transaction()?.open_table(ENTRIES).map_err(fault)?;
-        let value = table.get(path.key().as_slice()).map_err(fault)?;
-        value.map(|value| Entry::from_bytes(value.value()).map_err(|_| IndexError::Corrupt)).transpose()
+        self.with(|tables, _| {
+            let value = tables.entries.get(path.key().as_slice())?;
+            value.map(|value| Entry::from_bytes(value.value()).map_err(unreadable)).transpose()
+        })
     }
 
     /// Returns how many entries were removed since the index was opened.
@@ -174,94 +178,80 @@ impl Index {
 
     pub(crate) fn put_entry(&mut self, path: &RelPath, entry: &Entry) -> Result<(), IndexError> {
         self.removals += u64::from(!entry.is_present());
-        let mut table = self.transaction()?.open_table(ENTRIES).map_err(fault)?;
-        table.insert(path.key().as_slice(), entry.to_bytes().as_slice()).map_err(fault)?;
-        Ok(())
+        let (key, value) = (path.key(), entry.to_bytes());
+        self.with(|tables, _| Ok(tables.entries.insert(key.as_slice(), value.as_slice()).map(drop)?))
     }
 
     pub(crate) fn remove_entry(&mut self, path: &RelPath) -> Result<(), IndexError> {
         self.removals += 1;
-        self.transaction()?
-            .open_table(ENTRIES)
-            .map_err(fault)?
-            .remove(path.key().as_slice())
-            .map_err(fault)?;
-        Ok(())
+        self.with(|tables, _| Ok(tables.entries.remove(path.key().as_slice()).map(drop)?))
+    }
+
+    /// Gives `visit` the entries in order, from the key `from` on, as long as it returns true.
+    fn walk(&mut self, from: &[u8], mut visit: impl FnMut(RelPath, Entry) -> bool) -> Result<(), IndexError> {
+        self.with(|tables, _| {
+            for row in tables.entries.range(from..)? {
+                let (key, value) = row?;
+                let path = RelPath::from_key(key.value()).map_err(unreadable)?;
+                if !visit(path, Entry::from_bytes(value.value()).map_err(unreadable)?) {
+                    break;
+                }
+            }
+            Ok(())
+        })
     }
 
     /// Returns the entries directly in a directory, in order and without removed ones. Does not
     /// read what is below them.
     pub(crate) fn children(&mut self, dir: Option<&RelPath>) -> Result<Vec<(RelPath, Entry)>, IndexError> {
         let prefix = dir.map(below).unwrap_or_default();
-        let table = self.transaction()?.open_table(ENTRIES).map_err(fault)?;
-        let mut children = Vec::new();
-        let mut from = prefix.clone();
-        loop {
-            let mut deeper = None;
-            for row in table.range(from.as_slice()..).map_err(fault)? {
-                let (key, value) = row.map_err(fault)?;
-                let Some(rest) = key.value().strip_prefix(prefix.as_slice()) else { break };
-                if let Some(end) = rest.iter().position(|&byte| byte == 0) {
-                    deeper = Some([prefix.as_slice(), rest.get(..end).unwrap_or_default(), &[1]].concat());
-                    break;
+        let (mut children, mut next) = (Vec::new(), Some(prefix.clone()));
+        while let Some(from) = next.take() {
+            self.walk(&from, |path, entry| {
+                let key = path.key();
+                let Some(rest) = key.strip_prefix(prefix.as_slice()) else { return false };
+                match rest.iter().position(|&byte| byte == 0) {
+                    Some(end) => next = Some([&prefix, rest.get(..end).unwrap_or_default(), &[1]].concat()),
+                    None => children.extend(entry.is_present().then_some((path, entry))),
                 }
-                let (path, entry) = read_row(key.value(), value.value())?;
-                if entry.is_present() {
-                    children.push((path, entry));
-                }
-            }
-            match deeper {
-                Some(next) => from = next,
-                None => return Ok(children),
-            }
+                next.is_none()
+            })?;
         }
+        Ok(children)
     }
 
     /// Returns up to `most` entries, in order, starting at the key `from`. Removed entries are
     /// included.
     pub(crate) fn page(&mut self, from: &[u8], most: usize) -> Result<Vec<(RelPath, Entry)>, IndexError> {
-        let table = self.transaction()?.open_table(ENTRIES).map_err(fault)?;
-        let rows = table.range(from..).map_err(fault)?;
-        rows.take(most)
-            .map(|row| {
-                let (key, value) = row.map_err(fault)?;
-                read_row(key.value(), value.value())
-            })
-            .collect()
+        let mut page = Vec::new();
+        self.walk(from, |path, entry| {
+            page.extend((page.len() < most).then_some((path, entry)));
+            page.len() < most
+        })?;
+        Ok(page)
     }
 
     /// Returns the paths at and below `path` that exist, or whose removal is not confirmed.
     /// Directories come before their entries.
     pub(crate) fn subtree(&mut self, path: &RelPath) -> Result<Vec<RelPath>, IndexError> {
-        let table = self.transaction()?.open_table(ENTRIES).map_err(fault)?;
         let mut paths = Vec::new();
-        for row in table.range(path.key().as_slice()..).map_err(fault)? {
-            let (key, value) = row.map_err(fault)?;
-            let (found, entry) = read_row(key.value(), value.value())?;
-            if !path.holds(&found) {
-                break;
-            }
-            if entry.is_present() || entry.pending {
-                paths.push(found);
-            }
-        }
+        self.walk(&path.key(), |found, entry| {
+            let is_within = path.holds(&found);
+            paths.extend((is_within && (entry.is_present() || entry.pending)).then_some(found));
+            is_within
+        })?;
         Ok(paths)
     }
 
     /// Returns whether other devices know of anything below a directory.
     pub(crate) fn has_shared_below(&mut self, dir: &RelPath) -> Result<bool, IndexError> {
-        let table = self.transaction()?.open_table(ENTRIES).map_err(fault)?;
-        for row in table.range(dir.key().as_slice()..).map_err(fault)?.skip(1) {
-            let (key, value) = row.map_err(fault)?;
-            let (found, entry) = read_row(key.value(), value.value())?;
-            if !dir.holds(&found) {
-                break;
-            }
-            if entry.is_present() && !entry.pending && !entry.versions.is_empty() {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+        let mut is_found = false;
+        self.walk(&below(dir), |found, entry| {
+            let is_within = dir.holds(&found);
+            is_found = is_within && entry.is_present() && !entry.pending && !entry.versions.is_empty();
+            is_within && !is_found
+        })?;
+        Ok(is_found)
     }
 
     /// Returns the entries for which the function is true. Reads every row.
@@ -269,15 +259,11 @@ impl Index {
         &mut self,
         is_asked: impl Fn(&Entry) -> bool,
     ) -> Result<Vec<(RelPath, Entry)>, IndexError> {
-        let table = self.transaction()?.open_table(ENTRIES).map_err(fault)?;
         let mut found = Vec::new();
-        for row in table.iter().map_err(fault)? {
-            let (key, value) = row.map_err(fault)?;
-            let (path, entry) = read_row(key.value(), value.value())?;
-            if is_asked(&entry) {
-                found.push((path, entry));
-            }
-        }
+        self.walk(&[], |path, entry| {
+            found.extend(is_asked(&entry).then_some((path, entry)));
+            true
+        })?;
         Ok(found)
     }
 
@@ -303,18 +289,16 @@ impl Index {
         blobs: &[(ChunkRef, Vec<u8>)],
     ) -> Result<(), IndexError> {
         self.put_place(source, place)?;
-        let (transaction, chunks) = self.with_chunks()?;
-        chunks.add(transaction, source, list).map_err(fault)?;
-        let mut table = transaction.open_table(BLOBS).map_err(fault)?;
-        for (chunk, bytes) in blobs {
-            table.insert(located(&chunk.id, source).as_slice(), bytes.as_slice()).map_err(fault)?;
-        }
-        Ok(())
+        self.with(|tables, chunks| {
+            for (chunk, bytes) in blobs {
+                tables.blobs.insert(located(&chunk.id, source).as_slice(), bytes.as_slice())?;
+            }
+            chunks.add(tables, source, list)
+        })
     }
 
     pub(crate) fn has_source(&mut self, source: SourceId) -> Result<bool, IndexError> {
-        let table = self.transaction()?.open_table(SOURCES).map_err(fault)?;
-        Ok(table.get(source).map_err(fault)?.is_some())
+        self.with(|tables, _| Ok(tables.sources.get(source)?.is_some()))
     }
 
     /// Returns a number that no source has had.
@@ -339,9 +323,7 @@ impl Index {
 
     /// Notes where the file of a source is now.
     pub(crate) fn put_place(&mut self, source: SourceId, place: &Place) -> Result<(), IndexError> {
-        let mut table = self.transaction()?.open_table(SOURCES).map_err(fault)?;
-        table.insert(source, place.to_bytes().as_slice()).map_err(fault)?;
-        Ok(())
+        self.with(|tables, _| Ok(tables.sources.insert(source, place.to_bytes().as_slice()).map(drop)?))
     }
 
     /// Removes a source with the chunks `list` and `blobs`.
@@ -351,49 +333,47 @@ impl Index {
         list: &[ChunkRef],
         blobs: &[ChunkRef],
     ) -> Result<(), IndexError> {
-        let (transaction, chunks) = self.with_chunks()?;
-        transaction.open_table(SOURCES).map_err(fault)?.remove(source).map_err(fault)?;
-        chunks.remove(transaction, source, list).map_err(fault)?;
-        let mut table = transaction.open_table(BLOBS).map_err(fault)?;
-        for chunk in blobs {
-            table.remove(located(&chunk.id, source).as_slice()).map_err(fault)?;
-        }
-        Ok(())
+        self.with(|tables, chunks| {
+            tables.sources.remove(source)?;
+            for chunk in blobs {
+                tables.blobs.remove(located(&chunk.id, source).as_slice())?;
+            }
+            chunks.remove(tables, source, list)
+        })
     }
 
     /// Returns where a chunk should be: source, place, offset and length.
     pub(crate) fn locate(&mut self, id: &ChunkId) -> Result<Vec<(SourceId, Place, u64, u32)>, IndexError> {
-        let (transaction, chunks) = self.with_chunks()?;
-        let sources = transaction.open_table(SOURCES).map_err(fault)?;
-        let mut found = Vec::new();
-        for (source, (offset, len)) in chunks.find(transaction, id).map_err(fault)? {
-            if let Some(place) = sources.get(source).map_err(fault)? {
-                let place = Place::from_bytes(place.value()).map_err(|_| IndexError::Corrupt)?;
-                found.push((source, place, offset, len));
+        self.with(|tables, chunks| {
+            let mut found = Vec::new();
+            for (source, (offset, len)) in chunks.find(tables, id)? {
+                if let Some(place) = tables.sources.get(source)? {
+                    found.push((source, Place::from_bytes(place.value()).map_err(unreadable)?, offset, len));
+                }
             }
-        }
-        Ok(found)
+            Ok(found)
+        })
     }
 
     /// Returns the bytes of a chunk of an encoded list.
     pub(crate) fn blob(&mut self, id: &ChunkId) -> Result<Option<Vec<u8>>, IndexError> {
-        let table = self.transaction()?.open_table(BLOBS).map_err(fault)?;
         let (from, to) = (located(id, 0), located(id, u64::MAX));
-        let mut rows = table.range(from.as_slice()..=to.as_slice()).map_err(fault)?;
-        Ok(rows.next().transpose().map_err(fault)?.map(|(_, value)| value.value().to_vec()))
+        self.with(|tables, _| {
+            let first = tables.blobs.range(from.as_slice()..=to.as_slice())?.next().transpose()?;
+            Ok(first.map(|(_, value)| value.value().to_vec()))
+        })
     }
 
     /// Returns old versions that have this chunk in their file or their chunk list.
     pub(crate) fn kept_with(&mut self, id: &ChunkId) -> Result<Vec<(SourceId, Kept)>, IndexError> {
-        let (transaction, chunks) = self.with_chunks()?;
         let (from, to) = (located(id, 0), located(id, u64::MAX));
-        let mut sources: Vec<_> =
-            chunks.find(transaction, id).map_err(fault)?.iter().map(|it| it.0).collect();
-        let blobs = transaction.open_table(BLOBS).map_err(fault)?;
-        for row in blobs.range(from.as_slice()..=to.as_slice()).map_err(fault)?.take(MAX_PLACES) {
-            sources.push(source_in(row.map_err(fault)?.0.value())?);
-        }
-        drop(blobs);
+        let sources = self.with(|tables, chunks| {
+            let mut sources: Vec<_> = chunks.find(tables, id)?.iter().map(|it| it.0).collect();
+            for row in tables.blobs.range(from.as_slice()..=to.as_slice())?.take(MAX_PLACES) {
+                sources.push(source_in(row?.0.value())?);
+            }
+            Ok(sources)
+        })?;
         let mut found = Vec::new();
         for source in sources {
             found.extend(self.kept(source)?.map(|kept| (source, kept)));
@@ -402,30 +382,32 @@ impl Index {
     }
 
     pub(crate) fn kept(&mut self, source: SourceId) -> Result<Option<Kept>, IndexError> {
-        let table = self.transaction()?.open_table(KEPT).map_err(fault)?;
-        let value = table.get(source).map_err(fault)?;
-        value.map(|value| Kept::from_bytes(value.value()).map_err(|_| IndexError::Corrupt)).transpose()
+        self.with(|tables, _| {
+            tables
+                .kept
+                .get(source)?
+                .map(|value| Kept::from_bytes(value.value()).map_err(unreadable))
+                .transpose()
+        })
     }
 
     pub(crate) fn all_kept(&mut self) -> Result<Vec<(SourceId, Kept)>, IndexError> {
-        let table = self.transaction()?.open_table(KEPT).map_err(fault)?;
-        let rows = table.iter().map_err(fault)?;
-        rows.map(|row| {
-            let (source, kept) = row.map_err(fault)?;
-            Ok((source.value(), Kept::from_bytes(kept.value()).map_err(|_| IndexError::Corrupt)?))
+        self.with(|tables, _| {
+            let mut all = Vec::new();
+            for row in tables.kept.iter()? {
+                let (source, kept) = row?;
+                all.push((source.value(), Kept::from_bytes(kept.value()).map_err(unreadable)?));
+            }
+            Ok(all)
         })
-        .collect()
     }
 
     pub(crate) fn put_kept(&mut self, source: SourceId, kept: &Kept) -> Result<(), IndexError> {
-        let mut table = self.transaction()?.open_table(KEPT).map_err(fault)?;
-        table.insert(source, kept.to_bytes().as_slice()).map_err(fault)?;
-        Ok(())
+        self.with(|tables, _| Ok(tables.kept.insert(source, kept.to_bytes().as_slice()).map(drop)?))
     }
 
     pub(crate) fn remove_kept(&mut self, source: SourceId) -> Result<(), IndexError> {
-        self.transaction()?.open_table(KEPT).map_err(fault)?.remove(source).map_err(fault)?;
-        Ok(())
+        self.with(|tables, _| Ok(tables.kept.remove(source).map(drop)?))
     }
 }
 
@@ -446,24 +428,25 @@ pub(crate) fn located(id: &ChunkId, source: SourceId) -> [u8; 40] {
     key
 }
 
-fn source_in(key: &[u8]) -> Result<SourceId, IndexError> {
-    key.last_chunk::<8>().map(|bytes| u64::from_be_bytes(*bytes)).ok_or(IndexError::Corrupt)
+fn source_in(key: &[u8]) -> Result<SourceId, Error> {
+    let bytes = key.last_chunk().ok_or(DecodeError::Truncated).map_err(unreadable)?;
+    Ok(u64::from_be_bytes(*bytes))
 }
 
-fn read_row(key: &[u8], value: &[u8]) -> Result<(RelPath, Entry), IndexError> {
-    let path = RelPath::from_key(key).map_err(|_| IndexError::Corrupt)?;
-    Ok((path, Entry::from_bytes(value).map_err(|_| IndexError::Corrupt)?))
+/// Returns the error for a row that cannot be decoded.
+fn unreadable(error: DecodeError) -> Error {
+    Error::Corrupted(error.to_string())
 }
 
-fn fault(error: impl Into<redb::Error>) -> IndexError {
+fn fault(error: impl Into<Error>) -> IndexError {
     match error.into() {
-        redb::Error::DatabaseAlreadyOpen => IndexError::Locked,
-        redb::Error::Io(error) => match error.kind() {
+        Error::DatabaseAlreadyOpen => IndexError::Locked,
+        Error::Io(error) => match error.kind() {
             std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded => IndexError::Full,
             std::io::ErrorKind::InvalidData => IndexError::Corrupt,
             _ => IndexError::Io,
         },
-        redb::Error::PreviousIo => IndexError::Io,
+        Error::PreviousIo => IndexError::Io,
         _ => IndexError::Corrupt,
     }
 }

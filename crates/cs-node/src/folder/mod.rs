@@ -87,6 +87,7 @@ mod reuse;
 mod scan;
 mod source;
 mod spelling;
+mod tables;
 mod unsynced;
 mod vfs;
 mod watch;

@@ -1,0 +1,61 @@
+//! The tables of a folder's index, open for the length of a transaction.
+//!
+//! Opening a table takes about as long as reading a row, and each file needs a dozen rows.
+
+use redb::{Database, Error, Table, TableDefinition, WriteTransaction};
+
+use super::content::ChunkId;
+use super::index::SourceId;
+
+/// The offset and the length of a chunk in its file.
+pub(crate) type Range = (u64, u32);
+
+type Bytes = &'static [u8];
+
+pub(crate) struct Tables<'a> {
+    pub(crate) meta: Table<'a, &'static str, Bytes>,
+    pub(crate) entries: Table<'a, Bytes, Bytes>,
+    pub(crate) sources: Table<'a, SourceId, Bytes>,
+    pub(crate) blobs: Table<'a, Bytes, Bytes>,
+    pub(crate) kept: Table<'a, SourceId, Bytes>,
+    pub(crate) chunks: Table<'a, Bytes, Range>,
+    pub(crate) new_chunks: Table<'a, (SourceId, ChunkId), Range>,
+}
+
+const NEW_CHUNKS: TableDefinition<'_, (SourceId, ChunkId), Range> = TableDefinition::new("new chunks");
+
+self_cell::self_cell!(
+    /// A transaction with its tables. Dropping it drops its changes.
+    pub(crate) struct Transaction {
+        owner: WriteTransaction,
+        #[not_covariant]
+        dependent: Tables,
+    }
+);
+
+impl Transaction {
+    pub(crate) fn begin(database: &Database) -> Result<Self, Error> {
+        Self::try_new(database.begin_write()?, |transaction| {
+            Ok(Tables {
+                meta: transaction.open_table(TableDefinition::new("meta"))?,
+                entries: transaction.open_table(TableDefinition::new("entries"))?,
+                sources: transaction.open_table(TableDefinition::new("sources"))?,
+                blobs: transaction.open_table(TableDefinition::new("blobs"))?,
+                kept: transaction.open_table(TableDefinition::new("kept"))?,
+                chunks: transaction.open_table(TableDefinition::new("chunks"))?,
+                new_chunks: transaction.open_table(NEW_CHUNKS)?,
+            })
+        })
+    }
+
+    pub(crate) fn commit(self) -> Result<(), Error> {
+        Ok(self.into_owner().commit()?)
+    }
+
+    /// Empties the table `new_chunks`, and commits. That is faster than removing each row.
+    pub(crate) fn commit_without_new_chunks(self) -> Result<(), Error> {
+        let transaction = self.into_owner();
+        transaction.delete_table(NEW_CHUNKS)?;
+        Ok(transaction.commit()?)
+    }
+}
