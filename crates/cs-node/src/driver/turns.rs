@@ -37,8 +37,12 @@ impl Turn {
 
 impl Drop for Held<'_> {
     fn drop(&mut self) {
-        self.0.lock().1 += 1;
-        self.0.ended.notify_all();
+        let mut numbers = self.0.lock();
+        numbers.1 += 1;
+        // Waking costs a system call even if nobody waits, and a turn ends after each file.
+        if numbers.0 != numbers.1 {
+            self.0.ended.notify_all();
+        }
     }
 }
 

@@ -474,7 +474,9 @@ impl VfsFile for DirFile {
 
     fn set_meta(&self, mode: u32, mtime_ns: i64) -> Result<(), VfsError> {
         self.unsynced.written(&self.path);
-        fs::fchmod(&self.file, Mode::from_raw_mode(mode as fs::RawMode)).map_err(fault)?;
+        if self.stat()?.mode != mode {
+            fs::fchmod(&self.file, Mode::from_raw_mode(mode as fs::RawMode)).map_err(fault)?;
+        }
         let mtime = Timespec {
             tv_sec: mtime_ns.div_euclid(1_000_000_000),
             tv_nsec: mtime_ns.rem_euclid(1_000_000_000) as _,

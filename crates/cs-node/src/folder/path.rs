@@ -111,9 +111,24 @@ fn is_component(component: &[u8]) -> bool {
 impl Ord for RelPath {
     fn cmp(&self, other: &Self) -> core::cmp::Ordering {
         // Compares components without splitting. The separator sorts before every byte of a name.
-        let sorted = |byte: &u8| if *byte == b'/' { 0 } else { *byte };
-        self.0.iter().map(sorted).cmp(other.0.iter().map(sorted))
+        let same = common_prefix(&self.0, &other.0);
+        let next = |path: &Self| path.0.get(same).map(|&byte| if byte == b'/' { 0 } else { byte });
+        next(self).cmp(&next(other))
     }
+}
+
+/// Returns how many bytes at the start are equal. Compares eight bytes at a time.
+fn common_prefix(mut one: &[u8], mut other: &[u8]) -> usize {
+    let mut same = 0;
+    while let (Some((a, rest)), Some((b, other_rest))) = (one.split_first_chunk(), other.split_first_chunk())
+    {
+        let difference = u64::from_le_bytes(*a) ^ u64::from_le_bytes(*b);
+        if difference != 0 {
+            return same + difference.trailing_zeros() as usize / 8;
+        }
+        (same, one, other) = (same + 8, rest, other_rest);
+    }
+    same + one.iter().zip(other).take_while(|(a, b)| a == b).count()
 }
 
 impl PartialOrd for RelPath {
@@ -191,11 +206,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_order_of_keys_is_the_order_of_paths(a in "[ab\x01/-]{1,8}", b in "[ab\x01/-]{1,8}") {
-            if let (Ok(a), Ok(b)) = (RelPath::new(a), RelPath::new(b)) {
-                prop_assert_eq!(a.cmp(&b), a.key().cmp(&b.key()));
-                prop_assert_eq!(RelPath::from_key(&a.key()), Ok(a));
-            }
+        fn the_order_of_keys_is_the_order_of_paths(
+            common in "[ab]{0,20}",
+            a in "[ab\x01-]{1,6}(/[ab\x01-]{1,6}){0,3}",
+            b in "[ab\x01-]{1,6}(/[ab\x01-]{1,6}){0,3}",
+        ) {
+            let (a, b) = (path(&format!("{common}{a}")), path(&format!("{common}{b}")));
+            prop_assert_eq!(a.cmp(&b), a.key().cmp(&b.key()));
+            prop_assert_eq!(RelPath::from_key(&a.key()), Ok(a));
         }
     }
 }

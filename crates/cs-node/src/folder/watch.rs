@@ -6,7 +6,7 @@ use std::fs::File;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::sync::mpsc::{self, Receiver};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -59,6 +59,9 @@ impl Default for Debounce {
 
 /// With more changed paths than this, [`Dirty::Everything`] is reported.
 const MAX_PATHS: usize = 4096;
+
+/// While events arrive, the watcher takes them in groups, after pauses of this length.
+const GATHER: Duration = Duration::from_millis(5);
 
 /// Watches a directory until dropped. It has a thread of its own.
 #[derive(Debug)]
@@ -184,15 +187,16 @@ fn collect(
         let mut dirty = Dirty::Paths(BTreeSet::new());
         add(&mut dirty, first);
         let latest = Instant::now() + debounce.latest_after;
-        loop {
-            let wait = debounce.quiet_interval.min(latest.saturating_duration_since(Instant::now()));
-            match events.recv_timeout(wait) {
-                Ok(event) if !wait.is_zero() => add(&mut dirty, event),
-                Ok(event) => {
-                    add(&mut dirty, event);
+        let mut quiet = Instant::now() + debounce.quiet_interval;
+        while let Some(wait) = quiet.min(latest).checked_duration_since(Instant::now()) {
+            // Waiting on the channel instead would wake this thread for each event.
+            std::thread::sleep(wait.min(GATHER));
+            for event in events.try_iter() {
+                add(&mut dirty, event);
+                quiet = Instant::now() + debounce.quiet_interval;
+                if Instant::now() >= latest {
                     break;
                 }
-                Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => break,
             }
         }
         is_heard.store(true, Ordering::Relaxed);

@@ -161,7 +161,7 @@ impl<F: Vfs> Agent<F> {
 
     /// Returns whether the next step may begin a scan, which reads the ignore file again.
     pub fn begins_scan(&self) -> bool {
-        self.scan.is_none() && self.scope.is_some()
+        self.commands.is_empty() && self.scan.is_none() && self.scope.is_some()
     }
 
     /// Returns whether a scan of the whole folder may be waiting or under way.

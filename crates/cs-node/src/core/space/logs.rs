@@ -23,7 +23,7 @@ type Key = (NodeId, DocumentId);
 /// The last operation of each log, and which logs are odd.
 #[derive(Debug, Default)]
 pub(crate) struct Logs {
-    ends: BTreeMap<Key, Mark>,
+    ends: BTreeMap<NodeId, BTreeMap<DocumentId, Mark>>,
     /// Logs that must be judged as a whole: forked, restored from a backup, or with a gap that disk
     /// damage left.
     odd: BTreeSet<Key>,
@@ -32,7 +32,7 @@ pub(crate) struct Logs {
 impl Logs {
     /// Returns the last operation of an author in a document.
     pub(crate) fn end(&self, author: NodeId, document: DocumentId) -> Option<Mark> {
-        self.ends.get(&(author, document)).copied()
+        self.ends.get(&author)?.get(&document).copied()
     }
 
     pub(crate) fn is_odd_log(&self, author: NodeId, document: DocumentId) -> bool {
@@ -41,8 +41,7 @@ impl Logs {
 
     /// Returns the last operation of an author in each document, ascending by document.
     pub(crate) fn ends_of(&self, author: &NodeId) -> impl Iterator<Item = (DocumentId, Mark)> {
-        let ends = self.ends.range((*author, [0; 16])..=(*author, [0xff; 16]));
-        ends.map(|((_, document), end)| (*document, *end))
+        self.ends.get(author).into_iter().flatten().map(|(document, end)| (*document, *end))
     }
 
     /// Returns the documents that have an odd log.
@@ -60,8 +59,9 @@ impl Logs {
     pub(crate) fn note(&mut self, graph: &ControlGraph, previous: Option<&OpFacts>, op: &OpFacts) -> bool {
         let key = (op.author, op.document);
         let mark = Mark { seq: op.seq, id: op.id };
-        let end = self.ends.get(&key).copied();
-        self.ends.insert(key, end.map_or(mark, |end| end.max(mark)));
+        let ends = self.ends.entry(op.author).or_default();
+        let end = ends.insert(op.document, mark);
+        ends.extend(end.filter(|end| *end > mark).map(|end| (op.document, end)));
         let is_next = match (end, previous) {
             (None, None) => op.seq == 0 && op.backlink.is_none(),
             (Some(end), Some(previous)) => {
