@@ -268,6 +268,7 @@ impl<F: Vfs> Folder<F> {
             self.discard_unfit(&unfit);
         }
         self.emptying.remove(path);
+        self.overtaken.remove(path);
         Ok(())
     }
 
@@ -352,8 +353,7 @@ impl<F: Vfs> Folder<F> {
             self.discard(&before);
         }
         if let Some(staged) = staged_before.filter(|staged| staged.tmp != tmp) {
-            self.unstage(&staged)?;
-            let _ = self.vfs.remove_file(&staged.tmp);
+            self.discard_staged(&staged)?;
         }
         fetch
     }

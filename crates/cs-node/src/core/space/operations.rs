@@ -210,11 +210,15 @@ impl Space {
         }
     }
 
-    /// Whether an operation deletes a file. `body` is its content, if that is already known.
-    fn is_deletion(&self, operation: &Signed<Operation>, body: Option<&Body>) -> bool {
-        let is_gone =
-            |body: &Body| matches!(body, Body::File(version) if version.content == Content::Deleted);
-        body.map_or_else(|| self.open_body(operation).as_ref().is_some_and(is_gone), is_gone)
+    /// Plans the endorsement of an operation of a forked log, unless it deletes a file.
+    fn note_frozen(&mut self, operation: &Signed<Operation>, body: Option<Body>) {
+        match body.or_else(|| self.open_body(operation)) {
+            Some(Body::File(file)) if file.content == Content::Deleted => return,
+            Some(Body::File(file)) => self.tree.guard(file.path),
+            _ => {}
+        }
+        self.tree.note_forked(operation.id());
+        self.vouching.documents.insert(operation.document);
     }
 
     /// Applies a stored operation if it counts. `body` is its content, if that is already known.
@@ -232,12 +236,8 @@ impl Space {
         }
         if verdict != Verdict::Valid {
             self.tree.pass_over(operation.id(), &operation.deps);
-            if self.is_frozen(operation, verdict) && !self.is_deletion(operation, body.as_ref()) {
-                self.tree.note_forked(operation.id());
-                if let Some(Body::File(file)) = body.or_else(|| self.open_body(operation)) {
-                    self.tree.guard(file.path);
-                }
-                self.vouching.documents.insert(operation.document);
+            if self.is_frozen(operation, verdict) {
+                self.note_frozen(operation, body);
             }
             self.documents.pass_over(operation);
             return;

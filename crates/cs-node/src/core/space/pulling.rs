@@ -177,27 +177,19 @@ impl Space {
         items: &[ByteVec],
         done: bool,
     ) -> Result<(), Fault> {
-        let mut fault = Ok(());
-        let mut brought = false;
         let wanted: Vec<OpId> = self.graph.wanted().collect();
         let may_relay = self.links.get(&peer).is_some_and(|link| link.rights.contains(Rights::RELAY));
-        let results: Vec<Result<bool, Fault>> = match set {
+        // A bad item does not stop the good ones in the same message.
+        let (brought, fault) = match set {
             // Operations from a former member are ignored: it could have backdated them (NODE-41).
-            Set::Operations if !may_relay => Vec::new(),
-            Set::Control => {
-                let (is_new, fault) = self.take_statements(cx, items);
-                vec![Ok(is_new), fault.map(|()| false)]
-            }
+            Set::Operations if !may_relay => (false, Ok(())),
+            Set::Control => self.take_statements(cx, items),
             Set::Operations => {
                 let taken = self.take_operations(cx, items.iter().map(|item| item.as_slice()));
-                taken.into_iter().map(|taken| Ok(taken? != Taken::Known)).collect()
+                let is_new = taken.iter().flatten().any(|taken| *taken != Taken::Known);
+                (is_new, taken.into_iter().try_for_each(|taken| taken.map(drop)))
             }
         };
-        for taken in results {
-            brought |= taken == Ok(true);
-            // A bad item does not stop the good ones in the same message.
-            fault = fault.and(taken.map(|_| ()));
-        }
         if let Some(link) = self.links.get_mut(&peer) {
             link.progress_at = cx.now;
             if done {
