@@ -385,7 +385,7 @@ impl Space {
         }
         let (deps, until) = (plan.deps, cx.now + PLACING_LIMIT);
         case.stage = Stage::Placing { content: made.content.clone(), deps: deps.clone(), until };
-        self.place(cx, path, made, deps);
+        self.place(cx, [(path.clone(), made, deps)]);
     }
 
     /// Writes the operation for a merge that the folder has placed. Returns `false` if the folder

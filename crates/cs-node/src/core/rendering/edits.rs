@@ -5,6 +5,7 @@
 //! stay. A file that is deleted deletes its document. If a new file has the same content, the
 //! document was renamed.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cs_crdt::{Path, Value};
@@ -15,7 +16,7 @@ use crate::core::merging::Reading;
 use crate::core::rendering::shown::Shown;
 use crate::core::rendering::{Job, Left, text};
 use crate::core::space::{Fault, Space};
-use crate::folder::{Content, FileVersion, FolderCommand, LocalChange, RelPath};
+use crate::folder::{ChunkRef, Content, FileVersion, FolderCommand, LocalChange, RelPath};
 
 /// The wait before a file is read again, if it changed while it was read.
 const READ_AGAIN: Duration = Duration::from_secs(1);
@@ -45,7 +46,7 @@ impl Space {
         cx: &mut Context,
         changes: Vec<LocalChange>,
     ) -> Vec<LocalChange> {
-        let mut others = Vec::new();
+        let (mut others, texts) = (Vec::new(), self.shown_among(&changes));
         for change in changes {
             let path = &change.path;
             if change.base.is_empty() {
@@ -64,7 +65,8 @@ impl Space {
                         Ok(_) => self.confirm_text(cx, &path, content, &value),
                         Err(fault) => self.withdraw(cx, path, &content, fault),
                     }
-                } else if self.may_be_moved(&change) {
+                } else if texts.contains(change.content.refs()) && self.is_new(&change) {
+                    // The file may be a document that was renamed.
                     self.rendering.moved.push(change);
                     self.rendering.moved_until.get_or_insert(cx.now + MOVE_LIMIT);
                 } else {
@@ -125,10 +127,15 @@ impl Space {
             }
     }
 
-    /// Whether a new file may be a document that was renamed.
-    fn may_be_moved(&self, change: &LocalChange) -> bool {
-        let is_text = |shown: &Shown| shown.content.same_bytes(&change.content);
-        self.is_new(change) && self.rendering.shown.values().any(is_text)
+    /// Returns the chunks of each new file that has the same bytes as the file of a document.
+    fn shown_among(&self, changes: &[LocalChange]) -> BTreeSet<Vec<ChunkRef>> {
+        let new = changes.iter().filter(|change| change.base.is_empty()).map(|change| change.content.refs());
+        let new: BTreeSet<&[ChunkRef]> = new.filter(|chunks| !chunks.is_empty()).collect();
+        if new.is_empty() {
+            return BTreeSet::new();
+        }
+        let shown = self.rendering.shown.values().map(|shown| shown.content.refs());
+        shown.filter(|chunks| new.contains(chunks)).map(<[ChunkRef]>::to_vec).collect()
     }
 
     fn is_new(&self, change: &LocalChange) -> bool {
@@ -168,7 +175,7 @@ impl Space {
         let reading = Reading::new(cx.now, vec![(OpId::from_bytes([0; 32]), content)]);
         reading.begin(self, cx);
         let is_complete = reading.is_complete();
-        self.rendering.jobs.insert(path.clone(), Job::Reading { reading, edit });
+        self.rendering.begin(path, Job::Reading { reading, edit });
         if is_complete {
             self.finish_reading(cx, path);
         }
@@ -182,7 +189,10 @@ impl Space {
         }
         let text = reading.is_complete().then(|| reading.contents().concat());
         match (edit, text) {
-            (None, text) => self.place_text(cx, path, text.as_deref()),
+            (None, old) => {
+                let text = self.make_text(cx, path, old.as_deref());
+                self.place(cx, text);
+            }
             (Some(edit), Some(text)) => self.take_edit(cx, edit, &text),
             (Some(_), None) => self.read_again(cx, path),
         }
@@ -232,7 +242,7 @@ impl Space {
         let now = self.document(cx, path)?.value(Path::root());
         match self.shown_value(cx, path, shown) {
             Some(base) if now.as_ref().is_some_and(|now| *now != base) => {
-                self.put_since(cx, path, shown.seen(), (&base, value))?
+                self.put_since(cx, path, &shown.seen().iter().copied().collect(), (&base, value))?
             }
             // An edit restores a document that was deleted at the same time.
             _ => self.put(cx, path, value)?,

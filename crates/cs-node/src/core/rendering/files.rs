@@ -149,8 +149,8 @@ impl Space {
         let (id, content) = (OpId::from_bytes(cx.random()), made.content.clone());
         let change = LocalChange { path: path.clone(), base, content };
         let written = Box::new(Written { command, id, change });
-        self.rendering.jobs.insert(path.clone(), Job::Writing { written, until: cx.now + PATIENCE });
-        self.place(cx, &path, made, vec![id]);
+        self.rendering.begin(&path, Job::Writing { written, until: cx.now + PATIENCE });
+        self.place(cx, [(path, made, vec![id])]);
         Ok(())
     }
 

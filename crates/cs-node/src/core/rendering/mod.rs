@@ -45,13 +45,13 @@ use std::time::Duration;
 use cs_crdt::{Path, Value};
 use cs_identity::{OpId, Rights};
 
-use crate::core::context::Context;
+use crate::core::context::{Context, at_the_latest};
 use crate::core::merging::Reading;
 use crate::core::rendering::files::Written;
 use crate::core::rendering::shown::Shown;
 use crate::core::space::documents::Entry;
 use crate::core::space::drafts::Edit;
-use crate::core::space::files::made::Made;
+use crate::core::space::files::made::{Made, ToPlace};
 use crate::core::space::{FolderState, Space};
 use crate::folder::{Access, Content, FolderCommand, LocalChange, RelPath};
 use crate::json;
@@ -74,12 +74,14 @@ const PATIENCE: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub(crate) struct Rendering {
     /// The documents that are in the folder, and the state of their files.
-    shown: BTreeMap<RelPath, Shown>,
+    shown: BTreeMap<RelPath, Box<Shown>>,
     /// Documents whose file may have to change.
     due: BTreeSet<RelPath>,
     /// Documents whose file must be compared with their value, even if their version is the same.
     doubted: BTreeSet<RelPath>,
     jobs: BTreeMap<RelPath, Job>,
+    /// No job is late before this time.
+    late_at: Option<Duration>,
     /// The earliest time of the next round, and whether documents wait for it.
     round_at: Duration,
     is_round_due: bool,
@@ -108,7 +110,7 @@ enum Job {
     /// Its text is being read, for an edit or before it is written again.
     Reading { reading: Reading, edit: Option<LocalChange> },
     /// The folder is placing the text of a document.
-    Placing { shown: Shown, until: Duration },
+    Placing { shown: Box<Shown>, until: Duration },
     /// The folder is removing the file of a document.
     Removing { until: Duration },
     /// The folder is placing a file that a command changed.
@@ -126,12 +128,22 @@ impl Job {
 
 impl Rendering {
     pub(crate) fn timeout(&self) -> Option<Duration> {
-        self.jobs
-            .values()
-            .map(Job::until)
-            .chain(self.moved_until)
-            .chain(self.is_round_due.then_some(self.round_at))
-            .min()
+        let late_at = self.late_at.filter(|_| !self.jobs.is_empty());
+        [late_at, self.moved_until, self.is_round_due.then_some(self.round_at)].into_iter().flatten().min()
+    }
+
+    fn begin(&mut self, path: &RelPath, job: Job) {
+        at_the_latest(&mut self.late_at, job.until());
+        self.jobs.insert(path.clone(), job);
+    }
+
+    /// Returns the paths whose job is late. The caller must end these jobs.
+    fn take_late(&mut self, now: Duration) -> Vec<RelPath> {
+        if self.late_at.is_none_or(|at| now < at) {
+            return Vec::new();
+        }
+        self.late_at = self.jobs.values().map(Job::until).filter(|until| now < *until).min();
+        self.jobs.iter().filter(|(_, job)| job.until() <= now).map(|(path, _)| path.clone()).collect()
     }
 
     /// Returns the files whose edits are being read.
@@ -200,7 +212,7 @@ impl Space {
     }
 
     fn render_round(&mut self, cx: &mut Context) {
-        let (mut left, mut bytes) = (Vec::new(), 0);
+        let (mut left, mut texts, mut bytes) = (Vec::new(), Vec::new(), 0);
         while self.rendering.jobs.len() < MAX_JOBS
             && bytes < ROUND_BYTES
             && let Some(path) = self.rendering.due.pop_first()
@@ -213,7 +225,8 @@ impl Space {
                 left.push(path);
                 continue;
             }
-            self.render(cx, &path);
+            texts.extend(self.render(cx, &path));
+            self.documents.forget_first(&path);
             let Some(job) = self.rendering.jobs.get(&path) else { continue };
             let shown = if let Job::Placing { shown, .. } = job {
                 Some(shown)
@@ -224,6 +237,7 @@ impl Space {
             self.rendering.round_at = cx.now + PAUSE;
         }
         self.rendering.due.extend(left);
+        self.place(cx, texts);
     }
 
     /// Whether files of documents are still to be changed. Files that wait for the user do not
@@ -262,7 +276,9 @@ impl Space {
         self.rendering.due.insert(path);
     }
 
-    fn render(&mut self, cx: &mut Context, path: &RelPath) {
+    /// Begins the work that the file of a document needs. Returns the text of a new file, which the
+    /// caller must place.
+    fn render(&mut self, cx: &mut Context, path: &RelPath) -> Option<ToPlace> {
         // After a start, this device may not know the newest changes. So it makes no new file
         // before another member has sent them.
         let is_early = !self.knows_past(cx) && self.drafts.of(path).is_empty();
@@ -276,7 +292,7 @@ impl Space {
             let is_deleted = self.documents.entry_ever(path).is_some_and(Entry::is_gone);
             match (entry, shown) {
                 (Some(_), _) if is_early => {}
-                (Some(_), _) => self.place_text(cx, path, None),
+                (Some(_), _) => return self.make_text(cx, path, None),
                 // If an ordinary file has this name, it replaces the document's file, and nothing
                 // must be removed.
                 (None, _) if self.has_file(path) => {}
@@ -284,40 +300,41 @@ impl Space {
                 (None, None) if self.has_unknown_text(path) && is_deleted => self.remove_text(cx, path),
                 _ => {}
             }
-            return;
+            return None;
         };
         let is_current = shown.says(&self.version_now(path)) && self.drafts.of(path).is_empty();
         if !is_current || is_doubted {
             let content = shown.content.clone();
             self.read_text(cx, path, content, None);
         }
+        None
     }
 
     fn remove_text(&mut self, cx: &mut Context, path: &RelPath) {
-        self.rendering.jobs.insert(path.clone(), Job::Removing { until: cx.now + PATIENCE });
+        self.rendering.begin(path, Job::Removing { until: cx.now + PATIENCE });
         let versions = vec![(path.clone(), Content::Deleted, Vec::new())];
         self.tell_folder(cx, FolderCommand::Apply { versions });
     }
 
-    /// Writes the file of a document. `old` is its present text. Values that are the same keep
-    /// their layout.
-    fn place_text(&mut self, cx: &mut Context, path: &RelPath, old: Option<&[u8]>) {
-        let Some(value) = self.settled_value(cx, path) else { return };
+    /// Returns the next text of a document, which the caller must place. `old` is its present text.
+    /// Values that are the same keep their layout.
+    fn make_text(&mut self, cx: &mut Context, path: &RelPath, old: Option<&[u8]>) -> Option<ToPlace> {
+        let value = self.settled_value(cx, path)?;
         let text = text::rewrite(old.unwrap_or_default(), &json::from_document(&value));
         let has_same_readers = !self.rendering.readers.changed.remove(path);
         let before = self.rendering.shown.get(path).map(|shown| &shown.content);
         if let (Some(content), true) = (before.cloned(), has_same_readers && old == Some(text.as_slice())) {
-            return self.confirm_text(cx, path, content, &value);
+            self.confirm_text(cx, path, content, &value);
+            return None;
         }
         let exec = matches!(before, Some(Content::File { exec: true, .. }));
         let changed_ms = self.documents.entry(path).map_or(0, |entry| entry.clock >> 16);
         let mtime_ns = i64::try_from(changed_ms).unwrap_or(0).saturating_mul(1_000_000);
-        let Some(key) = self.keys.cutting() else { return };
-        let made = Made::new(key, &text, exec, mtime_ns);
-        let shown = self.describe(cx, path, &value, made.content.clone());
+        let made = Made::new(self.keys.cutting()?, &text, exec, mtime_ns);
+        let shown = self.describe(cx, path, (&value, true), made.content.clone());
         let versions = vec![shown.id];
-        self.rendering.jobs.insert(path.clone(), Job::Placing { shown, until: cx.now + PATIENCE });
-        self.place(cx, path, made, versions);
+        self.rendering.begin(path, Job::Placing { shown, until: cx.now + PATIENCE });
+        Some((path.clone(), made, versions))
     }
 
     /// Returns the value that belongs in the file of a document. Returns `None` if the document is
@@ -338,11 +355,12 @@ impl Space {
     /// Notes that the folder holds a text with the value `value` of a document.
     fn confirm_text(&mut self, cx: &mut Context, path: &RelPath, content: Content, value: &Value) {
         self.share_readers(cx, path);
-        let shown = self.describe(cx, path, value, content.clone());
+        let now = self.document(cx, path).map(|document| document.value(Path::root()));
+        let is_current = now.as_ref().is_ok_and(|now| now.as_ref() == Some(value));
+        let shown = self.describe(cx, path, (value, is_current), content.clone());
         self.confirm(cx, path, content, vec![shown.id]);
         self.note_shown(cx, path, shown);
-        if self.document(cx, path).is_ok_and(|document| document.value(Path::root()).as_ref() != Some(value))
-        {
+        if now.is_ok() && !is_current {
             self.rendering.due.insert(path.clone());
         }
     }
@@ -355,10 +373,7 @@ impl Space {
     }
 
     fn end_late_jobs(&mut self, cx: &mut Context) {
-        let is_late = |(_, job): &(&RelPath, &Job)| job.until() <= cx.now;
-        let late: Vec<RelPath> =
-            self.rendering.jobs.iter().filter(is_late).map(|(path, _)| path.clone()).collect();
-        for path in late {
+        for path in self.rendering.take_late(cx.now) {
             self.end_rendering(cx, &path, "the folder did not answer");
         }
         if self.rendering.moved_until.is_some_and(|at| at <= cx.now) {
@@ -376,5 +391,24 @@ impl Space {
             Some(_) => {}
         }
         self.rendering.due.insert(path.clone());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_job_is_late_at_its_own_time() {
+        let (mut rendering, at) = (Rendering::default(), Duration::from_secs);
+        let [done, early, late] = ["done", "early", "late"].map(|name| RelPath::new(name).unwrap());
+        for (path, until) in [(&late, 60), (&done, 10), (&early, 30)] {
+            rendering.begin(path, Job::Removing { until: at(until) });
+        }
+        rendering.jobs.remove(&done);
+        assert_eq!(rendering.take_late(at(10)), []);
+        assert_eq!(rendering.timeout(), Some(at(30)));
+        assert_eq!(rendering.take_late(at(30)), [early]);
+        assert_eq!(rendering.timeout(), Some(at(60)));
     }
 }

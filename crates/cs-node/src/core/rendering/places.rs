@@ -52,7 +52,7 @@ impl Space {
     /// out.
     pub(crate) fn hidden_documents(&self) -> impl Iterator<Item = (&RelPath, &str)> {
         let documents = self.documents.iter().filter(|_| self.files.state != FolderState::None);
-        let documents = documents.filter(|(path, _)| !is_reserved(path));
+        let documents = documents.filter(|(path, _)| !self.rendering.is_shown(path) && !is_reserved(path));
         let unfinished = self.documents.unfinished.keys().map(|path| (path, UNFINISHED));
         documents.filter_map(|(path, _)| Some((path, self.obstacle(path)?))).chain(unfinished)
     }

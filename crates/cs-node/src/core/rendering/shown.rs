@@ -5,9 +5,7 @@
 //! that is placed or read gets an ID of its own. A row in the store records what the ID stands for.
 //! The row is on disk before the folder learns the ID.
 
-use std::collections::BTreeSet;
-
-use cs_crdt::{Path, Value};
+use cs_crdt::Value;
 use cs_identity::{OpId, SpaceId};
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
@@ -27,10 +25,12 @@ pub(crate) struct Shown {
     /// The ID by which the folder knows the file.
     pub(crate) id: OpId,
     pub(crate) content: Content,
-    /// The version of the document when the file was written.
-    version: Version,
+    /// The [`Version`] of the document when the file was written, in ascending lists. Its sets
+    /// would take 400 bytes for each document.
+    heads: Box<[OpId]>,
+    hidden: Box<[OpId]>,
     /// The value of the file. `None` if it is the value of the document at this version.
-    value: Option<Value>,
+    value: Option<Box<Value>>,
     /// The ID of the text before this one. If a crash undid the last steps of the folder, the
     /// folder still knows the file by that ID.
     before: Option<OpId>,
@@ -54,44 +54,47 @@ impl Shown {
     /// Whether the file has the value of the document at this version. Compares the versions, not
     /// the values.
     pub(crate) fn says(&self, version: &Version) -> bool {
-        self.value.is_none() && self.version == *version
+        self.value.is_none() && self.heads.iter().eq(&version.heads) && self.hidden.iter().eq(&version.hidden)
     }
 
     /// Returns the newest changes of the document when the file was written.
-    pub(crate) fn seen(&self) -> &BTreeSet<OpId> {
-        &self.version.heads
+    pub(crate) fn seen(&self) -> &[OpId] {
+        &self.heads
+    }
+
+    fn version(&self) -> Version {
+        let set = |ids: &[OpId]| ids.iter().copied().collect();
+        Version { heads: set(&self.heads), hidden: set(&self.hidden) }
     }
 
     fn to_row(&self) -> Vec<u8> {
         let mut content = Vec::new();
         self.content.encode(&mut content);
         let ids =
-            |ids: &mut dyn Iterator<Item = &OpId>| ids.flat_map(|id| *id.as_bytes()).collect::<Vec<u8>>();
+            |ids: &[OpId]| ByteVec::from(ids.iter().map(|id| *id.as_bytes()).collect::<Vec<_>>().concat());
         let row = Row {
-            heads: ids(&mut self.version.heads.iter()).into(),
+            heads: ids(&self.heads),
             content: content.into(),
             value: self.value.as_ref().map(ToString::to_string),
             before: self.before.map(|id| id.as_bytes().to_vec().into()),
-            hidden: (!self.version.hidden.is_empty()).then(|| ids(&mut self.version.hidden.iter()).into()),
+            hidden: (!self.hidden.is_empty()).then(|| ids(&self.hidden)),
         };
         minicbor::to_vec(row).expect("writing to a vector cannot fail")
     }
 
-    fn from_row(id: OpId, bytes: &[u8]) -> Option<Self> {
+    fn from_row(id: OpId, bytes: &[u8]) -> Option<Box<Self>> {
         let row: Row = minicbor::decode(bytes).ok()?;
-        let ids = |bytes: &[u8]| -> Vec<OpId> {
+        let ids = |bytes: &[u8]| -> Box<[OpId]> {
             bytes.as_chunks::<32>().0.iter().map(|id| OpId::from_bytes(*id)).collect()
         };
-        Some(Self {
+        Some(Box::new(Self {
             id,
             content: Content::decode(&mut row.content.as_slice()).ok()?,
-            version: Version {
-                heads: ids(&row.heads).into_iter().collect(),
-                hidden: row.hidden.iter().flat_map(|hidden| ids(hidden)).collect(),
-            },
-            value: row.value.and_then(|text| Value::from_json(&text).ok()),
+            heads: ids(&row.heads),
+            hidden: row.hidden.map(|hidden| ids(&hidden)).unwrap_or_default(),
+            value: row.value.and_then(|text| Value::from_json(&text).ok().map(Box::new)),
             before: row.before.and_then(|id| ids(&id).first().copied()),
-        })
+        }))
     }
 }
 
@@ -102,36 +105,37 @@ fn key(space: &SpaceId, path: &RelPath) -> Vec<u8> {
 
 impl Space {
     /// Makes an ID for a text with the value `value`, and stores what the ID stands for. The folder
-    /// gets the text afterwards.
+    /// gets the text afterwards. `is_current` is whether the document has this value now.
     pub(crate) fn describe(
-        &mut self,
+        &self,
         cx: &mut Context,
         path: &RelPath,
-        value: &Value,
+        (value, is_current): (&Value, bool),
         content: Content,
-    ) -> Shown {
-        let now = self.document(cx, path).ok().and_then(|document| document.value(Path::root()));
-        let is_said = self.drafts.of(path).is_empty() && now.as_ref() == Some(value);
+    ) -> Box<Shown> {
+        let (version, is_said) = (self.version_now(path), is_current && self.drafts.of(path).is_empty());
         let mut shown = Shown {
             id: OpId::from_bytes([0; 32]),
             content,
-            version: self.version_now(path),
-            value: (!is_said).then(|| value.clone()),
+            heads: version.heads.into_iter().collect(),
+            hidden: version.hidden.into_iter().collect(),
+            value: (!is_said).then(|| Box::new(value.clone())),
             before: self.rendering.shown.get(path).map(|shown| shown.id),
         };
-        if shown.to_row().len() > cs_store::MAX_LOCAL_VALUE {
+        let (key, mut row) = (key(&self.id, path), shown.to_row());
+        if row.len() > cs_store::MAX_LOCAL_VALUE {
             // Without the value, the next edit is compared with the value at this version.
             shown.value = None;
+            row = shown.to_row();
         }
-        let (key, row) = (key(&self.id, path), shown.to_row());
         let name = [key.as_slice(), &row].concat();
         shown.id = version_of_document(blake3::derive_key("cosync 2026 text of a document", &name));
         cx.store.put_local(&[key.as_slice(), shown.id.as_bytes()].concat(), &row);
-        shown
+        Box::new(shown)
     }
 
     /// Notes that the folder holds this text now.
-    pub(crate) fn note_shown(&mut self, cx: &mut Context, path: &RelPath, shown: Shown) {
+    pub(crate) fn note_shown(&mut self, cx: &mut Context, path: &RelPath, shown: Box<Shown>) {
         self.forget_unknown_text(path);
         let id = shown.id;
         let before = self.rendering.shown.insert(path.clone(), shown);
@@ -183,7 +187,7 @@ impl Space {
 
     /// Finds a text that this device had placed or taken before a crash, and that the folder now
     /// reports as an edit.
-    pub(crate) fn shown_before_crash(&self, cx: &Context, change: &LocalChange) -> Option<Shown> {
+    pub(crate) fn shown_before_crash(&self, cx: &Context, change: &LocalChange) -> Option<Box<Shown>> {
         let base = change.base.first().filter(|_| self.files.is_scanning())?;
         let rows = cx.store.local_prefix(&key(&self.id, &change.path));
         let shown = rows.iter().filter_map(|(key, row)| {
@@ -196,7 +200,7 @@ impl Space {
     /// Returns the value in the file of a document.
     pub(crate) fn shown_value(&mut self, cx: &Context, path: &RelPath, shown: &Shown) -> Option<Value> {
         if let Some(value) = &shown.value {
-            return Some(value.clone());
+            return Some(Value::clone(value));
         }
         if self.drafts.of(path).is_empty()
             && self.documents.entry(path).is_some()
@@ -204,6 +208,6 @@ impl Space {
         {
             return Some(self.document(cx, path).ok()?.to_json());
         }
-        self.value_at(cx, path, &shown.version).ok()
+        self.value_at(cx, path, &shown.version()).ok()
     }
 }

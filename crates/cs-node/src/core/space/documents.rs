@@ -44,6 +44,9 @@ const LEAST_PART: usize = 1 << 10;
 /// closed.
 const MAX_OPEN: usize = 64;
 
+/// The most bytes of first changes that are kept in memory.
+const MAX_FIRST_BYTES: usize = 2 << 20;
+
 /// The facts about a document that are known without opening it.
 #[derive(Debug, Default)]
 pub(crate) struct Entry {
@@ -51,6 +54,9 @@ pub(crate) struct Entry {
     pub(crate) heads: Vec<OpId>,
     /// The changes in `heads` that delete the document.
     deletions: BTreeSet<OpId>,
+    /// The only change of a new document, until its file is written. So the many documents of an
+    /// import need not be read back from the store.
+    first: Option<Box<[u8]>>,
     /// Whether the newest draft deletes the document. `None` if there is no draft.
     is_draft_gone: Option<bool>,
     /// Whether two devices have ever changed it at the same time. Only then can a *place*, a
@@ -78,12 +84,14 @@ impl Entry {
 /// The documents of a space.
 #[derive(Debug, Default)]
 pub(crate) struct Documents {
-    entries: BTreeMap<RelPath, Entry>,
+    entries: BTreeMap<RelPath, Box<Entry>>,
     /// Maps each change that does not count to the last changes before it that do.
     transparent: BTreeMap<OpId, Vec<OpId>>,
     /// For each document, all changes that are stored and do not count now.
     hidden: BTreeMap<DocumentId, BTreeSet<OpId>>,
-    open: Vec<(RelPath, Open)>,
+    open: Vec<(RelPath, Box<Open>)>,
+    /// The bytes of all changes in [`Entry::first`].
+    first_bytes: usize,
     /// Documents that may have changed since [`Documents::take_changed`].
     changed: BTreeSet<RelPath>,
     /// Documents with places for which two devices have chosen different values.
@@ -98,7 +106,14 @@ impl Documents {
     pub(crate) fn add(&mut self, path: &RelPath, operation: &Signed<Operation>, change: &[u8]) {
         let superseded = resolve(&self.transparent, &operation.deps);
         let entry = self.entries.entry(path.clone()).or_default();
+        self.first_bytes -= entry.first.take().map_or(0, |first| first.len());
+        if entry.heads.is_empty() && self.first_bytes + change.len() <= MAX_FIRST_BYTES {
+            self.first_bytes += change.len();
+            entry.first = Some(change.into());
+        }
         entry.heads.retain(|h| !superseded.contains(h));
+        // Nearly all documents have one head. `push` alone would make room for four.
+        entry.heads.reserve_exact(1);
         entry.heads.push(operation.id());
         entry.deletions.retain(|h| !superseded.contains(h));
         entry.was_forked |= entry.heads.len() > 1;
@@ -115,7 +130,7 @@ impl Documents {
         if operation.clock > entry.clock {
             (entry.clock, entry.author) = (operation.clock, Some(operation.author));
         }
-        if let Some(at) = self.open.iter().position(|(p, _)| p == path)
+        if let Some(at) = self.open.iter().rposition(|(p, _)| p == path)
             && !self.open[at].1.apply(change)
         {
             // The document is read again from the store, which leaves out changes that do not
@@ -158,13 +173,27 @@ impl Documents {
         self.changed.insert(path.clone());
     }
 
+    /// Returns the changes of a document that count, if they are all in memory.
+    fn in_memory(&self, path: &RelPath) -> Option<&[Box<[u8]>]> {
+        match self.entries.get(path).filter(|entry| !entry.heads.is_empty()) {
+            Some(entry) => entry.first.as_ref().map(std::slice::from_ref),
+            None => Some(&[]),
+        }
+    }
+
+    /// Frees the memory for the first change of a document.
+    pub(crate) fn forget_first(&mut self, path: &RelPath) {
+        let first = self.entries.get_mut(path).and_then(|entry| entry.first.take());
+        self.first_bytes -= first.map_or(0, |first| first.len());
+    }
+
     fn close(&mut self, path: &RelPath) {
         self.open.retain(|(open, _)| open != path);
     }
 
     /// Returns the documents that are not deleted.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&RelPath, &Entry)> {
-        self.entries.iter().filter(|(_, entry)| !entry.is_gone())
+        self.entries.iter().map(|(path, entry)| (path, &**entry)).filter(|(_, entry)| !entry.is_gone())
     }
 
     /// Returns a document unless it is deleted.
@@ -174,12 +203,15 @@ impl Documents {
 
     /// Returns a document even if it is deleted.
     pub(crate) fn entry_ever(&self, path: &RelPath) -> Option<&Entry> {
-        self.entries.get(path)
+        self.entries.get(path).map(Box::as_ref)
     }
 
     /// Returns the documents at and below a path, also deleted ones.
     pub(crate) fn within<'a>(&'a self, path: &'a RelPath) -> impl Iterator<Item = (&'a RelPath, &'a Entry)> {
-        self.entries.range(path..).take_while(|(below, _)| path.holds(below))
+        self.entries
+            .range(path..)
+            .take_while(|(below, _)| path.holds(below))
+            .map(|(path, entry)| (path, &**entry))
     }
 
     /// Notes that a document may have changed.
@@ -196,14 +228,14 @@ impl Documents {
 impl Space {
     /// Returns the document at a path, and opens it if necessary. If there is none, it is empty.
     pub(crate) fn document(&mut self, cx: &Context, path: &RelPath) -> Result<&mut Document, Fault> {
-        let at = match self.documents.open.iter().position(|(p, _)| p == path) {
+        let at = match self.documents.open.iter().rposition(|(p, _)| p == path) {
             Some(at) => at,
             None => {
                 let document = self.read_document(cx, path, None)?;
                 if self.documents.open.len() >= MAX_OPEN {
                     self.documents.open.remove(0);
                 }
-                self.documents.open.push((path.clone(), Open::new(document)));
+                self.documents.open.push((path.clone(), Box::new(Open::new(document))));
                 self.documents.open.len() - 1
             }
         };
@@ -219,10 +251,15 @@ impl Space {
     ) -> Result<Document, Fault> {
         let mut document = blank(cx);
         let hidden = self.hidden_changes(path)?;
-        for operation in self.document_changes(cx, path)? {
-            self.replay(&hidden, &mut document, &operation);
-            if last == Some(operation.id()) {
-                return Ok(document);
+        if let Some(changes) = self.documents.in_memory(path).filter(|_| hidden.is_empty() && last.is_none())
+        {
+            changes.iter().for_each(|change| _ = document.apply(change));
+        } else {
+            for operation in self.document_changes(cx, path)? {
+                self.replay(&hidden, &mut document, &operation);
+                if last == Some(operation.id()) {
+                    return Ok(document);
+                }
             }
         }
         for (_, draft) in self.drafts.of(path) {

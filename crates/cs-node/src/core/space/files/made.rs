@@ -14,6 +14,9 @@ pub(crate) struct Made {
     pieces: Vec<(ChunkRef, Vec<u8>)>,
 }
 
+/// A file with its path and its versions.
+pub(crate) type ToPlace = (RelPath, Made, Vec<OpId>);
+
 impl Made {
     pub(crate) fn new(key: &ChunkKey, bytes: &[u8], exec: bool, mtime_ns: i64) -> Self {
         let pieces = key.chunks(bytes);
@@ -27,14 +30,19 @@ impl Made {
 }
 
 impl Space {
-    /// Asks the folder to place a file. From then on, the folder holds `versions` at this path.
-    pub(crate) fn place(&mut self, cx: &mut Context, path: &RelPath, made: Made, versions: Vec<OpId>) {
-        // The folder drops what it was fetching for this path.
-        self.files.take_back(path);
-        let Made { content, pieces } = made;
-        self.tell_folder(cx, FolderCommand::Apply { versions: vec![(path.clone(), content, versions)] });
-        self.files.fetch.hand_over(pieces.iter().map(|(chunk, _)| u64::from(chunk.len)).sum());
-        let chunks = pieces.into_iter().map(|(chunk, bytes)| (cx.me, chunk.id, bytes)).collect();
-        self.tell_folder(cx, FolderCommand::WriteChunks { chunks });
+    /// Asks the folder to place files. From then on, it holds the given versions at each path.
+    pub(crate) fn place(&mut self, cx: &mut Context, files: impl IntoIterator<Item = ToPlace>) {
+        let (mut versions, mut chunks) = (Vec::new(), Vec::new());
+        for (path, Made { content, pieces }, ids) in files {
+            // The folder drops what it was fetching for this path.
+            self.files.take_back(&path);
+            self.files.fetch.hand_over(pieces.iter().map(|(chunk, _)| u64::from(chunk.len)).sum());
+            chunks.extend(pieces.into_iter().map(|(chunk, bytes)| (cx.me, chunk.id, bytes)));
+            versions.push((path, content, ids));
+        }
+        if !versions.is_empty() {
+            self.tell_folder(cx, FolderCommand::Apply { versions });
+            self.tell_folder(cx, FolderCommand::WriteChunks { chunks });
+        }
     }
 }
