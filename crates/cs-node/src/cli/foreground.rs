@@ -63,7 +63,10 @@ impl Running {
         };
         let Config { old_versions, relay_command, .. } = Config::read(&client.home.config())?;
         let turn_servers = start::turn_servers(client, node)?;
-        let opened = Driver::open(&client.home, options, Box::new(log)).await;
+        // The socket opens early. So commands wait for a node that starts, and do not call it stopped.
+        let mut listener = Err(io::ErrorKind::NotConnected.into());
+        let listen = || listener = http::listen(&client.home.socket());
+        let opened = Driver::open_with(&client.home, options, Box::new(log), listen).await;
         let (mut driver, handle, recovery) = opened.map_err(|error| start::problem_of(client, &error))?;
         driver.set_kept_limit(old_versions.0);
         driver.follow(start::names(client, node)?);
@@ -73,7 +76,7 @@ impl Running {
         }
         driver.set_external(node.external.clone());
         driver.serve_members(start::role(client, node)? == Role::Auto);
-        let listener = http::listen(&client.home.socket()).map_err(|error| socket_problem(client, &error))?;
+        let listener = listener.map_err(|error| socket_problem(client, &error))?;
         tell_recovery(client, &recovery);
         tracing::info!(node = %handle.id(), home = %client.home.path().display(), "started");
         let api = tokio::spawn(http::serve(listener, handle.clone()));

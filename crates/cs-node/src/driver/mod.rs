@@ -204,9 +204,24 @@ impl Driver {
         options: Options,
         log: Box<dyn FnMut(&Event) + Send>,
     ) -> Result<(Self, Handle, Recovery), StartError> {
+        Self::open_with(home, options, log, || {}).await
+    }
+
+    /// The same as [`Driver::open`]. Calls `on_locked` once no other node can use the state
+    /// directory. Reading the history comes after that, and takes seconds in a large space.
+    ///
+    /// # Errors
+    /// The same as [`Driver::open`].
+    pub async fn open_with(
+        home: &Home,
+        options: Options,
+        log: Box<dyn FnMut(&Event) + Send>,
+        on_locked: impl FnOnce(),
+    ) -> Result<(Self, Handle, Recovery), StartError> {
         let unusable = |error| StartError::Home(home.path().display().to_string(), error);
         home.create().map_err(unusable)?;
         let (store, recovery) = open_store(home, options.salvage)?;
+        on_locked();
         let secret = home.secret().map_err(unusable)?;
         let (endpoint, events) = sockets::bind(&secret, &options).await.map_err(StartError::Bind)?;
         let clock = Monotonic::start();
