@@ -48,3 +48,6 @@ pub use versions::{COMMON_VERSION, Difference, DifferentPlace, FileContent};
 
 /// Version of requests and replies. It is raised if a field changes its meaning or is removed.
 pub const API_VERSION: u32 = 1;
+
+/// The most documents in one [`Request::PutEach`]. The node does nothing else while it writes them.
+pub const MAX_PUT_EACH: usize = 1000;

@@ -220,6 +220,16 @@ pub enum Request {
         /// The new value.
         value: serde_json::Value,
     },
+    /// Does the same as [`Put`](Self::Put) for up to [`MAX_PUT_EACH`](super::MAX_PUT_EACH)
+    /// documents, with one write to the disk. Changes nothing if a name is not that of a document.
+    PutEach {
+        /// The space, by its name or ID.
+        space: Option<String>,
+        /// The directory of the documents. Empty for the top of the space.
+        path: String,
+        /// The new value of each document, by its path in that directory.
+        values: serde_json::Map<String, serde_json::Value>,
+    },
     /// Merges `value` into a JSON document or file. Only what differs between `base` and `value` is
     /// changed, so later changes by others stay.
     Merge {

@@ -15,6 +15,7 @@ mod comparison;
 mod complete;
 mod demo;
 mod dht;
+mod each;
 mod foreground;
 mod habits;
 mod ignoring;
@@ -197,6 +198,9 @@ async fn dispatch(command: Command, client: &Client) -> Result<(), Problem> {
         Command::Invite(invite) => invited::invite(client, invite).await,
         Command::Purge { space, yes, path } => purging::run(client, space.space, path, yes).await,
         Command::Restore { space, paths } => restore::run(client, space.space, paths).await,
+        Command::Put { space, path, value, each: true, .. } => {
+            each::put(client, space.space, path, &value).await
+        }
         Command::Cat { space, path } => versions::cat(client, space.space, path).await,
         Command::Conflicts { space, command: Some(ConflictsCommand::Show { path }) } => {
             versions::show_conflict(client, space.space, path).await

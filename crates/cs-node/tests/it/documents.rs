@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use cs_node::api::MAX_PUT_EACH;
 use serde_json::json;
 
 use crate::harness::{Lab, until, until_file};
@@ -64,4 +65,32 @@ fn the_file_of_a_private_document_is_private_on_all_devices() {
         fs::set_permissions(from, fs::Permissions::from_mode(mode)).unwrap();
         until("the same mode", || (to.metadata().ok()?.permissions().mode() & 0o777 == mode).then_some(()));
     }
+}
+
+#[test]
+fn many_documents_are_written_by_one_command() {
+    let lab = Lab::new();
+    let (a, b) = (lab.node("a"), lab.node("b"));
+    let (mine, theirs) = (lab.folder("mine", &[("notes.txt", "mine")]), lab.path("theirs"));
+    b.join(&a.share(&mine, &[])["invitation"], &theirs);
+    until_file(&theirs.join("notes.txt"), "mine");
+
+    for bad in [
+        r#"{"a.json": 1, "notes.txt": 2}"#,
+        r#"{"a.json": 1, "b/../c": 2}"#,
+        r#"{"a.json": 1, "b/": 2}"#,
+        "[1]",
+    ] {
+        assert_eq!(a.problem(&["put", "--each", "/", bad])["code"], "usage", "{bad}");
+    }
+    assert_eq!(a.space()["documents"], 0, "a bad name changes nothing");
+
+    let values: serde_json::Map<_, _> = (0..=MAX_PUT_EACH).map(|n| (format!("{n}.json"), json!(n))).collect();
+    let done = a.json(&["put", "--each", "numbers", &json!(values).to_string()]);
+    assert_eq!(done["message"], "1001 documents are written.");
+    a.json(&["put", "--each", "numbers/", r#"{"7.json": "seven"}"#]);
+    for number in (0..=MAX_PUT_EACH).filter(|number| *number != 7) {
+        until_file(&theirs.join(format!("numbers/{number}.json")), &format!("{number}\n"));
+    }
+    until_file(&theirs.join("numbers/7.json"), "\"seven\"\n");
 }

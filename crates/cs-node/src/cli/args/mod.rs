@@ -139,6 +139,9 @@ pub(crate) enum Command {
         /// stay
         #[arg(long, value_name = "VERSION")]
         base: Option<String>,
+        /// Write many documents: PATH is a directory, and JSON is an object with a value for each name
+        #[arg(long, conflicts_with = "base")]
+        each: bool,
     },
     /// Change one value in a JSON document or file
     Set {

@@ -2,9 +2,10 @@
 //! JSON file.
 
 use cs_identity::SpaceId;
+use serde_json::{Map, Value};
 
-use crate::api::{Problem, ProblemCode, Reply};
-use crate::core::commands::{Answer, done, not_found};
+use crate::api::{MAX_PUT_EACH, Problem, ProblemCode, Reply};
+use crate::core::commands::{Answer, counted, done, not_found, rel_path, show};
 use crate::core::node::Node;
 use crate::core::ports::CommandId;
 use crate::core::rendering::{Ask, Change, document};
@@ -52,6 +53,50 @@ impl Node {
             }
             Ok((id, rel, change)) => Some(self.change_document(id, &rel, &path, &change)),
         }
+    }
+
+    /// Writes many documents below a directory. Checks all names and values first.
+    pub(crate) fn put_each(&mut self, named: Option<&str>, dir: &str, values: &Map<String, Value>) -> Answer {
+        let id = self.find(named)?;
+        if values.len() > MAX_PUT_EACH {
+            let what = format!("One request may write at most {MAX_PUT_EACH} documents.");
+            return Err(Problem::new(
+                ProblemCode::Usage,
+                what,
+                "Nothing was changed. Send several requests.",
+            ));
+        }
+        let mut checked = Vec::with_capacity(values.len());
+        for (name, value) in values {
+            checked.push((self.document_path(id, dir, name)?, document(value)?));
+        }
+        let space = self.spaces.get_mut(&id).expect("it was found");
+        let written = checked.iter().try_for_each(|(path, value)| {
+            let problem = space.put(&mut self.cx, path, value).err().map(Problem::from);
+            problem.map_or(Ok(()), |it| {
+                Err(Problem { message: format!("`{}`: {}", show(path), it.message), ..it })
+            })
+        });
+        space.settle(&mut self.cx);
+        written?;
+        done(format!("{} written.", counted(values.len() as u64, "document is", "documents are")))
+    }
+
+    /// Returns the path of a document in a directory. Fails if a file has that path.
+    fn document_path(&self, id: SpaceId, dir: &str, name: &str) -> Result<RelPath, Problem> {
+        let usage = |what: String, hint: &str| Err(Problem::new(ProblemCode::Usage, what, hint));
+        if name.is_empty() || name.starts_with('/') || name.ends_with('/') {
+            return usage(
+                format!("`{name}` is not the name of a document."),
+                "Use keys such as `milk.json`.",
+            );
+        }
+        let path = rel_path(format!("{}/{name}", dir.trim_matches('/')))?;
+        if self.is_file(id, &path) {
+            let what = format!("`{}` is a file or directory, and not a document.", show(&path));
+            return usage(what, "Leave it out. `cosync put` without `--each` changes a JSON file.");
+        }
+        Ok(path)
     }
 
     /// Whether a path is a file and not a document.

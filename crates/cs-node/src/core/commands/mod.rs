@@ -133,6 +133,7 @@ impl Node {
                 let id = self.find(space.as_deref())?;
                 Ok(Reply::Entries { entries: self.space(id).arriving() })
             }
+            Request::PutEach { space, path, values } => self.put_each(space.as_deref(), &path, &values),
             Request::Absent { space, path } => self.absent(space.as_deref(), path),
             Request::Layout { space, path } => self.layout(space.as_deref(), path),
             Request::Log { space, path, limit } => {

@@ -26,7 +26,9 @@ pub(crate) struct Deferred {
 fn needs(request: &Request) -> Option<(Option<&str>, &[String])> {
     let (space, paths) = match request {
         Request::Want { space, paths } | Request::Delete { space, paths } => (space, paths.as_slice()),
+        Request::PutEach { space, path, .. } if path.trim_matches('/').is_empty() => (space, &[][..]),
         Request::Get { space, path }
+        | Request::PutEach { space, path, .. }
         | Request::Read { space, path }
         | Request::Put { space, path, .. }
         | Request::Merge { space, path, .. }

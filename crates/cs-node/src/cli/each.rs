@@ -1,0 +1,78 @@
+//! `cosync put --each`: writes many documents with few requests.
+
+use cs_node::api::{MAX_PUT_EACH, Problem, ProblemCode, Reply, Request};
+use serde_json::{Map, Value};
+
+use crate::cli::client::{Client, read_json};
+use crate::cli::live::Live;
+use crate::cli::words::{count, number};
+
+/// The most bytes of documents in a request, unless it has only one.
+const REQUEST_BYTES: usize = 1 << 20;
+
+/// Writes each member of a JSON object as a document in the directory `path`.
+pub(crate) async fn put(
+    client: &Client,
+    space: Option<String>,
+    path: String,
+    typed: &str,
+) -> Result<(), Problem> {
+    let Value::Object(values) = read_json(typed)? else {
+        let hint = r#"Give an object with a value for each name, such as '{"a.json": [1], "b.json": [2]}'."#;
+        return Err(Problem::new(ProblemCode::Usage, "With `--each`, the value must be an object.", hint));
+    };
+    let (all, mut written, mut live) = (values.len() as u64, 0, Live::new(client.out));
+    for values in groups(values) {
+        let sent = values.len() as u64;
+        let answer = client.ask(Request::PutEach { space: space.clone(), path: path.clone(), values }).await;
+        if let Err(mut problem) = answer {
+            live.clear();
+            if written > 0 {
+                problem.message += &format!(" At least {} written.", documents_are(written));
+            }
+            return Err(problem);
+        }
+        written += sent;
+        if written < all {
+            live.show(&format!("writing documents: {} of {}", number(written), number(all)));
+        }
+    }
+    live.clear();
+    client.out.reply(&Reply::Done { message: format!("{} written.", documents_are(all)) })
+}
+
+fn documents_are(documents: u64) -> String {
+    count(documents, "document is", "documents are")
+}
+
+/// Splits the documents into groups that fit into one request each.
+fn groups(values: Map<String, Value>) -> Vec<Map<String, Value>> {
+    let (mut groups, mut group, mut bytes) = (Vec::new(), Map::new(), 0);
+    for (name, value) in values {
+        let size = name.len() + value.to_string().len();
+        if group.len() == MAX_PUT_EACH || !group.is_empty() && bytes + size > REQUEST_BYTES {
+            groups.push(std::mem::take(&mut group));
+            bytes = 0;
+        }
+        bytes += size;
+        group.insert(name, value);
+    }
+    groups.push(group);
+    groups
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_group_is_limited_by_number_and_by_bytes() {
+        let sizes = |count: usize, bytes: usize| {
+            let values = (0..count).map(|number| (number.to_string(), "x".repeat(bytes).into()));
+            groups(values.collect()).iter().map(Map::len).collect::<Vec<_>>()
+        };
+        assert_eq!(sizes(2 * MAX_PUT_EACH + 1, 1), [MAX_PUT_EACH, MAX_PUT_EACH, 1]);
+        assert_eq!(sizes(3, REQUEST_BYTES / 3), [2, 1]);
+        assert_eq!(sizes(2, 2 * REQUEST_BYTES), [1, 1]);
+    }
+}
