@@ -97,14 +97,24 @@ pub(crate) fn merge(base: &[u8], left: &[u8], right: &[u8]) -> Option<Option<Vec
         let value: serde_json::Value = serde_json::from_slice(&plain).ok()?;
         let is_right =
             |text: &Vec<u8>| Commented::read(text).and_then(|text| text.value()).as_ref() == Some(&value);
-        by_lines().filter(is_right).or_else(|| {
+        let has_new_comments = |side: &Commented<'_>, text: &[u8]| {
+            let kept = Commented::read(text).map(|text| text.comments).unwrap_or_default();
+            side.comments.iter().all(|comment| base.comments.contains(comment) || kept.contains(comment))
+        };
+        let in_one_side = || {
             let side = if right.comments == base.comments { &left } else { &right };
-            let text = side.rewrite(&plain)?;
-            let kept = Commented::read(&text)?.comments;
-            let is_lost = |comment: &&str| !base.comments.contains(comment) && !kept.contains(comment);
             let is_agreed = left.comments == base.comments || left.comments == side.comments;
-            (is_agreed && !side.comments.iter().any(is_lost)).then(|| text.clone())
-        })
+            side.rewrite(&plain).filter(|text| is_agreed && has_new_comments(side, text))
+        };
+        // With the merged values in all three texts, only the lines with comments differ.
+        let by_lines_of_comments = || {
+            let [base, left, right] = [&base, &left, &right].map(|text| text.rewrite(&plain));
+            three_way::text(&base?, &left?, &right?).ok()?.bytes()
+        };
+        let has_all = |text: &Vec<u8>| {
+            is_right(text) && has_new_comments(&left, text) && has_new_comments(&right, text)
+        };
+        by_lines().filter(is_right).or_else(in_one_side).or_else(|| by_lines_of_comments().filter(has_all))
     };
     Some(merged.bytes().and_then(with_comments))
 }
@@ -206,6 +216,13 @@ mod tests {
         assert_eq!(merged(("12", "14"), ("for now", "for good")), Some(both));
         let both = BASE.replace("\n}", "\n\t\"a\": 1,\n\t\"b\": [2],\n}");
         assert_eq!(merged(("\n}", "\n\t\"a\": 1,\n}"), ("\n}", "\n\t\"b\": [2],\n}")), Some(both));
+    }
+
+    #[test]
+    fn both_sides_can_change_a_value_and_its_comment() {
+        let (size, theme) =
+            (("Size\n\t\"size\": 12", "Larger\n\t\"size\": 14"), ("dark\", // for now", "light\", // good"));
+        assert_eq!(merged(size, theme), Some(BASE.replace(size.0, size.1).replace(theme.0, theme.1)));
     }
 
     #[test]
