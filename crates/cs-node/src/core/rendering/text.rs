@@ -16,10 +16,38 @@ use crate::text::place;
 /// spaces.
 pub(crate) fn rewrite(old: &[u8], value: &Value) -> Vec<u8> {
     let style = Style::of(old);
-    let new = style.write(value);
-    let Ok(said) = serde_json::from_slice::<Value>(without_mark(old)) else { return new };
+    let Ok(said) = serde_json::from_slice::<Value>(without_mark(old)) else { return style.write(value) };
+    let mut value = value.clone();
+    keep_numbers(&said, &mut value);
+    let new = style.write(&value);
     let merged = three_way::json(&style.write(&said), old, &new);
     merged.ok().and_then(|merged| merged.bytes()).unwrap_or(new)
+}
+
+/// Gives each number of `new` the form that it has in `old`, if only the form differs: `1.0` or `1`.
+fn keep_numbers(old: &Value, new: &mut Value) {
+    /// Floats hold all whole numbers below this one.
+    const EXACT: f64 = (1u64 << f64::MANTISSA_DIGITS) as f64;
+    match (old, new) {
+        (Value::Number(old), Value::Number(new)) => {
+            if old.as_f64().is_some_and(|number| number.abs() < EXACT && Some(number) == new.as_f64()) {
+                new.clone_from(old);
+            }
+        }
+        (Value::Object(old), Value::Object(new)) => {
+            for (key, new) in new {
+                old.get(key).into_iter().for_each(|old| keep_numbers(old, new));
+            }
+        }
+        (Value::Array(old), Value::Array(new)) => {
+            if old.len() != new.len() {
+                // The items behind an insertion or a removal are found from the end.
+                old.iter().rev().zip(new.iter_mut().rev()).for_each(|(old, new)| keep_numbers(old, new));
+            }
+            old.iter().zip(new).for_each(|(old, new)| keep_numbers(old, new));
+        }
+        _ => {}
+    }
 }
 
 /// Returns the value of a JSON text.
@@ -174,6 +202,14 @@ mod tests {
             assert_eq!(rewritten(old, &value), new, "{old:?}");
         }
         assert_eq!(rewritten("no JSON", &json!(1)), "1\n");
+    }
+
+    /// NODE-27.
+    #[test]
+    fn a_number_of_equal_worth_stays_as_it_was_written() {
+        let old = r#"{"a": 1.0, "b": [2E3, 3], "c": 9007199254740992.0}"#;
+        let value = json!({"a": 1, "b": [7, 2000, 3.0], "c": 9_007_199_254_740_993u64});
+        assert_eq!(rewritten(old, &value), r#"{"a": 1.0, "b": [7, 2E3, 3], "c": 9007199254740993}"#);
     }
 
     /// NODE-27.
