@@ -77,9 +77,12 @@ fn note_differences(
                 note_differences(&place, old.get(key), new.get(key), places);
             }
         }
-        (Some(Array(old)), Some(Array(new))) if old.len() == new.len() => {
-            for (index, (old, new)) in old.iter().zip(new).enumerate() {
-                note_differences(&format!("{place}/{index}"), Some(old), Some(new), places);
+        (Some(Array(old)), Some(Array(new))) => {
+            // An insertion or a removal moves the equal items at the end. They are left out.
+            let moved = old.iter().rev().zip(new.iter().rev()).take_while(|(old, new)| old == new).count();
+            let (old, new) = (&old[..old.len() - moved], &new[..new.len() - moved]);
+            for index in 0..old.len().max(new.len()) {
+                note_differences(&format!("{place}/{index}"), old.get(index), new.get(index), places);
             }
         }
         _ => {
@@ -117,7 +120,7 @@ mod tests {
         let places: Vec<(&str, &str, &str)> =
             places.iter().map(|(place, from, to)| (place.as_str(), from.as_str(), to.as_str())).collect();
         assert_eq!(places, [("/a/b~1c", "1", "2"), ("/a/d/1", "2", "3"), ("/e", "0", ""), ("/f", "", "[]")]);
-        assert_eq!(differences(b"[1]", b"[1, 2]"), [(String::new(), "[1]".into(), "[1,2]".into())]);
+        assert_eq!(differences(b"[1, 3]", b"[1, 2, 3]"), [("/1".into(), String::new(), "2".into())]);
         assert!(differences(b"[1]", b"no JSON").is_empty());
     }
 
