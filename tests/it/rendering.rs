@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_node::api::{Access, Conflict, ProblemCode, Reply, Request, SpaceState};
+use cs_node::api::{Access, Conflict, MAX_DOCUMENT, ProblemCode, Reply, Request, SpaceState};
 use cs_node::folder::RelPath;
 use cs_tests::sim::World;
 use serde_json::{Value, json};
@@ -458,4 +458,39 @@ fn settings_with_comments_are_read_changed_and_merged() {
     for node in 0..2 {
         assert_eq!(text(&world, node, NAME), Some(settings(14, "light")));
     }
+}
+
+#[test]
+fn a_new_document_can_be_null() {
+    let (mut world, _) = world_of(220, &[Access::Write]);
+    write(&mut world, 0, TODO, Value::Null);
+    settled(&mut world);
+    assert_eq!((get(&mut world, 1, TODO), text(&world, 1, TODO)), (Ok(Value::Null), Some("null\n".into())));
+}
+
+#[test]
+fn a_document_gives_way_to_documents_below_it_and_returns_after_them() {
+    let (mut world, _) = world_of(221, &[Access::Write]);
+    write(&mut world, 0, "notes", json!(1));
+    let below = Request::Put { space: None, path: TODO.into(), value: json!(2) };
+    let Ok(Reply::Done { message }) = command(&mut world, 0, below) else { panic!("it is written") };
+    assert!(message.contains("Note on `notes`"), "{message}");
+    world.run_for(5 * SECOND).unwrap();
+    assert_eq!([0, 1].map(|node| text(&world, node, TODO)), [Some("2\n".into()), Some("2\n".into())]);
+    assert_eq!(get(&mut world, 1, "notes"), Ok(json!(1)));
+    command(&mut world, 1, Request::Delete { space: None, paths: vec![TODO.into()] }).unwrap();
+    settled(&mut world);
+    assert_eq!([0, 1].map(|node| text(&world, node, "notes")), [Some("1\n".into()), Some("1\n".into())]);
+}
+
+#[test]
+fn a_document_does_not_grow_beyond_its_limit() {
+    let (mut world, _) = world_of(222, &[]);
+    let half = json!("x".repeat(MAX_DOCUMENT / 2));
+    let both = Request::Put { space: None, path: TODO.into(), value: json!({"a": half, "b": half}) };
+    assert_eq!(command(&mut world, 0, both), Err(ProblemCode::Usage));
+    write(&mut world, 0, TODO, json!({"a": half}));
+    let more = Request::Set { space: None, path: TODO.into(), key: "b".into(), value: half };
+    assert_eq!(command(&mut world, 0, more), Err(ProblemCode::Usage));
+    set(&mut world, 0, TODO, "a", json!("y".repeat(MAX_DOCUMENT / 2)));
 }

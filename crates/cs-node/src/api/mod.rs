@@ -51,3 +51,6 @@ pub const API_VERSION: u32 = 1;
 
 /// The most documents in one [`Request::PutEach`]. The node does nothing else while it writes them.
 pub const MAX_PUT_EACH: usize = 1000;
+
+/// The largest value of a document, in bytes of JSON without white space.
+pub const MAX_DOCUMENT: usize = 16 << 20;

@@ -75,14 +75,11 @@ fn many_documents_are_written_by_one_command() {
     b.join(&a.share(&mine, &[])["invitation"], &theirs);
     until_file(&theirs.join("notes.txt"), "mine");
 
-    for bad in [
-        r#"{"a.json": 1, "notes.txt": 2}"#,
-        r#"{"a.json": 1, "b/../c": 2}"#,
-        r#"{"a.json": 1, "b/": 2}"#,
-        "[1]",
-    ] {
-        assert_eq!(a.problem(&["put", "--each", "/", bad])["code"], "usage", "{bad}");
+    for name in ["notes.txt", "notes.txt/b", "b/../c", "b/", ".cosync/b"] {
+        let values = json!({ "a.json": 1, name: 2 }).to_string();
+        assert_eq!(a.problem(&["put", "--each", "/", &values])["code"], "usage", "{name}");
     }
+    assert_eq!(a.problem(&["put", "--each", "/", "[1]"])["code"], "usage");
     assert_eq!(a.space()["documents"], 0, "a bad name changes nothing");
 
     let values: serde_json::Map<_, _> = (0..=MAX_PUT_EACH).map(|n| (format!("{n}.json"), json!(n))).collect();

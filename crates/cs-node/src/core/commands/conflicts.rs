@@ -4,7 +4,7 @@ use cs_identity::{OpId, SpaceId};
 use data_encoding::BASE64;
 
 use crate::api::{Problem, ProblemCode};
-use crate::core::commands::{Answer, done, not_found, rel_path, show, written};
+use crate::core::commands::{Answer, done, no_such_side, not_found, rel_path, show, written};
 use crate::core::merging::Rule;
 use crate::core::node::Node;
 use crate::core::ports::CommandId;
@@ -153,12 +153,7 @@ impl Node {
                 node.heads().iter().find(|h| !prefix.is_empty() && h.id.to_string().starts_with(prefix))
             }
         };
-        let chosen = chosen.ok_or_else(|| {
-            not_found(
-                format!("`{}` has no such version.", show(&path)),
-                "Choose `mine`, `theirs`, `newest`, `both` or an ID that `cosync conflicts show` lists.",
-            )
-        })?;
+        let chosen = chosen.ok_or_else(|| no_such_side(&path, keep))?;
         let (content, kept) = (chosen.content.clone(), chosen.id);
         let mut deps = decided(node.heads(), seen);
         if !deps.contains(&kept) {

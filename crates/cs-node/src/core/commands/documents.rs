@@ -9,6 +9,7 @@ use crate::core::commands::{Answer, counted, done, not_found, rel_path, show};
 use crate::core::node::Node;
 use crate::core::ports::CommandId;
 use crate::core::rendering::{Ask, Change, document};
+use crate::core::space::Fault;
 use crate::folder::RelPath;
 use crate::json;
 
@@ -71,11 +72,11 @@ impl Node {
             checked.push((self.document_path(id, dir, name)?, document(value)?));
         }
         let space = self.spaces.get_mut(&id).expect("it was found");
+        for (path, value) in &checked {
+            space.check_size(&self.cx, path, "", value).map_err(|fault| problem_at(path, fault))?;
+        }
         let written = checked.iter().try_for_each(|(path, value)| {
-            let problem = space.put(&mut self.cx, path, value).err().map(Problem::from);
-            problem.map_or(Ok(()), |it| {
-                Err(Problem { message: format!("`{}`: {}", show(path), it.message), ..it })
-            })
+            space.put(&mut self.cx, path, value).map(drop).map_err(|fault| problem_at(path, fault))
         });
         space.settle(&mut self.cx);
         written?;
@@ -95,6 +96,18 @@ impl Node {
         if self.is_file(id, &path) {
             let what = format!("`{}` is a file or directory, and not a document.", show(&path));
             return usage(what, "Leave it out. `cosync put` without `--each` changes a JSON file.");
+        }
+        let space = &self.spaces[&id];
+        if let (None, Some((hidden, _))) = (space.documents.entry(&path), space.left_without_file(&path)) {
+            let what = format!(
+                "With a document at `{}`, the folder could not show `{}`.",
+                show(&path),
+                show(&hidden)
+            );
+            return usage(
+                what,
+                "Choose another name. A name cannot be both a file and a directory, or `.cosync`.",
+            );
         }
         Ok(path)
     }
@@ -137,14 +150,19 @@ impl Node {
 
     fn change_document(&mut self, id: SpaceId, rel: &RelPath, path: &str, change: &Change) -> Answer {
         let space = self.spaces.get_mut(&id).expect("it was located");
+        let is_new = space.documents.entry(rel).is_none();
+        let (place, value) = match change {
+            Change::Put(value) | Change::Merge(_, value) => ("", document(value)?),
+            Change::Set(place, value) => (place.as_str(), document(value)?),
+        };
+        space.check_size(&self.cx, rel, place, &value)?;
         let changed = match change {
-            Change::Put(value) => space.put(&mut self.cx, rel, &document(value)?)?,
+            Change::Put(_) => space.put(&mut self.cx, rel, &value)?,
             // Nothing has changed since that version, so the old version need not be rebuilt.
-            Change::Merge(base, value) if space.is_at_version(rel, base) => {
-                space.put(&mut self.cx, rel, &document(value)?)?
+            Change::Merge(base, _) if space.is_at_version(rel, base) => {
+                space.put(&mut self.cx, rel, &value)?
             }
-            Change::Merge(base, value) => {
-                let value = document(value)?;
+            Change::Merge(base, _) => {
                 let base = space.document_version(&self.cx, rel, base).ok_or_else(|| {
                     not_found(
                         format!("`{path}` has no version `{base}`."),
@@ -153,11 +171,19 @@ impl Node {
                 })?;
                 space.merge(&mut self.cx, rel, &base, &value)?
             }
-            Change::Set(place, value) => space.put_at(&mut self.cx, rel, place, &document(value)?)?,
+            Change::Set(..) => space.put_at(&mut self.cx, rel, place, &value)?,
         };
         space.settle(&mut self.cx);
-        written(path, changed)
+        match space.left_without_file(rel).filter(|_| is_new) {
+            Some((hidden, why)) => done(format!("`{path}` is written. Note on `{}`: {why}.", show(&hidden))),
+            None => written(path, changed),
+        }
     }
+}
+
+fn problem_at(path: &RelPath, fault: Fault) -> Problem {
+    let problem = Problem::from(fault);
+    Problem { message: format!("`{}`: {}", show(path), problem.message), ..problem }
 }
 
 pub(crate) fn written(path: &str, changed: bool) -> Answer {

@@ -477,7 +477,7 @@ pub(crate) fn rel_path(path: String) -> Result<RelPath, Problem> {
         Problem::new(
             ProblemCode::Usage,
             format!("`{path}` is not a path inside a space."),
-            "Use names separated by `/`, none of them empty, `.` or `..`.",
+            "Use names separated by `/`, none of them empty, `.`, `..` or longer than 255 bytes.",
         )
     })
 }
@@ -489,6 +489,16 @@ pub(crate) fn show(path: &RelPath) -> String {
 /// Returns a number with its noun: `1 file`, `2 files`.
 pub(crate) fn counted(number: u64, one: &str, many: &str) -> String {
     format!("{number} {}", if number == 1 { one } else { many })
+}
+
+/// Returns the problem for a choice that names no side of a conflict.
+pub(crate) fn no_such_side(path: &RelPath, keep: &str) -> Problem {
+    let (what, choices) = match keep {
+        "mine" => ("no version of this device", "`newest`, `both`"),
+        _ => ("no such version", "`mine`, `theirs`, `newest`, `both`"),
+    };
+    let hint = format!("Choose {choices} or an ID that `cosync conflicts show` lists.");
+    not_found(format!("`{}` has {what}.", show(path)), &hint)
 }
 
 pub(crate) fn not_found(message: String, hint: &str) -> Problem {

@@ -239,6 +239,7 @@ impl Space {
         shown: &Shown,
         value: &Value,
     ) -> Result<(), Fault> {
+        self.check_size(cx, path, "", value)?;
         let now = self.document(cx, path)?.value(Path::root());
         match self.shown_value(cx, path, shown) {
             Some(base) if now.as_ref().is_some_and(|now| *now != base) => {

@@ -16,6 +16,7 @@
 //! | `found` | imports a text whose base version is unknown |
 //! | `places` | finds documents that can have no file, because something else is at their path |
 //! | `readers` | keeps private files private on all devices |
+//! | `size` | refuses edits that make a document too large |
 //! | `text` | writes and reads JSON values |
 //! | `sides` | shows documents as versions, and decides conflicts in them |
 //! | `files` | lets `get`, `put` and `set` work on JSON files that are not documents |
@@ -34,6 +35,7 @@ mod places;
 mod readers;
 mod shown;
 mod sides;
+mod size;
 mod survival;
 mod text;
 
@@ -197,6 +199,7 @@ impl Space {
             if path == readers::document() {
                 self.heed_readers(cx);
             }
+            self.check_documents_above(&path);
             self.rendering.due.insert(path);
         }
         self.end_late_jobs(cx);

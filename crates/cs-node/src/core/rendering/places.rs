@@ -3,8 +3,6 @@
 //! The obstacle is a file, link or directory at the same path, anything below that path, or a file
 //! above it. Documents below `.cosync` never have a file.
 
-use std::collections::BTreeSet;
-
 use crate::core::space::files::tree::Node;
 use crate::core::space::{FolderState, Space};
 use crate::folder::{RelPath, is_reserved, shows_document};
@@ -16,6 +14,7 @@ const HAS_DIRECTORY: &str = "a document and a directory have this name, and the 
                              `put` use the document. Rename the directory, and the document appears in its place";
 const IS_BELOW_FILE: &str = "this document has no file, since a file is where its directory would be; `cosync get` and \
                              `put` use the document. Rename that file, and the document appears";
+const IS_RESERVED: &str = "the name `.cosync` is reserved for cosync, so `ls` and the folder do not show it";
 
 /// Shown for a document of which only a part of an edit is here.
 const UNFINISHED: &str = "only a part of a large edit has arrived, so the folder has the version before it. \
@@ -63,10 +62,20 @@ impl Space {
             // All documents are checked when the folder is ready.
             return;
         }
-        let above: BTreeSet<RelPath> =
-            path.ancestors().filter(|above| self.documents.entry(above).is_some()).collect();
-        let below: BTreeSet<RelPath> = self.documents.within(path).map(|(path, _)| path.clone()).collect();
-        self.rendering.due.extend(above.into_iter().chain(below));
+        self.check_documents_above(path);
+        self.rendering.due.extend(self.documents.within(path).map(|(path, _)| path.clone()));
+    }
+
+    /// Checks the documents that have the name of a directory of this path.
+    pub(crate) fn check_documents_above(&mut self, path: &RelPath) {
+        self.rendering.due.extend(path.ancestors().filter(|above| self.documents.entry(above).is_some()));
+    }
+
+    /// Returns the document that would have no file if a document were at this path, and why.
+    pub(crate) fn left_without_file(&self, path: &RelPath) -> Option<(RelPath, &'static str)> {
+        let own = if is_reserved(path) { Some(IS_RESERVED) } else { self.obstacle(path) };
+        let above = || path.ancestors().find(|above| self.documents.entry(above).is_some());
+        own.map(|why| (path.clone(), why)).or_else(|| Some((above()?, HAS_DIRECTORY)))
     }
 }
 

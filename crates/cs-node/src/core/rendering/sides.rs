@@ -10,7 +10,7 @@ use cs_store::Operation;
 use serde_json::Value;
 
 use crate::api::{COMMON_VERSION, Problem, ProblemCode, Version};
-use crate::core::commands::not_found;
+use crate::core::commands::{no_such_side, not_found};
 use crate::core::context::Context;
 use crate::core::merging::beside::beside;
 use crate::core::merging::rules::Rule;
@@ -129,12 +129,7 @@ impl Space {
             "both" => sides.first(),
             id => sides.iter().find(|side| !id.is_empty() && side.version.id.starts_with(id)),
         };
-        let side = side.ok_or_else(|| {
-            not_found(
-                format!("`{}` has no such version.", show(path)),
-                "Choose `mine`, `theirs`, `newest`, `both` or an ID that `cosync conflicts show` lists.",
-            )
-        })?;
+        let side = side.ok_or_else(|| no_such_side(path, keep))?;
         self.may_decide(cx)?;
         for other in sides.iter().skip(1).filter(|_| keep == "both") {
             self.put(cx, &beside(path, &other.id)?, &document(&other.value)?)?;

@@ -399,7 +399,11 @@ impl Space {
     /// Changes the document at a path into `value` by the smallest edits. Returns `false` if it was
     /// equal.
     pub(crate) fn put(&mut self, cx: &mut Context, path: &RelPath, value: &Value) -> Result<bool, Fault> {
-        self.edit(cx, path, "", |tx, root| tx.merge(root, value))
+        self.edit(cx, path, "", |tx, root| match *value == Value::NULL && tx.value(&root).is_none() {
+            // To `merge`, a document without a value is equal to `null`.
+            true => tx.set(root, Value::NULL),
+            false => tx.merge(root, value),
+        })
     }
 
     /// Takes the edits that turned the version `base` into `value`, and applies them to the present

@@ -123,7 +123,7 @@ pub(crate) enum Fault {
     Report,
     #[error("no key of this space is known here yet")]
     NoKey,
-    #[error("it is too large: a document has at most 16 MiB, and a path 255 names")]
+    #[error("it is too large: a document has at most 16 MiB, and a path 240 names")]
     TooLarge,
     #[error("cosync cannot write to the disk")]
     Disk,
