@@ -535,7 +535,14 @@ impl Message {
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         // Reserves room for the whole message, since a growing vector would copy the chunk again.
-        let chunk = if let Self::Chunk { data: Some(data), .. } = self { data.len() } else { 0 };
+        let chunk = match self {
+            Self::Chunk { data: Some(data), .. } => data.len(),
+            Self::Keeping {
+                what: Keeping::Store { data, .. } | Keeping::Part { data: Some(data), .. },
+                ..
+            } => data.len(),
+            _ => 0,
+        };
         let mut bytes = Vec::with_capacity(chunk + 128);
         minicbor::encode(self, &mut bytes).expect("writing to a vector cannot fail");
         bytes
