@@ -445,7 +445,10 @@ impl<F: Vfs> Folder<F> {
             let becomes = Some((path.clone(), versions.to_vec()));
             self.index.put_kept(source, &Kept { content: content.clone(), becomes, ..kept })?;
             self.index.put_place(source, &Place::Path(tmp.clone()))?;
-            self.complete(path, &tmp, content).map_err(FolderError::Disk)?;
+            self.vfs
+                .open(&tmp)
+                .and_then(|file| self.complete(path, &file, content))
+                .map_err(FolderError::Disk)?;
             let (content, versions) = (content.clone(), versions.to_vec());
             let staged = Staged { content, versions, tmp, full, source: Some(source), tried: false };
             self.staged.insert(path.clone(), staged);

@@ -182,8 +182,9 @@ impl Download {
 }
 
 /// The result of writing a chunk for one download.
-enum Stored {
-    Good,
+enum Stored<H> {
+    /// It is stored. Holds the temporary file, if the chunk was written to it.
+    Good(Option<H>),
     /// Its length differs from the list. So the list is wrong, and the file can never be complete.
     Mislabelled,
 }
@@ -215,11 +216,11 @@ impl<F: Vfs> Folder<F> {
                     self.discard(&download);
                     Fetch::Refused(Why::BadChunkList)
                 }
-                Ok(Stored::Good) if download.is_complete() => match download.stage {
+                Ok(Stored::Good(file)) if download.is_complete() => match download.stage {
                     Stage::List { .. } => self.list_arrived(&path, download)?,
-                    Stage::Data { .. } => self.finish(&path, download)?,
+                    Stage::Data { .. } => self.finish(&path, download, file)?,
                 },
-                Ok(Stored::Good) => {
+                Ok(Stored::Good(_)) => {
                     self.downloads.put(path, download);
                     continue;
                 }
@@ -322,7 +323,7 @@ impl<F: Vfs> Folder<F> {
             staged.tried = false;
             let tmp = staged.tmp.clone();
             // The file that it replaces may have another owner or mode by now.
-            let _ = self.complete(path, &tmp, content);
+            let _ = self.vfs.open(&tmp).and_then(|file| self.complete(path, &file, content));
             return Ok(Fetch::Complete);
         }
         if let Some(download) =
@@ -442,7 +443,7 @@ impl<F: Vfs> Folder<F> {
             Err(error) => return Err(error),
         }
         if missing.is_empty() {
-            return self.finish(path, download);
+            return self.finish(path, download, None);
         }
         let needs = download.needs();
         self.downloads.insert(path.clone(), download);
@@ -454,53 +455,60 @@ impl<F: Vfs> Folder<F> {
         download: &mut Download,
         id: &ChunkId,
         bytes: &[u8],
-    ) -> Result<Stored, FolderError> {
+    ) -> Result<Stored<F::File>, FolderError> {
         match &mut download.stage {
             Stage::List { have, missing } => {
                 if missing.remove(id) {
                     have.insert(*id, bytes.to_vec());
                 }
+                Ok(Stored::Good(None))
             }
             Stage::Data { missing, reserved, .. } => {
-                let Some((len, offsets)) = missing.get(id) else { return Ok(Stored::Good) };
+                let Some((len, offsets)) = missing.get(id) else { return Ok(Stored::Good(None)) };
                 if *len as usize != bytes.len() {
                     return Ok(Stored::Mislabelled);
                 }
-                let at = self.write_at_all(&download.tmp, offsets, bytes).map_err(FolderError::Disk)?;
-                self.downloads.have.insert(*id, (download.tmp.clone(), at, *len));
+                let file = self.write_at_all(&download.tmp, id, offsets, bytes).map_err(FolderError::Disk)?;
                 *reserved = reserved.saturating_sub(u64::from(*len) * offsets.len() as u64);
                 missing.remove(id);
+                Ok(Stored::Good(Some(file)))
             }
         }
-        Ok(Stored::Good)
     }
 
     /// Completes a temporary file: sets its permissions and time, and lets it wait for the flush.
-    fn finish(&mut self, path: &RelPath, download: Download) -> Result<Fetch, FolderError> {
+    /// `file` is that file, if it is open.
+    fn finish(
+        &mut self,
+        path: &RelPath,
+        download: Download,
+        file: Option<F::File>,
+    ) -> Result<Fetch, FolderError> {
         let Download { content, versions, tmp, stage: Stage::Data { full, .. } } = download else {
             return Ok(Fetch::Refused(Why::BadChunkList));
         };
-        if full.list.is_empty() {
+        let file = match file {
+            Some(file) => Ok(file),
             // An empty file has no chunks, so no write has created it yet.
-            self.vfs.open_or_create(&tmp).map_err(FolderError::Disk)?;
-        }
-        self.complete(path, &tmp, &content).map_err(FolderError::Disk)?;
+            None if full.list.is_empty() => self.vfs.open_or_create(&tmp),
+            None => self.vfs.open(&tmp),
+        };
+        file.and_then(|file| self.complete(path, &file, &content)).map_err(FolderError::Disk)?;
         self.staged.insert(path.clone(), Staged { content, versions, tmp, full, source: None, tried: false });
         Ok(Fetch::Complete)
     }
 
-    /// Prepares the new file at `tmp` to replace the one at `path`. The executable bit and the time
+    /// Prepares the file `new` to replace the one at `path`. The executable bit and the time
     /// come from `content`. Owner, group, attributes and permissions come from the file at `path`.
     /// Set-ID bits are never copied, since the bytes come from somebody else.
-    pub(crate) fn complete(&self, path: &RelPath, tmp: &RelPath, content: &Content) -> Result<(), VfsError> {
-        let new = self.vfs.open(tmp)?;
+    pub(crate) fn complete(&self, path: &RelPath, new: &F::File, content: &Content) -> Result<(), VfsError> {
         let own = new.stat()?;
         let mut like = self.vfs.stat(path).ok().filter(|old| old.kind == own.kind).unwrap_or(own);
         like.mode &= 0o777;
         if like.inode != own.inode && self.vfs.open(path).is_ok_and(|old| !new.inherit(&old)) {
             like.mode &= !0o070 | (like.mode & 0o007) << 3;
         }
-        self.set_mode_and_time(path, &new, like, content)
+        self.set_mode_and_time(path, new, like, content)
     }
 
     /// Gives the file at `path` the executable bit and time of `content`.

@@ -67,16 +67,23 @@ impl<F: Vfs> Folder<F> {
                 missing.insert(id, (len, offsets));
                 continue;
             };
-            let at = self.write_at_all(tmp, &offsets, &bytes).map_err(FolderError::Disk)?;
-            self.downloads.have.insert(id, (tmp.clone(), at, len));
+            self.write_at_all(tmp, &id, &offsets, &bytes).map_err(FolderError::Disk)?;
         }
         Ok(missing)
     }
 
-    /// Writes a chunk to each of its places in a temporary file. Returns the first of them.
-    pub(crate) fn write_at_all(&self, tmp: &RelPath, offsets: &[u64], bytes: &[u8]) -> Result<u64, VfsError> {
+    /// Writes a chunk to each of its places in a temporary file. Returns the open file.
+    pub(crate) fn write_at_all(
+        &mut self,
+        tmp: &RelPath,
+        id: &ChunkId,
+        offsets: &[u64],
+        bytes: &[u8],
+    ) -> Result<F::File, VfsError> {
         let file = self.vfs.open_or_create(tmp)?;
         offsets.iter().try_for_each(|offset| write_with_holes(&file, *offset, bytes))?;
-        Ok(offsets.first().copied().unwrap_or_default())
+        let first = offsets.first().copied().unwrap_or_default();
+        self.downloads.have.insert(*id, (tmp.clone(), first, bytes.len() as u32));
+        Ok(file)
     }
 }

@@ -6,7 +6,7 @@ use std::fs::File;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{self, Receiver};
+use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -89,7 +89,7 @@ impl Watcher {
         // must, since there is no other event for changes through a memory map.
         let kinds = EventKindMask::CORE | EventKindMask::ACCESS_CLOSE;
         let config = Config::default().with_follow_symlinks(false).with_event_kinds(kinds);
-        let system = RecommendedWatcher::new(sender, config).map_err(|error| fault(&error))?;
+        let system = RecommendedWatcher::new(forward(sender), config).map_err(|error| fault(&error))?;
         let watches = Arc::new(Mutex::new(Watches::of(&root, system)?));
         let marker = root.join(RESERVED).join(OsStr::from_bytes(MARKER));
         let is_heard = Arc::new(AtomicBool::new(true));
@@ -171,6 +171,24 @@ impl Watches {
             // The directory is gone again, or cannot be read. A scan finds that out too.
             Err(error) if fault(&error) != WatchError::TooMany => Ok(()),
             done => done,
+        }
+    }
+}
+
+/// Returns the function that receives the system's events.
+///
+/// Each file that a download puts in place causes an event, and waking a thread costs a third as
+/// much as the rename. So this function pauses between such events, and the system queues them.
+fn forward(sender: Sender<notify::Result<Event>>) -> impl FnMut(notify::Result<Event>) {
+    let mut awake_since = Instant::now();
+    move |event| {
+        let is_arrival = |event: &Event| event.kind == EventKind::Modify(ModifyKind::Name(RenameMode::To));
+        let may_pause = event.as_ref().is_ok_and(is_arrival) && awake_since.elapsed() > GATHER / 5;
+        // There is no receiver while the watcher is dropped.
+        let _ = sender.send(event);
+        if may_pause {
+            std::thread::sleep(GATHER);
+            awake_since = Instant::now();
         }
     }
 }

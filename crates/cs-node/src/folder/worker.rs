@@ -362,10 +362,11 @@ impl<F: Vfs> Agent<F> {
                 }
             }
             FolderCommand::WriteChunks { chunks } => {
+                let bytes = chunks.iter().map(|(.., bytes)| bytes.len() as u64).sum();
                 for (from, id, bytes) in chunks {
                     self.write(from, &id, &bytes, tell)?;
-                    tell(FolderEvent::Wrote { bytes: bytes.len() as u64 });
                 }
+                tell(FolderEvent::Wrote { bytes });
             }
             FolderCommand::ReadChunk { peer, id } => {
                 let data = self.folder.read_chunk(&id)?;
