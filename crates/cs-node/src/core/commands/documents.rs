@@ -1,7 +1,7 @@
 //! Requests about JSON values: `get`, `put`, `merge` and `set`. The path may be a document or a
 //! JSON file.
 
-use cs_identity::SpaceId;
+use cs_identity::{Rights, SpaceId};
 use serde_json::{Map, Value};
 
 use crate::api::{MAX_PUT_EACH, Problem, ProblemCode, Reply};
@@ -157,11 +157,9 @@ impl Node {
         };
         space.check_size(&self.cx, rel, place, &value)?;
         let changed = match change {
-            Change::Put(_) => space.put(&mut self.cx, rel, &value)?,
+            Change::Put(_) => space.put(&mut self.cx, rel, &value),
             // Nothing has changed since that version, so the old version need not be rebuilt.
-            Change::Merge(base, _) if space.is_at_version(rel, base) => {
-                space.put(&mut self.cx, rel, &value)?
-            }
+            Change::Merge(base, _) if space.is_at_version(rel, base) => space.put(&mut self.cx, rel, &value),
             Change::Merge(base, _) => {
                 let base = space.document_version(&self.cx, rel, base).ok_or_else(|| {
                     not_found(
@@ -169,10 +167,14 @@ impl Node {
                         "Give what `cosync get --json` calls `at`, or the beginning of an ID that `cosync log PATH` lists.",
                     )
                 })?;
-                space.merge(&mut self.cx, rel, &base, &value)?
+                space.merge(&mut self.cx, rel, &base, &value)
             }
-            Change::Set(..) => space.put_at(&mut self.cx, rel, place, &value)?,
+            Change::Set(..) => space.put_at(&mut self.cx, rel, place, &value),
         };
+        // A revoked device lacks the newest key too, but waiting for it would not help.
+        let may_write = space.rights_of(&self.cx, &self.cx.me).contains(Rights::WRITE);
+        let changed = changed
+            .map_err(|fault| if fault == Fault::NoKey && !may_write { Fault::Forbidden } else { fault })?;
         space.settle(&mut self.cx);
         match space.left_without_file(rel).filter(|_| is_new) {
             Some((hidden, why)) => done(format!("`{path}` is written. Note on `{}`: {why}.", show(&hidden))),

@@ -86,6 +86,11 @@ impl Node {
                 let hint = "Nothing was deleted, and the device stays in the space.";
                 return Err(Problem::new(ProblemCode::Forbidden, warning, hint));
             }
+            if let Some(path) = space.tree.conflicts().first().filter(|_| !safety.is_safe()) {
+                let what = format!("`{}` is in conflict, and one of its versions may exist only here.", show(path));
+                let hint = "Nothing was deleted. Decide the conflicts first: `cosync conflicts`.";
+                return Err(Problem::new(ProblemCode::Forbidden, what, hint));
+            }
             if !safety.is_safe() {
                 return Err(Problem::new(
                     ProblemCode::Forbidden,

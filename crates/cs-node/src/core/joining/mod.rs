@@ -302,9 +302,11 @@ impl Joining {
             (Some(Refusal::Used), _) => {
                 Problem::new(ProblemCode::BadInvitation, "This invitation was used by another device.", again)
             }
-            (Some(Refusal::Expired), _) => {
-                Problem::new(ProblemCode::BadInvitation, "This invitation has expired.", again)
-            }
+            (Some(Refusal::Expired), _) => Problem::new(
+                ProblemCode::BadInvitation,
+                "This invitation has expired, or was withdrawn.",
+                again,
+            ),
             (Some(Refusal::Unknown), Means::Code(_)) => Problem::new(
                 ProblemCode::BadInvitation,
                 "The code is wrong. After one wrong attempt, a code no longer works.",
