@@ -20,7 +20,7 @@ pub(crate) use documents::written;
 pub(crate) use sharing::{Creating, Terms};
 pub(crate) use widening::Deferred;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use cs_crypto::invite::{Code, CodeError};
 use cs_identity::{Rights, SpaceId};
@@ -323,9 +323,6 @@ impl Node {
         limit_s: Option<u64>,
     ) -> Option<Answer> {
         let folder = folder.map(|(dir, ours)| (PathBuf::from(dir), ours));
-        if let Some(problem) = folder.as_ref().and_then(|(dir, _)| self.overlap(dir)) {
-            return Some(Err(problem));
-        }
         let only: Vec<RelPath> = match only.into_iter().map(rel_path).collect() {
             Ok(only) => only,
             Err(problem) => return Some(Err(problem)),
@@ -334,7 +331,10 @@ impl Node {
             Ok(means) => means,
             Err(problem) => return Some(Err(problem)),
         };
-        if let Some(problem) = self.own_invitation(&means) {
+        let taken = folder.as_ref().filter(|(dir, _)| !self.joins_again(dir, &means));
+        if let Some(problem) =
+            taken.and_then(|(dir, _)| self.overlap(dir)).or_else(|| self.own_invitation(&means))
+        {
             return Some(Err(problem));
         }
         let mut joining = Joining::new(command, means, folder, self.cx.now, limit_s);
@@ -347,6 +347,14 @@ impl Node {
         self.joins.push(joining);
         self.begin_join(command);
         None
+    }
+
+    /// Whether an invitation comes from a member of the space that has this folder. A code does not
+    /// show who made it.
+    fn joins_again(&self, dir: &Path, means: &Means) -> bool {
+        let Means::Invitation(ticket) = means else { return false };
+        let has_folder = |space: &&Space| space.files.dir.as_deref() == Some(dir);
+        self.spaces.values().find(has_folder).is_some_and(|space| space.is_member(&ticket.inviter))
     }
 
     fn own_invitation(&self, means: &Means) -> Option<Problem> {
