@@ -25,7 +25,8 @@ pub struct Absent {
 pub struct AbsentEntry {
     /// Its name in the directory.
     pub name: String,
-    /// `file`, `link` or `directory`.
+    /// `file`, `link`, `directory` or `document`. [`Request::Content`](super::Request::Content)
+    /// returns the text of a document.
     pub kind: String,
     /// Size in bytes; 0 for directories and links.
     pub size: u64,

@@ -4,7 +4,7 @@
 //! mount.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{Read, Seek, SeekFrom, Write};
+use std::io::{ErrorKind, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -152,6 +152,27 @@ fn changes_in_the_mount_are_edits_on_all_devices() {
     serving.signal("INT");
     assert_eq!(serving.end().0, Some(0));
     assert!(!is_mounted(&mnt));
+}
+
+#[test]
+fn documents_without_a_file_here_are_files_of_the_mount() {
+    let lab = Lab::new();
+    let Pair { a, b, all, .. } = pair(&lab, b"a film");
+    a.json(&["put", "--each", "films", r#"{"old/list.json": [1], "seen/one.json": 1, "seen/two.json": 2}"#]);
+    let Some((_serving, mnt)) = mount(&lab, &b) else { return };
+    until_file(&mnt.join("films/seen/two.json"), "2\n");
+    fs::remove_file(mnt.join("films/old/short.mp4")).unwrap();
+    assert_eq!(names(&mnt.join("films/old")), ["list.json"]);
+    assert_eq!(fs::remove_dir(mnt.join("films/old")).unwrap_err().kind(), ErrorKind::DirectoryNotEmpty);
+
+    fs::rename(mnt.join("films/seen"), mnt.join("seen")).unwrap();
+    until_file(&all.join("seen/one.json"), "1\n");
+    until("the old place is empty", || (!all.join("films/seen").exists()).then_some(()));
+    fs::write(mnt.join("seen/one.json"), "7").unwrap();
+    until("the edit", || (a.json(&["get", "seen/one.json"])["value"] == 7).then_some(()));
+    fs::remove_file(mnt.join("seen/two.json")).unwrap();
+    until("the deletion", || (!all.join("seen/two.json").exists()).then_some(()));
+    assert_eq!(a.space()["documents"], 2);
 }
 
 #[test]

@@ -244,7 +244,7 @@ pub(crate) enum Command {
         #[arg(long, conflicts_with = "paths")]
         listed: bool,
     },
-    /// Keep files and directories only on the other devices; `ls` still lists them
+    /// Stop fetching files that are not here; `ls` still lists them, and `free` removes the others
     Skip {
         #[command(flatten)]
         space: InSpace,

@@ -22,7 +22,7 @@ use rustix::fs::OFlags;
 use tokio::task::block_in_place;
 
 use crate::cli::mount::content::Content;
-use crate::cli::mount::mounted::{Found, Mounted, Open, identity, kind};
+use crate::cli::mount::mounted::{DOCUMENT, Found, Mounted, Open, identity, kind};
 use crate::cli::mount::space::{LIST_AGE, lock};
 
 /// How long the kernel caches names and attributes. Changes that do not go through the mount appear
@@ -105,6 +105,14 @@ impl AsyncFilesystem for Mounted {
             Found::Here(_) => {
                 Open::Here(self.folder()?.open_file(&path, OFlags::from_bits_retain(flags.0 as u32))?)
             }
+            Found::Absent(entry) if entry.kind == DOCUMENT => {
+                let content = context.interruptible(self.space.document(&path)).await??;
+                if content.at != entry.version {
+                    self.space.changed();
+                    return Err(Errno::ESTALE);
+                }
+                Open::Text(content.bytes().ok_or(Errno::EIO)?)
+            }
             Found::Absent(entry) => {
                 let layout = context.interruptible(self.space.layout(&path)).await??;
                 if layout.version != entry.version {
@@ -153,8 +161,15 @@ impl AsyncFilesystem for Mounted {
         _: OpenFlags,
         _: Option<LockOwner>,
     ) -> Result<ReadResponse> {
-        if let Open::Absent(content) = self.opened(handle)?.as_ref() {
-            return Ok(ReadResponse::new(context.interruptible(content.read(offset, size)).await??));
+        match self.opened(handle)?.as_ref() {
+            Open::Absent(content) => {
+                return Ok(ReadResponse::new(context.interruptible(content.read(offset, size)).await??));
+            }
+            Open::Text(text) => {
+                let rest = text.get(offset as usize..).unwrap_or_default();
+                return Ok(ReadResponse::new(rest.iter().take(size as usize).copied().collect::<Vec<u8>>()));
+            }
+            _ => {}
         }
         let mut bytes = vec![0; size as usize];
         let mut len = 0;
@@ -242,13 +257,15 @@ impl AsyncFilesystem for Mounted {
     async fn rmdir(&self, _: &RequestContext, parent: INodeNo, name: &OsStr) -> Result<()> {
         let path = self.below(parent, name)?;
         self.space.changed();
-        let found = self.find(&path).await?;
         if !self.space.list(&path, LIST_AGE).await?.is_empty() {
             return Err(Errno::ENOTEMPTY);
         }
-        match found {
-            Found::Here(_) => self.folder()?.remove(&path, true)?,
-            Found::Absent(_) => self.space.delete(&path).await?,
+        match self.find(&path).await {
+            Ok(Found::Here(_)) => self.folder()?.remove(&path, true)?,
+            Ok(Found::Absent(_)) => self.space.delete(&path).await?,
+            // A directory that only held documents went with the last of them.
+            Err(Errno::ENOENT) => {}
+            Err(error) => return Err(error),
         }
         lock(&self.inodes).detach(&path);
         Ok(())

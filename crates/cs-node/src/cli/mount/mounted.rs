@@ -22,6 +22,9 @@ use crate::cli::mount::space::{LIST_AGE, Space, lock};
 /// may have left the folder a moment ago.
 const NEW: Duration = Duration::from_millis(50);
 
+/// The kind of an absent entry that is a document.
+pub(crate) const DOCUMENT: &str = "document";
+
 /// Something that a program has open.
 #[derive(Debug)]
 pub(crate) enum Open {
@@ -29,6 +32,8 @@ pub(crate) enum Open {
     Here(File),
     /// A file whose content is elsewhere.
     Absent(Arc<Content>),
+    /// The text of a document that has no file in the folder.
+    Text(Vec<u8>),
     /// The names in a directory when it was opened.
     Directory(Vec<(OsString, FileType, u64)>),
 }
@@ -165,13 +170,15 @@ impl Mounted {
             .filter(|(of, _)| *of == number.0)
             .map(|(_, open)| Arc::clone(open))
             .collect();
+        let absent = |size: u64| {
+            let mut entry = AbsentEntry::default();
+            (entry.kind, entry.size) = ("file".to_owned(), size);
+            Some(Found::Absent(entry))
+        };
         let found = open.iter().find_map(|open| match open.as_ref() {
             Open::Here(file) => file.metadata().ok().map(Found::Here),
-            Open::Absent(content) => {
-                let mut entry = AbsentEntry::default();
-                (entry.kind, entry.size) = ("file".to_owned(), content.size());
-                Some(Found::Absent(entry))
-            }
+            Open::Absent(content) => absent(content.size()),
+            Open::Text(text) => absent(text.len() as u64),
             Open::Directory(_) => None,
         });
         // The kernel then looks the path up again.
@@ -184,7 +191,7 @@ impl Mounted {
         match found {
             Found::Here(_) => Ok(()),
             Found::Absent(entry) if kind(&entry) == FileType::Directory => Ok(folder.make_dirs(path)?),
-            Found::Absent(_) => self.space.fetch(path).await,
+            Found::Absent(_) => self.space.fetch(path, || Ok(folder.stat(path)?.is_some())).await,
         }
     }
 
@@ -262,7 +269,7 @@ impl Mounted {
 
 pub(crate) fn kind(entry: &AbsentEntry) -> FileType {
     match entry.kind.as_str() {
-        "file" => FileType::RegularFile,
+        "file" | DOCUMENT => FileType::RegularFile,
         "link" => FileType::Symlink,
         _ => FileType::Directory,
     }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use cs_node::api::{AbsentEntry, Layout, Problem, ProblemCode, Reply, Request};
+use cs_node::api::{AbsentEntry, FileContent, Layout, Problem, ProblemCode, Reply, Request};
 use cs_node::folder::{ChunkId, ChunkRef};
 use data_encoding::BASE64;
 use fuser::Errno;
@@ -99,6 +99,14 @@ impl Space {
         }
     }
 
+    /// Returns the text of a document.
+    pub(crate) async fn document(&self, path: &Path) -> Result<FileContent, Errno> {
+        match self.ask(Request::Content { space: self.id.clone(), path: text(path)?, version: None }).await? {
+            Reply::Content(content) => Ok(content),
+            _ => Err(Errno::EIO),
+        }
+    }
+
     /// Deletes a path on all devices.
     pub(crate) async fn delete(&self, path: &Path) -> Result<(), Errno> {
         let paths = vec![text(path)?];
@@ -118,13 +126,20 @@ impl Space {
     /// Returns whether something below a directory is not in the folder.
     pub(crate) async fn lacks(&self, dir: &Path) -> Result<bool, Errno> {
         match self.ask(Request::Arrival { space: self.id.clone(), path: text(dir)? }).await? {
-            Reply::Arrival(arrival) => Ok(arrival.files_elsewhere + arrival.files_missing > 0),
+            Reply::Arrival(arrival) if arrival.files_elsewhere + arrival.files_missing > 0 => Ok(true),
+            // These counts leave documents out.
+            Reply::Arrival(_) => Ok(!self.list(dir, Duration::ZERO).await?.is_empty()),
             _ => Err(Errno::EIO),
         }
     }
 
-    /// Fetches a file into the folder, and waits for it as long as content arrives.
-    pub(crate) async fn fetch(&self, path: &Path) -> Result<(), Errno> {
+    /// Fetches a file into the folder, and waits for it as long as content arrives. `is_here` looks
+    /// into the folder, since the node does not report when it has written the file of a document.
+    pub(crate) async fn fetch(
+        &self,
+        path: &Path,
+        is_here: impl Fn() -> Result<bool, Errno>,
+    ) -> Result<(), Errno> {
         let (space, path) = (self.id.clone(), text(path)?);
         self.ask(Request::Want { space: space.clone(), paths: vec![path.clone()] }).await?;
         let (mut received, mut progress_at) = (0, Instant::now());
@@ -134,7 +149,7 @@ impl Space {
             else {
                 return Err(Errno::EIO);
             };
-            if arrival.files_missing + arrival.files_elsewhere == 0 {
+            if arrival.files_missing + arrival.files_elsewhere == 0 && is_here()? {
                 self.changed();
                 return Ok(());
             }

@@ -8,7 +8,7 @@ use crate::api::{Absent, Layout, Problem, ProblemCode, Reply};
 use crate::core::commands::{Answer, done, rel_path, show};
 use crate::core::node::Node;
 use crate::core::ports::CommandId;
-use crate::folder::{ChunkList, ChunkRef, Content};
+use crate::folder::{ChunkList, ChunkRef, Content, RelPath};
 
 impl Node {
     pub(crate) fn absent(&self, named: Option<&str>, path: String) -> Answer {
@@ -19,7 +19,7 @@ impl Node {
             space: id.to_string(),
             name: space.name.clone(),
             folder: space.files.dir.as_ref().map(|dir| dir.display().to_string()),
-            entries: space.absent(dir.as_ref()),
+            entries: space.absent(&self.cx, dir.as_ref()),
         }))
     }
 
@@ -45,11 +45,13 @@ impl Node {
         let ((id, from), to) = (self.locate(named, from)?, rel_path(to)?);
         let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
         let refused = |code, what: String, hint| Err(Problem::new(code, what, hint));
-        if to.holds(&from) || from.holds(&to) || space.tree.has(&to) {
+        let is_taken = space.tree.has(&to) || space.documents.within(&to).any(|(_, entry)| !entry.is_gone());
+        if to.holds(&from) || from.holds(&to) || is_taken {
             let what = format!("`{}` cannot be renamed to `{}`.", show(&from), show(&to));
             return refused(ProblemCode::Usage, what, "Choose a path at which nothing is.");
         }
-        if space.tree.below(&from).any(|(_, node)| node.in_conflict()) {
+        let is_disputed = |path: &RelPath| from.holds(path);
+        if space.tree.conflicts().iter().chain(&space.documents.in_conflict).any(is_disputed) {
             let what = format!("There is a conflict in `{}`.", show(&from));
             return refused(ProblemCode::NeedsDecision, what, "Decide it first: `cosync conflicts`.");
         }

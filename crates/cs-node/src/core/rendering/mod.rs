@@ -15,6 +15,7 @@
 //! | `edits` | turns an edit of such a file into a change of the document |
 //! | `found` | imports a text whose base version is unknown |
 //! | `places` | finds documents that can have no file, because something else is at their path |
+//! | `absent` | lists and renames documents that have no file here, for the mount |
 //! | `readers` | keeps private files private on all devices |
 //! | `size` | refuses edits that make a document too large |
 //! | `text` | writes and reads JSON values |
@@ -27,6 +28,7 @@
 //! documents do not wait for a decision, since every device keeps the history of documents. Older
 //! versions of cosync show a deleted document as empty.
 
+mod absent;
 mod edits;
 mod files;
 mod found;

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use cs_crdt::Value;
 
 use crate::core::context::Context;
-use crate::core::space::Space;
 use crate::core::space::report::show;
+use crate::core::space::{Fault, Space};
 use crate::folder::{Access, RelPath, own};
 
 const WORDS: [(&str, Access); 3] =
@@ -49,20 +49,28 @@ impl Space {
 
     /// Shares who may read a file, if the user of this device has just changed that.
     pub(crate) fn share_readers(&mut self, cx: &mut Context, path: &RelPath) {
-        let Some((word, access)) = WORDS.iter().find(|(_, it)| self.files.chosen.get(path) == Some(it))
-        else {
-            return;
-        };
+        let Some(access) = self.files.chosen.get(path).copied() else { return };
         let before = self.rendering.readers.of.get(path).copied().unwrap_or_default();
         // A copy from elsewhere, such as a memory stick, does not make a private file public.
-        if *access == before || *access < before && !self.rendering.is_shown(path) {
+        if access == before || access < before && !self.rendering.is_shown(path) {
             return;
         }
+        // On a device that may only read, this fails, and the choice applies only to its own file.
+        let _ = self.state_readers(cx, path, access);
+    }
+
+    /// Writes to `.cosync/readers` who may read the file of a document.
+    pub(crate) fn state_readers(
+        &mut self,
+        cx: &mut Context,
+        path: &RelPath,
+        access: Access,
+    ) -> Result<(), Fault> {
+        let Some((word, _)) = WORDS.iter().find(|(_, it)| *it == access) else { return Ok(()) };
         let mut stated = self.stated_readers(cx);
         stated.insert(show(path), Value::from(*word));
-        // On a device that may only read, this fails, and the choice applies only to its own file.
-        if self.put(cx, &document(), &Value::Object(stated)).is_ok() {
-            self.rendering.readers.of.insert(path.clone(), *access);
-        }
+        self.put(cx, &document(), &Value::Object(stated))?;
+        self.rendering.readers.of.insert(path.clone(), access);
+        Ok(())
     }
 }

@@ -1,5 +1,7 @@
 //! Lists and renames files that are only on other devices.
 
+use std::collections::BTreeMap;
+
 use crate::api::AbsentEntry;
 use crate::core::context::Context;
 use crate::core::space::files::tree::{Head, Node};
@@ -8,8 +10,15 @@ use crate::folder::{Content, FileVersion, RelPath};
 
 impl Space {
     /// Returns the direct children of a directory that are missing from this device's folder. `dir`
-    /// is `None` for the top of the space. The cost grows with the number of direct children only.
-    pub(crate) fn absent(&self, dir: Option<&RelPath>) -> Vec<AbsentEntry> {
+    /// is `None` for the top of the space. The cost grows with the number of direct children, and of
+    /// all documents below.
+    pub(crate) fn absent(&self, cx: &Context, dir: Option<&RelPath>) -> Vec<AbsentEntry> {
+        let all = self.absent_children(cx, dir).into_iter().chain(self.absent_files(dir));
+        let by_name: BTreeMap<String, AbsentEntry> = all.map(|entry| (entry.name.clone(), entry)).collect();
+        by_name.into_values().collect()
+    }
+
+    fn absent_files(&self, dir: Option<&RelPath>) -> Vec<AbsentEntry> {
         let depth = dir.map_or(0, |dir| dir.components().count());
         let mut entries = Vec::new();
         let mut next = self.tree.after(dir).next();
@@ -31,7 +40,7 @@ impl Space {
     }
 
     /// Renames the entries at and below `from` that this folder lacks, on all devices. Returns the
-    /// number of renamed files and directories. No content moves.
+    /// number of renamed files, documents and directories. No content moves.
     pub(crate) fn relocate(
         &mut self,
         cx: &mut Context,
@@ -41,9 +50,16 @@ impl Space {
         let absent = self.tree.below(from).filter(|(_, node)| node.on_disk.is_empty() && !node.is_gone());
         let absent = absent.filter_map(|(path, node)| Some((path.clone(), node.winner()?.clone())));
         let moved: Vec<(RelPath, Head)> = absent.collect();
-        for (path, head) in &moved {
+        let documents: Vec<RelPath> = self.absent_documents(from).cloned().collect();
+        let renamed = |path: &RelPath| {
             let rest = path.as_bytes().strip_prefix(from.as_bytes()).unwrap_or_default();
-            let new = RelPath::new([to.as_bytes(), rest].concat()).map_err(|_| Fault::TooLarge)?;
+            RelPath::new([to.as_bytes(), rest].concat()).map_err(|_| Fault::TooLarge)
+        };
+        for path in &documents {
+            self.rename_document(cx, path, &renamed(path)?)?;
+        }
+        for (path, head) in &moved {
+            let new = renamed(path)?;
             let former = self.tree.node(&new).map(Node::winning).unwrap_or_default();
             let version = FileVersion::new(new, head.content.clone());
             self.write(cx, version.with_access(self.tree.access(&head.id)), former)?;
@@ -53,7 +69,7 @@ impl Space {
             self.write(cx, FileVersion::new(path.clone(), Content::Deleted), heads)?;
         }
         self.settle(cx);
-        Ok(moved.len())
+        Ok(moved.len() + documents.len())
     }
 
     /// Whether the content at and below a path would still be stored after a rename. A device that
