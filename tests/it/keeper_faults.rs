@@ -56,6 +56,33 @@ fn a_file_of_which_only_the_end_fits_is_not_called_safe() {
 }
 
 #[test]
+fn a_file_without_room_is_named_and_does_not_hold_back_the_next() {
+    let mut world = world_with(1, 0);
+    let keeper = add_machine(&mut world);
+    keep_up_to(&mut world, keeper, 500_000);
+    world.kill(1);
+    put(&mut world, 0, "film", &content(1, 900_000));
+    put(&mut world, 0, "note", b"a small file still fits");
+    assert!(until_kept(&mut world, "note").no_room.is_some_and(|said| said.contains("`film`")));
+    assert!(finding(&mut world, 0, "No connected keeper has room for `film`").is_some());
+    keep(&mut world, keeper);
+    assert_eq!(until_kept(&mut world, "film").no_room, None);
+}
+
+#[test]
+fn a_keeper_says_that_its_disk_refuses_data_until_it_works_again() {
+    let (mut world, _) = world_with_film(8, 1);
+    world.vaults(2).iter().for_each(|disk| disk.set_capacity(Some(0)));
+    put(&mut world, 0, "note", b"no room on the disk");
+    world.run_for(10 * SECOND).unwrap();
+    let said = finding(&mut world, 2, "It cannot store what it is sent");
+    assert_eq!(said.map(|it| it.level), Some(Level::Problem));
+    world.vaults(2).iter().for_each(|disk| disk.set_capacity(None));
+    until_kept(&mut world, "note");
+    assert!(finding(&mut world, 2, "It cannot store what it is sent").is_none());
+}
+
+#[test]
 fn a_full_keeper_among_others_is_left_out() {
     let mut world = world_with(2, 3);
     let full = add_machine(&mut world);

@@ -52,6 +52,9 @@ pub struct Safety {
     /// Why the content on keepers could not be read if this device were lost, and what to do.
     #[serde(default)]
     pub warning: Option<String>,
+    /// Names a file for which the keepers have no room, and says what to do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub no_room: Option<String>,
 }
 
 impl Safety {

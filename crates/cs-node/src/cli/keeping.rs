@@ -1,6 +1,6 @@
 //! `cosync keep`, `cosync invite --keeper` and `cosync safe`.
 
-use cs_node::api::{Problem, ProblemCode, Reply, Request, Safety};
+use cs_node::api::{Keeper, Problem, ProblemCode, Reply, Request, Safety};
 
 use crate::cli::args::{Command, Keep};
 use crate::cli::client::{Client, Line};
@@ -120,31 +120,63 @@ pub(crate) fn text(safety: &Safety) -> String {
                 size(safety.bytes - safety.bytes_kept)
             ));
         }
-        if let Some(lost) = safety.may_be_lost.filter(|lost| *lost > 0) {
-            text.push_str(&format!("Any {} may be lost without harm.\n", count(lost, "keeper", "keepers")));
+        if let Some(spare) = safety.may_be_lost {
+            let away = safety.keepers.iter().filter(|keeper| !keeper.connected).count();
+            text.push_str(&margin(spare, away as u64));
         }
-        let head = ["KEEPER", "STATE", ">FREE", ">ROOM"].map(str::to_owned).to_vec();
-        let rows = safety.keepers.iter().map(|keeper| {
-            vec![
-                show::called(keeper.name.as_deref(), &keeper.node),
-                match keeper.seen_unix_ms {
-                    _ if keeper.connected => "connected".to_owned(),
-                    Some(seen) => format!("seen {}", when(seen, words::now_ms())),
-                    None => "away".to_owned(),
-                },
-                keeper.free.map(size).unwrap_or_default(),
-                keeper.room.map(size).unwrap_or_default(),
-            ]
-        });
         text.push('\n');
-        text.push_str(&table(&std::iter::once(head).chain(rows).collect::<Vec<_>>()));
+        text.push_str(&keepers_table(&safety.keepers));
     }
-    if let Some(warning) = &safety.warning {
-        text.push_str(&format!("\n{warning}\n"));
+    for warning in safety.no_room.iter().chain(&safety.warning) {
+        text.push_str(&format!("\n{}\n", printable(warning)));
     }
     if !safety.examples.is_empty() {
         text.push_str("\nOnly on this device:\n");
         safety.examples.iter().for_each(|path| text.push_str(&format!("  {}\n", printable(path))));
     }
     text
+}
+
+/// Says how many keepers may be lost. Those that are away may be lost already.
+fn margin(spare: u64, away: u64) -> String {
+    let any = format!("Any {} may be lost without harm", count(spare, "keeper", "keepers"));
+    match (spare, away) {
+        (0, 0) => String::new(),
+        (_, 0) => format!("{any}.\n"),
+        _ if away <= spare => format!("{any}, and {} away now.\n", count(away, "is", "are")),
+        _ => format!(
+            "{} away. Until enough are back, keepers may be unable to restore these files.\n",
+            count(away, "keeper is", "keepers are")
+        ),
+    }
+}
+
+fn keepers_table(keepers: &[Keeper]) -> String {
+    let head = ["KEEPER", "STATE", ">FREE", ">ROOM", "ID"].map(str::to_owned).to_vec();
+    let rows = keepers.iter().map(|keeper| {
+        vec![
+            show::called(keeper.name.as_deref(), &keeper.node),
+            match keeper.seen_unix_ms {
+                _ if keeper.connected => "connected".to_owned(),
+                Some(seen) => format!("seen {}", when(seen, words::now_ms())),
+                None => "away".to_owned(),
+            },
+            keeper.free.map(size).unwrap_or_default(),
+            keeper.room.map(size).unwrap_or_default(),
+            words::short(&keeper.node).to_owned(),
+        ]
+    });
+    table(&std::iter::once(head).chain(rows).collect::<Vec<_>>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keepers_that_are_away_count_against_those_that_may_be_lost() {
+        assert_eq!(margin(2, 0), "Any 2 keepers may be lost without harm.\n");
+        assert_eq!(margin(1, 1), "Any 1 keeper may be lost without harm, and 1 is away now.\n");
+        assert!(margin(1, 2).starts_with("2 keepers are away. Until enough are back"));
+    }
 }

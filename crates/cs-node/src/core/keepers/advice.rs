@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use cs_erasure::AnyCode;
 
 use crate::core::space::Space;
+use crate::core::space::report::show;
 
 impl Space {
     /// Returns a notice if a policy needs more keepers than the space has.
@@ -20,6 +21,15 @@ impl Space {
                 most.data, most.parity
             )
         })
+    }
+
+    /// Returns a notice if the keepers are too full for a file.
+    pub(crate) fn no_room_notice(&self) -> Option<String> {
+        Some(format!(
+            "No connected keeper has room for `{}`. Add a keeper, or run `cosync keep` on one again with a \
+             larger `--room`. Both begin with `cosync invite --keeper`.",
+            show(self.too_large_for_keepers()?)
+        ))
     }
 
     /// Returns a notice if one place has more shards than may be lost. The places are known only

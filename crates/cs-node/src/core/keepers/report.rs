@@ -91,6 +91,7 @@ impl Space {
         safety.ignores = RelPath::new(IGNORE_FILE).is_ok_and(|path| self.tree.has(&path));
         safety.examples = alone.into_iter().take(Safety::EXAMPLES).map(show).collect();
         safety.keepers = self.all_keepers().iter().map(|id| self.keeper(id)).collect();
+        safety.no_room = self.no_room_notice();
         safety.warning = self.recovery_warning(cx);
         safety
     }

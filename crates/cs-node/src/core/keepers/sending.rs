@@ -23,7 +23,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The most bytes that a chunk takes at a keeper besides its content: its tag, and its entry in the
 /// info.
-const CHUNK_OVERHEAD: u64 = 100;
+pub(crate) const CHUNK_OVERHEAD: u64 = 100;
 
 /// How many data and parity shards a policy asks for. `None` without such a policy.
 pub(crate) type Wanted = Option<(u16, u16)>;
@@ -97,12 +97,11 @@ impl Sending {
 }
 
 impl Space {
-    /// Whether a connected keeper has room for chunks of these lengths, in addition to the segments
-    /// that are being filled.
-    pub(crate) fn keepers_have_room(&self, lengths: impl Iterator<Item = u32>) -> bool {
-        let packed = self.keepers.sending.filling.values().map(|(_, load)| load.bytes);
-        let new = lengths.map(|length| u64::from(length) + CHUNK_OVERHEAD);
-        self.keepers_with_room(packed.chain(new).sum()) > 0
+    /// Whether a connected keeper has room for these bytes, in addition to the segments that are
+    /// being filled.
+    pub(crate) fn keepers_have_room(&self, bytes: u64) -> bool {
+        let packed: u64 = self.keepers.sending.filling.values().map(|(_, load)| load.bytes).sum();
+        self.keepers_with_room(packed + bytes) > 0
     }
 
     fn keepers_with_room(&self, bytes: u64) -> usize {

@@ -5,6 +5,7 @@
 //! which chunk, so memory does not grow with the vault.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use cs_identity::{NodeId, Rights, Signed, SpaceId, Unverified};
@@ -45,6 +46,9 @@ const USED: &[u8] = b"shelf/used/";
 
 /// The time from a change of the vault to the message that reports its free room and its losses.
 const TELL_AFTER: Duration = Duration::from_millis(200);
+
+/// The time after which members may try again if the disk was full.
+const RETRY_AFTER: Duration = Duration::from_secs(120);
 
 /// The part of a segment that this keeper has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -89,7 +93,11 @@ pub(crate) struct Shelf {
     /// Objects of which only some parts have arrived: at most one from each peer.
     arriving: BTreeMap<NodeId, Arriving>,
     /// When this keeper next reports its free room to members.
-    pub(crate) offer_at: Option<Duration>,
+    offer_at: Option<Duration>,
+    /// When it does so after the disk was full. Members send nothing until then.
+    retry_at: Option<Duration>,
+    /// Why the disk refused the last object.
+    failure: Option<VaultError>,
 }
 
 struct Arriving {
@@ -104,7 +112,19 @@ impl Shelf {
         // A device without a place name counts as a place of its own.
         let place = Some(keeps.place.trim().to_lowercase()).filter(|place| !place.is_empty());
         let Zone(place) = Zone::named(&place.unwrap_or_else(|| me.to_string()));
-        Self { vault, place, losses: 0, arriving: BTreeMap::new(), offer_at: None }
+        Self {
+            vault,
+            place,
+            losses: 0,
+            arriving: BTreeMap::new(),
+            offer_at: None,
+            retry_at: None,
+            failure: None,
+        }
+    }
+
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        self.offer_at.into_iter().chain(self.retry_at).min()
     }
 
     pub(crate) fn own_offer(&self) -> Offer {
@@ -234,8 +254,9 @@ impl Space {
     }
 
     pub(crate) fn on_shelf_timeout(&mut self, cx: &mut Context) {
-        let is_due = |shelf: &mut Shelf| shelf.offer_at.take_if(|at| *at <= cx.now).is_some();
-        if self.shelf.as_mut().is_some_and(is_due) {
+        let Some(shelf) = &mut self.shelf else { return };
+        let due = [&mut shelf.offer_at, &mut shelf.retry_at].map(|at| at.take_if(|at| *at <= cx.now));
+        if due.iter().any(Option::is_some) {
             self.offer(cx);
         }
     }
@@ -414,7 +435,7 @@ impl Space {
         {
             return Err(Outcome::Refused);
         }
-        self.put_object(&object, bytes)?;
+        self.put_object(cx, &object, bytes)?;
         let segment = object_name(&info.id(), Some(0));
         self.keepers.scrubbing.witness = Some(segment);
         if self.shards_here(cx, &segment).is_none() {
@@ -445,7 +466,7 @@ impl Space {
         if bytes.len() != info.shard_length() as usize || !info.is_intact(shard, 0, bytes) {
             return Err(Outcome::Refused);
         }
-        self.put_object(&object, bytes)?;
+        self.put_object(cx, &object, bytes)?;
         self.note_shards(cx, &segment, Row { shards: row.shards | 1 << shard, ..row });
         Ok(())
     }
@@ -489,11 +510,27 @@ impl Space {
         }
     }
 
-    fn put_object(&mut self, object: &[u8; 32], bytes: &[u8]) -> Result<(), Outcome> {
+    fn put_object(&mut self, cx: &Context, object: &[u8; 32], bytes: &[u8]) -> Result<(), Outcome> {
         let shelf = self.shelf.as_mut().ok_or(Outcome::Failed)?;
-        shelf.vault.put(object, bytes).map_err(|error| match error {
+        let stored = shelf.vault.put(object, bytes);
+        shelf.failure = stored.err().filter(|it| matches!(it, VaultError::DiskFull | VaultError::Failed(_)));
+        if stored == Err(VaultError::DiskFull) {
+            shelf.retry_at.get_or_insert(cx.now + RETRY_AFTER);
+        }
+        stored.map_err(|error| match error {
             VaultError::Full { .. } | VaultError::DiskFull => Outcome::Full,
             _ => Outcome::Failed,
         })
+    }
+
+    /// Says why this keeper could not store the last object that it was sent.
+    pub(crate) fn shelf_failure(&self) -> Option<String> {
+        let why = match self.shelf.as_ref()?.failure? {
+            VaultError::Failed(ErrorKind::NotFound) => "the directory is gone".to_owned(),
+            VaultError::Failed(kind) => kind.to_string(),
+            _ => "the disk is full".to_owned(),
+        };
+        let dir = self.keeps.as_ref()?.path().map(|dir| format!(" in {}", dir.display()));
+        Some(format!("It cannot store what it is sent{}: {why}.", dir.unwrap_or_default()))
     }
 }

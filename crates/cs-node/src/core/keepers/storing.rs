@@ -17,7 +17,7 @@ use crate::core::context::{Context, at_the_latest};
 use crate::core::health::healing::{Of, Trouble};
 use crate::core::keepers::answers::Looked;
 use crate::core::keepers::packing::Sweep;
-use crate::core::keepers::sending::Wanted;
+use crate::core::keepers::sending::{CHUNK_OVERHEAD, Wanted};
 use crate::core::keepers::{Question, Segment};
 use crate::core::space::files::tree::{Head, Node};
 use crate::core::space::{FolderState, Space};
@@ -52,6 +52,8 @@ pub(crate) struct Storing {
     pub(crate) unsound: BTreeSet<Segment>,
     /// Set while this device searches the keepers for all files, to find the segments in use.
     pub(crate) sweep: Option<Sweep>,
+    /// The last file for which no keeper had room.
+    too_large: Option<RelPath>,
 }
 
 #[derive(Default, PartialEq, Eq)]
@@ -413,8 +415,10 @@ impl Space {
         if is_resting && !missing.is_empty() {
             storing.search_by(storing.rests_until);
         }
-        let may_send =
-            may_write && !is_resting && self.keepers_have_room(missing.iter().map(|it| it.chunk.len));
+        let may_send = may_write && !is_resting;
+        if may_send {
+            self.leave_out_too_large(&mut batch.files, &missing);
+        }
         for Looked { chunk, files, segments } in missing {
             // Sends a chunk only if its whole file is being sent: a part of a file is useless at a
             // keeper.
@@ -429,6 +433,32 @@ impl Space {
             }
         }
         self.read_for(cx, batch);
+    }
+
+    /// Stops sending the files whose missing chunks do not fit. Smaller files may still fit.
+    fn leave_out_too_large(&mut self, files: &mut [File], missing: &[Looked]) {
+        let mut needs = vec![0; files.len()];
+        for Looked { chunk, files, .. } in missing {
+            // A file may have the same chunk several times.
+            for same in files.chunk_by(PartialEq::eq) {
+                needs[same[0]] += u64::from(chunk.len) + CHUNK_OVERHEAD;
+            }
+        }
+        let mut taken = 0;
+        for (file, need) in files.iter_mut().zip(needs).filter(|(file, need)| file.is_sent && *need > 0) {
+            file.is_sent = self.keepers_have_room(taken + need);
+            if file.is_sent {
+                taken += need;
+            } else {
+                self.keepers.storing.too_large = Some(file.path.clone());
+            }
+        }
+    }
+
+    /// Returns a file that keepers lack because none of them has room for it.
+    pub(crate) fn too_large_for_keepers(&self) -> Option<&RelPath> {
+        let lacks = |path: &&RelPath| self.tree.node(path).and_then(|node| self.unconfirmed(node)).is_some();
+        self.keepers.storing.too_large.as_ref().filter(lacks)
     }
 
     /// Takes a chunk that the folder has read for this device.

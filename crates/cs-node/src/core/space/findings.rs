@@ -74,6 +74,11 @@ impl Space {
         } else if self.keeps.is_some() {
             let finding = "This device stores the space for others, and cannot read it.";
             findings.say(Level::Fine, finding.into(), None);
+            if let Some(failure) = self.shelf_failure() {
+                let advice = "Check that its disk is mounted and has room. If the directory was removed, \
+                              `cosync down` and `cosync up` make it again.";
+                findings.say(Level::Problem, failure, Some(advice));
+            }
             let rebuilt = self.rebuilt_shards();
             if rebuilt > 0 {
                 let finding = format!(
@@ -129,7 +134,7 @@ impl Space {
         }
         let notices =
             [self.nowhere_notice(), self.fork_notice(), self.rollback_notice(cx), self.recovery_warning(cx)];
-        let of_keepers = [self.too_few_keepers_notice(), self.crowded_place_notice()];
+        let of_keepers = [self.too_few_keepers_notice(), self.crowded_place_notice(), self.no_room_notice()];
         for notice in notices.into_iter().chain(of_keepers).flatten() {
             findings.say(Level::Waiting, notice, None);
         }

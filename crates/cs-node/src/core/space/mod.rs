@@ -322,7 +322,7 @@ impl Space {
             self.moved.look_at,
             self.purging.look_at,
             self.rendering.timeout(),
-            self.shelf.as_ref().and_then(|shelf| shelf.offer_at),
+            self.shelf.as_ref().and_then(Shelf::timeout),
         ]
         .into_iter()
         .flatten()
