@@ -29,10 +29,10 @@ fn keep_numbers(old: &Value, new: &mut Value) {
     /// Floats hold all whole numbers below this one.
     const EXACT: f64 = (1u64 << f64::MANTISSA_DIGITS) as f64;
     match (old, new) {
-        (Value::Number(old), Value::Number(new)) => {
-            if old.as_f64().is_some_and(|number| number.abs() < EXACT && Some(number) == new.as_f64()) {
-                new.clone_from(old);
-            }
+        (Value::Number(old), Value::Number(new))
+            if old.as_f64().is_some_and(|number| number.abs() < EXACT && Some(number) == new.as_f64()) =>
+        {
+            new.clone_from(old);
         }
         (Value::Object(old), Value::Object(new)) => {
             for (key, new) in new {
