@@ -12,32 +12,39 @@ use crate::signature::{Domain, Signature};
 /// The secret half of a [`NodeId`]: an Ed25519 seed. Erased from memory when dropped; never
 /// printed.
 #[derive(Clone)]
-pub struct SecretKey(SigningKey, Option<assembly::Key>);
+pub struct SecretKey(Keys);
+
+/// The same key for both implementations.
+#[derive(Clone)]
+struct Keys {
+    portable: SigningKey,
+    assembly: Option<assembly::Key>,
+}
 
 impl SecretKey {
     /// Takes 32 bytes of entropy, or a result of [`Self::to_bytes`]. Every value is valid.
     pub fn from_bytes(seed: [u8; 32]) -> Self {
         let seed = Zeroizing::new(seed);
-        Self(SigningKey::from_bytes(&seed), assembly::Key::new(&seed))
+        Self(Keys { portable: SigningKey::from_bytes(&seed), assembly: assembly::Key::new(&seed) })
     }
 
     /// The seed. Store it where only this device can read it.
     pub fn to_bytes(&self) -> Zeroizing<[u8; 32]> {
-        Zeroizing::new(self.0.to_bytes())
+        Zeroizing::new(self.0.portable.to_bytes())
     }
 
     /// The public key, by which others know this device.
     pub fn node_id(&self) -> NodeId {
-        NodeId::from_own_key(self.0.verifying_key().to_bytes())
+        NodeId::from_own_key(self.0.portable.verifying_key().to_bytes())
     }
 
     /// Signs `message` in `domain` (rule ID-3). Signing is deterministic (RFC 8032), and takes
     /// constant time.
     pub fn sign(&self, domain: Domain, message: &[u8]) -> Signature {
         let parts = [&[domain.length()], domain.as_bytes(), message];
-        Signature::from_bytes(match &self.1 {
+        Signature::from_bytes(match &self.0.assembly {
             Some(key) => key.sign(&parts),
-            None => self.0.multipart_sign(&parts).to_bytes(),
+            None => self.0.portable.multipart_sign(&parts).to_bytes(),
         })
     }
 
@@ -49,7 +56,7 @@ impl SecretKey {
     /// 2021/509). Besides, each signature begins with a length and a domain, and each use of a
     /// shared secret hashes the name of a protocol first.
     pub fn to_x25519(&self) -> Zeroizing<[u8; 32]> {
-        let mut scalar = Zeroizing::new(self.0.to_scalar_bytes());
+        let mut scalar = Zeroizing::new(self.0.portable.to_scalar_bytes());
         scalar[0] &= 248;
         scalar[31] &= 127;
         scalar[31] |= 64;
@@ -122,7 +129,7 @@ mod tests {
         #[test]
         fn assembly_and_portable_code_sign_the_same_bytes(seed: [u8; 32], message: alloc::vec::Vec<u8>) {
             let (key, domain) = (SecretKey::from_bytes(seed), Domain::new("cs-identity test"));
-            let portable = SecretKey(key.0.clone(), None);
+            let portable = SecretKey(Keys { assembly: None, ..key.0.clone() });
             prop_assert_eq!(key.sign(domain, &message), portable.sign(domain, &message));
         }
     }

@@ -6,6 +6,7 @@
 //! [`Index::commit`] makes them durable together.
 
 use std::path::Path;
+use std::sync::Mutex;
 
 use redb::{Database, Error, ReadableTable, StorageBackend};
 
@@ -49,6 +50,9 @@ pub struct Index {
     open: Option<Transaction>,
     chunks: ChunkTable,
     removals: u64,
+    /// Never locked. It keeps the auto traits of the first release, in which this type was not
+    /// `Freeze`.
+    _not_freeze: Mutex<()>,
 }
 
 impl core::fmt::Debug for Index {
@@ -103,7 +107,13 @@ impl Index {
     }
 
     fn start(database: Database) -> Result<Self, IndexError> {
-        let mut index = Self { database, open: None, chunks: ChunkTable::default(), removals: 0 };
+        let mut index = Self {
+            database,
+            open: None,
+            chunks: ChunkTable::default(),
+            removals: 0,
+            _not_freeze: Mutex::new(()),
+        };
         match index.meta("format")? {
             Some(format) if format != [FORMAT] => return Err(IndexError::Corrupt),
             Some(_) => {}
