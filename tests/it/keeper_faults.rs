@@ -41,12 +41,18 @@ fn add_machine(world: &mut World) -> usize {
     node
 }
 
-#[test]
-fn a_file_of_which_only_the_end_fits_is_not_called_safe() {
+/// Returns a world in which only device 0 and a keeper with this room run, and that keeper.
+fn world_with_room(room: u64) -> (World, usize) {
     let mut world = world_with(1, 0);
     let keeper = add_machine(&mut world);
-    keep_up_to(&mut world, keeper, 3_000_000);
+    keep_up_to(&mut world, keeper, room);
     world.kill(1);
+    (world, keeper)
+}
+
+#[test]
+fn a_file_of_which_only_the_end_fits_is_not_called_safe() {
+    let (mut world, _) = world_with_room(3_000_000);
     put(&mut world, 0, "film", &content(1, 9_000_000));
     put(&mut world, 0, "note", b"a small file still fits");
     world.run_for(300 * SECOND).unwrap();
@@ -57,10 +63,7 @@ fn a_file_of_which_only_the_end_fits_is_not_called_safe() {
 
 #[test]
 fn a_file_without_room_is_named_and_does_not_hold_back_the_next() {
-    let mut world = world_with(1, 0);
-    let keeper = add_machine(&mut world);
-    keep_up_to(&mut world, keeper, 500_000);
-    world.kill(1);
+    let (mut world, keeper) = world_with_room(500_000);
     put(&mut world, 0, "film", &content(1, 900_000));
     put(&mut world, 0, "note", b"a small file still fits");
     assert!(until_kept(&mut world, "note").no_room.is_some_and(|said| said.contains("`film`")));

@@ -353,8 +353,7 @@ impl Node {
     /// show who made it.
     fn joins_again(&self, dir: &Path, means: &Means) -> bool {
         let Means::Invitation(ticket) = means else { return false };
-        let has_folder = |space: &&Space| space.files.dir.as_deref() == Some(dir);
-        self.spaces.values().find(has_folder).is_some_and(|space| space.is_member(&ticket.inviter))
+        self.space_in(dir).is_some_and(|id| self.spaces[&id].is_member(&ticket.inviter))
     }
 
     fn own_invitation(&self, means: &Means) -> Option<Problem> {

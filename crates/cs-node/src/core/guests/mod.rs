@@ -91,7 +91,7 @@ impl Node {
         Ok(dir)
     }
 
-    fn space_in(&self, dir: &Path) -> Option<SpaceId> {
+    pub(crate) fn space_in(&self, dir: &Path) -> Option<SpaceId> {
         self.spaces.values().find(|space| space.files.dir.as_deref() == Some(dir)).map(|space| space.id)
     }
 

@@ -45,12 +45,11 @@ impl Space {
 
     fn absent_document(&self, cx: &Context, path: &RelPath) -> Option<AbsentEntry> {
         let (version, text) = self.document_text(cx, path, None).ok()?;
-        let changed_ms = self.documents.entry(path)?.clock >> 16;
         let readers = self.rendering.readers.of.get(path).copied().unwrap_or_default();
         Some(AbsentEntry {
             kind: "document".to_owned(),
             size: text.len() as u64,
-            modified_unix_ns: i64::try_from(changed_ms).unwrap_or(0).saturating_mul(1_000_000),
+            modified_unix_ns: self.documents.entry(path)?.mtime_ns(),
             mode: readers.apply(0o666, || 0o666),
             version: version.id,
             ..AbsentEntry::default()

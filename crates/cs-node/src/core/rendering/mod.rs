@@ -333,8 +333,7 @@ impl Space {
             return None;
         }
         let exec = matches!(before, Some(Content::File { exec: true, .. }));
-        let changed_ms = self.documents.entry(path).map_or(0, |entry| entry.clock >> 16);
-        let mtime_ns = i64::try_from(changed_ms).unwrap_or(0).saturating_mul(1_000_000);
+        let mtime_ns = self.documents.entry(path).map_or(0, Entry::mtime_ns);
         let made = Made::new(self.keys.cutting()?, &text, exec, mtime_ns);
         let shown = self.describe(cx, path, (&value, true), made.content.clone());
         let versions = vec![shown.id];

@@ -75,6 +75,11 @@ impl Entry {
         self.is_draft_gone.unwrap_or_else(all_delete)
     }
 
+    /// Returns the time for the document's file: that of its last change, in Unix nanoseconds.
+    pub(crate) fn mtime_ns(&self) -> i64 {
+        i64::try_from(self.clock >> 16).unwrap_or(0).saturating_mul(1_000_000)
+    }
+
     /// Returns the newest changes that do not delete the document.
     pub(crate) fn edits(&self) -> impl Iterator<Item = OpId> {
         self.heads.iter().filter(|head| !self.deletions.contains(head)).copied()

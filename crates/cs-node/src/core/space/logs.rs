@@ -60,8 +60,8 @@ impl Logs {
         let key = (op.author, op.document);
         let mark = Mark { seq: op.seq, id: op.id };
         let ends = self.ends.entry(op.author).or_default();
-        let end = ends.insert(op.document, mark);
-        ends.extend(end.filter(|end| *end > mark).map(|end| (op.document, end)));
+        let end = ends.get(&op.document).copied();
+        ends.insert(op.document, end.map_or(mark, |end| end.max(mark)));
         let is_next = match (end, previous) {
             (None, None) => op.seq == 0 && op.backlink.is_none(),
             (Some(end), Some(previous)) => {
