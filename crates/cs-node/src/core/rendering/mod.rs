@@ -62,7 +62,7 @@ use crate::json;
 
 /// The most files that are read and written for documents at once. It bounds the memory for many
 /// documents.
-const MAX_JOBS: usize = 1024;
+const MAX_JOBS: usize = 512;
 
 /// The shortest time between two rounds of writing files. So one sync of the disk serves all
 /// documents that a program changes in that time.
