@@ -96,3 +96,22 @@ fn a_policy_inherits_from_the_enclosing_ones() {
         assert!(wire::whole(bad, Policy::decode).is_err(), "{bad:?}");
     }
 }
+
+#[test]
+fn only_extensions_that_a_manager_made_before_its_cut_are_those_of_managers() {
+    let mut world = World::new(3);
+    let manager = world.grant(0, None, 1, &[], Rights::ALL, 3).unwrap();
+    world.grant(0, None, 2, &[], Rights::READ | Rights::WRITE, 0).unwrap();
+    world.sync_all();
+    let extension = |kind| Action::Extension { kind, body: vec![] };
+    let before = world.say(1, 3000, extension(200)).unwrap();
+    world.say(1, 3000, extension(201)).unwrap();
+    world.say(2, 3000, extension(200)).unwrap();
+    world.sync_all();
+    let frontier = vec![world.frontier(0, 1)];
+    world.say(0, 4000, Action::Cut { grant: manager, frontier, cascade: false }).unwrap();
+    world.say(1, 3500, extension(200)).unwrap();
+    world.sync_all();
+    let found: Vec<_> = world.devices[0].graph.extensions_of_managers(200).map(|it| it.id()).collect();
+    assert_eq!(found, [before]);
+}
