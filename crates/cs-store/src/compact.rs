@@ -1,14 +1,18 @@
-//! Rewrites the log without the local facts that were replaced or removed (STORE-13).
+//! Rewrites the log without the local facts that were replaced or removed, and without the
+//! operations that the caller no longer needs (STORE-13).
 //!
-//! 1. Each segment is copied with only its *live* records: signed records, and the present values
-//!    of local facts. Opening the store removes such copies, so a crash here changes nothing.
+//! 1. Each segment is copied with only its *live* records: statements, the other operations, and
+//!    the present values of local facts. Opening the store removes such copies, so a crash here
+//!    changes nothing.
 //! 2. The index is removed, since the places of all records change.
 //! 3. The copies replace the segments, the oldest first. So the record that removes a fact is
 //!    dropped only after all earlier values of that fact. After a crash, the log has the same
-//!    content as before.
+//!    facts as before, and may lack some of the operations that were not needed.
 
 use std::collections::BTreeSet;
 use std::io;
+
+use cs_identity::{OpId, SpaceId};
 
 use crate::LocalFact;
 use crate::catalog::Catalog;
@@ -19,6 +23,7 @@ use crate::format::{
 };
 use crate::keys;
 use crate::log::{segment_name, segment_numbers};
+use crate::operation::Filing;
 use crate::recovery::INDEX_NAME;
 use crate::salvage::copy_name;
 use crate::scan::{Next, SegmentReader};
@@ -32,15 +37,19 @@ const PAGE: usize = 32;
 /// The most keys that a copy remembers. A keeper has millions of facts.
 const REMEMBERED: usize = 1 << 16;
 
-/// Reads the live records of the log: all signed records, and the present values of local facts.
+/// Returns whether an operation of a space is no longer needed.
+type IsObsolete<'a> = &'a dyn Fn(&SpaceId, &OpId) -> bool;
+
+/// Reads the live records of the log.
 pub(crate) struct Sieve<'a, D> {
     disk: &'a D,
     catalog: &'a Catalog,
+    is_obsolete: IsObsolete<'a>,
 }
 
 impl<'a, D: Disk> Sieve<'a, D> {
-    pub(crate) fn new(disk: &'a D, catalog: &'a Catalog) -> Self {
-        Self { disk, catalog }
+    pub(crate) fn new(disk: &'a D, catalog: &'a Catalog, is_obsolete: IsObsolete<'a>) -> Self {
+        Self { disk, catalog, is_obsolete }
     }
 
     /// Returns the size of the live records in bytes. The facts are read from the index in its own
@@ -49,7 +58,7 @@ impl<'a, D: Disk> Sieve<'a, D> {
         let mut bytes = 0;
         for number in segment_numbers(&self.disk.names().map_err(failed)?) {
             let (header, reader) = self.open(number)?;
-            sift(&header, &reader, &mut |_| Ok(false), |_, batch| {
+            sift(&header, &reader, &mut |kind, payload| Ok(self.stays(kind, payload)), |_, batch| {
                 bytes += batch.body().len();
                 Ok(())
             })?;
@@ -67,7 +76,10 @@ impl<'a, D: Disk> Sieve<'a, D> {
     /// Writes a durable copy of each segment.
     pub(crate) fn copy(self) -> Result<(), StoreError> {
         let mut passed = BTreeSet::new();
-        let mut counts = |payload: &[u8]| self.counts(&mut passed, payload);
+        let mut counts = |kind: Kind, payload: &[u8]| match kind {
+            Kind::LocalPut => self.counts(&mut passed, payload),
+            _ => Ok(self.stays(kind, payload)),
+        };
         for number in segment_numbers(&self.disk.names().map_err(failed)?) {
             let (header, reader) = self.open(number)?;
             let header = SegmentHeader { generation: header.generation.saturating_add(1), ..header };
@@ -94,6 +106,12 @@ impl<'a, D: Disk> Sieve<'a, D> {
         }
     }
 
+    /// Returns whether a record is signed, and still needed.
+    fn stays(&self, kind: Kind, payload: &[u8]) -> bool {
+        let is_obsolete = |it: Filing| (self.is_obsolete)(&it.space, &it.id);
+        kind.is_signed() && !(kind == Kind::Operation && Filing::from_log(payload).is_ok_and(is_obsolete))
+    }
+
     /// Returns whether a record has the present value of its fact, and is not a repetition.
     /// `passed` has short hashes of the last keys that counted. Repetitions of earlier ones stay in
     /// the log, which does no harm.
@@ -107,12 +125,12 @@ impl<'a, D: Disk> Sieve<'a, D> {
     }
 }
 
-/// Passes the signed records of a segment to `take`, and the facts that `counts` accepts. They are in
-/// new batches. Each gets the number of the last old batch that it replaces.
+/// Passes the records of a segment that `counts` accepts to `take`. They are in new batches. Each
+/// gets the number of the last old batch that it replaces.
 fn sift<F: DiskFile>(
     segment: &SegmentHeader,
     reader: &SegmentReader<F>,
-    counts: &mut impl FnMut(&[u8]) -> Result<bool, StoreError>,
+    counts: &mut impl FnMut(Kind, &[u8]) -> Result<bool, StoreError>,
     mut take: impl FnMut(u64, &Batch) -> io::Result<()>,
 ) -> Result<(), StoreError> {
     let (mut offset, mut last, mut kept) = (SEGMENT_HEADER, 0, Batch::default());
@@ -132,7 +150,7 @@ fn sift<F: DiskFile>(
         for record in records(&body) {
             let record = record.ok_or(corrupt)?;
             let kind = Kind::from_byte(record.kind).ok_or(corrupt)?;
-            if kind.is_signed() || kind == Kind::LocalPut && counts(record.payload)? {
+            if counts(kind, record.payload)? {
                 kept.push(kind, &[record.payload]).ok_or(corrupt)?;
             }
         }

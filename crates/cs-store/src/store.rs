@@ -218,8 +218,19 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// [`StoreError`].
     pub fn live_bytes(&mut self) -> Result<u64, StoreError> {
+        self.live_bytes_without(|_, _| false)
+    }
+
+    /// Does the same as [`Store::live_bytes`] for [`Store::compact_without`].
+    ///
+    /// # Errors
+    /// [`StoreError`].
+    pub fn live_bytes_without(
+        &mut self,
+        is_obsolete: impl Fn(&SpaceId, &OpId) -> bool,
+    ) -> Result<u64, StoreError> {
         self.commit()?;
-        Sieve::new(self.log.disk(), &self.catalog).measure()
+        Sieve::new(self.log.disk(), &self.catalog, &is_obsolete).measure()
     }
 
     /// Commits, and rewrites the log without the local facts that were replaced or removed. Signed
@@ -229,9 +240,22 @@ impl<D: Disk> Store<D> {
     /// # Errors
     /// After [`StoreError::Failed`], open the store again. After other errors it can be used.
     pub fn compact(&mut self) -> Result<(), StoreError> {
+        self.compact_without(|_, _| false)
+    }
+
+    /// Does the same as [`Store::compact`], and also removes the operations for which `is_obsolete`
+    /// returns `true`. [`Store::missing`] then lists those that the remaining operations name. After
+    /// a crash, some of them may still be there.
+    ///
+    /// # Errors
+    /// The same as [`Store::compact`].
+    pub fn compact_without(
+        &mut self,
+        is_obsolete: impl Fn(&SpaceId, &OpId) -> bool,
+    ) -> Result<(), StoreError> {
         self.commit()?;
         let disk = self.log.disk().clone();
-        if let Err(error) = Sieve::new(&disk, &self.catalog).copy() {
+        if let Err(error) = Sieve::new(&disk, &self.catalog, &is_obsolete).copy() {
             // If this fails too, the next start removes the copies.
             let _ = salvage::finish_rewrites(&disk);
             return Err(error);

@@ -121,3 +121,18 @@ fn a_page_of_local_facts_stays_within_its_prefix() {
     assert_eq!(page("b3"), [b"b3"]);
     assert!(page("b4").is_empty() && page("d").is_empty());
 }
+
+#[test]
+fn a_compaction_removes_the_obsolete_operations_and_no_others() {
+    let disk = worn_disk();
+    let (mut store, _) = open(&disk);
+    let (facts, operations) = content(&store);
+    let obsolete = [20, 40].map(|clock| operation(1, &[1], 1, clock).id());
+    let is_obsolete = |of: &_, id: &_| *of == space(1) && obsolete.contains(id);
+    assert!(store.live_bytes_without(is_obsolete).unwrap() < store.live_bytes().unwrap());
+    store.compact_without(is_obsolete).unwrap();
+    let expected = (facts, vec![operations[0].clone(), operations[3].clone()]);
+    assert_eq!(content(&store), expected);
+    assert_eq!(content(&open(&disk.crash(1)).0), expected);
+    assert_eq!(store.contains(&obsolete[0]), Ok(false));
+}
