@@ -82,6 +82,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "node_file_version", run: node::file_version, seeds: node::file_version_seeds },
     Target { name: "node_message", run: node::message, seeds: node::message_seeds },
     Target { name: "node_purge_note", run: node::purge_note, seeds: node::purge_note_seeds },
+    Target { name: "node_shortening", run: node::shortening, seeds: node::shortening_seeds },
     Target { name: "node_ticket", run: node::ticket, seeds: node::ticket_seeds },
     Target { name: "shard_map", run: shard::map, seeds: shard::map_seeds },
     Target { name: "shard_roles", run: shard::roles, seeds: shard::roles_seeds },

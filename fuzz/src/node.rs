@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use cs_identity::{OpId, Signed, SpaceId};
 use cs_node::folder::{ChunkList, ChunkRef, Content, FileVersion, RelPath};
 use cs_node::ticket::Ticket;
-use cs_node::wire::{DeviceName, Freeing, Keeping, Key32, Message, PurgeNote, PurgeSays, Set};
+use cs_node::wire::{DeviceName, Fate, Freeing, Keeping, Key32, Listed, Message, PurgeNote, PurgeSays, Set};
 
 use crate::identity::{key, node, place};
 use crate::laws::{bytes_of, encoded, one_encoding, same_value, unverified};
@@ -34,6 +34,19 @@ pub fn purge_note_seeds() -> Vec<Vec<u8>> {
     let done = PurgeSays::Done { order: OpId::from_bytes([3; 32]) };
     let note = |says| PurgeNote { space: SpaceId::from_bytes([1; 32]), signer: key(1).node_id(), says };
     [order, done].map(|says| Signed::sign(&key(1), note(says)).bytes().to_vec()).to_vec()
+}
+
+/// Decodes the list by which a manager shortens a history.
+pub fn shortening(bytes: &[u8]) -> bool {
+    let Some(list) = Listed::decode_all(bytes) else { return false };
+    assert_eq!(Listed::encode_all(&list), bytes, "a list has a second encoding");
+    true
+}
+
+/// A list with each fate.
+pub fn shortening_seeds() -> Vec<Vec<u8>> {
+    let list = [Fate::Removed, Fate::LogEnd, Fate::First].map(|fate| Listed { version: 1 << 40, fate });
+    vec![Listed::encode_all(&list)]
 }
 
 /// Reads an invitation as text.

@@ -54,7 +54,11 @@ fn forged(world: &mut World, reader: usize, writer: usize, space: SpaceId, claim
     operation.sign(world.secret(reader)).unwrap().bytes().to_vec()
 }
 
-fn secrets_of(world: &mut World, node: usize, space: SpaceId) -> (ControlGraph, EpochSecrets, u64) {
+pub(crate) fn secrets_of(
+    world: &mut World,
+    node: usize,
+    space: SpaceId,
+) -> (ControlGraph, EpochSecrets, u64) {
     world.kill(node);
     let (store, _) = Store::open(world.disk(node), OpenOptions::default()).unwrap();
     let mut graph = ControlGraph::new(space);
@@ -94,7 +98,7 @@ fn directory_exists(world: &World, node: usize) -> bool {
     world.directory(node, "/d").is_some_and(|vfs| vfs.contents().contains_key(&path))
 }
 
-fn operations(world: &mut World, node: usize) -> u64 {
+pub(crate) fn operations(world: &mut World, node: usize) -> u64 {
     let Some(Ok(Reply::Status(status))) = world.ask_now(node, Request::Status) else { panic!("no status") };
     status.spaces[0].operations
 }

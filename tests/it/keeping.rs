@@ -7,7 +7,7 @@ use cs_store::DiskFile;
 use cs_tests::sim::World;
 
 use crate::healing;
-use crate::stories::{file, put, world_of};
+use crate::stories::{file, invite, join, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(60 * 60);
@@ -94,6 +94,52 @@ fn the_code_of_a_keeper_still_works_after_it_was_used_for_a_join() {
     world.run_for(3 * SECOND).unwrap();
     let keep = Request::Keep { ticket: invited.code, room: 1 << 30, dir: None, place: None, limit_s: None };
     assert!(matches!(world.ask(node, keep).unwrap(), Ok(Reply::Joined { .. })));
+}
+
+/// NODE-6, NODE-7.
+#[test]
+fn a_keeper_that_shows_the_code_of_a_device_gets_no_rights_and_does_not_use_it_up() {
+    let (mut world, _) = world_of(78, &[]);
+    let [keeper, device] = [(); 2].map(|()| world.add_machine());
+    world.run_for(3 * SECOND).unwrap();
+    let invited = invite(&mut world, 0, Access::Write);
+    for ticket in [invited.code, invited.invitation.clone()] {
+        let keep = Request::Keep { ticket, room: 1 << 30, dir: None, place: None, limit_s: None };
+        let problem = world.ask(keeper, keep).unwrap().unwrap_err();
+        assert!(problem.hint.contains("This one was not used"), "{problem:?}");
+    }
+    world.ask(device, join(invited.invitation)).unwrap().unwrap();
+}
+
+/// NODE-38.
+#[test]
+fn a_file_that_came_from_a_keeper_is_safe_at_once() {
+    let mut world = world_with(77, 1);
+    world.kill(0);
+    put(&mut world, 1, "note", b"written while device 0 was off");
+    world.run_for(5 * SECOND).unwrap();
+    world.kill(1);
+    world.start_after(0, SECOND);
+    world.run_for(20 * SECOND).unwrap();
+    assert!(file(&world, 0, "note").is_some());
+    assert_eq!(safety(&mut world, Some("note")).files_kept, 1);
+}
+
+/// NODE-38.
+#[test]
+fn a_repair_shows_in_the_report_within_two_minutes() {
+    let mut world = world_with(76, 3);
+    world.run_for(HOUR).unwrap();
+    put(&mut world, 0, "large", &content(3, 2_000_000));
+    assert_eq!(until_kept(&mut world, "large").may_be_lost, Some(1));
+    world.ask(0, Request::Revoke { space: None, node: world.id(2).to_string() }).unwrap().unwrap();
+    world.run_for(20 * SECOND).unwrap();
+    assert_eq!(safety(&mut world, Some("large")).may_be_lost, Some(0));
+    let next = world.add_machine();
+    world.run_for(3 * SECOND).unwrap();
+    keep(&mut world, next);
+    world.run_for(120 * SECOND).unwrap();
+    assert_eq!(safety(&mut world, Some("large")).may_be_lost, Some(1));
 }
 
 /// NODE-20.

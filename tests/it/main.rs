@@ -38,5 +38,6 @@ mod sabotage;
 mod segments;
 mod set_back;
 mod shard_machines;
+mod shortening;
 mod stories;
 mod swarms;

@@ -302,6 +302,7 @@ fn a_rule_ends_conflicts_that_do_not_merge() {
             let older = (rule == "keep-both").then(|| PLAN.replace("milk", "oat milk"));
             let expected: Vec<String> = older.into_iter().chain([PLAN.replace("milk", "soy milk")]).collect();
             assert_eq!(found, expected, "{rule} at n{node}");
+            assert!(log(&mut world, node, "plan.md")[0].starts_with("chose between "), "{rule} at n{node}");
         }
     }
 }

@@ -202,6 +202,30 @@ impl World {
         }
     }
 
+    /// Notes that the versions which a running machine knows as replaced may leave the history.
+    /// The newest version of each path, and the sides of conflicts, must stay.
+    pub fn expire_replaced(&mut self, node: usize) {
+        for space in self.spaces(node) {
+            let named = Some(space.id.clone());
+            let conflicts = self.ask_now(node, Request::Conflicts { space: named.clone(), path: None });
+            let log = self.ask_now(node, Request::Log { space: named, path: None, limit: usize::MAX });
+            let (Some(Ok(Reply::Conflicts { conflicts })), Some(Ok(Reply::Log { entries }))) =
+                (conflicts, log)
+            else {
+                continue;
+            };
+            let sides: Vec<String> =
+                conflicts.into_iter().flat_map(|it| it.versions).map(|it| it.id).collect();
+            let mut paths = BTreeSet::new();
+            let replaced = entries
+                .into_iter()
+                .filter(|entry| !paths.insert(entry.path.clone()) && !sides.contains(&entry.id));
+            let replaced: BTreeSet<Said> = replaced.map(|entry| (entry.path, entry.content)).collect();
+            let of_space = self.ledger.confirmed.iter_mut().filter(|((_, id), _)| id.to_string() == space.id);
+            of_space.for_each(|(_, said)| said.retain(|said| !replaced.contains(said)));
+        }
+    }
+
     /// Adds a key to a document by reading and writing it at once, as a program would. Returns true
     /// if that was confirmed. Then the key must never be lost.
     pub fn put_key(&mut self, node: usize, space: &str, path: &str, key: &str) -> bool {

@@ -518,8 +518,9 @@ pub enum Request {
     SetPolicy {
         /// The space, by its name or ID.
         space: Option<String>,
-        /// `redundancy` (such as `4+2`, over keepers), `history` (whether new devices may read what
-        /// was written before) or `merge` (how files merge).
+        /// `redundancy` (such as `4+2`, over keepers), `retention` (how long replaced versions
+        /// stay, such as `90d`), `history` (whether new devices may read what was written before)
+        /// or `merge` (how files merge).
         name: String,
         /// The value of the policy, such as `4+2` for `redundancy`.
         value: String,

@@ -96,7 +96,7 @@ fn purge(purge: &Purge) -> String {
         let what = match (member.state.as_str(), member.connected) {
             ("confirmed", _) => "has removed it",
             ("unable", _) => "cannot: its version of cosync is too old",
-            ("partly", _) => "may still have pieces of large old versions, until it frees them as unused",
+            ("partly", _) => "may still have pieces of old versions, until it frees them as unused",
             ("blocked", _) => {
                 "keeps it until this device has all files and no conflicts: see `cosync status`"
             }

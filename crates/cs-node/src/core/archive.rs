@@ -9,6 +9,7 @@
 //! [`AnyStore`] hides the type of the disk, so that nothing else in the core depends on it.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 
 use cs_identity::control::Statement;
 use cs_identity::{BlindPath, NodeId, OpId, Signed, SpaceId, Unverified};
@@ -17,17 +18,29 @@ use cs_store::{Disk, DocumentId, Location, OpenError, Operation, Refused, Store,
 /// The encoded bytes of a record. The store has verified their checksum.
 type Bytes = Vec<u8>;
 
+use crate::core::shortening::Versions;
 use crate::core::space::Fault;
 
 /// The most index repairs in one run of the node. If more are needed, the disk itself is failing.
 const MAX_REPAIRS: u32 = 3;
 
+/// The operations that were removed from the history of each space (NODE-44). They are not read,
+/// and the next compaction deletes them.
+#[derive(Default)]
+pub(crate) struct Hidden(BTreeMap<SpaceId, Versions>);
+
+impl Hidden {
+    fn has(&self, space: &SpaceId, id: &OpId) -> bool {
+        self.0.get(space).is_some_and(|versions| versions.contains(id))
+    }
+}
+
 /// A `Store` without the type of its disk.
 pub(crate) trait AnyStore: Send {
     fn commit(&mut self) -> Result<(), StoreError>;
     fn checkpoint(&mut self) -> Result<(), StoreError>;
-    fn compact(&mut self) -> Result<(), StoreError>;
-    fn live_bytes(&mut self) -> Result<u64, StoreError>;
+    fn compact(&mut self, hidden: &Hidden) -> Result<(), StoreError>;
+    fn live_bytes(&mut self, hidden: &Hidden) -> Result<u64, StoreError>;
     fn log_bytes(&self) -> u64;
     fn pending_bytes(&self) -> usize;
     fn locations(&self, space: &SpaceId) -> Result<Vec<Location>, StoreError>;
@@ -55,12 +68,12 @@ impl<D: Disk> AnyStore for Store<D> {
         Self::checkpoint(self)
     }
 
-    fn compact(&mut self) -> Result<(), StoreError> {
-        Self::compact(self)
+    fn compact(&mut self, hidden: &Hidden) -> Result<(), StoreError> {
+        self.compact_without(|space, id| hidden.has(space, id))
     }
 
-    fn live_bytes(&mut self) -> Result<u64, StoreError> {
-        Self::live_bytes(self)
+    fn live_bytes(&mut self, hidden: &Hidden) -> Result<u64, StoreError> {
+        self.live_bytes_without(|space, id| hidden.has(space, id))
     }
 
     fn log_bytes(&self) -> u64 {
@@ -137,6 +150,7 @@ pub(crate) struct Archive {
     author: Cell<Option<NodeId>>,
     /// How many repairs [`Archive::take_repaired`] has reported.
     reported: u32,
+    hidden: Hidden,
 }
 
 impl Archive {
@@ -147,7 +161,13 @@ impl Archive {
             repairs: Cell::new(0),
             author: Cell::new(None),
             reported: 0,
+            hidden: Hidden::default(),
         }
+    }
+
+    /// Sets the operations that were removed from the history of a space.
+    pub(crate) fn hide(&mut self, space: SpaceId, removed: Versions) {
+        self.hidden.0.insert(space, removed);
     }
 
     /// Returns the first error while reading, if there was one. The node must stop then.
@@ -208,12 +228,13 @@ impl Archive {
     /// Returns the length that the log would have after a compaction. `None` if the log cannot be
     /// read.
     pub(crate) fn live_bytes(&mut self) -> Option<u64> {
-        self.store.get_mut().live_bytes().ok()
+        self.store.get_mut().live_bytes(&self.hidden).ok()
     }
 
-    /// Rewrites the log without outdated local facts. Returns whether that succeeded.
+    /// Rewrites the log without outdated local facts and hidden operations. Returns whether that
+    /// succeeded.
     pub(crate) fn compact(&mut self) -> bool {
-        let result = self.store.get_mut().compact();
+        let result = self.store.get_mut().compact(&self.hidden);
         if let Err(error @ StoreError::Failed(_)) = result {
             self.broken.set(Some(error));
         }
@@ -237,7 +258,7 @@ impl Archive {
     }
 
     fn decode(&self, stored: &[u8]) -> Option<Signed<Operation>> {
-        Some(self.unverified(stored)?.assume_verified())
+        Some(self.unverified(stored)?.assume_verified()).filter(|it| !self.hidden.has(&it.space, &it.id()))
     }
 
     /// Returns the store locations of a space's operations, ordered by document and then by clock.

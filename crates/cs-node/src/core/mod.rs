@@ -26,6 +26,7 @@
 //! | `guests` | shares a part of a space as a space of its own |
 //! | `parts` | which part of a space this device keeps, and what it removes to free room |
 //! | `purging` | removes a path with its history from all devices and keepers |
+//! | `shortening` | removes old versions from the history after their retention time |
 //! | `copying` | takes files from other folders of this device instead of fetching them |
 //! | `keepers` | stores sealed contents on machines that cannot read them |
 //! | `health` | measures how well sync works on this device |
@@ -61,6 +62,7 @@ mod people;
 mod ports;
 mod purging;
 mod rendering;
+mod shortening;
 mod space;
 
 use std::collections::BTreeSet;

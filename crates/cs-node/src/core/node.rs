@@ -306,6 +306,7 @@ impl Node {
             space.on_keepers_timeout(&mut self.cx);
             space.on_moved_timeout(&mut self.cx);
             space.on_purging_timeout(&mut self.cx);
+            space.on_shortening_timeout(&mut self.cx);
             space.on_clearing_timeout(&mut self.cx);
             space.on_freeing_timeout(&mut self.cx);
             space.seen.keep(now, &space.id, &mut self.cx);

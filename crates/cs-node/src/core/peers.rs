@@ -26,8 +26,11 @@ use crate::core::space::keys::Keyring;
 use crate::core::space::{Fault, Files, Space};
 use crate::wire::{
     ABILITY_FREEING, ABILITY_HEALTH, ABILITY_INTEREST, ABILITY_KEEPING, ABILITY_LOGS, ABILITY_PURGING,
-    ABILITY_SPARE_KEYS, Key32, MAX_ADDRS, Message, Refusal, VERSION,
+    ABILITY_SHORTENING, ABILITY_SPARE_KEYS, Key32, MAX_ADDRS, Message, Refusal, VERSION,
 };
+
+const FOR_A_DEVICE: &str =
+    "This code lets a device read the space. A machine that keeps it for others must not be able to.";
 
 /// A connected peer.
 #[derive(Debug)]
@@ -138,7 +141,8 @@ impl Node {
                 | ABILITY_LOGS
                 | ABILITY_PURGING
                 | ABILITY_HEALTH
-                | ABILITY_INTEREST,
+                | ABILITY_INTEREST
+                | ABILITY_SHORTENING,
         );
         let name = self.cx.name.clone().filter(|_| is_member);
         let serves = (is_member && self.serves(&peer)).then_some(true);
@@ -253,10 +257,14 @@ impl Node {
             }
             Message::Logs { space, lines } => self.on_logs(peer, space_of(space), &lines),
             Message::Health { space, report } => return self.on_report(peer, space_of(space), &report),
-            Message::Redeem { invitation, proof } => self.on_redeem(peer, &invitation, &proof),
+            Message::Redeem { invitation, proof, is_keeper } => {
+                self.on_redeem(peer, &invitation, &proof, is_keeper == Some(true));
+            }
             Message::Code { rendezvous, hello } => self.on_code(peer, &rendezvous, &hello),
             Message::CodeAnswer { answer } => self.on_code_answer(peer, &answer),
-            Message::CodeProof { proof } => self.on_code_proof(peer, &proof),
+            Message::CodeProof { proof, is_keeper } => {
+                self.on_code_proof(peer, &proof, is_keeper == Some(true))
+            }
             Message::Welcome { space, name, statements, proof, has_more } => {
                 let Some(join) = self.joins.iter_mut().find(|join| join.concerns(&peer)) else {
                     return Ok(());
@@ -266,7 +274,9 @@ impl Node {
                 }
             }
             Message::Recover { space, proof } => self.on_recover(peer, space_of(space), &proof),
-            Message::Refused { why } => self.on_refused(peer, why),
+            Message::Refused { why, is_for_device } => {
+                self.on_refused(peer, why, is_for_device == Some(true))
+            }
             other => return self.take_space_message(peer, other),
         }
         Ok(())
@@ -295,10 +305,10 @@ impl Node {
         self.open_common(peer);
     }
 
-    fn on_redeem(&mut self, peer: NodeId, id: &[u8; 16], proof: &[u8; 32]) {
+    fn on_redeem(&mut self, peer: NodeId, id: &[u8; 16], proof: &[u8; 32], is_keeper: bool) {
         let Some(exporter) = self.peers.get(&peer).map(|p| p.exporter) else { return };
         match self.invitations.redeem(&self.cx, peer, &exporter, id, proof) {
-            Ok(invitation) => self.welcome(peer, invitation, Vec::new()),
+            Ok(invitation) => self.welcome(peer, invitation, Vec::new(), is_keeper),
             Err(why) => self.refuse(peer, why),
         }
     }
@@ -321,9 +331,9 @@ impl Node {
         }
     }
 
-    fn on_code_proof(&mut self, peer: NodeId, proof: &[u8]) {
+    fn on_code_proof(&mut self, peer: NodeId, proof: &[u8], is_keeper: bool) {
         match self.invitations.finish(&mut self.cx, peer, proof) {
-            Ok((invitation, mine)) => self.welcome(peer, invitation, mine),
+            Ok((invitation, mine)) => self.welcome(peer, invitation, mine, is_keeper),
             Err(why) => {
                 if why == Refusal::Unknown {
                     self.cx.event(Event::CodeBurned { peer });
@@ -335,13 +345,22 @@ impl Node {
     }
 
     /// Admits the device that showed a valid invitation or code.
-    fn welcome(&mut self, peer: NodeId, invitation: Invitation, proof: Vec<u8>) {
+    fn welcome(&mut self, peer: NodeId, invitation: Invitation, proof: Vec<u8>, is_keeper: bool) {
         let id = invitation.space();
+        let Some(&Peer { session, abilities, .. }) = self.peers.get(&peer) else { return };
+        if is_keeper && invitation.access().is_some() {
+            let refusal = Message::Refused { why: Refusal::Unknown, is_for_device: Some(true) };
+            return self.cx.send(session, Lane::Control, &refusal);
+        }
         let Some(space) = self.spaces.get_mut(&id) else { return self.refuse(peer, Refusal::Unknown) };
         // A device that used the invitation and has no rights now was revoked since, or has left.
         let is_gone = || space.rights_of(&self.cx, &peer).is_empty() || space.is_departing(&peer);
         if invitation.is_used() && is_gone() {
             return self.refuse(peer, Refusal::Used);
+        }
+        if space.shortening.fates.gone() > 0 && abilities & ABILITY_SHORTENING == 0 {
+            self.cx.event(Event::TooOldToJoin { peer });
+            return self.refuse(peer, Refusal::Unknown);
         }
         let admitted = match invitation.access() {
             Some(access) => {
@@ -355,9 +374,7 @@ impl Node {
         // A keeper does not learn the name of the space.
         let name = invitation.access().map_or_else(String::new, |_| space.name.clone());
         self.invitations.use_up(&mut self.cx, invitation, peer);
-        if let Some(Peer { session, .. }) = self.peers.get(&peer) {
-            space.welcome(&name, &proof).iter().for_each(|part| self.cx.send(*session, Lane::Control, part));
-        }
+        space.welcome(&name, &proof).iter().for_each(|part| self.cx.send(session, Lane::Control, part));
         // The hello to a member has more fields than the one to a stranger.
         self.say_hello(peer);
         self.newcomers.insert((peer, id));
@@ -376,14 +393,20 @@ impl Node {
 
     fn refuse(&mut self, peer: NodeId, why: Refusal) {
         if let Some(Peer { session, .. }) = self.peers.get(&peer) {
-            self.cx.send(*session, Lane::Control, &Message::Refused { why });
+            self.cx.send(*session, Lane::Control, &Message::Refused { why, is_for_device: None });
         }
     }
 
-    fn on_refused(&mut self, peer: NodeId, why: Refusal) {
+    fn on_refused(&mut self, peer: NodeId, why: Refusal, is_for_device: bool) {
         let Some(at) = self.joins.iter().position(|j| j.concerns(&peer)) else { return };
         let mut join = self.joins.remove(at);
-        self.cx.push(Output::Answer { id: join.command, result: Err(join.refused(why)) });
+        let hint = "Ask for a code made by `cosync invite --keeper`. This one was not used.";
+        let problem = if is_for_device {
+            Problem::new(ProblemCode::BadInvitation, FOR_A_DEVICE, hint)
+        } else {
+            join.refused(why)
+        };
+        self.cx.push(Output::Answer { id: join.command, result: Err(problem) });
     }
 
     /// Takes the space that an inviter sent. The command is answered once the folder is open.
@@ -507,7 +530,7 @@ impl Node {
                 "Use it as `cosync keep CODE --room 100GB`, or ask for one made by `cosync invite`.",
             ),
             (false, true) => (
-                "This code lets a device read the space. A machine that keeps it for others must not be able to.",
+                FOR_A_DEVICE,
                 "Ask for a code made by `cosync invite --keeper`, and have this device revoked.",
             ),
             _ if taken.is_err() || !rights.contains(Rights::READ) || space.keys.is_empty() => (

@@ -289,6 +289,11 @@ pub enum Event {
         /// The peer that guessed wrongly.
         peer: NodeId,
     },
+    /// A peer was not admitted, since its version cannot sync a shortened history.
+    TooOldToJoin {
+        /// The peer that showed a valid invitation.
+        peer: NodeId,
+    },
     /// The store cannot be read any more, and the node stops.
     StoreBroken(cs_store::StoreError),
     /// The index of the store was damaged, and was rebuilt from the log. Nothing is lost.
@@ -380,6 +385,9 @@ impl fmt::Display for Event {
             }
             Self::MemberJoined { member, .. } => write!(f, "{} joined", member.short()),
             Self::CodeBurned { peer } => write!(f, "a wrong guess by {} made a code void", peer.short()),
+            Self::TooOldToJoin { peer } => {
+                write!(f, "{} needs a newer cosync to join, since the history was shortened", peer.short())
+            }
             Self::StoreBroken(error) => write!(f, "the store cannot be read, so cosync stops: {error}"),
             Self::StoreRepaired => {
                 f.write_str("the store's index was damaged and was made again from the log; nothing is lost")

@@ -5,6 +5,7 @@ use super::content::{Extension, FileVersion};
 /// The extensions with these marks.
 const MERGE: u16 = 2;
 const ROLLBACK: u16 = 3;
+const CHOICE: u16 = 4;
 
 impl FileVersion {
     /// Marks the version as an automatic merge of the versions that its operation replaces.
@@ -17,6 +18,15 @@ impl FileVersion {
     #[must_use]
     pub fn is_merge(&self) -> bool {
         self.has_mark(MERGE)
+    }
+
+    /// Marks a merge that has the content of one side, and nothing of the others.
+    pub(crate) fn into_choice(self) -> Self {
+        self.marked(CHOICE)
+    }
+
+    pub(crate) fn is_choice(&self) -> bool {
+        self.has_mark(CHOICE)
     }
 
     /// Marks the version as an earlier one that was found in the folder again.

@@ -8,8 +8,9 @@ use clap::builder::{PathBufValueParser, TypedValueParser};
 use jiff::ZonedDateTime;
 use jiff::civil::Date;
 
-/// Options whose value is a number with a unit.
-const MEASURES: [&str; 6] = ["--room", "--cache", "--expires", "--timeout", "--since", "--until"];
+/// Options and policies whose value is a number with a unit.
+const MEASURES: [&str; 7] =
+    ["--room", "--cache", "--expires", "--timeout", "--since", "--until", "retention"];
 
 /// Joins a number and its unit if a blank between them made two arguments: `--room 1 GB`.
 pub(crate) fn with_units(arguments: impl Iterator<Item = OsString>) -> Vec<OsString> {

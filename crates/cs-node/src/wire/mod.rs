@@ -7,6 +7,7 @@
 mod freeing;
 mod keeping;
 mod purging;
+mod shortening;
 #[cfg(test)]
 mod tests;
 
@@ -19,6 +20,7 @@ use minicbor::{Decode, Encode};
 pub use freeing::{Freeing, Promise};
 pub use keeping::{FoundChunk, Keeping, MAX_NAMES, MAX_PART, Outcome, RETENTION_DAYS};
 pub use purging::{MAX_NOTES, PurgeNote, PurgeSays};
+pub use shortening::{Fate, Listed, MAX_LISTED, SHORTENING};
 
 /// Version of the messages. A node ends its session with a peer whose `Hello` names a lower one.
 pub const VERSION: u16 = 1;
@@ -60,6 +62,9 @@ pub const ABILITY_INTEREST: u64 = 128;
 
 /// Ability of the sender of a `Hello`: it understands [`Message::Purging`] and [`Keeping::Purge`].
 pub const ABILITY_PURGING: u64 = 32;
+
+/// Ability of the sender of a `Hello`: it syncs a history that was shortened (NODE-44).
+pub const ABILITY_SHORTENING: u64 = 256;
 
 /// Most lines in one `Logs`.
 pub const MAX_LINES: usize = 500;
@@ -298,6 +303,9 @@ pub enum Message {
         #[n(1)]
         #[cbor(with = "minicbor::bytes")]
         proof: [u8; 32],
+        /// Whether the sender only wants to be a keeper.
+        #[n(2)]
+        is_keeper: Option<bool>,
     },
     /// Redeems a short code, step 1: the joiner's message of the key exchange (NODE-7).
     #[n(10)]
@@ -326,6 +334,9 @@ pub enum Message {
         #[n(0)]
         #[cbor(with = "minicbor::bytes")]
         proof: Vec<u8>,
+        /// Whether the sender only wants to be a keeper.
+        #[n(1)]
+        is_keeper: Option<bool>,
     },
     /// Accepts the joiner, with the whole control graph and its new grant.
     #[n(11)]
@@ -440,6 +451,9 @@ pub enum Message {
         /// The reason for the refusal.
         #[n(0)]
         why: Refusal,
+        /// Whether the only reason is that a keeper showed the invitation of a device.
+        #[n(1)]
+        is_for_device: Option<bool>,
     },
 }
 

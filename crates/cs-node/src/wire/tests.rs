@@ -126,8 +126,11 @@ fn messages() -> impl Strategy<Value = Message> {
         (key(), 0..9usize, any::<Option<bool>>()).prop_map(|(space, n, has_others)| {
             Message::WantChunks { space, pairs: vec![1; 64 * n], has_others }
         }),
-        (any::<[u8; 16]>(), any::<[u8; 32]>())
-            .prop_map(|(invitation, proof)| Message::Redeem { invitation, proof }),
+        (any::<[u8; 16]>(), any::<[u8; 32]>()).prop_map(|(invitation, proof)| Message::Redeem {
+            invitation,
+            proof,
+            is_keeper: Some(true)
+        }),
         (key(), ".{0,9}", items(), bytes()).prop_map(|(space, name, statements, proof)| {
             Message::Welcome { space, has_more: name.is_empty().then_some(true), name, statements, proof }
         }),
@@ -156,7 +159,7 @@ fn messages() -> impl Strategy<Value = Message> {
         }),
         (key(), freeing()).prop_map(|(space, what)| Message::Freeing { space, what }),
         (key(), bytes()).prop_map(|(space, proof)| Message::Recover { space, proof: proof.into() }),
-        Just(Message::Refused { why: Refusal::Used }),
+        Just(Message::Refused { why: Refusal::Used, is_for_device: None }),
     ]
 }
 
@@ -221,13 +224,14 @@ fn a_summary_of_an_older_node_says_nothing_of_its_folder() {
 
 #[test]
 fn a_field_of_a_later_version_is_skipped() {
-    let mut bytes = Message::Refused { why: Refusal::Used }.to_bytes();
-    // Adds a field to the inner array of [12, [1]].
-    let inner = bytes.iter().rposition(|b| *b == 0x81).unwrap();
-    bytes[inner] = 0x82;
+    let message = Message::Refused { why: Refusal::Used, is_for_device: Some(true) };
+    let mut bytes = message.to_bytes();
+    // Adds a field to the inner array of [12, [1, true]].
+    let inner = bytes.iter().rposition(|b| *b == 0x82).unwrap();
+    bytes[inner] = 0x83;
     bytes.push(0x18);
     bytes.push(0x2a);
-    assert_eq!(Message::from_bytes(&bytes), Ok(Message::Refused { why: Refusal::Used }));
+    assert_eq!(Message::from_bytes(&bytes), Ok(message));
 }
 
 #[test]

@@ -93,6 +93,9 @@ pub(crate) enum PolicyCommand {
     /// `redundancy` spreads files over keepers. `4+2` uses 6 keepers, and any 2 of them may be
     /// lost.
     ///
+    /// `retention` is a time such as `90d`, or `forever`, the default. Versions of files stay in
+    /// the history for this time after they were replaced.
+    ///
     /// `history` is yes or no: whether new devices may read data from before they joined.
     ///
     /// `merge` sets how edits of two devices merge, for a pattern such as `*.md`. `text` merges
@@ -100,7 +103,7 @@ pub(crate) enum PolicyCommand {
     /// last edit. `keep-both` merges as usual, and gives each version its own file if that fails.
     /// `default` removes the rule for the pattern.
     Set {
-        /// `redundancy`, `history` or `merge`
+        /// `redundancy`, `retention`, `history` or `merge`
         name: String,
         /// Such as `4+2` for `redundancy`, `no` for `history`, or `text` for `merge`
         value: String,

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use cs_node::api::{AbsentEntry, FileContent, Layout, Problem, ProblemCode, Reply, Request};
+use cs_node::api::{AbsentEntry, FileContent, Layout, Problem, ProblemCode, Reply, Request, SpaceState};
 use cs_node::folder::{ChunkId, ChunkRef};
 use data_encoding::BASE64;
 use fuser::Errno;
@@ -154,6 +154,10 @@ impl Space {
                 return Ok(());
             }
             let Reply::Status(status) = self.ask(Request::Status).await? else { return Err(Errno::EIO) };
+            if status.spaces.iter().any(|it| Some(&it.id) == space.as_ref() && it.state == SpaceState::Paused)
+            {
+                return Err(Errno::EIO);
+            }
             let now: u64 = status.spaces.iter().map(|space| space.bytes_received).sum();
             if now > received && arrival.files_unavailable == 0 {
                 (received, progress_at) = (now, Instant::now());

@@ -12,12 +12,18 @@ use crate::core::commands::{Answer, done, rel_path};
 use crate::core::context::Context;
 use crate::core::merging::Rule;
 use crate::core::node::Node;
+use crate::core::shortening::LEAST_DAYS;
 use crate::core::space::report::show;
 use crate::core::space::{Fault, Space};
 use crate::folder::RelPath;
 
 /// The most shards of one segment.
 const MAX_SHARDS: u16 = 64;
+
+const FOR_EVER: &str = "forever";
+
+const SHORTENED: &str = "Versions of files that were replaced before that time are removed from the history. \
+                         Devices with the first released version of cosync cannot join after that.";
 
 impl Node {
     /// Returns all policies of a space, for `policy`.
@@ -56,19 +62,29 @@ impl Node {
                 let given = yes_or_no(value)?;
                 Box::new(move |policy| policy.history_for_newcomers = Some(given))
             }
+            "retention" => {
+                let days = retention_days(value)?;
+                Box::new(move |policy| policy.retention_days = Some(days))
+            }
             _ => {
                 let what = format!("There is no policy called `{name}`.");
                 return Err(Problem::new(
                     ProblemCode::Usage,
                     what,
-                    "There are `redundancy`, `history` and `merge`.",
+                    "There are `redundancy`, `retention`, `history` and `merge`.",
                 ));
             }
         };
         space.change_policy(&mut self.cx, path.as_ref(), change)?;
         space.renew_now(&mut self.cx);
         let of = path.map_or_else(|| "the space".to_owned(), |path| format!("`{}`", show(&path)));
-        let notice = space.too_few_keepers_notice().filter(|_| name == "redundancy");
+        let notice = match name {
+            "redundancy" => space.too_few_keepers_notice(),
+            "retention" if retention_days(value)? > 0 => {
+                space.shortening_notice(&self.cx).or_else(|| Some(SHORTENED.to_owned()))
+            }
+            _ => None,
+        };
         let notice = notice.map(|notice| format!(" {notice}")).unwrap_or_default();
         done(format!("The {name} of {of} is {value} from now on.{notice}"))
     }
@@ -127,6 +143,8 @@ impl Space {
                 "redundancy",
                 policy.redundancy.map(|Redundancy { data, parity }| format!("{data}+{parity}")),
             );
+            let time = |days| if days == 0 { FOR_EVER.to_owned() } else { format!("{days}d") };
+            say("retention", policy.retention_days.map(time));
             let word = |yes: bool| if yes { "yes" } else { "no" }.to_owned();
             say("history", policy.history_for_newcomers.map(word));
         }
@@ -153,6 +171,22 @@ fn redundancy(text: &str) -> Result<Redundancy, Problem> {
     }
 }
 
+/// Reads a retention time such as `90d` or `1y`. Returns 0 for `forever`.
+fn retention_days(text: &str) -> Result<u32, Problem> {
+    if text.replace(' ', "").eq_ignore_ascii_case(FOR_EVER) {
+        return Ok(0);
+    }
+    let time = humantime::parse_duration(&text.trim().to_lowercase()).ok();
+    let days = time.and_then(|time| u32::try_from(time.as_secs() / (24 * 60 * 60)).ok());
+    days.filter(|days| *days >= LEAST_DAYS).ok_or_else(|| {
+        Problem::new(
+            ProblemCode::Usage,
+            format!("`{text}` is not a time of at least {LEAST_DAYS} days."),
+            "Give a time such as `90d`, `6months` or `1y`, or `forever`.",
+        )
+    })
+}
+
 fn yes_or_no(text: &str) -> Result<bool, Problem> {
     match text {
         "yes" => Ok(true),
@@ -168,6 +202,13 @@ fn yes_or_no(text: &str) -> Result<bool, Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_retention_time_has_at_least_30_days_or_no_end() {
+        let read =
+            ["90d", "1 Year", "forever", "For ever", "29d", "90", "0", ""].map(|it| retention_days(it).ok());
+        assert_eq!(read, [Some(90), Some(365), Some(0), Some(0), None, None, None, None]);
+    }
 
     #[test]
     fn a_redundancy_is_read_as_data_and_parity_shards() {

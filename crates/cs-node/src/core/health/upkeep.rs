@@ -49,6 +49,11 @@ impl Context {
         }
     }
 
+    /// Makes the next upkeep check how much of the store is unused, even if the store has not grown.
+    pub(crate) fn examine_store(&mut self) {
+        self.store.remove_local(EXAMINED);
+    }
+
     /// Notes a change, whatever its result.
     pub(crate) fn tried(&mut self, what: Improved, before: u64, after: u64) {
         self.improvements.insert(what, (self.now, [before, after]));

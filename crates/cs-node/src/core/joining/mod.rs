@@ -167,7 +167,8 @@ impl Joining {
             Means::Recovery(_) => None,
             Means::Invitation(ticket) => {
                 self.stage = Stage::Shown(peer);
-                Some(Message::Redeem { invitation: ticket.id(), proof: ticket.proof(exporter, &cx.me) })
+                let (invitation, proof) = (ticket.id(), ticket.proof(exporter, &cx.me));
+                Some(Message::Redeem { invitation, proof, is_keeper: self.keeps.is_some().then_some(true) })
             }
             Means::Code(_) if !self.may_prove_to(&peer) => {
                 self.stage = Stage::Seeking;
@@ -237,7 +238,10 @@ impl Joining {
                 let (awaiting, proof) = joiner.read_answer(answer).ok()?;
                 *self.proofs.entry(peer).or_default() += 1;
                 self.stage = Stage::Proven(peer, awaiting);
-                Some(Message::CodeProof { proof: proof.to_vec() })
+                Some(Message::CodeProof {
+                    proof: proof.to_vec(),
+                    is_keeper: self.keeps.is_some().then_some(true),
+                })
             }
             other => {
                 self.stage = other;

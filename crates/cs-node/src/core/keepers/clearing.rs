@@ -58,6 +58,8 @@ pub(crate) struct Clearing {
 pub(crate) struct Chunks {
     ids: BTreeSet<ChunkId>,
     lists: Vec<(Vec<ChunkId>, u64)>,
+    /// Whether the history was shortened, so that the chunks of earlier versions are unknown.
+    is_shortened: bool,
 }
 
 #[derive(Debug)]
@@ -85,6 +87,7 @@ impl Space {
         let mut chunks = Chunks::default();
         for operation in cx.store.operations_under(&self.id, path) {
             let Some(Body::File(file)) = self.open_body(&operation) else { continue };
+            chunks.is_shortened |= self.is_first_left(&operation.id());
             chunks.ids.extend(file.content.refs().iter().map(|chunk| chunk.id));
             if let Content::File { size, chunks: ChunkList::Indirect(refs), .. } = &file.content {
                 chunks.lists.push((refs.iter().map(|chunk| chunk.id).collect(), *size));
@@ -97,7 +100,8 @@ impl Space {
     /// lists of large files before it removes these files.
     pub(crate) fn clear_keepers(&mut self, cx: &mut Context, order: OpId, chunks: Chunks) {
         self.keep_purged_chunks(cx, &order, chunks.ids);
-        cx.store.put_local(&self.unread_key(&order), &(chunks.lists.len() as u64).to_le_bytes());
+        let unread = chunks.lists.len() as u64 + u64::from(chunks.is_shortened);
+        cx.store.put_local(&self.unread_key(&order), &unread.to_le_bytes());
         let until = cx.now + FOLDER_LIMIT;
         for (chunks, size) in chunks.lists {
             for id in &chunks {

@@ -32,6 +32,11 @@ const RELIED_ON: &[u8] = b"kept-losses/";
 /// The time that keepers have to spread their shards, after a keeper connected or was lost.
 const DOUBT_AFTER: Duration = Duration::from_secs(10 * 60);
 
+/// Keepers count as quiet if they have stored nothing for this time, plus [`QUIET_FOR_RECORD`] for
+/// each record. So asking about all records takes only a small share of the time.
+const QUIET_AFTER: Duration = Duration::from_secs(5);
+const QUIET_FOR_RECORD: Duration = Duration::from_millis(2);
+
 /// How many times the wait doubles, up to about two days. After that, only the weekly renewal asks
 /// the keepers again.
 const DOUBTS: u32 = 8;
@@ -49,6 +54,8 @@ pub(crate) struct Confirmed {
     /// How many times records were doubted since the keepers last changed. The wait doubles each
     /// time.
     doubts: u32,
+    /// When such records are doubted because keepers have stored something, and are quiet again.
+    pub(crate) quiet_at: Option<Duration>,
 }
 
 /// The answer of the keepers about one version.
@@ -75,6 +82,11 @@ impl Confirmed {
 
     pub(crate) fn doubt_all(&mut self) {
         self.records.values_mut().for_each(|record| record.is_doubted = true);
+    }
+
+    /// Notes that a keeper has stored something, which may be a rebuilt shard.
+    pub(crate) fn keeper_has_more(&mut self, now: Duration) {
+        self.quiet_at = Some(now + QUIET_AFTER + QUIET_FOR_RECORD * self.records.len() as u32);
     }
 
     pub(crate) fn doubt_soon(&mut self, now: Duration) {
@@ -187,21 +199,29 @@ impl Space {
     }
 
     /// Asks the keepers again about versions that have less redundancy than these keepers allow.
-    /// Keepers do not report the end of a repair, so this is repeated while there are such
-    /// versions.
+    /// That is done after keepers have stored something, and at growing intervals while there are
+    /// such versions.
     pub(crate) fn on_confirmed_timeout(&mut self, cx: &Context) {
-        if self.keepers.confirmed.doubt_at.take_if(|at| *at <= cx.now).is_none() {
+        let Confirmed { doubt_at, quiet_at, .. } = &mut self.keepers.confirmed;
+        let [is_due, is_quiet] = [doubt_at, quiet_at].map(|at| at.take_if(|at| *at <= cx.now).is_some());
+        if !is_due && !is_quiet {
             return;
         }
         let (possible, are_all_here) = (self.possible_spare(), self.expected_back(cx).is_empty());
         let Confirmed { records, doubt_at, doubts, .. } = &mut self.keepers.confirmed;
-        *doubts += 1;
+        *doubts += u32::from(is_due);
+        let mut has_weak = false;
         for record in records.values_mut().filter(|record| usize::from(record.spare) < possible) {
             // Without the answer of a keeper, its shards would seem to be missing.
             record.is_doubted |= are_all_here;
+            has_weak = true;
+        }
+        if is_due && has_weak {
             *doubt_at = (*doubts <= DOUBTS).then(|| cx.now + DOUBT_AFTER * (1 << *doubts));
         }
-        self.store_soon(cx.now);
+        if is_due || has_weak {
+            self.store_soon(cx.now);
+        }
     }
 
     /// Returns how many keepers may fail without a loss, with the default code.

@@ -192,7 +192,8 @@ impl Keepers {
     pub(crate) fn timeout(&self) -> Option<Duration> {
         let Self { questions, storing, sending, mending, .. } = self;
         let waits = [questions.timeout(), storing.timeout(), sending.timeout(), mending.timeout()];
-        let plans = [self.confirmed.doubt_at, self.renew_at, self.scrubbing.at, self.clearing.at];
+        let Confirmed { doubt_at, quiet_at, .. } = self.confirmed;
+        let plans = [doubt_at, quiet_at, self.renew_at, self.scrubbing.at, self.clearing.at];
         waits.into_iter().chain(plans).flatten().min()
     }
 }
@@ -272,12 +273,15 @@ impl Space {
         if !self.links.get(&peer).is_some_and(|link| is_keeper(link.rights)) {
             return;
         }
-        let is_new = self.keepers.offers.insert(peer, offer).is_none();
+        let before = self.keepers.offers.insert(peer, offer);
         self.compare_soon(cx.now);
         if self.keeps.is_some() {
             return;
         }
-        if is_new {
+        if before.is_some_and(|before| offer.free < before.free) {
+            self.keepers.confirmed.keeper_has_more(cx.now);
+        }
+        if before.is_none() {
             // A sample may have failed only because this keeper was away.
             self.keepers.storing.unsound.clear();
             let are_all_here = self.keepers.offers.len() >= self.all_keepers().len();

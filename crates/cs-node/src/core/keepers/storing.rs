@@ -1,7 +1,7 @@
 //! Finds the file contents that keepers lack, and reads them for `sending`.
 //!
 //! 1. A *search* goes through the files that keepers have not confirmed. It includes this device's
-//!    files at once. Other files wait a minute, since their author usually sends them.
+//!    files at once. Other files wait a minute if their author is connected, since it sends them.
 //! 2. It asks all connected keepers which chunks they have. Every member computes the same names
 //!    for the same chunks, so nothing is stored twice.
 //! 3. If they have all chunks of a file, it is confirmed (NODE-38). Otherwise the missing chunks
@@ -246,7 +246,8 @@ impl Space {
         for (path, node) in self.tree.after(last.as_ref()) {
             let Some(head) = self.unconfirmed(node) else { continue };
             let age = Duration::from_millis(cx.unix_ms().abs_diff(head.unix_ms()));
-            if head.author != cx.me && age < OTHERS_AFTER && !needs_all {
+            let may_send = self.links.contains_key(&head.author) || self.is_out_of_sight(&head.author);
+            if head.author != cx.me && may_send && age < OTHERS_AFTER && !needs_all {
                 later = Some(later.unwrap_or(OTHERS_AFTER).min(OTHERS_AFTER - age));
             } else if !self.add_to_batch(cx, &mut batch, path, head) {
                 break;

@@ -285,7 +285,7 @@ impl Space {
         let Some(versions) = plan.versions() else {
             let (content, deps) = (plan.newer_content(), plan.deps.clone());
             if !case.waits_for_turn(cx.now) {
-                self.write_merge(cx, path, content, deps);
+                self.write_merge(cx, FileVersion::new(path.clone(), content), deps);
             }
             return;
         };
@@ -403,14 +403,14 @@ impl Space {
         }
         if let Some(Case { stage: Stage::Placing { content, deps, .. }, .. }) = self.merging.cases.get(path) {
             let (content, deps) = (content.clone(), deps.clone());
-            self.write_merge(cx, path, content, deps);
+            self.write_merge(cx, FileVersion::new(path.clone(), content), deps);
         }
         true
     }
 
-    fn write_merge(&mut self, cx: &mut Context, path: &RelPath, content: Content, deps: Vec<OpId>) {
-        let merge = FileVersion::new(path.clone(), content).as_merge();
-        let Ok(id) = self.write(cx, merge, deps.clone()) else {
+    fn write_merge(&mut self, cx: &mut Context, version: FileVersion, deps: Vec<OpId>) {
+        let path = &version.path.clone();
+        let Ok(id) = self.write(cx, version.as_merge(), deps.clone()) else {
             // Another device may write the merge.
             return self.leave_conflict(cx.now, path);
         };

@@ -139,7 +139,9 @@ impl Space {
     fn past_of_file(&self, cx: &Context, path: &RelPath) -> Option<Past> {
         let blind = self.keys.blind(path)?.ok()?;
         let versions = cx.store.document(&self.id, &document_id(KIND_FILE, &blind));
-        let seen = versions.iter().map(|operation| {
+        // A version whose successors were removed could seem to be the last common one.
+        let linked = versions.iter().filter(|operation| !self.shortening.fates.is_replaced(&operation.id()));
+        let seen = linked.map(|operation| {
             // A merge names at least two versions, so only such operations are decrypted.
             let is_merge = operation.deps.len() > 1
                 && matches!(self.open_body(operation), Some(Body::File(file)) if file.is_merge());

@@ -7,7 +7,7 @@
 use crate::core::context::Context;
 use crate::core::merging::rules::Rule;
 use crate::core::space::Space;
-use crate::folder::{Content, RelPath};
+use crate::folder::{Content, FileVersion, RelPath};
 
 /// The end of a conflict.
 struct Settled {
@@ -52,6 +52,6 @@ impl Space {
         let heads = self.tree.node(path).into_iter().flat_map(|node| node.heads());
         let mut deps: Vec<_> = heads.map(|head| head.id).collect();
         deps.sort_unstable();
-        self.write_merge(cx, path, content, deps);
+        self.write_merge(cx, FileVersion::new(path.clone(), content).into_choice(), deps);
     }
 }

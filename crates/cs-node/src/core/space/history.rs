@@ -116,7 +116,8 @@ fn entry(id: &OpId, author: &NodeId, body: &Body, deps: &[OpId]) -> api::LogEntr
     let (what, content) = match body {
         Body::Json { change, .. } if deletes(change) => (DELETED.to_owned(), String::new()),
         Body::Json { .. } => (EDITED.to_owned(), String::new()),
-        Body::File(file) if file.is_merge() => (merged(deps), file.content.fingerprint()),
+        Body::File(file) if file.is_choice() => (ended("chose between", deps), file.content.fingerprint()),
+        Body::File(file) if file.is_merge() => (ended("merged", deps), file.content.fingerprint()),
         Body::File(file) => (verb(&file.content).to_owned(), file.content.fingerprint()),
     };
     line(id, author, body.path(), what, content)
@@ -145,8 +146,8 @@ fn verb(content: &Content) -> &'static str {
     }
 }
 
-/// Describes a merge of these versions.
-fn merged(versions: &[OpId]) -> String {
+/// Describes how a conflict of these versions ended.
+fn ended(verb: &str, versions: &[OpId]) -> String {
     let versions: Vec<String> = versions.iter().map(|version| version.short().to_string()).collect();
-    format!("merged {}", versions.join(" and "))
+    format!("{verb} {}", versions.join(" and "))
 }

@@ -11,7 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cs_identity::control::{AuthorLog, ControlGraph, DocumentId, Mark, OpFacts, Verdict};
+use cs_identity::control::{AuthorLog, ControlGraph, DocumentId, Mark, OpFacts, Reason, Verdict};
 use cs_identity::{NodeId, OpId, Signed};
 use cs_store::Operation;
 
@@ -54,16 +54,22 @@ impl Logs {
         self.odd.contains(&(op.author, op.document))
     }
 
-    /// Notes an operation. The one that its backlink names must have been noted before. Returns
-    /// `true` if this makes the log odd.
-    pub(crate) fn note(&mut self, graph: &ControlGraph, previous: Option<&OpFacts>, op: &OpFacts) -> bool {
+    /// Notes an operation, which `may_begin` its log or not. Returns `true` if this makes the log
+    /// odd.
+    fn note(
+        &mut self,
+        graph: &ControlGraph,
+        previous: Option<&OpFacts>,
+        op: &OpFacts,
+        may_begin: bool,
+    ) -> bool {
         let key = (op.author, op.document);
         let mark = Mark { seq: op.seq, id: op.id };
         let ends = self.ends.entry(op.author).or_default();
         let end = ends.get(&op.document).copied();
         ends.insert(op.document, end.map_or(mark, |end| end.max(mark)));
         let is_next = match (end, previous) {
-            (None, None) => op.seq == 0 && op.backlink.is_none(),
+            (None, None) => may_begin,
             (Some(end), Some(previous)) => {
                 end.id == previous.id && !matches!(graph.continues(previous, op), Some(Err(_)))
             }
@@ -74,10 +80,34 @@ impl Logs {
 }
 
 impl Space {
+    /// Notes an operation in its author's log. `previous` is the one that its backlink names, which
+    /// must have been noted before. Returns `true` if this makes the log odd.
+    pub(crate) fn note_in_log(&mut self, previous: Option<&OpFacts>, op: &OpFacts) -> bool {
+        let may_begin = op.backlink.map_or(op.seq == 0, |id| self.shortening.fates.may_be_gone(&id));
+        self.logs.note(&self.graph, previous, op, may_begin)
+    }
+
+    pub(crate) fn odd_documents(&self) -> BTreeSet<DocumentId> {
+        self.logs.odd_documents()
+    }
+
+    /// Judges an operation without the rest of its log.
+    pub(crate) fn verdict(&self, op: &OpFacts) -> Verdict {
+        self.unless_first(&op.id, self.graph.verdict(op))
+    }
+
+    /// Lets the first version of a shortened history count, whatever became of its author.
+    fn unless_first(&self, id: &OpId, verdict: Verdict) -> Verdict {
+        match verdict {
+            Verdict::Quarantined(reason) if !reason.is_final() && self.is_first_left(id) => Verdict::Valid,
+            _ => verdict,
+        }
+    }
+
     /// Judges an operation. If its log is odd, `odd` must have the verdicts on that log.
     pub(crate) fn judge(&self, odd: &BTreeMap<OpId, Verdict>, operation: &Signed<Operation>) -> Verdict {
         let id = operation.id();
-        odd.get(&id).copied().unwrap_or_else(|| self.graph.verdict(&operation.facts(id)))
+        odd.get(&id).copied().unwrap_or_else(|| self.verdict(&operation.facts(id)))
     }
 
     /// Judges operations of one document. Each odd log is read once.
@@ -94,7 +124,18 @@ impl Space {
     }
 
     fn verdicts_in(&self, cx: &Context, key: Key) -> BTreeMap<OpId, Verdict> {
-        AuthorLog::new(&self.log(cx, key)).verdicts(&self.graph)
+        let log = self.log(cx, key);
+        let mut verdicts = AuthorLog::new(&log).verdicts(&self.graph);
+        if !self.is_member(&key.0) {
+            // A revocation covers the lower numbers of a log. If that part was removed, the revoked
+            // author could sign new operations with these numbers, and no fork would show.
+            let is_cut = |op: &&OpFacts| op.backlink.is_some_and(|id| self.shortening.fates.may_be_gone(&id));
+            let first = log.iter().filter(is_cut).filter(|op| verdicts[&op.id] == Verdict::Valid);
+            let first = first.map(|op| op.seq).max().unwrap_or(0);
+            let forged = log.iter().filter(|op| op.seq < first);
+            verdicts.extend(forged.map(|op| (op.id, Verdict::Quarantined(Reason::Revoked))));
+        }
+        verdicts.into_iter().map(|(id, verdict)| (id, self.unless_first(&id, verdict))).collect()
     }
 
     fn log(&self, cx: &Context, (author, document): Key) -> Vec<OpFacts> {

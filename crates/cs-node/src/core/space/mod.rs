@@ -84,6 +84,7 @@ use crate::core::parts::{Freeing, Moved, Promises};
 use crate::core::ports::CommandId;
 use crate::core::purging::Purging;
 use crate::core::rendering::Rendering;
+use crate::core::shortening::Shortening;
 use crate::core::space::documents::Documents;
 use crate::core::space::drafts::Drafts;
 use crate::core::space::ending::Ending;
@@ -168,6 +169,7 @@ pub(crate) struct Space {
     pub(crate) promises: Promises,
     pub(crate) moved: Moved,
     pub(crate) purging: Purging,
+    pub(crate) shortening: Shortening,
     pub(crate) rendering: Rendering,
     pub(crate) drafts: Drafts,
     pub(crate) ending: Ending,
@@ -248,6 +250,7 @@ impl Space {
             promises: Promises::default(),
             moved: Moved::default(),
             purging: Purging::default(),
+            shortening: Shortening::default(),
             rendering: Rendering::default(),
             drafts: Drafts::default(),
             ending: Ending::default(),
@@ -321,6 +324,7 @@ impl Space {
             self.promises.timeout(),
             self.moved.look_at,
             self.purging.look_at,
+            self.shortening.look_at,
             self.rendering.timeout(),
             self.shelf.as_ref().and_then(Shelf::timeout),
         ]

@@ -54,7 +54,7 @@ impl Space {
         let (mut new, mut results) = (Vec::new(), Vec::new());
         for bytes in all {
             match cx.store.unverified(bytes) {
-                Some(operation) if self.operations.contains(operation.id().as_bytes()) => {}
+                Some(operation) if self.knows(&operation.id()) => {}
                 Some(operation) => new.push(operation),
                 None => results.push(Err(Fault::Malformed)),
             }
@@ -64,6 +64,15 @@ impl Space {
             results.extend(verified.map(|it| self.take_verified(cx, &it.map_err(|_| Fault::Malformed)?)));
         }
         results
+    }
+
+    /// Whether an operation is here, or was removed from the history (NODE-44).
+    pub(crate) fn knows(&self, id: &OpId) -> bool {
+        self.operations.contains(id.as_bytes()) || self.shortening.fates.removed.contains(id)
+    }
+
+    pub(crate) fn count_operations(&self) -> usize {
+        self.operations.len()
     }
 
     fn take_verified(&mut self, cx: &mut Context, operation: &Signed<Operation>) -> Result<Taken, Fault> {
@@ -102,7 +111,7 @@ impl Space {
         if operation.space != self.id {
             return Err(Fault::OtherSpace);
         }
-        if self.operations.contains(operation.id().as_bytes()) {
+        if self.knows(&operation.id()) {
             // It came twice in one message, or it had waited for an earlier one of that message.
             return Ok(Taken::Known);
         }
@@ -110,7 +119,8 @@ impl Space {
             return self.hold(operation, missing);
         }
         let mut previous = None;
-        for dep in operation.deps.iter().chain(&operation.backlink) {
+        let named = operation.deps.iter().chain(&operation.backlink);
+        for dep in named.filter(|dep| self.operations.contains(dep.as_bytes())) {
             let earlier = self.stored_operation(cx, dep).ok_or(Fault::Disk)?;
             if earlier.clock >= operation.clock || earlier.document != operation.document {
                 return Err(Fault::Inconsistent);
@@ -134,7 +144,7 @@ impl Space {
         body: Option<Body>,
     ) -> Result<(), Fault> {
         let facts = operation.facts(operation.id());
-        let verdict = self.graph.verdict(&facts);
+        let verdict = self.verdict(&facts);
         match verdict {
             // Everything that it names is here, so a verdict that is still pending can never be
             // decided.
@@ -145,7 +155,7 @@ impl Space {
         self.seen.doubt_from(operation.clock, &self.id, cx);
         cx.store.stage_operation(operation)?;
         self.note_stored(cx, operation);
-        if self.logs.note(&self.graph, previous, &facts) {
+        if self.note_in_log(previous, &facts) {
             // Operations after the fork may have been applied already.
             self.seen.doubt_from(0, &self.id, cx);
             self.rebuild_soon(cx);
@@ -178,7 +188,9 @@ impl Space {
     /// Returns the first thing that the operation names and that is not here.
     fn first_missing(&self, operation: &Operation) -> Option<OpId> {
         let data = operation.deps.iter().chain(&operation.backlink);
-        let lacking = data.copied().find(|dep| !self.operations.contains(dep.as_bytes()));
+        let lacking = data
+            .copied()
+            .find(|dep| !self.operations.contains(dep.as_bytes()) && !self.shortening.fates.may_be_gone(dep));
         lacking
             .or_else(|| operation.control_heads.iter().copied().find(|head| self.graph.get(head).is_none()))
     }
@@ -223,6 +235,9 @@ impl Space {
 
     /// Applies a stored operation if it counts. `body` is its content, if that is already known.
     pub(crate) fn apply(&mut self, operation: &Signed<Operation>, verdict: Verdict, body: Option<Body>) {
+        if self.shortening.fates.is_replaced(&operation.id()) {
+            return;
+        }
         if self.early.contains(&operation.id()) {
             return self.documents.leave_out(operation);
         }
@@ -325,18 +340,10 @@ impl Space {
         self.take_keys(cx);
         self.load_spare_keys(cx);
         self.load_scope(cx);
-        let mut last: Option<OpFacts> = None;
-        for location in cx.store.locations(&self.id) {
-            let Some(operation) = cx.store.operation_at(&location) else { continue };
-            self.note_stored(cx, &operation);
-            self.note_early(cx, &operation);
-            let stored = || operation.backlink.and_then(|id| Some(self.stored_operation(cx, &id)?.facts(id)));
-            let previous = last.filter(|last| Some(last.id) == operation.backlink).or_else(stored);
-            let facts = operation.facts(operation.id());
-            self.logs.note(&self.graph, previous.as_ref(), &facts);
-            self.apply(&operation, self.graph.verdict(&facts), None);
-            last = Some(facts);
-        }
+        self.review_fates(cx);
+        self.note_all_stored(cx, |space, operation, facts| {
+            space.apply(operation, space.verdict(facts), None)
+        });
         if !self.logs.odd_documents().is_empty() {
             // Verdicts on the operations of an odd log need the whole log.
             self.rebuild(cx);
@@ -345,6 +352,30 @@ impl Space {
         }
         self.load_signed_drafts(cx);
         self.load_drafts(cx);
+    }
+
+    /// Notes all stored operations, and calls `then` for each.
+    fn note_all_stored(&mut self, cx: &mut Context, then: impl Fn(&mut Self, &Signed<Operation>, &OpFacts)) {
+        let mut last: Option<OpFacts> = None;
+        for location in cx.store.locations(&self.id) {
+            let Some(operation) = cx.store.operation_at(&location) else { continue };
+            self.note_stored(cx, &operation);
+            self.note_early(cx, &operation);
+            let stored = || operation.backlink.and_then(|id| Some(self.stored_operation(cx, &id)?.facts(id)));
+            let previous = last.filter(|last| Some(last.id) == operation.backlink).or_else(stored);
+            let facts = operation.facts(operation.id());
+            self.note_in_log(previous.as_ref(), &facts);
+            then(self, &operation, &facts);
+            last = Some(facts);
+        }
+    }
+
+    /// Lists the stored operations again, after the history was shortened. The caller must then
+    /// review all links, and call [`Self::rebuild`].
+    pub(crate) fn list_again(&mut self, cx: &mut Context) {
+        (self.operations, self.logs, self.recent) = Default::default();
+        self.links.values_mut().for_each(|link| link.overlap = None);
+        self.note_all_stored(cx, |_, _, _| {});
     }
 
     /// Returns an operation of this space from the store.

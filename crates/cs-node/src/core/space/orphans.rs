@@ -28,7 +28,7 @@ impl Space {
 
     /// Forgets the unknown versions whose operations have come back from other members.
     pub(crate) fn prune_unknown(&mut self) {
-        self.files.unknown.retain(|id| !self.operations.contains(id.as_bytes()));
+        self.files.unknown = self.files.unknown.iter().copied().filter(|id| !self.knows(id)).collect();
     }
 
     /// Returns the IDs by which the folder knows content that may exist nowhere else.
@@ -38,7 +38,7 @@ impl Space {
     }
 
     fn is_known_version(&self, id: &OpId) -> bool {
-        self.operations.contains(id.as_bytes()) || self.drafts.get(id).is_some()
+        self.knows(id) || self.drafts.get(id).is_some()
     }
 
     /// Takes old versions that the folder has, and remembers those without an operation.
@@ -73,6 +73,6 @@ impl Space {
     /// are left out.
     pub(crate) fn orphans_of(&self, path: &RelPath) -> impl Iterator<Item = &Head> {
         let of_path = self.orphans.get(path).into_iter().flatten();
-        of_path.filter(|orphan| !self.operations.contains(orphan.id.as_bytes()))
+        of_path.filter(|orphan| !self.knows(&orphan.id))
     }
 }

@@ -45,6 +45,9 @@ pub(crate) struct Sighting {
     /// member is away.
     #[n(7)]
     pub(crate) has_until: Option<u64>,
+    /// Whether the member's version supports a shortened history (NODE-44).
+    #[n(8)]
+    pub(crate) can_shorten: Option<bool>,
 }
 
 /// A member that sends a summary again within this time was not away.
@@ -81,7 +84,7 @@ impl Seen {
     }
 
     /// Notes the summary of a connected member.
-    pub(crate) fn note(&mut self, cx: &Context, member: NodeId, summary: Summary) {
+    pub(crate) fn note(&mut self, cx: &Context, member: NodeId, summary: Summary, can_shorten: bool) {
         let Summary { control, operations, pending, scanning, holding } = summary;
         let unix_ms = cx.unix_ms();
         let before = self.members.get(&member);
@@ -104,6 +107,7 @@ impl Seen {
             holding,
             usual_absence_ms,
             has_until,
+            can_shorten: Some(can_shorten),
         };
         self.members.insert(member, sighting);
         self.unwritten.insert(member);

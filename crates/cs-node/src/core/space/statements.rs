@@ -18,8 +18,18 @@ use cs_identity::{NodeId, OpId, Signed, Unverified};
 use minicbor::bytes::ByteVec;
 
 use crate::core::context::Context;
-use crate::core::space::{Fault, Space};
+use crate::core::space::{Fault, Link, Space};
 use crate::folder::FolderCommand;
+use crate::wire::SHORTENING;
+
+/// What statements can do to the verdicts on stored operations.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Effect {
+    None,
+    /// More operations may count.
+    Adds,
+    Any,
+}
 
 impl Space {
     /// Checks and takes control statements. Returns whether any was new, and the first fault. A bad
@@ -32,6 +42,23 @@ impl Space {
             fault = fault.and(self.insert_received(bytes));
         }
         (self.graph.len() > before, self.absorb_statements(cx, before).and(fault))
+    }
+
+    /// Signs several control statements with this device's key, and applies them together.
+    pub(crate) fn state_all(
+        &mut self,
+        cx: &mut Context,
+        mut actions: impl Iterator<Item = Action>,
+    ) -> Result<(), Fault> {
+        self.check_not_restored()?;
+        let before = self.graph.len();
+        let signed = actions.try_for_each(|action| {
+            let draft = self.graph.next_draft(cx.me, action, cx.unix_ms());
+            let signed = Statement::sign(&cx.secret, draft).map_err(|_| Fault::TooLarge)?;
+            self.graph.insert(signed).map(drop).map_err(|_| Fault::Forbidden)
+        });
+        self.links.values_mut().for_each(Link::hurry);
+        self.absorb_statements(cx, before).and(signed)
     }
 
     /// Takes a statement that this device has just signed.
@@ -101,47 +128,49 @@ impl Space {
             self.review_spare_keys();
             self.vouch_soon(cx);
         }
+        let is_shortened = self.review_fates(cx);
+        if is_shortened {
+            self.list_again(cx);
+            cx.examine_store();
+        }
         self.changed(cx.now);
         let peers: Vec<NodeId> = self.links.keys().copied().collect();
         for peer in peers {
             self.review_link(cx, peer);
         }
-        // Most grants and epochs change no verdict, and only let more operations be decrypted. They
-        // do change verdicts if their author's log forked, or if they were lost before.
-        let forked: BTreeSet<NodeId> = self.graph.forks().map(|(author, _)| author).collect();
-        let plain = |id: &OpId| {
-            self.graph.get(id).is_some_and(|statement| {
-                let action = &statement.action;
-                matches!(action, Action::Genesis { .. } | Action::Grant { .. } | Action::Epoch { .. })
-                    && !forked.contains(&statement.author)
-            })
-        };
-        let endorses = |id: &OpId| {
-            self.graph.get(id).is_some_and(|statement| {
-                matches!(statement.action, Action::Endorse { .. }) && !forked.contains(&statement.author)
-            })
-        };
         let opens = self.is_unjudged || opens_more && !self.sealed.is_empty();
-        let (is_plain, only_adds) = (new.iter().all(plain), new.iter().all(|id| plain(id) || endorses(id)));
-        if opens || !is_plain {
+        let effect = if opens { Effect::Any } else { self.effect(new) };
+        if effect > Effect::None {
             // Other versions may count now.
             self.seen.doubt_from(0, &self.id, cx);
         }
-        if opens || !only_adds {
+        if effect == Effect::Any || is_shortened {
             self.heed_revoked_keepers(cx);
             self.rebuild(cx);
-        } else if !is_plain {
+        } else if effect == Effect::Adds {
             // An endorsement only adds content, so a short delay does no harm.
             self.rebuild_soon(cx);
             self.let_others_vouch(cx);
         }
-        // Operations that waited for these statements are tried again. Each may then wait for
-        // another one.
-        let mut fault = Ok(());
-        for id in new {
-            fault = fault.and(self.release(cx, *id));
-        }
-        fault
+        // Operations that waited for these statements, or for removed versions, are tried again.
+        // Each may then wait for something else.
+        let gone = self.waiting.missing().filter(|id| self.shortening.fates.may_be_gone(id));
+        let arrived: Vec<OpId> = new.iter().copied().chain(gone).collect();
+        arrived.into_iter().map(|id| self.release(cx, id)).fold(Ok(()), Result::and)
+    }
+
+    /// Returns what new statements can do to verdicts. Most grants and epochs only let more
+    /// operations be decrypted. They do change verdicts if their author's log forked.
+    fn effect(&self, new: &[OpId]) -> Effect {
+        let forked: BTreeSet<NodeId> = self.graph.forks().map(|(author, _)| author).collect();
+        let effect = |statement: &Signed<Statement>| match statement.action {
+            _ if forked.contains(&statement.author) => Effect::Any,
+            Action::Genesis { .. } | Action::Grant { .. } | Action::Epoch { .. } => Effect::None,
+            Action::Extension { kind: SHORTENING, .. } => Effect::None,
+            Action::Endorse { .. } => Effect::Adds,
+            _ => Effect::Any,
+        };
+        new.iter().filter_map(|id| self.graph.get(id)).map(effect).max().unwrap_or(Effect::None)
     }
 
     /// Takes the keys that statements hold for this device. Returns whether one was new.

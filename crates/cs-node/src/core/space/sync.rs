@@ -20,7 +20,7 @@ use crate::core::parts::interest::Interest;
 use crate::core::space::link::{Link, Reconciling, Summary};
 use crate::core::space::pulling::ANSWER_LIMIT;
 use crate::core::space::{Fault, Space};
-use crate::wire::{Message, Set};
+use crate::wire::{ABILITY_SHORTENING, Message, Set};
 
 /// The time from a change to the summary that shows it. It collects changes that come together.
 const SUMMARY_AFTER: Duration = Duration::from_millis(50);
@@ -174,7 +174,7 @@ impl Space {
     pub(crate) fn on_summary(&mut self, cx: &mut Context, peer: NodeId, summary: Summary) {
         if let Some(link) = self.links.get_mut(&peer) {
             if !link.rights.is_empty() {
-                self.seen.note(cx, peer, summary);
+                self.seen.note(cx, peer, summary, link.can(ABILITY_SHORTENING));
             }
             let before = link.theirs.replace(summary);
             if before.is_none() {

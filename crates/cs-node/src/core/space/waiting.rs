@@ -45,6 +45,11 @@ impl Waiting {
         released
     }
 
+    /// Returns the IDs that operations wait for.
+    pub(crate) fn missing(&self) -> impl Iterator<Item = OpId> {
+        self.by_missing.keys().copied()
+    }
+
     /// Whether an operation is held.
     pub(crate) fn contains(&self, id: &OpId) -> bool {
         self.held.contains_key(id)

@@ -48,6 +48,10 @@ impl Space {
         deps: Vec<OpId>,
         clock: u64,
     ) -> Result<OpId, Fault> {
+        let body = match body {
+            Body::File(file) => Body::File(self.stating_access(file, &deps)),
+            body => body,
+        };
         let path = self.keys.blind(body.path()).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
         if self.keys.must_rotate() && self.may_invite(cx).is_ok() {
             self.rotate(cx)?;

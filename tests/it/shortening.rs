@@ -1,0 +1,272 @@
+//! Histories that are shortened after a retention time (NODE-44).
+
+use std::time::Duration;
+
+use cs_crypto::epoch::seal_operation;
+use cs_identity::{Signed, SpaceId};
+use cs_node::api::{Access, Reply, Request};
+use cs_node::core::Event;
+use cs_node::folder::{Content, FileVersion, Vfs, VfsFile};
+use cs_node::wire::{Message, Set};
+use cs_store::{OpenOptions, Operation, Store};
+use cs_tests::sim::{Chance, Weather, World};
+
+use crate::byzantine::{operations, secrets_of};
+use crate::healing::finding;
+use crate::keeping::keep;
+use crate::stories::{conflicts, file, invite, join, join_all, path, put, world_of};
+
+const SECOND: Duration = Duration::from_secs(1);
+const LIMIT: Duration = Duration::from_secs(600);
+const DAY_MS: i64 = 24 * 60 * 60 * 1000;
+
+/// Enough edits for a manager to shorten the history.
+const EDITS: usize = 70;
+
+fn retain(world: &mut World, time: &str, path: Option<&str>) {
+    let (name, value, path) = ("retention".into(), time.into(), path.map(Into::into));
+    world.ask(0, Request::SetPolicy { space: None, name, value, path }).unwrap().unwrap();
+}
+
+/// Writes `EDITS` versions of a file. The last one is `NAME 69`.
+fn wear(world: &mut World, node: usize, name: &str) {
+    for edit in 0..EDITS {
+        put(world, node, name, format!("{name} {edit}").as_bytes());
+        world.run_for(SECOND).unwrap();
+    }
+}
+
+/// Sets all clocks to this many days after the beginning, and restarts the machines that run.
+fn go_to_day(world: &mut World, day: i64) {
+    for node in 0..world.len() {
+        world.skew_clock(node, day * DAY_MS);
+        if world.is_up(node) {
+            world.expire_replaced(node);
+            world.kill(node);
+            world.start_after(node, SECOND);
+        }
+    }
+    world.run_for(60 * SECOND).unwrap();
+}
+
+fn versions(world: &mut World, node: usize, name: &str) -> usize {
+    match world.ask_now(node, Request::Log { space: None, path: Some(name.into()), limit: 1000 }) {
+        Some(Ok(Reply::Log { entries })) => entries.len(),
+        answer => panic!("{answer:?}"),
+    }
+}
+
+/// Starts another machine on a day, and lets it ask to join. Returns it, and whether it joined.
+fn newcomer(world: &mut World, day: i64, prepare: impl FnOnce(&mut World, usize)) -> (usize, bool) {
+    let node = world.add_machine();
+    world.skew_clock(node, day * DAY_MS);
+    prepare(world, node);
+    world.run_for(3 * SECOND).unwrap();
+    let invited = invite(world, 0, Access::Write);
+    (node, world.ask(node, join(invited.invitation)).unwrap().is_ok())
+}
+
+fn mode(world: &World, node: usize, name: &str) -> u32 {
+    world.directory(node, "/d").unwrap().stat(&path(name)).unwrap().mode & 0o777
+}
+
+#[test]
+fn old_versions_leave_devices_and_keepers_and_a_newcomer_gets_the_present_files() {
+    let (mut world, _) = world_of(801, &[Access::Write]);
+    let keeper = world.add_machine();
+    world.run_for(3 * SECOND).unwrap();
+    keep(&mut world, keeper);
+    retain(&mut world, "30d", None);
+    retain(&mut world, "forever", Some("diary"));
+    wear(&mut world, 1, "note");
+    wear(&mut world, 0, "note");
+    wear(&mut world, 0, "diary");
+    go_to_day(&mut world, 29);
+    assert_eq!(versions(&mut world, 1, "note"), 2 * EDITS, "too early");
+    put(&mut world, 0, "note", b"recent");
+    world.run_for(5 * SECOND).unwrap();
+    let before = operations(&mut world, keeper);
+
+    go_to_day(&mut world, 31);
+    // The last old version of each device stays, and the recent one.
+    assert_eq!([0, 1].map(|node| versions(&mut world, node, "note")), [3, 3]);
+    assert_eq!(before - operations(&mut world, keeper), 2 * EDITS as u64 - 2);
+    assert_eq!(versions(&mut world, 1, "diary"), EDITS);
+
+    let (new, _) = newcomer(&mut world, 31, |_, _| {});
+    go_to_day(&mut world, 32);
+    assert_eq!(file(&world, new, "note").unwrap(), b"recent");
+    put(&mut world, 1, "note", b"the log of device 1 continues");
+    world.run_for(5 * SECOND).unwrap();
+    for node in [0, 1, new] {
+        assert_eq!(file(&world, node, "note").unwrap(), b"the log of device 1 continues");
+        assert_eq!((conflicts(&mut world, node), versions(&mut world, node, "note")), (vec![], 4));
+    }
+}
+
+#[test]
+fn a_device_that_was_away_for_longer_loses_no_edit_and_brings_nothing_back() {
+    let (mut world, _) = world_of(802, &[Access::Write, Access::Write]);
+    retain(&mut world, "30d", None);
+    put(&mut world, 0, "edited", b"first");
+    put(&mut world, 2, "deleted", b"first");
+    put(&mut world, 2, "replaced", b"first");
+    world.converge(LIMIT).unwrap();
+    world.partition(|node| node == 2);
+    put(&mut world, 2, "edited", b"made while away");
+    ["edited", "deleted", "replaced"].into_iter().for_each(|name| wear(&mut world, 0, name));
+    world.edit(0, "/d", &["deleted"], |vfs| vfs.remove_all(&path("deleted")));
+    world.run_for(5 * SECOND).unwrap();
+    go_to_day(&mut world, 31);
+    assert_eq!(versions(&mut world, 1, "edited"), 1);
+
+    world.converge(LIMIT).unwrap();
+    for node in 0..3 {
+        assert_eq!(file(&world, node, "deleted"), None);
+        assert_eq!(file(&world, node, "replaced").unwrap(), b"replaced 69");
+        let sides = conflicts(&mut world, node).into_iter().map(|it| (it.path, it.versions.len()));
+        assert_eq!(sides.collect::<Vec<_>>(), [("edited".to_owned(), 2)]);
+    }
+}
+
+#[test]
+fn a_private_file_stays_private_without_the_version_that_made_it_so() {
+    let (mut world, _) = world_of(803, &[Access::Write]);
+    retain(&mut world, "30d", None);
+    let write_privately = |world: &mut World, text: &str| {
+        world.edit(0, "/d", &["key"], |vfs| {
+            assert!(vfs.put(&path("key"), text.as_bytes()));
+            let time = vfs.stat(&path("key")).unwrap().mtime_ns;
+            vfs.open_or_create(&path("key")).unwrap().set_meta(0o600, time).unwrap();
+        });
+        world.run_for(SECOND).unwrap();
+    };
+    (0..EDITS).for_each(|edit| write_privately(&mut world, &edit.to_string()));
+    go_to_day(&mut world, 31);
+    let (new, _) = newcomer(&mut world, 31, |_, _| {});
+    world.converge(LIMIT).unwrap();
+    assert_eq!((versions(&mut world, new, "key"), mode(&world, new, "key")), (1, 0o600));
+}
+
+#[test]
+fn the_history_stays_while_only_the_manager_has_the_newest_versions() {
+    let (mut world, _) = world_of(804, &[Access::Write]);
+    retain(&mut world, "30d", None);
+    world.kill(1);
+    wear(&mut world, 0, "note");
+    (0..2).for_each(|node| world.skew_clock(node, 31 * DAY_MS));
+    world.run_for(Duration::from_secs(25 * 60 * 60)).unwrap();
+    assert_eq!(versions(&mut world, 0, "note"), EDITS);
+    world.start_after(1, SECOND);
+    world.run_for(2 * LIMIT).unwrap();
+    assert_eq!(versions(&mut world, 1, "note"), 1);
+}
+
+#[test]
+fn a_member_with_the_first_version_prevents_shortening_and_cannot_join_afterwards() {
+    let mut world = World::new(805, 2, Weather::default());
+    world.be_first_version(1);
+    join_all(&mut world, &[Access::Write]);
+    retain(&mut world, "30d", None);
+    wear(&mut world, 0, "note");
+    go_to_day(&mut world, 31);
+    assert_eq!(versions(&mut world, 0, "note"), EDITS);
+    assert!(finding(&mut world, 0, "The history is not shortened until").is_some());
+
+    world.ask(0, Request::Revoke { space: None, node: world.id(1).to_string() }).unwrap().unwrap();
+    world.run_for(60 * SECOND).unwrap();
+    assert_eq!(versions(&mut world, 0, "note"), 1);
+    assert!(!newcomer(&mut world, 31, World::be_first_version).1);
+    assert!(world.take_events().iter().any(|(.., event)| matches!(event, Event::TooOldToJoin { .. })));
+}
+
+#[test]
+fn a_manager_that_was_away_cannot_revoke_the_only_version_that_is_left() {
+    let (mut world, _) = world_of(806, &[Access::Manage, Access::Write]);
+    retain(&mut world, "30d", None);
+    world.converge(LIMIT).unwrap();
+    world.partition(|node| node == 1);
+    wear(&mut world, 2, "note");
+    go_to_day(&mut world, 31);
+    world.ask(1, Request::Revoke { space: None, node: world.id(2).to_string() }).unwrap().unwrap();
+    world.heal();
+    world.run_for(LIMIT).unwrap();
+    for node in [0, 1] {
+        assert_eq!(file(&world, node, "note").unwrap(), b"note 69");
+    }
+}
+
+#[test]
+fn a_revoked_writer_cannot_sign_with_the_numbers_of_removed_versions() {
+    let (mut world, space) = world_of(807, &[Access::Write, Access::Read]);
+    let space: SpaceId = space.parse().unwrap();
+    retain(&mut world, "30d", None);
+    wear(&mut world, 1, "note");
+    let (graph, secrets, _) = secrets_of(&mut world, 1, space);
+    let (store, _) = Store::open(world.disk(1).crash(0), OpenOptions::default()).unwrap();
+    let stored = store.operations(&space).unwrap().map(|id| store.operation(&id.unwrap()).unwrap().unwrap());
+    let own: Vec<Signed<Operation>> = stored
+        .map(|bytes| Signed::from_bytes(&bytes).unwrap())
+        .filter(|it: &Signed<Operation>| it.author == world.id(1))
+        .collect();
+    go_to_day(&mut world, 31);
+    assert_eq!(versions(&mut world, 0, "note"), 1);
+    world.ask(0, Request::Revoke { space: None, node: world.id(1).to_string() }).unwrap().unwrap();
+    world.run_for(10 * SECOND).unwrap();
+
+    let last = &own[EDITS - 1];
+    let (deps, clock) = (vec![last.id()], last.clock + 1);
+    let mut forged = Operation { deps, clock, control_heads: graph.heads(), ..own[5].value().clone() };
+    let mut body = vec![1];
+    FileVersion::new(path("note"), Content::Dir).encode(&mut body);
+    forged.sealed = seal_operation(&secrets.root.root_key(), &forged.aad(), &body);
+    let items = vec![forged.sign(world.secret(1)).unwrap().bytes().to_vec().into()];
+    let before = operations(&mut world, 0);
+    // A reader passes the operation on.
+    world.inject(
+        2,
+        0,
+        Message::Answer { space: space.into(), set: Set::Operations, items, done: true }.to_bytes(),
+    );
+    world.run_for(30 * SECOND).unwrap();
+    assert_eq!(operations(&mut world, 0), before + 1);
+    assert_eq!(file(&world, 0, "note").unwrap(), b"note 69");
+}
+
+/// Two managers and two writers edit a few files for months. Some of them are cut off each month.
+#[test]
+fn nothing_is_lost_in_months_of_edits_with_devices_that_come_and_go() {
+    let seeds = std::env::var("COSYNC_SEEDS").map_or(2, |seeds| seeds.parse().unwrap());
+    for seed in 810..810 + seeds {
+        let (mut world, _) = world_of(seed, &[Access::Manage, Access::Write, Access::Write]);
+        let mut chance = Chance::new(seed, "months");
+        retain(&mut world, "30d", None);
+        for month in 1..=4 {
+            let away = chance.index(5);
+            world.partition(|node| node == away);
+            for _ in 0..100 {
+                let (node, name) = (chance.index(4), format!("f{}", chance.index(3)));
+                if node == away && !chance.one_in(10) {
+                    continue;
+                } else if chance.one_in(10) {
+                    world.edit(node, "/d", &[&name], |vfs| vfs.remove_all(&path(&name)));
+                } else {
+                    put(&mut world, node, &name, &chance.noise(40));
+                }
+                world.run_for(SECOND + chance.span(SECOND)).unwrap();
+            }
+            go_to_day(&mut world, 31 * month);
+            world.converge(LIMIT).unwrap_or_else(|violation| panic!("seed {seed}: {violation:?}"));
+            for conflict in conflicts(&mut world, 0) {
+                let resolve = Request::Resolve { space: None, path: conflict.path, keep: "newest".into() };
+                world.ask(0, resolve).unwrap().unwrap();
+            }
+            world.converge(LIMIT).unwrap_or_else(|violation| panic!("seed {seed}: {violation:?}"));
+        }
+        go_to_day(&mut world, 160);
+        let (new, _) = newcomer(&mut world, 160, |_, _| {});
+        world.converge(LIMIT).unwrap_or_else(|violation| panic!("seed {seed}: {violation:?}"));
+        let left = operations(&mut world, new);
+        assert!(left < 100, "seed {seed}: {left}");
+    }
+}
