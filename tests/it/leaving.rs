@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cs_node::api::{Access, ProblemCode, Reply, Request, SpaceState};
 
-use crate::stories::{file, put, world_of};
+use crate::stories::{file, invite, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -107,4 +107,31 @@ fn a_withdrawn_invitation_admits_no_device() {
         let join = Request::Join { ticket: invited.invitation, folder: Some("/d".into()), limit_s: None };
         assert!(world.ask(node, join).unwrap().is_err());
     }
+}
+
+/// NODE-6, NODE-7.
+#[test]
+fn a_folder_joins_its_own_space_again_and_does_not_use_up_the_invitation_to_another() {
+    let (mut world, space) = world_of(94, &[Access::Write]);
+    let join = |ticket: &str, dir: &str| Request::Join {
+        ticket: ticket.into(),
+        folder: Some(dir.into()),
+        limit_s: None,
+    };
+    let own = invite(&mut world, 0, Access::Manage);
+    let joined = world.ask(1, join(&own.code, "/d")).unwrap();
+    assert!(matches!(&joined, Ok(Reply::Joined { space: id, .. }) if *id == space), "{joined:?}");
+    assert_eq!(world.spaces(1)[0].access, "manage");
+
+    world.edit(0, "/other", &[], |_| {});
+    let (folder, access) = ("/other".into(), Access::Write);
+    let share = Request::Share { folder, name: None, access, expires_s: 600, history: None };
+    let Reply::Invited(other) = world.ask(0, share).unwrap().unwrap() else { panic!("no invitation") };
+    for ticket in [&other.code, &other.invitation] {
+        let problem = world.ask(1, join(ticket, "/d")).unwrap().unwrap_err();
+        assert!(problem.code == ProblemCode::Folder && problem.hint.contains("not used"), "{problem:?}");
+    }
+    let third = world.add_machine();
+    world.run_for(3 * SECOND).unwrap();
+    world.ask(third, join(&other.invitation, "/other")).unwrap().unwrap();
 }

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use cs_node::api::{Access, Ours, Reply, Request, SpaceState};
+use cs_node::folder::{Rename, Vfs};
 use cs_tests::sim::World;
 
-use crate::stories::{conflicts, file, put, world_of};
+use crate::stories::{conflicts, file, path, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -83,4 +84,41 @@ fn files_of_a_skipped_part_stay_in_sync_and_no_others_arrive() {
     put(&mut world, 1, "docs/new", b"ours");
     world.run_for(20 * SECOND).unwrap();
     assert_eq!((conflicts(&mut world, 0).len(), conflicts(&mut world, 1).len()), (1, 1));
+}
+
+/// Returns a world in which device 1 has `album/here`, and has freed `album/away`.
+fn world_with_half_an_album(seed: u64) -> World {
+    let (mut world, _) = world_of(seed, &[Access::Write]);
+    for name in ["album/here", "album/away"] {
+        put(&mut world, 0, name, name.as_bytes());
+    }
+    world.run_for(20 * SECOND).unwrap();
+    ask(&mut world, 1, Request::Free { space: None, paths: paths(&["album/away"]), copies: 1 });
+    assert_eq!(has(&world, 1, "album/away"), None);
+    world
+}
+
+/// NODE-24.
+#[test]
+fn freed_files_follow_the_rename_of_their_directory_and_are_not_fetched() {
+    let mut world = world_with_half_an_album(61);
+    world.edit(1, "/d", &["album", "trip"], |vfs| {
+        vfs.rename(&path("album"), &path("trip"), Rename::NoReplace).unwrap()
+    });
+    world.run_for(60 * SECOND).unwrap();
+    let names = ["album/here", "album/away", "trip/here", "trip/away"];
+    assert_eq!(names.map(|name| has(&world, 0, name).is_some()), [false, false, true, true]);
+    assert_eq!(names.map(|name| has(&world, 1, name).is_some()), [false, false, true, false]);
+}
+
+/// NODE-24.
+#[test]
+fn freed_files_stay_if_their_directory_is_deleted_and_another_one_is_made() {
+    let mut world = world_with_half_an_album(62);
+    world.edit(1, "/d", &["album", "trip"], |vfs| {
+        vfs.remove_all(&path("album"));
+        assert!(vfs.put(&path("trip/here"), b"another file"));
+    });
+    world.run_for(60 * SECOND).unwrap();
+    assert_eq!(["album/away", "trip/away"].map(|name| has(&world, 0, name).is_some()), [true, false]);
 }

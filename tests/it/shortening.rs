@@ -78,8 +78,11 @@ fn old_versions_leave_devices_and_keepers_and_a_newcomer_gets_the_present_files(
     keep(&mut world, keeper);
     retain(&mut world, "30d", None);
     retain(&mut world, "forever", Some("diary"));
+    put(&mut world, 1, "gone", b"ends the log of device 1");
     wear(&mut world, 1, "note");
+    put(&mut world, 0, "gone", b"replaces it");
     wear(&mut world, 0, "note");
+    world.edit(0, "/d", &["gone"], |vfs| vfs.remove_all(&path("gone")));
     wear(&mut world, 0, "diary");
     go_to_day(&mut world, 29);
     assert_eq!(versions(&mut world, 1, "note"), 2 * EDITS, "too early");
@@ -90,8 +93,11 @@ fn old_versions_leave_devices_and_keepers_and_a_newcomer_gets_the_present_files(
     go_to_day(&mut world, 31);
     // The last old version of each device stays, and the recent one.
     assert_eq!([0, 1].map(|node| versions(&mut world, node, "note")), [3, 3]);
-    assert_eq!(before - operations(&mut world, keeper), 2 * EDITS as u64 - 2);
+    assert_eq!(before - operations(&mut world, keeper), 2 * EDITS as u64 - 1);
     assert_eq!(versions(&mut world, 1, "diary"), EDITS);
+
+    let undo = |name: &str| Request::Restore { space: None, path: name.into(), version: None };
+    assert!(world.ask(0, undo("gone")).unwrap().is_err(), "the version before its deletion was removed");
 
     let (new, _) = newcomer(&mut world, 31, |_, _| {});
     go_to_day(&mut world, 32);
@@ -126,6 +132,107 @@ fn a_device_that_was_away_for_longer_loses_no_edit_and_brings_nothing_back() {
         assert_eq!(file(&world, node, "replaced").unwrap(), b"replaced 69");
         let sides = conflicts(&mut world, node).into_iter().map(|it| (it.path, it.versions.len()));
         assert_eq!(sides.collect::<Vec<_>>(), [("edited".to_owned(), 2)]);
+    }
+}
+
+/// Returns a world in which device 2 was off while `f0` to `f9` were edited, and the history was
+/// shortened. `then` makes further changes before that.
+fn world_with_latecomer(seed: u64, then: impl FnOnce(&mut World)) -> World {
+    let (mut world, _) = world_of(seed, &[Access::Manage, Access::Write]);
+    retain(&mut world, "30d", None);
+    for edit in 0..10 {
+        (0..10)
+            .for_each(|n| put(&mut world, 0, &format!("f{n}"), format!("{n} in version {edit}").as_bytes()));
+        world.run_for(5 * SECOND).unwrap();
+        world.kill(2);
+    }
+    then(&mut world);
+    world.run_for(5 * SECOND).unwrap();
+    go_to_day(&mut world, 31);
+    assert_eq!(versions(&mut world, 0, "f0"), 1);
+    world
+}
+
+#[test]
+fn a_latecomer_holds_a_large_deletion_back_and_can_undo_it() {
+    let names: Vec<String> = (0..10).map(|n| format!("f{n}")).collect();
+    let mut world = world_with_latecomer(808, |world| {
+        names.iter().for_each(|name| world.edit(0, "/d", &[name], |vfs| vfs.remove_all(&path(name))));
+    });
+    world.start_after(2, SECOND);
+    world.run_for(60 * SECOND).unwrap();
+    go_to_day(&mut world, 32);
+    assert_eq!(world.spaces(2)[0].held_deletions, 10);
+    world.ask(2, Request::Deletions { space: None, accept: false }).unwrap().unwrap();
+    world.run_for(60 * SECOND).unwrap();
+    assert_eq!(file(&world, 0, "f3").unwrap(), b"3 in version 0");
+}
+
+#[test]
+fn a_latecomer_whose_files_only_have_new_times_gets_the_present_ones_and_can_restore_its_own() {
+    let mut world = world_with_latecomer(809, |_| {});
+    put(&mut world, 2, "f3", b"3 in version 0");
+    world.start_after(2, SECOND);
+    world.run_for(60 * SECOND).unwrap();
+    assert_eq!(
+        (file(&world, 2, "f3").unwrap(), conflicts(&mut world, 2)),
+        (b"3 in version 9".into(), vec![])
+    );
+    world.ask(2, Request::Restore { space: None, path: "f4".into(), version: None }).unwrap().unwrap();
+    world.run_for(60 * SECOND).unwrap();
+    assert_eq!(file(&world, 0, "f4").unwrap(), b"4 in version 0");
+}
+
+#[test]
+fn a_restored_manager_that_shortens_again_can_still_invite() {
+    let (mut world, _) = world_of(799, &[Access::Write, Access::Write]);
+    retain(&mut world, "40d", None);
+    wear(&mut world, 0, "note");
+    // The keys are replaced after 30 days, so the backup lacks only the list.
+    go_to_day(&mut world, 31);
+    let backup = world.back_up(0);
+    world.kill(2);
+    go_to_day(&mut world, 41);
+    world.kill(1);
+    world.set_back(0, &backup, true);
+    [0, 2].into_iter().for_each(|node| world.start_after(node, SECOND));
+    world.run_for(2 * LIMIT).unwrap();
+    assert_eq!(versions(&mut world, 2, "note"), 1);
+    world.start_after(1, SECOND);
+    world.run_for(LIMIT).unwrap();
+    let (new, has_joined) = newcomer(&mut world, 41, |_, _| {});
+    world.run_for(60 * SECOND).unwrap();
+    assert!(has_joined);
+    assert_eq!(
+        (file(&world, new, "note").unwrap(), versions(&mut world, new, "note")),
+        (b"note 69".into(), 1)
+    );
+}
+
+#[test]
+fn a_list_that_becomes_void_brings_no_old_version_back() {
+    let (mut world, _) = world_of(798, &[Access::Manage, Access::Write, Access::Write]);
+    retain(&mut world, "30d", None);
+    put(&mut world, 2, "note", b"first");
+    world.converge(LIMIT).unwrap();
+    [0, 3].into_iter().for_each(|node| world.kill(node));
+    wear(&mut world, 2, "note");
+    go_to_day(&mut world, 31);
+    // Device 3 gets only the last version. All devices that have the others are then lost.
+    world.start_after(3, SECOND);
+    world.run_for(LIMIT).unwrap();
+    assert_eq!(file(&world, 3, "note").unwrap(), b"note 69");
+    [1, 2, 3].into_iter().for_each(|node| world.kill(node));
+    world.start_after(0, SECOND);
+    world.run_for(5 * SECOND).unwrap();
+    world.ask(0, Request::Revoke { space: None, node: world.id(1).to_string() }).unwrap().unwrap();
+    world.start_after(3, SECOND);
+    world.run_for(LIMIT).unwrap();
+    for node in [0, 3] {
+        assert_eq!(
+            (file(&world, node, "note").unwrap(), conflicts(&mut world, node)),
+            (b"note 69".into(), vec![])
+        );
     }
 }
 

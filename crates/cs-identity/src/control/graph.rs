@@ -402,14 +402,16 @@ impl ControlGraph {
         policies.into_iter().map(|((_, _, id), statement)| (id, statement))
     }
 
-    /// The extensions of one kind whose authors manage the whole space, in causal order. Like a
-    /// policy, an extension is omitted if it lies outside the frontier of a cut, or after a fork.
-    pub fn extensions_of_managers(&self, kind: u8) -> impl Iterator<Item = &Signed<Statement>> {
-        let pick = move |action: &Action| {
-            matches!(action, Action::Extension { kind: its, .. } if *its == kind)
-                .then(|| ((), BlindPath::root()))
-        };
-        self.standing_statements(pick).map(|((), statement)| statement)
+    /// The extensions of one kind whose authors have `right` over the whole space, in causal order.
+    /// Like a policy, an extension is omitted if it lies outside the frontier of a cut, or after a
+    /// fork.
+    pub fn extensions(&self, kind: u8, right: Rights) -> impl Iterator<Item = &Signed<Statement>> {
+        let entries = self.standing.history.entries().iter().enumerate();
+        entries.filter_map(move |(at, entry)| {
+            let is_meant =
+                matches!(entry.statement.action, Action::Extension { kind: its, .. } if its == kind);
+            (is_meant && self.standing.stands(at, right, &BlindPath::root())).then_some(&entry.statement)
+        })
     }
 
     /// The policy of a path. It combines the valid policies of all prefixes of the path as

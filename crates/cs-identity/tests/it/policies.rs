@@ -98,7 +98,7 @@ fn a_policy_inherits_from_the_enclosing_ones() {
 }
 
 #[test]
-fn only_extensions_that_a_manager_made_before_its_cut_are_those_of_managers() {
+fn an_extension_counts_only_with_the_right_and_inside_the_frontier() {
     let mut world = World::new(3);
     let manager = world.grant(0, None, 1, &[], Rights::ALL, 3).unwrap();
     world.grant(0, None, 2, &[], Rights::READ | Rights::WRITE, 0).unwrap();
@@ -112,6 +112,6 @@ fn only_extensions_that_a_manager_made_before_its_cut_are_those_of_managers() {
     world.say(0, 4000, Action::Cut { grant: manager, frontier, cascade: false }).unwrap();
     world.say(1, 3500, extension(200)).unwrap();
     world.sync_all();
-    let found: Vec<_> = world.devices[0].graph.extensions_of_managers(200).map(|it| it.id()).collect();
+    let found: Vec<_> = world.devices[0].graph.extensions(200, Rights::MANAGE).map(|it| it.id()).collect();
     assert_eq!(found, [before]);
 }

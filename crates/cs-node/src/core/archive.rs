@@ -24,23 +24,15 @@ use crate::core::space::Fault;
 /// The most index repairs in one run of the node. If more are needed, the disk itself is failing.
 const MAX_REPAIRS: u32 = 3;
 
-/// The operations that were removed from the history of each space (NODE-44). They are not read,
-/// and the next compaction deletes them.
-#[derive(Default)]
-pub(crate) struct Hidden(BTreeMap<SpaceId, Versions>);
-
-impl Hidden {
-    fn has(&self, space: &SpaceId, id: &OpId) -> bool {
-        self.0.get(space).is_some_and(|versions| versions.contains(id))
-    }
-}
+/// Returns whether a compaction may delete an operation of a space.
+pub(crate) type IsObsolete<'a> = &'a dyn Fn(&SpaceId, &OpId) -> bool;
 
 /// A `Store` without the type of its disk.
 pub(crate) trait AnyStore: Send {
     fn commit(&mut self) -> Result<(), StoreError>;
     fn checkpoint(&mut self) -> Result<(), StoreError>;
-    fn compact(&mut self, hidden: &Hidden) -> Result<(), StoreError>;
-    fn live_bytes(&mut self, hidden: &Hidden) -> Result<u64, StoreError>;
+    fn compact(&mut self, is_obsolete: IsObsolete<'_>) -> Result<(), StoreError>;
+    fn live_bytes(&mut self, is_obsolete: IsObsolete<'_>) -> Result<u64, StoreError>;
     fn log_bytes(&self) -> u64;
     fn pending_bytes(&self) -> usize;
     fn locations(&self, space: &SpaceId) -> Result<Vec<Location>, StoreError>;
@@ -68,12 +60,12 @@ impl<D: Disk> AnyStore for Store<D> {
         Self::checkpoint(self)
     }
 
-    fn compact(&mut self, hidden: &Hidden) -> Result<(), StoreError> {
-        self.compact_without(|space, id| hidden.has(space, id))
+    fn compact(&mut self, is_obsolete: IsObsolete<'_>) -> Result<(), StoreError> {
+        self.compact_without(is_obsolete)
     }
 
-    fn live_bytes(&mut self, hidden: &Hidden) -> Result<u64, StoreError> {
-        self.live_bytes_without(|space, id| hidden.has(space, id))
+    fn live_bytes(&mut self, is_obsolete: IsObsolete<'_>) -> Result<u64, StoreError> {
+        self.live_bytes_without(is_obsolete)
     }
 
     fn log_bytes(&self) -> u64 {
@@ -150,7 +142,9 @@ pub(crate) struct Archive {
     author: Cell<Option<NodeId>>,
     /// How many repairs [`Archive::take_repaired`] has reported.
     reported: u32,
-    hidden: Hidden,
+    /// The operations that were removed from the history of each space (NODE-44). Until a compaction
+    /// deletes them, they can be read only by their IDs.
+    hidden: BTreeMap<SpaceId, Versions>,
 }
 
 impl Archive {
@@ -161,13 +155,13 @@ impl Archive {
             repairs: Cell::new(0),
             author: Cell::new(None),
             reported: 0,
-            hidden: Hidden::default(),
+            hidden: BTreeMap::new(),
         }
     }
 
     /// Sets the operations that were removed from the history of a space.
     pub(crate) fn hide(&mut self, space: SpaceId, removed: Versions) {
-        self.hidden.0.insert(space, removed);
+        self.hidden.insert(space, removed);
     }
 
     /// Returns the first error while reading, if there was one. The node must stop then.
@@ -227,14 +221,14 @@ impl Archive {
 
     /// Returns the length that the log would have after a compaction. `None` if the log cannot be
     /// read.
-    pub(crate) fn live_bytes(&mut self) -> Option<u64> {
-        self.store.get_mut().live_bytes(&self.hidden).ok()
+    pub(crate) fn live_bytes(&mut self, is_obsolete: IsObsolete<'_>) -> Option<u64> {
+        self.store.get_mut().live_bytes(is_obsolete).ok()
     }
 
-    /// Rewrites the log without outdated local facts and hidden operations. Returns whether that
+    /// Rewrites the log without outdated local facts and obsolete operations. Returns whether that
     /// succeeded.
-    pub(crate) fn compact(&mut self) -> bool {
-        let result = self.store.get_mut().compact(&self.hidden);
+    pub(crate) fn compact(&mut self, is_obsolete: IsObsolete<'_>) -> bool {
+        let result = self.store.get_mut().compact(is_obsolete);
         if let Err(error @ StoreError::Failed(_)) = result {
             self.broken.set(Some(error));
         }
@@ -258,7 +252,11 @@ impl Archive {
     }
 
     fn decode(&self, stored: &[u8]) -> Option<Signed<Operation>> {
-        Some(self.unverified(stored)?.assume_verified()).filter(|it| !self.hidden.has(&it.space, &it.id()))
+        Some(self.unverified(stored)?.assume_verified())
+    }
+
+    fn is_listed(&self, operation: &Signed<Operation>) -> bool {
+        self.hidden.get(&operation.space).is_none_or(|hidden| !hidden.contains(&operation.id()))
     }
 
     /// Returns the store locations of a space's operations, ordered by document and then by clock.
@@ -268,13 +266,17 @@ impl Archive {
     }
 
     pub(crate) fn operation_at(&self, location: &Location) -> Option<Signed<Operation>> {
-        self.decode(&self.read(|store| store.operation_at(location))?)
+        self.decode(&self.read(|store| store.operation_at(location))?).filter(|it| self.is_listed(it))
     }
 
     /// Returns the operations at and below a path, by clock.
     pub(crate) fn operations_under(&self, space: &SpaceId, prefix: &BlindPath) -> Vec<Signed<Operation>> {
-        let mut all: Vec<_> =
-            self.ids_under(space, prefix).iter().filter_map(|id| self.operation(id)).collect();
+        let mut all: Vec<_> = self
+            .ids_under(space, prefix)
+            .iter()
+            .filter_map(|id| self.operation(id))
+            .filter(|it| self.is_listed(it))
+            .collect();
         all.sort_by_key(|operation| (operation.clock, operation.id()));
         all
     }
@@ -287,7 +289,7 @@ impl Archive {
     /// Returns the operations of one document, each after those that it names.
     pub(crate) fn document(&self, space: &SpaceId, document: &DocumentId) -> Vec<Signed<Operation>> {
         let records = self.read(|store| store.document(space, document)).unwrap_or_default();
-        records.iter().filter_map(|bytes| self.decode(bytes)).collect()
+        records.iter().filter_map(|bytes| self.decode(bytes)).filter(|it| self.is_listed(it)).collect()
     }
 
     /// Returns all control statements of a space, in the order of their arrival.

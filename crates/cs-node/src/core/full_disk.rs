@@ -156,7 +156,7 @@ mod tests {
         let up = Input::SessionUp { session: 5, peer, addr, exporter: [0; 32] };
         core.handle_input(now, up).expect("it did nothing yet");
         // Each request is refused, and each refusal waits in the outbox.
-        let redeem = Message::Redeem { invitation: [1; 16], proof: [2; 32], is_keeper: None }.to_bytes();
+        let redeem = Message::Redeem { invitation: [1; 16], proof: [2; 32], purpose: None }.to_bytes();
         let tell = |core: &mut NodeCore<MemDisk>| {
             let _ = core.handle_input(now, Input::Message { session: 5, peer, bytes: &redeem });
             std::iter::from_fn(|| core.poll_output()).any(|out| matches!(out, Output::Close { session: 5 }))

@@ -17,7 +17,7 @@ use crate::core::PeerFault;
 use crate::core::clocks::TheirClock;
 use crate::core::commands::folder_problem;
 use crate::core::joining::invitations::Invitation;
-use crate::core::joining::{Joining, Means};
+use crate::core::joining::{FOR_A_DEVICE, Joining, Means};
 use crate::core::network::serving::places;
 use crate::core::network::sparing::Need;
 use crate::core::node::Node;
@@ -26,11 +26,8 @@ use crate::core::space::keys::Keyring;
 use crate::core::space::{Fault, Files, Space};
 use crate::wire::{
     ABILITY_FREEING, ABILITY_HEALTH, ABILITY_INTEREST, ABILITY_KEEPING, ABILITY_LOGS, ABILITY_PURGING,
-    ABILITY_SHORTENING, ABILITY_SPARE_KEYS, Key32, MAX_ADDRS, Message, Refusal, VERSION,
+    ABILITY_SHORTENING, ABILITY_SPARE_KEYS, Key32, MAX_ADDRS, Message, Purpose, Refusal, VERSION,
 };
-
-const FOR_A_DEVICE: &str =
-    "This code lets a device read the space. A machine that keeps it for others must not be able to.";
 
 /// A connected peer.
 #[derive(Debug)]
@@ -257,14 +254,12 @@ impl Node {
             }
             Message::Logs { space, lines } => self.on_logs(peer, space_of(space), &lines),
             Message::Health { space, report } => return self.on_report(peer, space_of(space), &report),
-            Message::Redeem { invitation, proof, is_keeper } => {
-                self.on_redeem(peer, &invitation, &proof, is_keeper == Some(true));
+            Message::Redeem { invitation, proof, purpose } => {
+                self.on_redeem(peer, &invitation, &proof, purpose);
             }
             Message::Code { rendezvous, hello } => self.on_code(peer, &rendezvous, &hello),
             Message::CodeAnswer { answer } => self.on_code_answer(peer, &answer),
-            Message::CodeProof { proof, is_keeper } => {
-                self.on_code_proof(peer, &proof, is_keeper == Some(true))
-            }
+            Message::CodeProof { proof, purpose } => self.on_code_proof(peer, &proof, purpose),
             Message::Welcome { space, name, statements, proof, has_more } => {
                 let Some(join) = self.joins.iter_mut().find(|join| join.concerns(&peer)) else {
                     return Ok(());
@@ -274,8 +269,8 @@ impl Node {
                 }
             }
             Message::Recover { space, proof } => self.on_recover(peer, space_of(space), &proof),
-            Message::Refused { why, is_for_device } => {
-                self.on_refused(peer, why, is_for_device == Some(true))
+            Message::Refused { why, has_other_purpose } => {
+                self.on_refused(peer, why, has_other_purpose == Some(true))
             }
             other => return self.take_space_message(peer, other),
         }
@@ -305,10 +300,10 @@ impl Node {
         self.open_common(peer);
     }
 
-    fn on_redeem(&mut self, peer: NodeId, id: &[u8; 16], proof: &[u8; 32], is_keeper: bool) {
+    fn on_redeem(&mut self, peer: NodeId, id: &[u8; 16], proof: &[u8; 32], purpose: Option<Purpose>) {
         let Some(exporter) = self.peers.get(&peer).map(|p| p.exporter) else { return };
         match self.invitations.redeem(&self.cx, peer, &exporter, id, proof) {
-            Ok(invitation) => self.welcome(peer, invitation, Vec::new(), is_keeper),
+            Ok(invitation) => self.welcome(peer, invitation, Vec::new(), purpose),
             Err(why) => self.refuse(peer, why),
         }
     }
@@ -323,17 +318,17 @@ impl Node {
     }
 
     fn on_code_answer(&mut self, peer: NodeId, answer: &[u8]) {
-        let Some(session) = self.peers.get(&peer).map(|p| p.session) else { return };
+        let Some(&Peer { session, exporter, .. }) = self.peers.get(&peer) else { return };
         for join in &mut self.joins {
-            if let Some(message) = join.answered(peer, answer) {
+            if let Some(message) = join.answered(peer, &exporter, answer) {
                 self.cx.send(session, Lane::Control, &message);
             }
         }
     }
 
-    fn on_code_proof(&mut self, peer: NodeId, proof: &[u8], is_keeper: bool) {
+    fn on_code_proof(&mut self, peer: NodeId, proof: &[u8], purpose: Option<Purpose>) {
         match self.invitations.finish(&mut self.cx, peer, proof) {
-            Ok((invitation, mine)) => self.welcome(peer, invitation, mine, is_keeper),
+            Ok((invitation, mine)) => self.welcome(peer, invitation, mine, purpose),
             Err(why) => {
                 if why == Refusal::Unknown {
                     self.cx.event(Event::CodeBurned { peer });
@@ -345,14 +340,18 @@ impl Node {
     }
 
     /// Admits the device that showed a valid invitation or code.
-    fn welcome(&mut self, peer: NodeId, invitation: Invitation, proof: Vec<u8>, is_keeper: bool) {
+    fn welcome(&mut self, peer: NodeId, invitation: Invitation, proof: Vec<u8>, purpose: Option<Purpose>) {
         let id = invitation.space();
-        let Some(&Peer { session, abilities, .. }) = self.peers.get(&peer) else { return };
-        if is_keeper && invitation.access().is_some() {
-            let refusal = Message::Refused { why: Refusal::Unknown, is_for_device: Some(true) };
+        let Some(&Peer { session, abilities, exporter, .. }) = self.peers.get(&peer) else { return };
+        let Some(space) = self.spaces.get_mut(&id) else { return self.refuse(peer, Refusal::Unknown) };
+        let fits = purpose.is_none_or(|purpose| match purpose {
+            Purpose::Keeper => invitation.access().is_none(),
+            Purpose::Space(tag) => tag == space.tag(&exporter),
+        });
+        if !fits {
+            let refusal = Message::Refused { why: Refusal::Unknown, has_other_purpose: Some(true) };
             return self.cx.send(session, Lane::Control, &refusal);
         }
-        let Some(space) = self.spaces.get_mut(&id) else { return self.refuse(peer, Refusal::Unknown) };
         // A device that used the invitation and has no rights now was revoked since, or has left.
         let is_gone = || space.rights_of(&self.cx, &peer).is_empty() || space.is_departing(&peer);
         if invitation.is_used() && is_gone() {
@@ -393,19 +392,14 @@ impl Node {
 
     fn refuse(&mut self, peer: NodeId, why: Refusal) {
         if let Some(Peer { session, .. }) = self.peers.get(&peer) {
-            self.cx.send(*session, Lane::Control, &Message::Refused { why, is_for_device: None });
+            self.cx.send(*session, Lane::Control, &Message::Refused { why, has_other_purpose: None });
         }
     }
 
-    fn on_refused(&mut self, peer: NodeId, why: Refusal, is_for_device: bool) {
+    fn on_refused(&mut self, peer: NodeId, why: Refusal, has_other_purpose: bool) {
         let Some(at) = self.joins.iter().position(|j| j.concerns(&peer)) else { return };
         let mut join = self.joins.remove(at);
-        let hint = "Ask for a code made by `cosync invite --keeper`. This one was not used.";
-        let problem = if is_for_device {
-            Problem::new(ProblemCode::BadInvitation, FOR_A_DEVICE, hint)
-        } else {
-            join.refused(why)
-        };
+        let problem = if has_other_purpose { join.wrong_purpose() } else { join.refused(why) };
         self.cx.push(Output::Answer { id: join.command, result: Err(problem) });
     }
 

@@ -84,6 +84,12 @@ impl RelPath {
         is_within(&other.0, &self.0)
     }
 
+    /// Returns this path after `from`, which holds it, was renamed to `to`. `None` if that is too
+    /// long.
+    pub(crate) fn moved(&self, from: &Self, to: &Self) -> Option<Self> {
+        Self::new([to.as_bytes(), self.as_bytes().strip_prefix(from.as_bytes())?].concat()).ok()
+    }
+
     /// Returns the key of the path in the index. It has NUL in place of `/`, so that byte order is
     /// depth first.
     pub(crate) fn key(&self) -> Vec<u8> {

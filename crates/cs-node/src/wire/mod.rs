@@ -96,6 +96,21 @@ pub enum Refusal {
     Expired,
 }
 
+/// What a joiner needs an invitation to be for. Older inviters ignore it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Purpose {
+    /// To keep a space without reading it.
+    #[n(0)]
+    Keeper,
+    /// To join again the space with this tag (NODE-2).
+    #[n(1)]
+    Space(
+        #[n(0)]
+        #[cbor(with = "minicbor::bytes")]
+        [u8; 16],
+    ),
+}
+
 /// The name that a device gave itself.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DeviceName {
@@ -303,9 +318,9 @@ pub enum Message {
         #[n(1)]
         #[cbor(with = "minicbor::bytes")]
         proof: [u8; 32],
-        /// Whether the sender only wants to be a keeper.
+        /// What the invitation must be for.
         #[n(2)]
-        is_keeper: Option<bool>,
+        purpose: Option<Purpose>,
     },
     /// Redeems a short code, step 1: the joiner's message of the key exchange (NODE-7).
     #[n(10)]
@@ -334,9 +349,9 @@ pub enum Message {
         #[n(0)]
         #[cbor(with = "minicbor::bytes")]
         proof: Vec<u8>,
-        /// Whether the sender only wants to be a keeper.
+        /// What the code must be for.
         #[n(1)]
-        is_keeper: Option<bool>,
+        purpose: Option<Purpose>,
     },
     /// Accepts the joiner, with the whole control graph and its new grant.
     #[n(11)]
@@ -451,9 +466,9 @@ pub enum Message {
         /// The reason for the refusal.
         #[n(0)]
         why: Refusal,
-        /// Whether the only reason is that a keeper showed the invitation of a device.
+        /// Whether the invitation is valid and unused, but has another [`Purpose`].
         #[n(1)]
-        is_for_device: Option<bool>,
+        has_other_purpose: Option<bool>,
     },
 }
 

@@ -129,7 +129,7 @@ fn messages() -> impl Strategy<Value = Message> {
         (any::<[u8; 16]>(), any::<[u8; 32]>()).prop_map(|(invitation, proof)| Message::Redeem {
             invitation,
             proof,
-            is_keeper: Some(true)
+            purpose: Some(Purpose::Space(invitation))
         }),
         (key(), ".{0,9}", items(), bytes()).prop_map(|(space, name, statements, proof)| {
             Message::Welcome { space, has_more: name.is_empty().then_some(true), name, statements, proof }
@@ -159,7 +159,7 @@ fn messages() -> impl Strategy<Value = Message> {
         }),
         (key(), freeing()).prop_map(|(space, what)| Message::Freeing { space, what }),
         (key(), bytes()).prop_map(|(space, proof)| Message::Recover { space, proof: proof.into() }),
-        Just(Message::Refused { why: Refusal::Used, is_for_device: None }),
+        Just(Message::Refused { why: Refusal::Used, has_other_purpose: None }),
     ]
 }
 
@@ -224,7 +224,7 @@ fn a_summary_of_an_older_node_says_nothing_of_its_folder() {
 
 #[test]
 fn a_field_of_a_later_version_is_skipped() {
-    let message = Message::Refused { why: Refusal::Used, is_for_device: Some(true) };
+    let message = Message::Refused { why: Refusal::Used, has_other_purpose: Some(true) };
     let mut bytes = message.to_bytes();
     // Adds a field to the inner array of [12, [1, true]].
     let inner = bytes.iter().rposition(|b| *b == 0x82).unwrap();

@@ -8,7 +8,7 @@ use crate::api::{Absent, Layout, Problem, ProblemCode, Reply};
 use crate::core::commands::{Answer, done, rel_path, show};
 use crate::core::node::Node;
 use crate::core::ports::CommandId;
-use crate::folder::{ChunkList, ChunkRef, Content, RelPath};
+use crate::folder::{ChunkList, ChunkRef, Content};
 
 impl Node {
     pub(crate) fn absent(&self, named: Option<&str>, path: String) -> Answer {
@@ -50,8 +50,7 @@ impl Node {
             let what = format!("`{}` cannot be renamed to `{}`.", show(&from), show(&to));
             return refused(ProblemCode::Usage, what, "Choose a path at which nothing is.");
         }
-        let is_disputed = |path: &RelPath| from.holds(path);
-        if space.tree.conflicts().iter().chain(&space.documents.in_conflict).any(is_disputed) {
+        if space.has_conflict_in(&from) {
             let what = format!("There is a conflict in `{}`.", show(&from));
             return refused(ProblemCode::NeedsDecision, what, "Decide it first: `cosync conflicts`.");
         }

@@ -20,7 +20,7 @@ pub(crate) use documents::written;
 pub(crate) use sharing::{Creating, Terms};
 pub(crate) use widening::Deferred;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use cs_crypto::invite::{Code, CodeError};
 use cs_identity::{Rights, SpaceId};
@@ -331,13 +331,15 @@ impl Node {
             Ok(means) => means,
             Err(problem) => return Some(Err(problem)),
         };
-        let taken = folder.as_ref().filter(|(dir, _)| !self.joins_again(dir, &means));
+        let again = folder.as_ref().and_then(|(dir, _)| self.space_in(dir));
+        let taken = folder.as_ref().filter(|_| !again.is_some_and(|id| self.may_be_for(id, &means)));
         if let Some(problem) =
             taken.and_then(|(dir, _)| self.overlap(dir)).or_else(|| self.own_invitation(&means))
         {
             return Some(Err(problem));
         }
         let mut joining = Joining::new(command, means, folder, self.cx.now, limit_s);
+        joining.again = again;
         if is_listed || !only.is_empty() {
             joining.parts = Parts::only(&only);
         }
@@ -349,11 +351,10 @@ impl Node {
         None
     }
 
-    /// Whether an invitation comes from a member of the space that has this folder. A code does not
-    /// show who made it.
-    fn joins_again(&self, dir: &Path, means: &Means) -> bool {
-        let Means::Invitation(ticket) = means else { return false };
-        self.space_in(dir).is_some_and(|id| self.spaces[&id].is_member(&ticket.inviter))
+    /// Whether an invitation may be for a space. A code does not show who made it.
+    fn may_be_for(&self, id: SpaceId, means: &Means) -> bool {
+        let Means::Invitation(ticket) = means else { return true };
+        self.spaces[&id].is_member(&ticket.inviter)
     }
 
     fn own_invitation(&self, means: &Means) -> Option<Problem> {

@@ -23,7 +23,8 @@ const MAX_SHARDS: u16 = 64;
 const FOR_EVER: &str = "forever";
 
 const SHORTENED: &str = "Versions of files that were replaced before that time are removed from the history. \
-                         Devices with the first released version of cosync cannot join after that.";
+                         Files in an older copy of the folder then count as new ones. Devices with the first \
+                         released version of cosync cannot join any more.";
 
 impl Node {
     /// Returns all policies of a space, for `policy`.
@@ -81,7 +82,15 @@ impl Node {
         let notice = match name {
             "redundancy" => space.too_few_keepers_notice(),
             "retention" if retention_days(value)? > 0 => {
-                space.shortening_notice(&self.cx).or_else(|| Some(SHORTENED.to_owned()))
+                // Later, this device may have been restored, and could fork with these statements.
+                let _ = space.issuer(&mut self.cx);
+                Some(
+                    [SHORTENED.to_owned()]
+                        .into_iter()
+                        .chain(space.shortening_notice(&self.cx))
+                        .collect::<Vec<_>>()
+                        .join(" "),
+                )
             }
             _ => None,
         };

@@ -8,6 +8,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cs_identity::{OpId, SpaceId};
+
 use crate::api::{Finding, Level};
 use crate::core::context::Context;
 use crate::core::health::healing::{Of, SHOWN_AFTER, Trouble, span};
@@ -75,9 +77,16 @@ impl Node {
         if before < LEAST_LOG.max(2 * examined) || is_busy || self.is_disk_full {
             return;
         }
-        if cx.store.live_bytes().is_some_and(|live| 2 * live < before) {
+        let in_use: BTreeMap<_, _> = self.spaces.iter().map(|(id, it)| (id, it.removed_in_use())).collect();
+        let is_obsolete = |space: &SpaceId, id: &OpId| {
+            let in_use = in_use.get(space).and_then(Option::as_ref);
+            in_use.is_some_and(|it| {
+                !it.contains(id) && self.spaces[space].shortening.fates.removed.contains(id)
+            })
+        };
+        if cx.store.live_bytes(&is_obsolete).is_some_and(|live| 2 * live < before) {
             cx.trouble(Trouble::Garbage, Of::Me);
-            if cx.store.compact() {
+            if cx.store.compact(&is_obsolete) {
                 cx.healed(Trouble::Garbage, Of::Me);
                 cx.improved(Improved::Store, before, cx.store.log_bytes());
             }

@@ -18,7 +18,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use cs_crypto::invite::{AwaitingProof, Code, Joiner, Meeting};
-use cs_identity::NodeId;
+use cs_identity::{NodeId, SpaceId};
 use minicbor::bytes::ByteVec;
 
 use crate::api::{Ours, Problem, ProblemCode};
@@ -27,10 +27,13 @@ use crate::core::joining::recovery::Recovering;
 use crate::core::keepers::Keeps;
 use crate::core::parts::Parts;
 use crate::core::ports::CommandId;
-use crate::core::space::Fault;
+use crate::core::space::{Fault, tag_of};
 use crate::folder::RelPath;
 use crate::ticket::Ticket;
-use crate::wire::{Message, Refusal};
+use crate::wire::{Message, Purpose, Refusal};
+
+pub(crate) const FOR_A_DEVICE: &str =
+    "This code lets a device read the space. A machine that keeps it for others must not be able to.";
 
 /// The time after which a join has failed, unless the user sets another one.
 const LIMIT: Duration = Duration::from_secs(45);
@@ -81,6 +84,8 @@ pub(crate) struct Joining {
     pub(crate) parts: Parts,
     /// The only paths whose operations this device wants (NODE-40). Empty for all paths.
     pub(crate) only: Vec<RelPath>,
+    /// The space that has the folder already, and that the invitation must be for.
+    pub(crate) again: Option<SpaceId>,
     pub(crate) deadline: Duration,
     stage: Stage,
     /// The number of proofs that each peer got.
@@ -108,6 +113,7 @@ impl Joining {
             keeps: None,
             parts: Parts::default(),
             only: Vec::new(),
+            again: None,
             deadline: now + limit,
             stage,
             proofs: BTreeMap::new(),
@@ -168,7 +174,7 @@ impl Joining {
             Means::Invitation(ticket) => {
                 self.stage = Stage::Shown(peer);
                 let (invitation, proof) = (ticket.id(), ticket.proof(exporter, &cx.me));
-                Some(Message::Redeem { invitation, proof, is_keeper: self.keeps.is_some().then_some(true) })
+                Some(Message::Redeem { invitation, proof, purpose: self.purpose(exporter) })
             }
             Means::Code(_) if !self.may_prove_to(&peer) => {
                 self.stage = Stage::Seeking;
@@ -181,6 +187,27 @@ impl Joining {
                 self.stage = Stage::Exchanging(peer, joiner);
                 Some(Message::Code { rendezvous: code.rendezvous(), hello })
             }
+        }
+    }
+
+    fn purpose(&self, exporter: &[u8; 32]) -> Option<Purpose> {
+        let again = self.again.map(|space| Purpose::Space(tag_of(&space, exporter)));
+        again.or(self.keeps.as_ref().map(|_| Purpose::Keeper))
+    }
+
+    /// Returns why the join failed, if the invitation has another purpose.
+    pub(crate) fn wrong_purpose(&self) -> Problem {
+        match &self.folder {
+            Some((dir, _)) => Problem::new(
+                ProblemCode::Folder,
+                format!("{} is the folder of another space.", dir.display()),
+                "Choose a folder of its own. The invitation was not used.",
+            ),
+            None => Problem::new(
+                ProblemCode::BadInvitation,
+                FOR_A_DEVICE,
+                "Ask for a code made by `cosync invite --keeper`. This one was not used.",
+            ),
         }
     }
 
@@ -232,16 +259,13 @@ impl Joining {
     }
 
     /// Takes the inviter's answer in the key exchange. Returns the proof to send.
-    pub(crate) fn answered(&mut self, peer: NodeId, answer: &[u8]) -> Option<Message> {
+    pub(crate) fn answered(&mut self, peer: NodeId, exporter: &[u8; 32], answer: &[u8]) -> Option<Message> {
         match std::mem::replace(&mut self.stage, Stage::Seeking) {
             Stage::Exchanging(p, joiner) if p == peer => {
                 let (awaiting, proof) = joiner.read_answer(answer).ok()?;
                 *self.proofs.entry(peer).or_default() += 1;
                 self.stage = Stage::Proven(peer, awaiting);
-                Some(Message::CodeProof {
-                    proof: proof.to_vec(),
-                    is_keeper: self.keeps.is_some().then_some(true),
-                })
+                Some(Message::CodeProof { proof: proof.to_vec(), purpose: self.purpose(exporter) })
             }
             other => {
                 self.stage = other;

@@ -164,7 +164,7 @@ impl Node {
         };
         let space =
             self.spaces.get(&id).filter(|space| proof.is_some_and(|proof| manages(space, &proof.key)));
-        let refusal = || vec![Message::Refused { why: Refusal::Unknown, is_for_device: None }];
+        let refusal = || vec![Message::Refused { why: Refusal::Unknown, has_other_purpose: None }];
         for message in space.map_or_else(refusal, |space| space.welcome("", &[])) {
             self.cx.send(*session, Lane::Control, &message);
         }

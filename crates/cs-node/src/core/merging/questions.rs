@@ -285,6 +285,7 @@ impl Space {
     fn version_before(&self, cx: &Context, path: &RelPath, version: &Head) -> Option<Head> {
         let is_before = |head: &Head| {
             head.clock < version.clock
+                && !self.is_log_end(&head.id)
                 && !head.content.same_data(&version.content)
                 && matches!(head.content, Content::File { .. })
         };

@@ -12,12 +12,14 @@
 //! - `promises` is the other side: it proves what this device has, and promises to keep it for a
 //!   while.
 //! - `doubts` explains why a file cannot be freed.
-//! - `moved` keeps a renamed file from being fetched.
+//! - `moved` keeps a renamed file from being fetched. `following` renames absent files with their
+//!   directory.
 //!
 //! A file that a user writes where content is absent conflicts with the existing version. Files
 //! that are already in the folder stay in sync, even at paths that are not kept.
 
 mod doubts;
+mod following;
 pub(crate) mod freeing;
 pub(crate) mod interest;
 pub(crate) mod jobs;

@@ -13,6 +13,7 @@ use cs_identity::OpId;
 use minicbor::bytes::ByteVec;
 
 use crate::core::context::Context;
+use crate::core::parts::following::Deleted;
 use crate::core::space::Space;
 use crate::core::space::files::tree::{Head, Node};
 use crate::folder::{ChunkId, Content, RelPath};
@@ -42,6 +43,7 @@ pub(crate) struct Moved {
     /// Paths that the user asked for, until all files at and below them are here.
     wanted: BTreeSet<RelPath>,
     pub(crate) look_at: Option<Duration>,
+    pub(crate) deleted: Deleted,
 }
 
 impl Moved {

@@ -1,9 +1,10 @@
 //! The old versions that managers have listed, and what becomes of each (NODE-44).
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cs_identity::control::ControlGraph;
-use cs_identity::{NodeId, OpId};
+use cs_identity::{NodeId, OpId, Rights};
 
 use crate::wire::{Fate, Listed, SHORTENING};
 
@@ -30,28 +31,35 @@ pub(crate) struct Fates {
     first: Versions,
     log_ends: Versions,
     pub(crate) removed: Versions,
-    /// Versions that a list removed, which no longer counts since its manager was revoked. Members
-    /// may have deleted them before they knew that. So nobody removes them, or waits for them.
-    uncertain: Versions,
+    /// The same for lists that are void, since their author forked or was revoked. Members may have
+    /// deleted versions before they knew that. So nobody removes these, and nobody waits for them.
+    void_log_ends: Versions,
+    void_removed: Versions,
 }
 
 impl Fates {
-    /// Reads the lists in a control graph. `was_manager` says whether a device ever had that right.
-    pub(crate) fn new(graph: &ControlGraph, was_manager: impl Fn(&NodeId) -> bool) -> Self {
-        let counting: Vec<OpId> = graph.extensions_of_managers(SHORTENING).map(|it| it.id()).collect();
-        let (mut valid, mut void) = (Vec::new(), Vec::new());
+    /// Reads the lists in a control graph. Only issuers (NODE-28) and managers can make them. They
+    /// are the keys whose grants all allow further grants.
+    pub(crate) fn new(graph: &ControlGraph) -> Self {
+        let is_issuer = |key: &NodeId| {
+            let grants = graph.statements().filter_map(|statement| statement.action.as_grant());
+            grants.filter(|grant| grant.holder == *key).map(|grant| grant.depth).min() > Some(0)
+        };
+        let counting: BTreeSet<OpId> =
+            graph.extensions(SHORTENING, Rights::WRITE).map(|it| it.id()).collect();
+        let (mut valid, mut void, mut issuers) = (Vec::new(), Vec::new(), BTreeMap::new());
         for statement in graph.statements() {
-            match Listed::in_action(&statement.action) {
-                Some(list) if counting.contains(&statement.id()) => valid.extend(list),
-                Some(list) if was_manager(&statement.author) => void.extend(list),
-                _ => {}
+            let Some(list) = Listed::in_action(&statement.action) else { continue };
+            if *issuers.entry(statement.author).or_insert_with_key(is_issuer) {
+                if counting.contains(&statement.id()) { &mut valid } else { &mut void }.extend(list);
             }
         }
         Self {
             first: Versions::of(&valid, Fate::First),
             log_ends: Versions::of(&valid, Fate::LogEnd),
             removed: Versions::of(&valid, Fate::Removed),
-            uncertain: Versions::of(&void, Fate::Removed),
+            void_log_ends: Versions::of(&void, Fate::LogEnd),
+            void_removed: Versions::of(&void, Fate::Removed),
         }
     }
 
@@ -66,13 +74,18 @@ impl Fates {
         self.of(id) > Some(Fate::First)
     }
 
+    /// Whether a void list says that a version was replaced.
+    pub(crate) fn is_said_replaced(&self, id: &OpId) -> bool {
+        self.void_removed.contains(id) || self.void_log_ends.contains(id)
+    }
+
     /// Whether it is possible that no member has a version any more.
     pub(crate) fn may_be_gone(&self, id: &OpId) -> bool {
-        self.removed.contains(id) || self.uncertain.contains(id)
+        self.removed.contains(id) || self.void_removed.contains(id)
     }
 
     /// Returns how many versions may be gone.
     pub(crate) fn gone(&self) -> usize {
-        self.removed.0.len() + self.uncertain.0.len()
+        self.removed.0.len() + self.void_removed.0.len()
     }
 }

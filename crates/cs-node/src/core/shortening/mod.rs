@@ -5,17 +5,22 @@
 //! each. From then on, no member sends or waits for them, and the next compaction of the store
 //! deletes them.
 //!
-//! `choice` finds the versions that can go, and `fates` reads the lists. Documents are not
-//! shortened, since their value is computed from all their changes.
+//! The manager signs lists with its issuer (NODE-28). If it is restored from a backup and signs
+//! another list with the same number, only that key forks.
+//!
+//! `choice` finds the versions that can go, and `fates` reads the lists. `remains` handles the
+//! removed versions that a device still has. Documents are not shortened, since their value is
+//! computed from all their changes.
 
 mod choice;
 mod fates;
+mod remains;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cs_identity::control::{Action, MAX_STATEMENTS, Verdict};
-use cs_identity::{BlindPath, NodeId, OpId, Rights, Signed};
+use cs_identity::control::{Action, DocumentId, MAX_STATEMENTS, Verdict};
+use cs_identity::{BlindPath, NodeId, OpId, Signed};
 use cs_store::Operation;
 
 pub(crate) use fates::{Fates, Versions};
@@ -23,7 +28,7 @@ pub(crate) use fates::{Fates, Versions};
 use crate::core::context::{Context, at_the_latest};
 use crate::core::space::body::KIND_FILE;
 use crate::core::space::keys::document_id;
-use crate::core::space::{Body, Space};
+use crate::core::space::{Body, Link, Space};
 use crate::folder::{Access, FileVersion};
 use crate::wire::{Fate, Listed, MAX_LISTED, SHORTENING};
 use choice::{Age, Version};
@@ -57,6 +62,8 @@ const MANY: usize = 100_000;
 #[derive(Debug, Default)]
 pub(crate) struct Shortening {
     pub(crate) fates: Fates,
+    /// For each file, the clock of the newest version that names a missing one of a void list.
+    pub(crate) gaps: BTreeMap<DocumentId, u64>,
     /// When this device next searches for old versions.
     pub(crate) look_at: Option<Duration>,
 }
@@ -67,7 +74,7 @@ impl Space {
         if self.may_invite(cx).is_ok() && self.retention().values().any(|days| *days > 0) {
             at_the_latest(&mut self.shortening.look_at, cx.now + SOON);
         }
-        let fates = Fates::new(&self.graph, |who| self.ever_had(who, Rights::MANAGE));
+        let fates = Fates::new(&self.graph);
         let has_changed = fates != self.shortening.fates;
         if has_changed {
             cx.store.hide(self.id, fates.removed.clone());
@@ -96,18 +103,24 @@ impl Space {
         if list.len() >= least {
             let action = |part| Action::Extension { kind: SHORTENING, body: Listed::encode_all(part) };
             // If this fails, the next search finds the same versions.
-            let _ = self.state_all(cx, list.chunks(MAX_LISTED).map(action));
+            let _ =
+                self.issuer(cx).and_then(|key| self.state_all(cx, &key, list.chunks(MAX_LISTED).map(action)));
         }
         self.shortening.look_at =
             Some(cx.now + if list.len() > MOST_ENTRIES / 2 { AGAIN_AFTER } else { DAY });
+    }
+
+    /// Whether a connected member passes `test`, or there is no other member.
+    fn has_witness(&self, cx: &Context, test: impl Fn(&Link) -> bool) -> bool {
+        self.members_without_spare_keys().all(|(who, _)| who == cx.me)
+            || self.links.values().any(|link| !link.rights.is_empty() && test(link))
     }
 
     /// Whether this device may shorten the history now. Another member must have the versions that
     /// stay. Otherwise the members could remove the last version that they have.
     fn may_shorten(&mut self, cx: &Context) -> bool {
         let mine = self.summary();
-        let is_shared = self.members_without_spare_keys().all(|(who, _)| who == cx.me)
-            || self.links.values().any(|link| !link.rights.is_empty() && link.is_level(&mine));
+        let is_shared = self.has_witness(cx, |link| link.is_level(&mine));
         let has_room = self.graph.len() < MAX_STATEMENTS / 8 && self.shortening.fates.gone() < MOST_GONE;
         is_shared && has_room && self.too_old_to_shorten().next().is_none() && self.may_sign(cx)
     }
@@ -177,7 +190,13 @@ impl Space {
         self.shortening.fates.of(id) == Some(Fate::First)
     }
 
-    /// Reports a long history without a retention time, or a member that is too old for one.
+    /// Whether a version is older than versions that were removed. It is then not the version
+    /// before the next one that is stored.
+    pub(crate) fn is_log_end(&self, id: &OpId) -> bool {
+        self.shortening.fates.of(id) == Some(Fate::LogEnd)
+    }
+
+    /// Reports a long history without a retention time, or why the history is not shortened.
     pub(crate) fn shortening_notice(&self, cx: &Context) -> Option<String> {
         let is_limited = self.retention().values().any(|days| *days > 0);
         let replaced = self.count_replaced();
@@ -188,7 +207,12 @@ impl Space {
             Some(old) if is_limited => Some(format!(
                 "The history is not shortened until {old} has connected with a newer cosync, or is revoked."
             )),
-            _ if !is_limited && replaced >= MANY && self.may_invite(cx).is_ok() => Some(format!(
+            _ if self.may_invite(cx).is_err() => None,
+            _ if is_limited && !self.has_witness(cx, |link| link.overlap.is_none()) => Some(
+                "The history is shortened only while a keeper, or another device that lists all files, is connected."
+                    .to_owned(),
+            ),
+            _ if !is_limited && replaced >= MANY => Some(format!(
                 "The history has {replaced} earlier changes, which take room on every member. \
                  `cosync policy set retention 90d` removes those of files after 90 days."
             )),

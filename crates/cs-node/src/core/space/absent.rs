@@ -51,10 +51,7 @@ impl Space {
         let absent = absent.filter_map(|(path, node)| Some((path.clone(), node.winner()?.clone())));
         let moved: Vec<(RelPath, Head)> = absent.collect();
         let documents: Vec<RelPath> = self.absent_documents(from).cloned().collect();
-        let renamed = |path: &RelPath| {
-            let rest = path.as_bytes().strip_prefix(from.as_bytes()).unwrap_or_default();
-            RelPath::new([to.as_bytes(), rest].concat()).map_err(|_| Fault::TooLarge)
-        };
+        let renamed = |path: &RelPath| path.moved(from, to).ok_or(Fault::TooLarge);
         for path in &documents {
             self.rename_document(cx, path, &renamed(path)?)?;
         }
@@ -70,6 +67,11 @@ impl Space {
         }
         self.settle(cx);
         Ok(moved.len() + documents.len())
+    }
+
+    /// Whether a file or document at or below a path is in conflict.
+    pub(crate) fn has_conflict_in(&self, dir: &RelPath) -> bool {
+        self.tree.conflicts().iter().chain(&self.documents.in_conflict).any(|path| dir.holds(path))
     }
 
     /// Whether the content at and below a path would still be stored after a rename. A device that

@@ -291,7 +291,8 @@ impl Space {
     fn until_old(&self, cx: &Context) -> Option<Duration> {
         let members = self.graph.members().into_iter();
         let managers = members.filter(|(_, rights)| rights.contains(Rights::MANAGE));
-        self.keys.until_old(cx, &managers.map(|(who, _)| *who.as_bytes()).collect())
+        let left = self.keys.until_old(cx, &managers.map(|(who, _)| *who.as_bytes()).collect())?;
+        Some(left.max(self.caution_left(cx)))
     }
 
     /// Begins the epoch that is due, or gives the key of the present one to readers who lack it

@@ -333,13 +333,17 @@ impl Space {
         .min()
     }
 
-    /// Returns the tag by which two members find that they share this space. Only somebody who
-    /// knows the space's ID can compute it.
     pub(crate) fn tag(&self, exporter: &[u8; 32]) -> [u8; 16] {
-        let mut hasher = blake3::Hasher::new_derive_key("cosync 2026 space tag");
-        hasher.update(self.id.as_bytes()).update(exporter);
-        let mut tag = [0; 16];
-        hasher.finalize_xof().fill(&mut tag);
-        tag
+        tag_of(&self.id, exporter)
     }
+}
+
+/// Returns the tag by which two members find that they share a space. Only somebody who knows the
+/// space's ID can compute it.
+pub(crate) fn tag_of(space: &SpaceId, exporter: &[u8; 32]) -> [u8; 16] {
+    let mut hasher = blake3::Hasher::new_derive_key("cosync 2026 space tag");
+    hasher.update(space.as_bytes()).update(exporter);
+    let mut tag = [0; 16];
+    hasher.finalize_xof().fill(&mut tag);
+    tag
 }

@@ -267,13 +267,14 @@ impl Space {
         };
         match body {
             Body::File(version) => {
+                let Some(replaced) = self.replaced_by(operation, &version.path) else { return };
                 self.tree.set_access(operation.id(), &operation.deps, version.access());
                 self.tree.set_rollback(&version.path, version.is_rollback().then(|| operation.id()));
                 let FileVersion { path, content, .. } = version;
                 self.make_room_for_file(&path);
                 let author = self.device_of(&operation.author);
                 let head = Head { id: operation.id(), author, clock: operation.clock, content };
-                self.tree.add(&path, &operation.deps, head);
+                self.tree.add(&path, &replaced, head);
             }
             Body::Json { path, change } => self.documents.add(&path, operation, &change),
         }
@@ -313,6 +314,7 @@ impl Space {
         self.documents = Documents::default();
         self.rendering.doubt_all();
         self.sealed.clear();
+        self.shortening.gaps.clear();
         self.is_unjudged = false;
         self.rebuild_at = None;
         self.vouching.documents.clear();
@@ -361,7 +363,8 @@ impl Space {
             let Some(operation) = cx.store.operation_at(&location) else { continue };
             self.note_stored(cx, &operation);
             self.note_early(cx, &operation);
-            let stored = || operation.backlink.and_then(|id| Some(self.stored_operation(cx, &id)?.facts(id)));
+            let backlink = operation.backlink.filter(|id| self.operations.contains(id.as_bytes()));
+            let stored = || backlink.and_then(|id| Some(self.stored_operation(cx, &id)?.facts(id)));
             let previous = last.filter(|last| Some(last.id) == operation.backlink).or_else(stored);
             let facts = operation.facts(operation.id());
             self.note_in_log(previous.as_ref(), &facts);

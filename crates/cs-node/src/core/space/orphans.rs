@@ -3,7 +3,8 @@
 //! The folder keeps files that were replaced. After the state directory was restored from a backup,
 //! the operation of such a version may exist nowhere any more. Its content is still on this disk,
 //! so `log` lists it, and `cat` and `restore` find it. A draft gets another ID when it is signed.
-//! So an unknown version counts as lost only if no operation has its content.
+//! So an unknown version counts as lost only if no operation has its content. Versions that were
+//! removed from the history (NODE-44) are listed too, but the folder need not keep them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,17 +29,18 @@ impl Space {
 
     /// Forgets the unknown versions whose operations have come back from other members.
     pub(crate) fn prune_unknown(&mut self) {
-        self.files.unknown = self.files.unknown.iter().copied().filter(|id| !self.knows(id)).collect();
+        self.files.unknown.retain(|id| !self.operations.contains(id.as_bytes()));
     }
 
     /// Returns the IDs by which the folder knows content that may exist nowhere else.
     pub(crate) fn versions_without_operation(&self) -> BTreeSet<OpId> {
         let orphans = self.orphans.keys().flat_map(|path| self.orphans_of(path)).map(|orphan| orphan.id);
-        orphans.chain(self.files.unknown.iter().copied().filter(|id| !self.is_known_version(id))).collect()
+        let unknown = self.files.unknown.iter().copied().filter(|id| !self.is_known_version(id));
+        orphans.chain(unknown).filter(|id| !self.knows(id)).collect()
     }
 
     fn is_known_version(&self, id: &OpId) -> bool {
-        self.knows(id) || self.drafts.get(id).is_some()
+        self.operations.contains(id.as_bytes()) || self.drafts.get(id).is_some()
     }
 
     /// Takes old versions that the folder has, and remembers those without an operation.
@@ -54,6 +56,9 @@ impl Space {
             let unknown: Vec<OpId> =
                 versions.iter().copied().filter(|id| !self.is_known_version(id)).collect();
             let Some(&first) = unknown.first().filter(|_| !shows_document(&versions)) else { continue };
+            if self.is_expired(cx, &first, kept_unix_ms) {
+                continue;
+            }
             let equal = self.file_versions(cx, &path).into_iter();
             let equal: Vec<OpId> =
                 equal.filter(|head| head.content.same_bytes(&content)).map(|head| head.id).collect();
@@ -73,6 +78,6 @@ impl Space {
     /// are left out.
     pub(crate) fn orphans_of(&self, path: &RelPath) -> impl Iterator<Item = &Head> {
         let of_path = self.orphans.get(path).into_iter().flatten();
-        of_path.filter(|orphan| !self.knows(&orphan.id))
+        of_path.filter(|orphan| !self.operations.contains(orphan.id.as_bytes()))
     }
 }

@@ -123,7 +123,7 @@ impl Space {
         let shows = |content: &Content| node.is_some_and(|node| node.shows(content));
         let is_wanted = |id: &OpId, content: &Content| match version {
             Some(prefix) => id.to_string().starts_with(prefix),
-            None => *content != Content::Deleted && !shows(content),
+            None => *content != Content::Deleted && !shows(content) && !self.is_log_end(id),
         };
         // A version that the user names is restored even if it does not count, such as one after a
         // fork.

@@ -3,6 +3,11 @@
 //! Such a device may have forgotten statements that it signed. Another one in their place would
 //! cost it the right to manage for ever. So it signs none until it has reconciled with a member.
 //! All members may be gone, which is why its user can lift this rule.
+//!
+//! That member may have been away too, and lack the same statements. So for a while, the device
+//! does not replace an epoch only because it is old. The backup often lacks just such a statement.
+
+use std::time::Duration;
 
 use crate::core::commands::{Answer, done};
 use crate::core::context::Context;
@@ -11,6 +16,13 @@ use crate::core::space::{Fault, Space};
 
 /// The key in the store for the stamp that the state directory had when the store was written.
 const STAMP: &[u8] = b"stamp";
+
+/// The key prefix of the time at which the device last stopped waiting for a member, in Unix
+/// milliseconds. The space's ID follows.
+const RETURNED: &[u8] = b"restored/";
+
+/// The time in which a member that knows the forgotten statements is expected to connect.
+const CAUTION_MS: u64 = 30 * 24 * 60 * 60 * 1000;
 
 /// What the user of a restored device can do.
 pub(crate) const ADVICE: &str = "Start cosync on another device of the space, and let both connect. If all others \
@@ -62,7 +74,14 @@ impl Space {
     pub(crate) fn set_restored(&mut self, cx: &mut Context, is_restored: bool) {
         if std::mem::replace(&mut self.is_restored, is_restored) != is_restored {
             self.keep_settings(cx);
+            cx.store.put_local(&[RETURNED, self.id.as_bytes()].concat(), &cx.unix_ms().to_le_bytes());
         }
+    }
+
+    /// Returns for how long this device still avoids statements that can wait.
+    pub(crate) fn caution_left(&self, cx: &Context) -> Duration {
+        let since = cx.unix_ms().abs_diff(cx.store.count(&[RETURNED, self.id.as_bytes()].concat()));
+        Duration::from_millis(CAUTION_MS.saturating_sub(since))
     }
 
     pub(crate) fn check_not_restored(&self) -> Result<(), Fault> {

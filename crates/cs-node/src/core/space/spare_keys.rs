@@ -247,7 +247,7 @@ impl Space {
     }
 
     /// Returns this manager's first issuer that still counts. Admits the next one if none does.
-    fn issuer(&mut self, cx: &mut Context) -> Result<SecretKey, Fault> {
+    pub(crate) fn issuer(&mut self, cx: &mut Context) -> Result<SecretKey, Fault> {
         let parent = self.issuing_grant_of(&cx.me)?;
         for number in 0..=u8::MAX {
             let mut seed = blake3::Hasher::new_derive_key("cosync 2026 issuer of spare keys");

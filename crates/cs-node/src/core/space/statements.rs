@@ -14,7 +14,7 @@ use std::rc::Rc;
 
 use cs_crypto::epoch::{Announcement, EpochId, Epochs};
 use cs_identity::control::{Action, Statement};
-use cs_identity::{NodeId, OpId, Signed, Unverified};
+use cs_identity::{NodeId, OpId, SecretKey, Signed, Unverified};
 use minicbor::bytes::ByteVec;
 
 use crate::core::context::Context;
@@ -44,17 +44,17 @@ impl Space {
         (self.graph.len() > before, self.absorb_statements(cx, before).and(fault))
     }
 
-    /// Signs several control statements with this device's key, and applies them together.
+    /// Signs several control statements with one key, and applies them together.
     pub(crate) fn state_all(
         &mut self,
         cx: &mut Context,
+        key: &SecretKey,
         mut actions: impl Iterator<Item = Action>,
     ) -> Result<(), Fault> {
-        self.check_not_restored()?;
         let before = self.graph.len();
         let signed = actions.try_for_each(|action| {
-            let draft = self.graph.next_draft(cx.me, action, cx.unix_ms());
-            let signed = Statement::sign(&cx.secret, draft).map_err(|_| Fault::TooLarge)?;
+            let draft = self.graph.next_draft(key.node_id(), action, cx.unix_ms());
+            let signed = Statement::sign(key, draft).map_err(|_| Fault::TooLarge)?;
             self.graph.insert(signed).map(drop).map_err(|_| Fault::Forbidden)
         });
         self.links.values_mut().for_each(Link::hurry);

@@ -297,6 +297,7 @@ impl Space {
 
     fn scanned(&mut self, cx: &mut Context) {
         self.files.edited.clear();
+        self.follow_renames(cx);
         self.count_altered(cx.now);
         self.files.noted_failure = None;
         cx.healed(Trouble::Folder, Of::Space(self.id));
@@ -351,6 +352,7 @@ impl Space {
             self.files.replaced.insert(path.clone());
         }
         self.files.deletions.accepted.remove(path);
+        self.note_removed_replaced(cx, path);
         self.tree.set_on_disk(path, versions);
         self.heed_ignore_file(cx, path);
         if self.tree.lacking().files == 0 {
@@ -392,6 +394,7 @@ impl Space {
         }
         let mut confirmed = Vec::with_capacity(changes.len());
         for change in changes {
+            self.note_deleted(&change);
             // The version for this path is determined again after the edit.
             self.files.take_back(&change.path);
             self.files.refused.remove(&change.path);
