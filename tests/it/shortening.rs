@@ -163,6 +163,7 @@ fn a_latecomer_holds_a_large_deletion_back_and_can_undo_it() {
     world.run_for(60 * SECOND).unwrap();
     go_to_day(&mut world, 32);
     assert_eq!(world.spaces(2)[0].held_deletions, 10);
+    world.ask(2, Request::Restore { space: None, path: "f4".into(), version: None }).unwrap().unwrap();
     world.ask(2, Request::Deletions { space: None, accept: false }).unwrap().unwrap();
     world.run_for(60 * SECOND).unwrap();
     assert_eq!(file(&world, 0, "f3").unwrap(), b"3 in version 0");

@@ -27,17 +27,25 @@ impl Space {
         matches!(self.files.state, FolderState::None | FolderState::Ready).then(|| removed.copied().collect())
     }
 
+    /// Returns the removed versions that the folder holds at a path.
+    pub(crate) fn removed_on_disk(&self, cx: &Context, path: &RelPath) -> Vec<(OpId, Content)> {
+        let held = self.tree.node(path).into_iter().flat_map(|node| &node.on_disk);
+        let removed = held.filter(|id| self.shortening.fates.removed.contains(id));
+        removed.filter_map(|id| Some((*id, self.content_of(cx, id)?))).collect()
+    }
+
     /// Notes that the folder has replaced the file at a path. If that was a removed version, it can
     /// still be restored from the old versions.
     pub(crate) fn note_removed_replaced(&mut self, cx: &Context, path: &RelPath) {
-        let held = self.tree.node(path).into_iter().flat_map(|node| &node.on_disk);
-        let removed = held.filter(|id| self.shortening.fates.removed.contains(id));
-        let kept = removed.filter_map(|id| {
-            let content = self.content_of(cx, id).filter(|it| matches!(it, Content::File { .. }))?;
-            Some(KeptVersion { path: path.clone(), content, versions: vec![*id], kept_unix_ms: cx.unix_ms() })
-        });
-        let kept = kept.collect();
-        self.take_kept(cx, kept);
+        let files =
+            self.removed_on_disk(cx, path).into_iter().filter(|(_, it)| matches!(it, Content::File { .. }));
+        let kept = |(id, content)| KeptVersion {
+            path: path.clone(),
+            content,
+            versions: vec![id],
+            kept_unix_ms: cx.unix_ms(),
+        };
+        self.take_kept(cx, files.map(kept).collect());
     }
 
     /// Whether an old version in the folder was removed from the history, and is about to be deleted.

@@ -56,7 +56,8 @@ impl Space {
             let unknown: Vec<OpId> =
                 versions.iter().copied().filter(|id| !self.is_known_version(id)).collect();
             let Some(&first) = unknown.first().filter(|_| !shows_document(&versions)) else { continue };
-            if self.is_expired(cx, &first, kept_unix_ms) {
+            // The last copy of a deleted file stays longer, after a warning that names `restore`.
+            if self.tree.has(&path) && self.is_expired(cx, &first, kept_unix_ms) {
                 continue;
             }
             let equal = self.file_versions(cx, &path).into_iter();

@@ -10,7 +10,7 @@ use crate::api;
 use crate::core::context::Context;
 use crate::core::space::body::{KIND_FILE, KIND_JSON, Span};
 use crate::core::space::documents::Entry;
-use crate::core::space::files::tree::{Head, Node};
+use crate::core::space::files::tree::Node;
 use crate::core::space::keys::document_id;
 use crate::core::space::{Body, Fault, FolderState, Space};
 use crate::folder::{Content, FileVersion, RelPath};
@@ -193,9 +193,9 @@ impl Space {
             let verdicts = self.verdicts(cx, &operations);
             operations.retain(|operation| verdicts.get(&operation.id()) == Some(&Verdict::Valid));
         }
-        let version =
-            |orphan: &Head| (orphan.id, Body::File(FileVersion::new(path.clone(), orphan.content.clone())));
-        let orphans = self.orphans_of(path).filter(|_| kind == KIND_FILE).map(version);
+        let lost = self.orphans_of(path).map(|orphan| (orphan.id, orphan.content.clone()));
+        let version = |(id, content)| (id, Body::File(FileVersion::new(path.clone(), content)));
+        let orphans = lost.chain(self.removed_on_disk(cx, path)).filter(|_| kind == KIND_FILE).map(version);
         let signed = operations
             .into_iter()
             .filter_map(|operation| Some((operation.id(), self.open_body(&operation)?)));
