@@ -115,10 +115,9 @@ fn freed_files_follow_the_rename_of_their_directory_and_are_not_fetched() {
 #[test]
 fn freed_files_stay_if_their_directory_is_deleted_and_another_one_is_made() {
     let mut world = world_with_half_an_album(62);
-    world.edit(1, "/d", &["album", "trip"], |vfs| {
-        vfs.remove_all(&path("album"));
-        assert!(vfs.put(&path("trip/here"), b"another file"));
-    });
+    put(&mut world, 1, "trip/here", b"another file");
+    world.run_for(10 * SECOND).unwrap();
+    world.edit(1, "/d", &["album"], |vfs| vfs.remove_all(&path("album")));
     world.run_for(60 * SECOND).unwrap();
     assert_eq!(["album/away", "trip/away"].map(|name| has(&world, 0, name).is_some()), [true, false]);
 }

@@ -170,6 +170,32 @@ fn a_latecomer_holds_a_large_deletion_back_and_can_undo_it() {
 }
 
 #[test]
+fn the_store_shrinks_and_keeps_the_versions_whose_deletion_is_held_back() {
+    let (mut world, _) = world_of(797, &[Access::Write]);
+    retain(&mut world, "30d", None);
+    // Long paths make large operations.
+    let dir = vec!["x".repeat(250); 12].join("/");
+    let names: Vec<String> = (0..40).map(|n| format!("{dir}/{n}")).collect();
+    for edit in 0..40 {
+        names.iter().for_each(|name| put(&mut world, 0, name, format!("{name} {edit}").as_bytes()));
+        world.run_for(2 * SECOND).unwrap();
+    }
+    names.iter().for_each(|name| world.edit(0, "/d", &[name], |vfs| vfs.remove_all(&path(name))));
+    world.run_for(60 * SECOND).unwrap();
+    let size =
+        |world: &World| Store::open(world.disk(1).crash(0), OpenOptions::default()).unwrap().0.log_bytes();
+    let before = size(&world);
+    go_to_day(&mut world, 31);
+    world.run_for(LIMIT).unwrap();
+    assert!(size(&world) < before / 10, "{before} bytes before, {} after", size(&world));
+
+    go_to_day(&mut world, 32);
+    world.ask(1, Request::Deletions { space: None, accept: false }).unwrap().unwrap();
+    world.run_for(60 * SECOND).unwrap();
+    assert_eq!(file(&world, 0, &names[3]), Some(format!("{} 39", names[3]).into_bytes()));
+}
+
+#[test]
 fn a_latecomer_whose_files_only_have_new_times_gets_the_present_ones_and_can_restore_its_own() {
     let mut world = world_with_latecomer(809, |_| {});
     put(&mut world, 2, "f3", b"3 in version 0");

@@ -5,6 +5,7 @@
 //! decoding, since CBOR arrays grow item by item, whatever length they announce.
 
 mod freeing;
+mod joining;
 mod keeping;
 mod purging;
 mod shortening;
@@ -18,6 +19,7 @@ use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
 pub use freeing::{Freeing, Promise};
+pub use joining::{Purpose, Refusal};
 pub use keeping::{FoundChunk, Keeping, MAX_NAMES, MAX_PART, Outcome, RETENTION_DAYS};
 pub use purging::{MAX_NOTES, PurgeNote, PurgeSays};
 pub use shortening::{Fate, Listed, MAX_LISTED, SHORTENING};
@@ -79,36 +81,6 @@ pub enum Set {
     /// Operations: versions of files, and changes of documents.
     #[n(1)]
     Operations,
-}
-
-/// Why an invitation or code was refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-#[cbor(index_only)]
-pub enum Refusal {
-    /// There is no such code or invitation here. A code is also gone after one wrong guess.
-    #[n(0)]
-    Unknown,
-    /// Another device used it.
-    #[n(1)]
-    Used,
-    /// Its lifetime has ended.
-    #[n(2)]
-    Expired,
-}
-
-/// What a joiner needs an invitation to be for. Older inviters ignore it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Purpose {
-    /// To keep a space without reading it.
-    #[n(0)]
-    Keeper,
-    /// To join again the space with this tag (NODE-2).
-    #[n(1)]
-    Space(
-        #[n(0)]
-        #[cbor(with = "minicbor::bytes")]
-        [u8; 16],
-    ),
 }
 
 /// The name that a device gave itself.

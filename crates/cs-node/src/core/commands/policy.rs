@@ -79,22 +79,17 @@ impl Node {
         space.change_policy(&mut self.cx, path.as_ref(), change)?;
         space.renew_now(&mut self.cx);
         let of = path.map_or_else(|| "the space".to_owned(), |path| format!("`{}`", show(&path)));
-        let notice = match name {
-            "redundancy" => space.too_few_keepers_notice(),
+        let notices = match name {
+            "redundancy" => vec![space.too_few_keepers_notice()],
             "retention" if retention_days(value)? > 0 => {
-                // Later, this device may have been restored, and could fork with these statements.
+                // The issuer is admitted now. If this device is restored later, and has forgotten
+                // other statements, admitting it by itself would be a fork.
                 let _ = space.issuer(&mut self.cx);
-                Some(
-                    [SHORTENED.to_owned()]
-                        .into_iter()
-                        .chain(space.shortening_notice(&self.cx))
-                        .collect::<Vec<_>>()
-                        .join(" "),
-                )
+                vec![Some(SHORTENED.to_owned()), space.shortening_notice(&self.cx)]
             }
-            _ => None,
+            _ => Vec::new(),
         };
-        let notice = notice.map(|notice| format!(" {notice}")).unwrap_or_default();
+        let notice: String = notices.into_iter().flatten().map(|notice| format!(" {notice}")).collect();
         done(format!("The {name} of {of} is {value} from now on.{notice}"))
     }
 }

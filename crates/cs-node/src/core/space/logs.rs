@@ -129,7 +129,9 @@ impl Space {
         if !self.is_member(&key.0) {
             // A revocation covers the lower numbers of a log. If that part was removed, the revoked
             // author could sign new operations with these numbers, and no fork would show.
-            let is_cut = |op: &&OpFacts| op.backlink.is_some_and(|id| self.shortening.fates.may_be_gone(&id));
+            let is_gone =
+                |id: OpId| self.shortening.fates.may_be_gone(&id) && !self.operations.contains(id.as_bytes());
+            let is_cut = |op: &&OpFacts| op.backlink.is_some_and(is_gone);
             let first = log.iter().filter(is_cut).filter(|op| verdicts[&op.id] == Verdict::Valid);
             let first = first.map(|op| op.seq).max().unwrap_or(0);
             let forged = log.iter().filter(|op| op.seq < first);
