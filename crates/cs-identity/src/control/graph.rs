@@ -371,7 +371,7 @@ impl ControlGraph {
     /// The valid epoch statements, by number and then ID.
     pub fn epochs(&self) -> impl Iterator<Item = (OpId, &Signed<Statement>)> {
         let mut epochs: Vec<_> = self
-            .standing_statements(|action| match action {
+            .standing_statements(Rights::MANAGE, |action| match action {
                 Action::Epoch { number, .. } => Some((*number, BlindPath::root())),
                 _ => None,
             })
@@ -385,7 +385,7 @@ impl ControlGraph {
     /// sorted by ID. For each prefix, the last policy applies.
     pub fn policies(&self) -> impl Iterator<Item = (OpId, &Signed<Statement>)> {
         let mut policies: Vec<_> = self
-            .standing_statements(|action| match action {
+            .standing_statements(Rights::MANAGE, |action| match action {
                 Action::Policy { prefix, .. } => Some((prefix.clone(), prefix.clone())),
                 _ => None,
             })
@@ -406,12 +406,11 @@ impl ControlGraph {
     /// Like a policy, an extension is omitted if it lies outside the frontier of a cut, or after a
     /// fork.
     pub fn extensions(&self, kind: u8, right: Rights) -> impl Iterator<Item = &Signed<Statement>> {
-        let entries = self.standing.history.entries().iter().enumerate();
-        entries.filter_map(move |(at, entry)| {
-            let is_meant =
-                matches!(entry.statement.action, Action::Extension { kind: its, .. } if its == kind);
-            (is_meant && self.standing.stands(at, right, &BlindPath::root())).then_some(&entry.statement)
-        })
+        let pick = move |action: &Action| match action {
+            Action::Extension { kind: its, .. } if *its == kind => Some(((), BlindPath::root())),
+            _ => None,
+        };
+        self.standing_statements(right, pick).map(|((), statement)| statement)
     }
 
     /// The policy of a path. It combines the valid policies of all prefixes of the path as
@@ -429,15 +428,16 @@ impl ControlGraph {
     }
 
     /// Returns the statements that `pick` selects, each with the result of `pick`. A statement is
-    /// omitted unless it still counts under a grant with MANAGE.
+    /// omitted unless it still counts under a grant with `right`.
     fn standing_statements<T>(
         &self,
+        right: Rights,
         pick: impl Fn(&Action) -> Option<(T, BlindPath)>,
     ) -> impl Iterator<Item = (T, &Signed<Statement>)> {
         let entries = self.standing.history.entries().iter().enumerate();
         entries.filter_map(move |(at, entry)| {
             let (picked, prefix) = pick(&entry.statement.value().action)?;
-            self.standing.stands(at, Rights::MANAGE, &prefix).then_some((picked, &entry.statement))
+            self.standing.stands(at, right, &prefix).then_some((picked, &entry.statement))
         })
     }
 

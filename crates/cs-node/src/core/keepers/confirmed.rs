@@ -21,6 +21,7 @@ use crate::core::context::{Context, at_the_latest};
 use crate::core::health::healing::{Of, Trouble};
 use crate::core::space::Space;
 use crate::core::space::files::tree::Node;
+use crate::wire::Listed;
 
 /// The key prefix of records, followed by the space's ID and the first 8 bytes of the version's ID.
 const RECORD: &[u8] = b"kept/";
@@ -77,7 +78,7 @@ impl Record {
 impl Confirmed {
     /// Whether the keepers must be asked about a version.
     pub(crate) fn is_open(&self, version: &OpId) -> bool {
-        self.records.get(&short(version)).is_none_or(|record| record.is_doubted)
+        self.records.get(&Listed::short(version)).is_none_or(|record| record.is_doubted)
     }
 
     pub(crate) fn doubt_all(&mut self) {
@@ -94,10 +95,6 @@ impl Confirmed {
         at_the_latest(&mut self.doubt_at, at);
         self.doubts = 0;
     }
-}
-
-fn short(version: &OpId) -> u64 {
-    u64::from_le_bytes(std::array::from_fn(|i| version.as_bytes()[i]))
 }
 
 impl Space {
@@ -117,22 +114,22 @@ impl Space {
 
     /// Returns the record of a file's newest content. `None` if keepers may not have all of it.
     pub(crate) fn confirmation(&self, node: &Node) -> Option<Record> {
-        self.keepers.confirmed.records.get(&short(&node.winner()?.id)).copied()
+        self.keepers.confirmed.records.get(&Listed::short(&node.winner()?.id)).copied()
     }
 
     /// Takes the answer of the keepers about a version. `spare` is `None` if they lack a chunk.
     pub(crate) fn note_answer(&mut self, cx: &mut Context, version: &OpId, spare: Option<u8>) {
-        let key = self.record_key(short(version));
+        let key = self.record_key(Listed::short(version));
         self.keepers.confirmed.changes += 1;
         let records = &mut self.keepers.confirmed.records;
         if let Some(spare) = spare {
             let minute = u32::try_from(cx.unix_ms() / MINUTE_MS).unwrap_or(u32::MAX);
-            if records.insert(short(version), Record { spare, minute, is_doubted: false }).is_none() {
+            if records.insert(Listed::short(version), Record { spare, minute, is_doubted: false }).is_none() {
                 // A keeper that missed its shard gets it from the others later.
                 self.keepers.confirmed.doubt_at.get_or_insert(cx.now + DOUBT_AFTER);
             }
             cx.store.put_local(&key, &[&[spare][..], &minute.to_le_bytes()].concat());
-        } else if records.remove(&short(version)).is_some() {
+        } else if records.remove(&Listed::short(version)).is_some() {
             cx.store.remove_local(&key);
         }
     }
