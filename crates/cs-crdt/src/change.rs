@@ -202,30 +202,23 @@ impl Action {
         }
     }
 
-    fn dots(&self) -> [Option<Dot>; 5] {
+    /// Whether `holds` is true for all dots that the action names.
+    fn all_dots(&self, mut holds: impl FnMut(Dot) -> bool) -> bool {
+        let mut all = |dots: &[Option<Dot>]| dots.iter().all(|dot| dot.is_none_or(&mut holds));
         match self {
-            Self::Insert { left, right, .. } | Self::Splice { left, right, .. } => {
-                [*left, *right, None, None, None]
+            Self::Insert { left, right, .. } | Self::Splice { left, right, .. } => all(&[*left, *right]),
+            Self::Remove { first, count } => holds(first.plus(count.saturating_sub(1))),
+            Self::Move { element, left, right } => all(&[Some(*element), *left, *right]),
+            Self::Mark { mark, replaced } => {
+                all(&[mark.from.dot(), mark.to.dot()]) && replaced.iter().copied().all(holds)
             }
-            Self::Remove { first, count } => {
-                [Some(first.plus(count.saturating_sub(1))), None, None, None, None]
-            }
-            Self::Move { element, left, right } => [Some(*element), *left, *right, None, None],
-            Self::Mark { mark, .. } => [mark.from.dot(), mark.to.dot(), None, None, None],
-            Self::Plant(Target { parent, left, right }) => [*parent, *left, *right, None, None],
+            Self::Plant(Target { parent, left, right }) => all(&[*parent, *left, *right]),
             Self::Graft { node, from, target: Target { parent, left, right } } => {
-                [Some(*node), *from, *parent, *left, *right]
+                all(&[Some(*node), *from, *parent, *left, *right])
             }
-            Self::Touch(node) => [Some(*node), None, None, None, None],
-            _ => [None; 5],
-        }
-    }
-
-    /// The dots of an action that can name any number of them.
-    fn more_dots(&self) -> &[Dot] {
-        match self {
-            Self::Prune(dots) | Self::Mark { replaced: dots, .. } => dots,
-            _ => &[],
+            Self::Prune(nodes) => nodes.iter().copied().all(holds),
+            Self::Touch(node) => holds(*node),
+            _ => true,
         }
     }
 
@@ -297,19 +290,30 @@ impl Change {
         (self.first, self.first.saturating_add(width).saturating_sub(1))
     }
 
-    /// All dots that the change refers to. They must be applied before the change. An actor may
-    /// occur several times.
-    pub(crate) fn references(&self) -> impl Iterator<Item = Dot> + '_ {
-        let deps = self.deps.iter().map(|(actor, counter)| Dot::new(actor, counter));
-        let places = self.places.iter().filter_map(|place| match place.hop {
-            Hop::Element(dot) => Some(dot),
-            Hop::Key(_) => None,
+    /// Whether `holds` is true for all dots that the change refers to. They must be applied before
+    /// the change. An actor may occur several times.
+    pub(crate) fn all_references(&self, mut holds: impl FnMut(Dot) -> bool) -> bool {
+        self.deps.iter().all(|(actor, counter)| holds(Dot::new(actor, counter)))
+            && self.places.iter().all(|place| match place.hop {
+                Hop::Element(dot) => holds(dot),
+                Hop::Key(_) => true,
+            })
+            && self.edits.iter().all(|edit| edit.all_references(&mut holds))
+    }
+
+    /// Calls `visit` with each dot that the change refers to.
+    pub(crate) fn visit_references(&self, mut visit: impl FnMut(Dot)) {
+        self.all_references(|dot| {
+            visit(dot);
+            true
         });
-        deps.chain(places).chain(self.edits.iter().flat_map(Edit::references))
     }
 
     /// Renumbers the authors of all dots: `table` has the new index for each old one.
     pub(crate) fn translate(&mut self, table: &[u32]) {
+        if table.iter().zip(0..).all(|(new, old)| *new == old) {
+            return;
+        }
         let fix = |actor: u32| table.get(actor as usize).copied().unwrap_or(u32::MAX);
         let seen = |seen: &Seen| seen.iter().map(|(actor, counter)| Dot::new(fix(actor), counter)).collect();
         self.deps = seen(&self.deps);
@@ -329,14 +333,17 @@ impl Change {
 }
 
 impl Edit {
-    pub(crate) fn references(&self) -> impl Iterator<Item = Dot> + '_ {
-        let seen = self.seen.iter().map(|(actor, counter)| Dot::new(actor, counter));
-        seen.chain(self.action.dots().into_iter().flatten()).chain(self.action.more_dots().iter().copied())
+    pub(crate) fn all_references(&self, mut holds: impl FnMut(Dot) -> bool) -> bool {
+        self.seen.iter().all(|(actor, counter)| holds(Dot::new(actor, counter)))
+            && self.action.all_dots(holds)
     }
 }
 
 /// Maximum number of actors, places and edits whose memory is kept for another draft.
 const RECYCLED_MAX: usize = 24;
+
+/// Most transactions have at most this many edits.
+const FEW: usize = 6;
 
 /// A transaction's edits with the places they are for, in the document's numbering of authors.
 #[derive(Clone, Debug, Default)]
@@ -371,6 +378,9 @@ impl Draft {
             && continues(&last.action, &edit.action, dot)
         {
             return extend(&mut last.action, edit.action);
+        }
+        if self.edits.is_empty() {
+            self.edits.reserve_exact(FEW);
         }
         self.edits.push(edit);
     }

@@ -34,6 +34,9 @@ impl Places {
             false => *self.numbers.get_or_insert_default().entry(place.clone()).or_insert(next),
         };
         if number == next {
+            if self.list.is_empty() {
+                self.list.reserve_exact(FIRST);
+            }
             self.list.push(place);
         }
         number

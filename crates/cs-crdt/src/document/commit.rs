@@ -117,11 +117,10 @@ impl Transaction<'_> {
         if document.state.actors.len() == 1 {
             return change;
         }
-        let mut others: Vec<Actor> = change
-            .references()
-            .map(|dot| document.state.actors.id(dot.actor))
-            .filter(|actor| *actor != me)
-            .collect();
+        let mut others: Vec<Actor> = Vec::new();
+        change.visit_references(|dot| {
+            others.extend((dot.actor != self.me).then(|| document.state.actors.id(dot.actor)));
+        });
         others.sort_unstable();
         others.dedup();
         let mut table = Vec::new();

@@ -87,12 +87,11 @@ impl Document {
             let seen = || self.state.actors.find(actor).map_or(0, |actor| self.state.context.last(actor));
             self.lost.get(actor).is_some_and(|from| counter >= *from && counter > seen())
         };
-        let mut named = change.references().filter(|dot| dot.actor > 0);
-        !self.lost.is_empty()
-            && (is_gone(&change.author(), change.first)
-                || named.any(|dot| {
-                    change.actors.get(dot.actor as usize).is_some_and(|actor| is_gone(actor, dot.counter))
-                }))
+        let is_kept = |dot: Dot| {
+            let other = change.actors.get(dot.actor as usize).filter(|_| dot.actor > 0);
+            other.is_none_or(|actor| !is_gone(actor, dot.counter))
+        };
+        !self.lost.is_empty() && (is_gone(&change.author(), change.first) || !change.all_references(is_kept))
     }
 
     /// The version at which this document was compacted last; empty if it never was.

@@ -13,6 +13,7 @@ use crate::{
     document::Document,
     id::Id,
     path::{Path, Step},
+    state::entries::Entries,
     state::fold::Fold,
     state::marks::{MarkSpan, RichRun, rich_runs},
     state::slot::Slot,
@@ -163,6 +164,8 @@ impl Slot {
     pub(crate) fn kind(&self) -> Option<Kind> {
         match self {
             Self::Plain(register) => (!register.is_empty()).then_some(Kind::Register),
+            Self::Wide(_) if self.map().is_some_and(|map| map.is_live()) => Some(Kind::Map),
+            Self::Wide(_) if self.list().is_some_and(|list| list.is_live()) => Some(Kind::List),
             Self::Wide(_) => self.kinds().into_iter().flatten().next(),
         }
     }
@@ -190,18 +193,28 @@ impl Slot {
         ]
     }
 
+    #[inline]
     pub(crate) fn to_json(&self, actors: &Actors) -> Value {
+        if let Self::Plain(Entries::One(_, written)) = self {
+            return Value::Scalar(written.scalar.clone());
+        }
         self.kind().map_or(Value::NULL, |kind| self.part_to_json(kind, actors))
     }
 
     pub(crate) fn part_to_json(&self, kind: Kind, actors: &Actors) -> Value {
         let parts = self.parts();
         match kind {
-            Kind::Map | Kind::Record => Value::Object(self.map().map_or_else(BTreeMap::new, |map| {
-                map.members().map(|(key, slot)| (key.into(), slot.to_json(actors))).collect()
-            })),
+            Kind::Map | Kind::Record => {
+                let mut members = BTreeMap::new();
+                for (key, slot) in self.map().into_iter().flat_map(|map| map.members()) {
+                    members.insert(key.into(), slot.to_json(actors));
+                }
+                Value::Object(members)
+            }
             Kind::List => Value::Array(self.list().map_or_else(Vec::new, |list| {
-                list.live_elements().map(|(_, slot)| slot.to_json(actors)).collect()
+                let mut values = Vec::with_capacity(list.len());
+                list.live_elements().for_each(|(_, slot)| values.push(slot.to_json(actors)));
+                values
             })),
             Kind::Text => self.shown_text(actors).map_or(Value::NULL, Value::from),
             Kind::Set => Value::Array(parts.map_or_else(Vec::new, |parts| {

@@ -76,12 +76,12 @@ impl History {
     /// Records a change that was just applied. Its dots refer to its own table of authors.
     pub(crate) fn note(&mut self, change: &Change, is_hidden: bool) {
         let mut mentions: BTreeMap<Actor, u64> = BTreeMap::new();
-        for Dot { actor, counter } in change.references().filter(|dot| dot.actor > 0) {
-            if let Some(actor) = change.actors.get(actor as usize) {
+        change.visit_references(|Dot { actor, counter }| {
+            if let Some(actor) = change.actors.get(actor as usize).filter(|_| actor > 0) {
                 let seen = mentions.entry(*actor).or_default();
                 *seen = counter.max(*seen);
             }
-        }
+        });
         let mut bytes = Vec::new();
         change.encode(&mut bytes);
         let (author, counters) = (change.author(), change.counters());

@@ -32,7 +32,7 @@ pub(crate) mod writer;
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
 
 use crate::{
-    actor::{Actor, Actors},
+    actor::{Actor, Actors, Dot},
     change::{Change, Kind},
     document::compare::compare,
     document::history::History,
@@ -326,11 +326,14 @@ impl Document {
         if change.first > seen + 1 {
             return Standing::Early;
         }
-        let limits: Vec<u64> = change.actors.iter().map(known).collect();
-        let met = |dot: crate::actor::Dot| {
-            dot.actor == 0 || limits.get(dot.actor as usize).is_some_and(|limit| dot.counter <= *limit)
+        let limits: Vec<u64> = change.actors.iter().skip(1).map(known).collect();
+        let met = |dot: Dot| {
+            let limit = |other: u32| limits.get(other as usize);
+            dot.actor
+                .checked_sub(1)
+                .is_none_or(|other| limit(other).is_some_and(|limit| dot.counter <= *limit))
         };
-        if change.references().all(met) { Standing::Ready } else { Standing::Early }
+        if limits.is_empty() || change.all_references(met) { Standing::Ready } else { Standing::Early }
     }
 
     /// Applies a change that need not wait. Returns `false`, without any effect, if it refers to
@@ -489,15 +492,17 @@ impl Document {
     pub fn missing(&self) -> Version {
         let mut missing = Version::new();
         for change in self.pending.iter() {
-            let own = [(change.author(), change.first - 1)];
-            let named = change.references().filter(|dot| dot.actor > 0);
-            let named = named.filter_map(|dot| Some((*change.actors.get(dot.actor as usize)?, dot.counter)));
-            for (actor, counter) in own.into_iter().chain(named) {
+            let mut need = |actor: Actor, counter: u64| {
                 let seen = self.state.actors.find(&actor).map_or(0, |index| self.state.context.last(index));
                 if seen < counter {
                     missing.insert(actor, seen + 1);
                 }
-            }
+            };
+            need(change.author(), change.first - 1);
+            change.visit_references(|dot| {
+                let other = change.actors.get(dot.actor as usize).filter(|_| dot.actor > 0);
+                other.into_iter().for_each(|actor| need(*actor, dot.counter));
+            });
         }
         missing
     }

@@ -15,6 +15,7 @@ use crate::{
     state::context::{Context, Seen},
     state::slot::{Slot, Written},
     state::text::Text,
+    value::Scalar,
     wire::{CHANGE_VERSION, MAX_CHANGE_BYTES, MAX_COUNTER, MAX_KEY_BYTES, Reader, read_scalar},
 };
 
@@ -38,8 +39,21 @@ pub(crate) struct Plain<'a> {
 }
 
 pub(crate) enum Stroke<'a> {
-    Splice { left: Option<Dot>, right: Option<Dot>, text: &'a str },
-    Remove { first: Dot, count: u64 },
+    Splice {
+        left: Option<Dot>,
+        right: Option<Dot>,
+        text: &'a str,
+    },
+    Remove {
+        first: Dot,
+        count: u64,
+    },
+    /// One new element of a list.
+    Insert {
+        left: Option<Dot>,
+        right: Option<Dot>,
+        scalar: Scalar,
+    },
     Other(Edit),
 }
 
@@ -70,9 +84,9 @@ impl Document {
         Some(self.plainly_applied(&plain, ineffective))
     }
 
-    /// Applies the most frequent changes: edits of an existing text, or one key set in an existing
-    /// map. Returns how many edits had no effect. Returns `None` for other changes, and applies
-    /// nothing.
+    /// Applies the most frequent changes: edits of an existing text, one key set in an existing map,
+    /// or one scalar inserted into an existing list. Returns how many edits had no effect. Returns
+    /// `None` for other changes, and applies nothing.
     fn type_or_put(&mut self, plain: &mut Plain<'_>) -> Option<usize> {
         let steps = plain.steps.get(..plain.depth)?;
         if let [Some((dot, Stroke::Other(Edit { seen, action: Action::Put(scalar), .. }))), None, ..] =
@@ -86,8 +100,14 @@ impl Document {
                 Some(0)
             });
         }
+        if let [Some((dot, Stroke::Insert { left, right, scalar })), None, ..] = &mut plain.edits {
+            let list = self.state.root.below(steps.iter().copied().map(Some))?.lasting_list()?;
+            let element = Slot::of(*dot, plain.unix_ms, mem::take(scalar));
+            return Some(usize::from(!list.insert(*dot, *left, *right, [element], &self.state.actors)));
+        }
         let edits = || plain.edits.iter().flatten();
-        if !self.state.floor.is_empty() || edits().any(|(_, stroke)| matches!(stroke, Stroke::Other(_))) {
+        let is_typed = |stroke: &Stroke<'_>| matches!(stroke, Stroke::Splice { .. } | Stroke::Remove { .. });
+        if !self.state.floor.is_empty() || !edits().all(|(_, stroke)| is_typed(stroke)) {
             return None;
         }
         let text = self.state.root.below(steps.iter().copied().map(Some))?.lasting_text()?;
@@ -109,13 +129,14 @@ impl Document {
 
 impl Plain<'_> {
     /// Whether the fast path can apply all edits to this place. It cannot clear a large place or
-    /// remove list elements.
+    /// edit a list.
     fn fits(&self, slot: &Slot, floor: &Context) -> bool {
         self.edits.iter().flatten().all(|(_, stroke)| match stroke {
             Stroke::Splice { left, right, .. } => {
                 floor.is_empty() || admits(slot.text().map(|text| &text.runs), *left, *right, floor)
             }
             Stroke::Remove { .. } => slot.text().is_some() && slot.list().is_none(),
+            Stroke::Insert { .. } => false,
             Stroke::Other(edit) => {
                 edit.seen.is_empty() || !matches!(edit.action, Action::Put(_)) || !slot.is_wide()
             }
@@ -141,7 +162,7 @@ impl Stroke<'_> {
                 body.remove(*first, *count);
                 is_here
             }
-            Self::Other(_) => false,
+            Self::Insert { .. } | Self::Other(_) => false,
         }
     }
 }
@@ -266,6 +287,12 @@ impl<'a, 'd> Parser<'a, 'd> {
             5 => Action::Increment(self.from.i64().ok()?),
             7 => Action::Add(read_scalar(&mut self.from).ok()?),
             8 => Action::Discard(read_scalar(&mut self.from).ok()?),
+            9 if seen.is_empty() && self.document.state.floor.is_empty() => {
+                let (left, right) = (self.origin(dot)?, self.origin(dot)?);
+                self.number().filter(|count| *count == 1)?;
+                let scalar = read_scalar(&mut self.from).ok()?;
+                return Some((Stroke::Insert { left, right, scalar }, 1));
+            }
             10 if seen.is_empty() => {
                 let (left, right) = (self.origin(dot)?, self.origin(dot)?);
                 let text = self.from.str(MAX_CHANGE_BYTES).ok().filter(|text| !text.is_empty())?;
@@ -332,12 +359,14 @@ mod tests {
             let at = usize::from(*at).min(length);
             let end = (at + usize::from(number % 3)).min(length);
             let number = i64::from(*number);
-            let edited = authors[who].edit(number as u64, |tx| match what % 8 {
+            let edited = authors[who].edit(number as u64, |tx| match what % 10 {
                 0..=2 => tx.splice("t", at..end, ["a", "xyz", "é", ""][usize::from(what % 4)]),
                 3 => tx.set(["m", "k"], number),
                 4 => tx.set("m", number),
                 5 => tx.increment("n", number - 99),
                 6 => tx.add("s", number % 4),
+                7 => tx.insert("l", at % 3, number),
+                8 => tx.remove("l"),
                 _ => tx.discard("s", number % 4),
             });
             said.extend(edited.ok().flatten());

@@ -15,7 +15,7 @@ use crate::{
     state::context::{Context, Seen},
     state::entries::Entries,
     state::sequence::Gap,
-    state::slot::Written,
+    state::slot::{Slot, Written},
     value::Scalar,
     wire::{CHANGE_VERSION, MAX_COUNTER, MAX_DEPTH, MAX_KEY_BYTES, put_i64, put_u64, write_scalar},
 };
@@ -40,6 +40,26 @@ impl Document {
         match self.plain_set(unix_ms, path, &mut scalar) {
             Some(change) => Ok(Some(change)),
             None => self.edit(unix_ms, |tx| tx.set(path, scalar)),
+        }
+    }
+
+    /// Inserts a scalar before the element `index` of the list at `path`, as a transaction of its
+    /// own. The same as [`edit`](Self::edit) with [`insert`](crate::Transaction::insert), and
+    /// several times faster.
+    ///
+    /// # Errors
+    /// Those of [`Transaction::insert`](crate::Transaction::insert).
+    pub fn insert(
+        &mut self,
+        unix_ms: u64,
+        path: &Path,
+        index: usize,
+        value: impl Into<Scalar>,
+    ) -> Result<Option<Vec<u8>>, EditError> {
+        let mut scalar = value.into();
+        match self.plain_insert(unix_ms, path, index, &mut scalar) {
+            Some(change) => Ok(Some(change)),
+            None => self.edit(unix_ms, |tx| tx.insert(path, index, scalar)),
         }
     }
 
@@ -112,6 +132,32 @@ impl Document {
             *register = Entries::one(first, Written { unix_ms, scalar: mem::take(scalar) });
             Some(change)
         })?;
+        self.advance_own(author, first.counter);
+        Some(change)
+    }
+
+    fn plain_insert(
+        &mut self,
+        unix_ms: u64,
+        path: &Path,
+        index: usize,
+        scalar: &mut Scalar,
+    ) -> Option<Vec<u8>> {
+        let author = self.plain_author()?;
+        let first = self.next_dot(author).filter(|_| is_small(scalar) && path.0.len() < MAX_DEPTH)?;
+        let actors = &self.state.actors;
+        let mut heading = Heading::new(actors, &self.state.context, &self.told, author)?;
+        let list = self.state.root.below(path.0.iter().map(key_of))?.lasting_list()?;
+        list.runs.seek(index.saturating_sub(1));
+        let (left, right) = list.runs.gap(index)?;
+        left.iter().chain(&right).try_for_each(|dot| heading.table.mention(dot.actor, actors))?;
+        let change = heading.single(first, unix_ms, path, &Seen::default(), |out| {
+            out.push(9);
+            heading.table.gap(Gap::new(left, right), first.counter, out);
+            out.push(1);
+            write_scalar(scalar, out);
+        });
+        list.insert(first, left, right, [Slot::of(first, unix_ms, mem::take(scalar))], actors);
         self.advance_own(author, first.counter);
         Some(change)
     }
@@ -362,6 +408,12 @@ impl Table {
 
     fn splice(&self, gap: Gap, text: &str, base: u64, out: &mut Vec<u8>) {
         out.extend_from_slice(&[0, 10]);
+        self.gap(gap, base, out);
+        put_u64(text.len() as u64, out);
+        out.extend_from_slice(text.as_bytes());
+    }
+
+    fn gap(&self, gap: Gap, base: u64, out: &mut Vec<u8>) {
         for dot in [gap.left(), gap.right()] {
             let Some(dot) = dot else {
                 out.push(0);
@@ -378,8 +430,6 @@ impl Table {
                 }
             }
         }
-        put_u64(text.len() as u64, out);
-        out.extend_from_slice(text.as_bytes());
     }
 
     fn remove(&self, first: Dot, count: u64, base: u64, out: &mut Vec<u8>) {
@@ -400,7 +450,7 @@ mod tests {
         /// CRDT-2: the same edits, and the same bytes, as transactions make.
         #[test]
         fn plain_edits_make_the_same_bytes_as_transactions(
-            steps in some((0u8..3, 0u8..15, 0u8..20, 0u8..5, any::<bool>()), 1..60),
+            steps in some((0u8..3, 0u8..20, 0u8..20, 0u8..5, any::<bool>()), 1..60),
         ) {
             let authors = [[5; 32], [3; 32], [8; 32]];
             let mut plainly = authors.map(Document::new);
@@ -432,6 +482,14 @@ mod tests {
                     11 | 12 => {
                         let key = Path::from("s");
                         (one.add(1, &key, number % 4), other.edit(1, |tx| tx.add(&key, number % 4)))
+                    }
+                    13..17 => {
+                        let (key, index) = (Path::from("l"), usize::from(width));
+                        (one.insert(1, &key, index, number), other.edit(1, |tx| tx.insert(&key, index, number)))
+                    }
+                    17 => {
+                        let key = if width == 0 { Path::from("l") } else { Path::from("l").index(0) };
+                        (one.edit(1, |tx| tx.remove(&key)), other.edit(1, |tx| tx.remove(&key)))
                     }
                     _ => {
                         let key = Path::from("s");

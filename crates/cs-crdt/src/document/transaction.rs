@@ -37,7 +37,7 @@ pub struct Transaction<'a> {
     /// an undo itself touches each node that it brings back.
     pub(crate) wakes: bool,
     pub(crate) draft: Draft,
-    /// `None` only for a transaction that cannot fail.
+    /// `None` for edits that need no rollback.
     pub(crate) journal: Option<Journal>,
     /// The steps that undo this transaction, if the document keeps them.
     pub(crate) reverse: Vec<undo::Step>,
@@ -394,9 +394,12 @@ impl<'a> Transaction<'a> {
             }
             Value::Array(values) => self.insert_at(hops, 0, values),
             Value::Object(members) => {
+                let mut child = Vec::with_capacity(hops.len() + 1);
+                child.extend_from_slice(hops);
                 for (key, value) in members {
-                    let child = below(hops, key)?;
+                    child.push(step_below(hops, key)?);
                     self.replace(&child, value)?;
+                    child.pop();
                 }
                 Ok(())
             }
@@ -415,6 +418,9 @@ impl<'a> Transaction<'a> {
         if hops.len() >= MAX_DEPTH {
             return Err(EditError::TooDeep);
         }
+        if let Some(list) = self.document.state.root.below_hops(hops).and_then(Slot::lasting_list) {
+            list.runs.seek(index.saturating_sub(1));
+        }
         let gap = match self.slot(hops).and_then(Slot::list) {
             Some(list) if index <= list.len() => list.runs.gap(index),
             None if index == 0 => Some((None, None)),
@@ -425,12 +431,14 @@ impl<'a> Transaction<'a> {
         self.emit(hops, Seen::default(), Action::Insert { left, right, items })?;
         // Edits that keep nodes and records alive may have come before the insertion.
         let first = Dot::new(self.me, self.next - values.len() as u64);
-        for (at, value) in values.iter().enumerate() {
-            if !matches!(value, Value::Scalar(scalar) if self.long_string(scalar).is_none()) {
-                self.fill(&[hops, &[Hop::Element(first.plus(at as u64))]].concat(), value)?;
-            }
-        }
-        Ok(())
+        // A rollback takes the new elements out as a whole, so their content needs no journal.
+        let journal = self.journal.take();
+        let filled = (0..).zip(values).try_for_each(|(at, value)| match value {
+            Value::Scalar(scalar) if self.long_string(scalar).is_none() => Ok(()),
+            _ => self.fill(&[hops, &[Hop::Element(first.plus(at))]].concat(), value),
+        });
+        self.journal = journal;
+        filled
     }
 
     pub(crate) fn splice_at(
@@ -556,11 +564,12 @@ impl<'a> Transaction<'a> {
 }
 
 pub(crate) fn below(hops: &[Hop], key: &str) -> Result<Vec<Hop>, EditError> {
+    Ok([hops, &[step_below(hops, key)?]].concat())
+}
+
+fn step_below(hops: &[Hop], key: &str) -> Result<Hop, EditError> {
     check_key(key)?;
-    if hops.len() >= MAX_DEPTH {
-        return Err(EditError::TooDeep);
-    }
-    Ok([hops, &[Hop::Key(key.into())]].concat())
+    if hops.len() >= MAX_DEPTH { Err(EditError::TooDeep) } else { Ok(Hop::Key(key.into())) }
 }
 
 fn check_key(key: &str) -> Result<(), EditError> {

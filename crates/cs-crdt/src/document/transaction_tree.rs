@@ -63,8 +63,7 @@ impl Transaction<'_> {
             above = tree.parent(next);
         }
         // `index` counts the siblings without the node itself.
-        let siblings = tree.children(parent, &self.document.state.actors);
-        let own = siblings.iter().position(|sibling| *sibling == node);
+        let own = tree.index(node, parent, &self.document.state.actors);
         let gap = if own.is_some_and(|own| own < index) { index + 1 } else { index };
         if own == Some(index) {
             return Ok(());

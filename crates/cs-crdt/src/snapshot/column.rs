@@ -50,7 +50,18 @@ impl<'a> Column<'a> {
         Self { from: Reader::new(bytes), left: 0, is_repeated: true, last: 0, alike: 0 }
     }
 
+    #[inline]
     pub(crate) fn next(&mut self) -> Result<i64, DecodeError> {
+        if self.is_repeated && self.left > 0 {
+            self.left -= 1;
+            return Ok(self.last);
+        }
+        self.read()
+    }
+
+    /// Reads a value that does not just repeat the one before.
+    #[inline(never)]
+    fn read(&mut self) -> Result<i64, DecodeError> {
         if self.left == 0 {
             self.open()?;
         }

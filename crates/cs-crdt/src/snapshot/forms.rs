@@ -17,11 +17,12 @@ pub(crate) struct Forms {
     last: Vec<Vec<Key>>,
 }
 
-/// The keys of the last map of this depth, and of this one so far.
+/// The keys of this map so far, followed by the later keys of the last map of this depth.
 #[derive(Debug, Default)]
 pub(crate) struct Form {
-    last: Vec<Key>,
-    own: Vec<Key>,
+    keys: Vec<Key>,
+    /// How many of the keys are of this map.
+    own: usize,
 }
 
 impl Forms {
@@ -29,33 +30,39 @@ impl Forms {
         if self.last.len() == self.depth {
             self.last.push(Vec::new());
         }
-        let last = self.last.get_mut(self.depth).map(mem::take).unwrap_or_default();
+        let keys = self.last.get_mut(self.depth).map(mem::take).unwrap_or_default();
         self.depth += 1;
-        Form { own: Vec::with_capacity(last.len()), last }
+        Form { keys, own: 0 }
     }
 
     pub(crate) fn close(&mut self, form: Form) {
         self.depth -= 1;
         if let Some(last) = self.last.get_mut(self.depth) {
-            *last = form.own;
+            *last = form.keys;
+            last.truncate(form.own);
         }
     }
 }
 
 impl Form {
-    /// The key that the last map had at the index `at`.
-    pub(crate) fn known(&self, at: usize) -> Option<&str> {
-        self.last.get(at).map(Key::as_str)
+    /// Records that this map has the same key as the last one at the index `at`, and returns it.
+    pub(crate) fn repeat(&mut self, at: usize) -> Option<&Key> {
+        let key = self.keys.get(at).filter(|_| at == self.own)?;
+        self.own += 1;
+        Some(key)
     }
 
     /// Records a key. Returns whether the last map had it at the same index.
-    pub(crate) fn visit(&mut self, at: usize, key: &str) -> bool {
-        if at != self.own.len() || at >= KEYS_MAX || key.len() > KEY_BYTES_MAX {
+    pub(crate) fn visit(&mut self, at: usize, key: &Key) -> bool {
+        if at != self.own || at >= KEYS_MAX || key.as_bytes().len() > KEY_BYTES_MAX {
             return false;
         }
-        let key = Key::from(key);
-        let is_known = self.last.get(at) == Some(&key);
-        self.own.push(key);
-        is_known
+        self.own += 1;
+        match self.keys.get_mut(at) {
+            Some(known) if known == key => return true,
+            Some(other) => other.clone_from(key),
+            None => self.keys.push(key.clone()),
+        }
+        false
     }
 }

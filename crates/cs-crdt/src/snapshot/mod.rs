@@ -13,7 +13,7 @@ mod source;
 pub(crate) mod update;
 mod used;
 
-use alloc::{vec, vec::Vec};
+use alloc::{borrow::Cow, vec, vec::Vec};
 
 use crate::{
     actor::{Actor, Actors, Dot},
@@ -138,16 +138,21 @@ fn encode(actors: &Actors, context: &Context, floor: &Context, root: &Slot) -> V
     let mut sink = Sink::new(write_authors(actors, context, earlier, &mut out));
     sink.slot(root);
     if let Some(version) = out.first_mut() {
-        *version = match (floor.is_empty(), sink.format) {
-            (true, Format::First) => SNAPSHOT_VERSION,
-            (true, Format::Later) => SNAPSHOT_VERSION_LATER,
-            (false, Format::First | Format::Later) => SNAPSHOT_VERSION_COMPACT,
-            (true, Format::Latest) => SNAPSHOT_VERSION_LATEST,
-            (false, Format::Latest) => SNAPSHOT_VERSION_LATEST_COMPACT,
-        };
+        *version = version_of(floor, sink.format);
     }
     sink.into_columns().iter().for_each(|column| pack(column, &mut out));
     out
+}
+
+/// The first byte of a snapshot.
+fn version_of(floor: &Context, format: Format) -> u8 {
+    match (floor.is_empty(), format) {
+        (true, Format::First) => SNAPSHOT_VERSION,
+        (true, Format::Later) => SNAPSHOT_VERSION_LATER,
+        (false, Format::First | Format::Later) => SNAPSHOT_VERSION_COMPACT,
+        (true, Format::Latest) => SNAPSHOT_VERSION_LATEST,
+        (false, Format::Latest) => SNAPSHOT_VERSION_LATEST_COMPACT,
+    }
 }
 
 /// Writes each author with its last counter, now and in earlier versions. Returns a table that maps
@@ -206,7 +211,7 @@ fn read_authors(from: &mut Reader<'_>, actors: &mut Actors, earlier: usize) -> R
 /// Reads a snapshot. `known` is the reader's table of authors, which the table of the result
 /// extends. Every dot must be within the context and used once, and the neighbours of every item
 /// must exist. The bytes must be exactly those that writing the result gives. This is checked
-/// during reading. For parts of later formats, the result is written again and compared.
+/// during reading. For rare parts other than trees, the result is written again and compared.
 pub(crate) fn read(bytes: &[u8], known: &Actors) -> Result<Snapshot, LoadError> {
     let mut from = Reader::new(bytes);
     let version = from.u8()?;
@@ -220,13 +225,10 @@ pub(crate) fn read(bytes: &[u8], known: &Actors) -> Result<Snapshot, LoadError> 
     let mut actors = known.clone();
     let Authors { table, context, earlier: [floor, _] } =
         read_authors(&mut from, &mut actors, usize::from(is_compact))?;
-    let unpacked = read_columns(&mut from, COLUMNS)?;
-    let columns: Vec<&[u8]> = unpacked.iter().map(|column| &**column).collect();
-    let mut source =
-        Source::new(&columns, &table, [&context, &floor], &actors).ok_or(DecodeError::Truncated)?;
+    let columns = read_columns(&mut from)?;
+    let mut source = Source::new(&columns, &table, [&context, &floor], &actors);
     let root = source.slot(0)?;
-    let plain = if floor.is_empty() { SNAPSHOT_VERSION } else { SNAPSHOT_VERSION_COMPACT };
-    let is_checked = version == plain && !source.is_later;
+    let is_checked = source.is_checked && version == version_of(&floor, source.format);
     source.finish()?;
     let body = bytes.len() - from.rest().len();
     if !is_checked && bytes.get(..body) != Some(&*encode(&actors, &context, &floor, &root)) {
@@ -236,8 +238,12 @@ pub(crate) fn read(bytes: &[u8], known: &Actors) -> Result<Snapshot, LoadError> 
     Ok(Snapshot { state: State { actors, context, floor, root }, update: None, pending })
 }
 
-fn read_columns(from: &mut Reader<'_>, count: usize) -> Result<Vec<Vec<u8>>, DecodeError> {
-    (0..count).map(|_| unpack(from)).collect()
+fn read_columns<'a, const N: usize>(from: &mut Reader<'a>) -> Result<[Cow<'a, [u8]>; N], DecodeError> {
+    let mut columns = core::array::from_fn(|_| Cow::default());
+    for column in &mut columns {
+        *column = unpack(from)?;
+    }
+    Ok(columns)
 }
 
 /// Reads the waiting changes. They must ascend by author and first dot, and none may have been
@@ -280,7 +286,7 @@ fn ready(change: &Change, actors: &Actors, context: &Context) -> bool {
         dot.actor == 0
             || change.actors.get(dot.actor as usize).is_some_and(|actor| dot.counter <= last(actor))
     };
-    change.first == last(&change.author()) + 1 && change.references().all(met)
+    change.first == last(&change.author()) + 1 && change.all_references(met)
 }
 
 #[cfg(test)]

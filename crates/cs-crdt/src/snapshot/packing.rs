@@ -13,7 +13,7 @@
 //!
 //! A byte takes at least one bit, so unpacking allocates at most eight times the size of its input.
 
-use alloc::{vec, vec::Vec};
+use alloc::{borrow::Cow, vec, vec::Vec};
 
 use crate::{
     fault::DecodeError,
@@ -49,16 +49,15 @@ pub(crate) fn pack(bytes: &[u8], out: &mut Vec<u8>) {
 }
 
 /// Reads what [`pack`] wrote, and refuses all other bytes.
-pub(crate) fn unpack(from: &mut Reader<'_>) -> Result<Vec<u8>, DecodeError> {
+pub(crate) fn unpack<'a>(from: &mut Reader<'a>) -> Result<Cow<'a, [u8]>, DecodeError> {
     let count = usize::try_from(from.u64()?).map_err(|_| DecodeError::TooLarge)?;
     if count == 0 {
-        return Ok(Vec::new());
+        return Ok(Cow::default());
     }
     let (bytes, is_own) = match from.u8()? {
         0 => {
-            let bytes = from.take(count)?.to_vec();
-            let is_shortest = Code::of(&bytes).is_none();
-            (bytes, is_shortest)
+            let bytes = from.take(count)?;
+            (bytes.into(), Code::of(bytes).is_none())
         }
         1 if count / 8 <= from.rest().len() => {
             let start = from.rest();
@@ -66,7 +65,7 @@ pub(crate) fn unpack(from: &mut Reader<'_>) -> Result<Vec<u8>, DecodeError> {
             let table = start.get(..start.len() - from.rest().len()).unwrap_or_default();
             let bytes = read_codes(from, &lengths, count)?;
             let is_own = Code::of(&bytes).is_some_and(|code| code.table == table);
-            (bytes, is_own)
+            (bytes.into(), is_own)
         }
         1 => return Err(DecodeError::Truncated),
         _ => return Err(DecodeError::Invalid),

@@ -16,11 +16,12 @@ use crate::{
     state::marks::{Anchor, Mark, Marks},
     state::moves::Moves,
     state::returned::Returned,
-    state::sequence::Span,
+    state::row::Row,
+    state::sequence::{Items as _, Sequence, Span},
     state::slot::RareParts,
     state::slot::Slot,
     state::stretches::Stretches,
-    state::tree::{Node, Row, Spot, Tree},
+    state::tree::{Node, Spot, Tree},
     wire::{MAX_COUNTER, MAX_MARK_KEY_BYTES, put_u64},
 };
 
@@ -33,6 +34,8 @@ mod part {
     /// Nothing follows: a hidden change inserted the element.
     pub(crate) const HIDDEN: u8 = 16;
     pub(crate) const RETURNED: u8 = 32;
+    /// The parts that only the latest format has.
+    pub(crate) const LATEST: u8 = HIDDEN | RETURNED;
     pub(crate) const ALL: u8 = 63;
 }
 
@@ -125,8 +128,8 @@ impl Sink {
     fn tree(&mut self, tree: &Tree) {
         self.marks(&tree.presence);
         put_u64(tree.nodes.len() as u64, &mut self.shape);
-        for (id, node) in self.canonical(tree.nodes.iter().collect(), |entry| *entry.0) {
-            self.dot(*id);
+        for (id, node) in self.canonical(tree.nodes.iter().collect(), |entry| entry.0) {
+            self.dot(id);
             self.marks(&node.alive);
             put_u64(node.claims.len() as u64, &mut self.shape);
             for spot in self.canonical(node.claims.dots().collect(), |dot| *dot) {
@@ -145,11 +148,11 @@ impl Sink {
     }
 
     fn row(&mut self, tree: &Tree, parent: Option<Dot>) {
-        let empty = crate::state::sequence::Sequence::default();
+        let empty = Sequence::default();
         let runs = self.runs(tree.rows.get(&parent).unwrap_or(&empty));
         let mut items: Vec<Dot> = Vec::new();
         for part in runs {
-            let count = u64::from(crate::state::sequence::Items::len(&part.items));
+            let count = u64::from(part.items.len());
             items.extend((0..count).map(|at| part.id().plus(at)));
         }
         for dot in items {
@@ -170,6 +173,8 @@ impl Source<'_> {
         if tag == 0 || tag & !part::ALL != 0 {
             return Err(DecodeError::Invalid.into());
         }
+        self.format = self.format.max(if tag & part::LATEST > 0 { Format::Latest } else { Format::Later });
+        self.is_checked &= tag == part::TREE;
         let mut rare = RareParts { is_hidden: tag & part::HIDDEN > 0, ..RareParts::default() };
         if tag & part::FOLDS > 0 {
             self.read_folds(&mut rare)?;
@@ -285,37 +290,54 @@ impl Source<'_> {
 
     fn read_tree(&mut self, depth: usize) -> Result<Tree, LoadError> {
         let mut tree = Tree { presence: self.marks()?, ..Tree::default() };
+        let mut last = None;
         for _ in 0..self.shape.count(3)? {
             let id = self.dots(1, 0)?;
-            let mut node = Node { alive: self.marks()?, ..Node::default() };
-            for _ in 0..self.shape.count(0)? {
-                node.claims.insert(self.dots(1, 0)?, ());
-            }
-            node.content = self.slot(depth + 1)?;
-            if tree.nodes.insert(id, node).is_some() {
-                return Err(DecodeError::NotCanonical.into());
-            }
+            self.ascend(&mut last, id)?;
+            tree.nodes.insert(id, self.read_node(depth)?);
         }
-        self.read_row(&mut tree, None)?;
+        let mut spots = Vec::new();
+        let top = self.read_row(None, &mut spots)?;
+        let mut rows = Vec::from_iter(top.map(|row| (None, row)));
+        let mut last = None;
         for _ in 0..self.shape.count(1)? {
             let parent = self.dots(1, 0)?;
-            if !(self.is_update || tree.nodes.contains_key(&parent)) || tree.rows.contains_key(&Some(parent))
-            {
-                return Err(LoadError::Inconsistent);
-            }
-            self.read_row(&mut tree, Some(parent))?;
+            self.ascend(&mut last, parent)?;
+            let row = self.read_row(Some(parent), &mut spots)?;
+            rows.push((Some(parent), row.ok_or(DecodeError::NotCanonical)?));
         }
+        (tree.rows, tree.spots) = (rows.into_iter().collect(), spots.into_iter().collect());
         if self.is_update {
             return Ok(tree);
         }
         if !tree.is_whole(|id| self.floor.contains(id)) {
             return Err(LoadError::Inconsistent);
         }
+        if tree.is_blank() {
+            return Err(DecodeError::NotCanonical.into());
+        }
         tree.rebuild(self.known);
         Ok(tree)
     }
 
-    fn read_row(&mut self, tree: &mut Tree, parent: Option<Dot>) -> Result<(), LoadError> {
+    fn read_node(&mut self, depth: usize) -> Result<Node, LoadError> {
+        let mut node = Node { alive: self.marks()?, ..Node::default() };
+        let mut last = None;
+        for _ in 0..self.shape.count(0)? {
+            let spot = self.dots(1, 0)?;
+            self.ascend(&mut last, spot)?;
+            node.claims.insert(spot, ());
+        }
+        node.content = self.slot(depth + 1)?;
+        Ok(node)
+    }
+
+    /// Reads the row of a parent, and adds its spots to `spots`. `None` if it is empty.
+    fn read_row(
+        &mut self,
+        parent: Option<Dot>,
+        spots: &mut Vec<(Dot, Spot)>,
+    ) -> Result<Option<Sequence<Row>>, LoadError> {
         let mut missing = Vec::new();
         for Claim { id, count, gap } in self.claims()? {
             let (mut left, right) = (gap.left(), gap.right());
@@ -329,19 +351,14 @@ impl Source<'_> {
                     }
                 };
                 let (moved, from) = (named()?, named()?);
-                let node = moved.unwrap_or(dot);
-                if !(self.is_update || tree.nodes.contains_key(&node)) {
-                    return Err(LoadError::Inconsistent);
+                if moved == Some(dot) {
+                    return Err(DecodeError::NotCanonical.into());
                 }
-                let spot = Spot { node, parent, from, unix_ms: self.clock()? };
-                tree.spots.insert(dot, spot);
-                missing.push(Span::new(dot, left, right, Row::hidden(1)));
+                spots.push((dot, Spot { node: moved.unwrap_or(dot), parent, from, unix_ms: self.clock()? }));
+                missing.push(Span::new(dot, left, right, Row::one(false)));
                 left = Some(dot);
             }
         }
-        if !missing.is_empty() {
-            tree.rows.insert(parent, self.placed(missing)?);
-        }
-        Ok(())
+        (!missing.is_empty()).then(|| self.placed(missing)).transpose()
     }
 }

@@ -190,7 +190,7 @@ impl Sink {
         put_u64(map.child_count() as u64, &mut self.shape);
         self.key.clear();
         let mut form = self.forms.open();
-        for (at, (key, child)) in map.children().enumerate() {
+        for (at, (key, child)) in map.keyed_children().enumerate() {
             let is_known = form.visit(at, key);
             if is_known {
                 self.shared.push(-1);

@@ -1,13 +1,13 @@
 //! Reads the columns of a document. The bytes may come from an attacker.
 
-use alloc::{string::String, vec::Vec};
-use core::{cmp::Ordering, mem};
+use alloc::{borrow::Cow, vec::Vec};
+use core::cmp::Ordering;
 
 use crate::{
     actor::{Actors, Dot},
     fault::{DecodeError, LoadError},
     snapshot::{
-        COLUMNS, RUNS_PER_BYTE,
+        COLUMNS, Format, RUNS_PER_BYTE,
         column::Column,
         forms::{Form, Forms},
         origin, part,
@@ -28,6 +28,9 @@ use crate::{
     wire::{MAX_COUNTER, MAX_DEPTH, MAX_KEY_BYTES, Reader, read_scalar},
 };
 
+/// Room for at most this many members of a map is allocated before they are read.
+const CHILDREN_AT_ONCE: usize = 64;
+
 pub(crate) struct Source<'a> {
     table: &'a [u32],
     context: &'a Context,
@@ -37,8 +40,10 @@ pub(crate) struct Source<'a> {
     /// In an update, old items may be missing. The replica that joins it must have them, and checks
     /// that.
     pub(crate) is_update: bool,
-    /// Whether anything of format 2 was read.
-    pub(crate) is_later: bool,
+    /// The lowest format that has all that was read.
+    pub(crate) format: Format,
+    /// Whether reading has shown that the bytes so far are the only encoding of their content.
+    pub(crate) is_checked: bool,
     last: Vec<u64>,
     time: u64,
     pub(crate) shape: Reader<'a>,
@@ -62,23 +67,23 @@ pub(crate) struct Source<'a> {
 }
 
 impl<'a> Source<'a> {
-    /// `table` maps the snapshot's numbers of authors to local ones. `None` if columns are missing.
+    /// `table` maps the snapshot's numbers of authors to local ones.
     pub(crate) fn new(
-        columns: &[&'a [u8]],
+        columns: &'a [Cow<'_, [u8]>; COLUMNS],
         table: &'a [u32],
         [context, floor]: [&'a Context; 2],
         known: &'a Actors,
-    ) -> Option<Self> {
-        let columns: [&[u8]; COLUMNS] = columns.try_into().ok()?;
+    ) -> Self {
         let [shape, text, actors, counters, times, lengths, origin_authors, origins, integers, shared, rests] =
             columns;
-        Some(Self {
+        Self {
             table,
             context,
             floor,
             known,
             is_update: false,
-            is_later: false,
+            format: Format::First,
+            is_checked: true,
             last: alloc::vec![0; table.len()],
             time: 0,
             shape: Reader::new(shape),
@@ -96,7 +101,7 @@ impl<'a> Source<'a> {
             forms: Forms::default(),
             used: Used::default(),
             items: Used::default(),
-        })
+        }
     }
 
     /// Checks that every column was read to its end, and that no dot is used twice.
@@ -115,6 +120,7 @@ impl<'a> Source<'a> {
 
     /// Reads `count` consecutive dots, which must be within the context. The next dot of their
     /// author is read as a difference from the first dot plus `past`.
+    #[inline(always)]
     pub(crate) fn dots(&mut self, count: u64, past: u64) -> Result<Dot, LoadError> {
         let number = usize::try_from(self.actors.next()?).map_err(|_| DecodeError::Invalid)?;
         let step = self.counters.next()?;
@@ -129,6 +135,7 @@ impl<'a> Source<'a> {
         Ok(dot)
     }
 
+    #[inline(always)]
     pub(crate) fn used_dots(&mut self, count: u64) -> Result<Dot, LoadError> {
         let dot = self.dots(count, 0)?;
         self.used.push(dot, count);
@@ -137,7 +144,7 @@ impl<'a> Source<'a> {
 
     /// Checks that the dots of a list ascend by their authors' bytes, then by counter. A snapshot
     /// numbers authors in this order.
-    fn ascend(&self, last: &mut Option<Dot>, dot: Dot) -> Result<(), DecodeError> {
+    pub(crate) fn ascend(&self, last: &mut Option<Dot>, dot: Dot) -> Result<(), DecodeError> {
         let is_next = last.is_none_or(|last| self.known.compare(last, dot) == Ordering::Less);
         *last = Some(dot);
         if is_next { Ok(()) } else { Err(DecodeError::NotCanonical) }
@@ -148,11 +155,21 @@ impl<'a> Source<'a> {
     }
 
     /// Recursion is bounded by `MAX_DEPTH`.
+    #[inline(always)]
     pub(crate) fn slot(&mut self, depth: usize) -> Result<Slot, LoadError> {
         if depth > MAX_DEPTH {
             return Err(DecodeError::TooDeep.into());
         }
-        let mut tag = self.shape.u8()?;
+        match self.shape.u8()? {
+            0 => Ok(Slot::BLANK),
+            part::ONE => self.write().map(|(dot, written)| Slot::Plain(Entries::one(dot, written))),
+            tag => self.other_slot(tag, depth),
+        }
+    }
+
+    /// Reads a place that holds more than one scalar.
+    #[inline(never)]
+    fn other_slot(&mut self, mut tag: u8, depth: usize) -> Result<Slot, LoadError> {
         let has_extra = tag == part::EXTRA;
         if has_extra {
             tag = self.shape.u8()?;
@@ -179,7 +196,6 @@ impl<'a> Source<'a> {
             return Err(DecodeError::NotCanonical.into());
         }
         if has_extra {
-            self.is_later = true;
             self.rare(&mut slot, depth)?;
         }
         Ok(slot)
@@ -195,13 +211,16 @@ impl<'a> Source<'a> {
         let mut register = Entries::Empty;
         let mut last = None;
         for _ in 0..count {
-            let dot = self.used_dots(1)?;
+            let (dot, written) = self.write()?;
             self.ascend(&mut last, dot)?;
-            let unix_ms = self.clock()?;
-            let scalar = self.scalar()?;
-            register.insert(dot, Written { unix_ms, scalar });
+            register.insert(dot, written);
         }
         Ok(register)
+    }
+
+    #[inline(always)]
+    fn write(&mut self) -> Result<(Dot, Written), LoadError> {
+        Ok((self.used_dots(1)?, Written { unix_ms: self.clock()?, scalar: self.scalar()? }))
     }
 
     pub(crate) fn clock(&mut self) -> Result<u64, LoadError> {
@@ -209,6 +228,7 @@ impl<'a> Source<'a> {
         Ok(self.time)
     }
 
+    #[inline(always)]
     pub(crate) fn scalar(&mut self) -> Result<Scalar, LoadError> {
         match self.shape.rest().first() {
             Some(5) => self.shape.u8()?,
@@ -245,46 +265,38 @@ impl<'a> Source<'a> {
 
     fn map(&mut self, depth: usize) -> Result<Map, LoadError> {
         let presence = self.marks()?;
-        let mut children = Vec::new();
+        let count = self.shape.count(1)?;
+        let mut children: Vec<(Key, Slot)> = Vec::with_capacity(count.min(CHILDREN_AT_ONCE));
         let mut form = self.forms.open();
-        let mut key = String::new();
-        for at in 0..self.shape.count(1)? {
-            self.key(at, &mut form, &mut key)?;
+        for at in 0..count {
+            let key = self.key(at, &mut form, children.last().map(|last| &last.0))?;
             let child = self.slot(depth + 1)?;
             if child.is_blank() {
                 return Err(DecodeError::NotCanonical.into());
             }
-            children.push((Key::from(&*key), child));
+            children.push((key, child));
         }
         self.forms.close(form);
         Ok(Map::of(presence, children))
     }
 
-    /// Replaces `key` by the next key, which must be greater.
-    fn key(&mut self, at: usize, form: &mut Form, key: &mut String) -> Result<(), LoadError> {
+    /// Reads the key with the index `at`, which must be greater than the one `before` it.
+    fn key(&mut self, at: usize, form: &mut Form, before: Option<&Key>) -> Result<Key, LoadError> {
         let shared = self.shared.next()?;
         if shared == -1 {
-            let known = form.known(at).filter(|known| at == 0 || *known > key.as_str());
-            let known = known.ok_or(DecodeError::NotCanonical)?;
-            key.clear();
-            key.push_str(known);
-            form.visit(at, key);
-            return Ok(());
+            let known = form.repeat(at).filter(|known| Some(*known) > before);
+            return Ok(known.ok_or(DecodeError::NotCanonical)?.clone());
         }
         let (shared, rest) = (to_length(shared)?, to_length(self.rests.next()?)?);
         if rest > MAX_KEY_BYTES || shared + rest > MAX_KEY_BYTES {
             return Err(DecodeError::TooLarge.into());
         }
-        let mut bytes = mem::take(key).into_bytes();
         let rest = self.text.take(rest)?;
+        let bytes = before.map(Key::as_bytes).unwrap_or_default();
         // The key must be greater, and must share no further byte.
-        if shared > bytes.len() || (at > 0 && rest.first() <= bytes.get(shared)) {
-            return Err(DecodeError::NotCanonical.into());
-        }
-        bytes.truncate(shared);
-        bytes.extend_from_slice(rest);
-        *key = String::from_utf8(bytes).map_err(|_| DecodeError::Invalid)?;
-        if form.visit(at, key) { Err(DecodeError::NotCanonical.into()) } else { Ok(()) }
+        let start = bytes.get(..shared).filter(|_| at == 0 || rest.first() > bytes.get(shared));
+        let key = Key::of_parts(start.ok_or(DecodeError::NotCanonical)?, rest).ok_or(DecodeError::Invalid)?;
+        if form.visit(at, &key) { Err(DecodeError::NotCanonical.into()) } else { Ok(key) }
     }
 
     fn set(&mut self) -> Result<Set, LoadError> {
@@ -326,22 +338,31 @@ impl<'a> Source<'a> {
 
     fn list(&mut self, depth: usize) -> Result<List, LoadError> {
         let presence = self.marks()?;
-        let mut missing = Vec::new();
-        for Claim { id, count, gap } in self.claims()? {
+        let claims = self.claims()?;
+        let mut missing = Vec::with_capacity(claims.len());
+        for Claim { id, count, gap } in claims {
             let (mut left, right) = (gap.left(), gap.right());
             let mut at = 0;
             while at < count {
                 let length = (count - at).min(RUN_ITEMS_MAX as u64);
-                let mut slots = Vec::with_capacity(length as usize);
-                for _ in 0..length {
-                    slots.push(self.slot(depth + 1)?);
-                }
-                missing.push(Span::new(id.plus(at), left, right, Run::new(slots)));
+                missing.push(Span::new(id.plus(at), left, right, self.run(length as usize, depth + 1)?));
                 at += length;
                 left = Some(id.plus(at - 1));
             }
         }
         Ok(List::of(presence, self.placed(missing)?))
+    }
+
+    /// Reads `count` elements of a list.
+    fn run(&mut self, count: usize, depth: usize) -> Result<Run, LoadError> {
+        if count == 1 {
+            return self.slot(depth).map(Run::from);
+        }
+        let mut slots = Vec::with_capacity(count);
+        for _ in 0..count {
+            slots.push(self.slot(depth)?);
+        }
+        Ok(Run::new(slots))
     }
 
     fn body(&mut self) -> Result<Text, LoadError> {

@@ -4,7 +4,7 @@
 use super::*;
 use alloc::format;
 
-use crate::{document::Document, value::Value};
+use crate::{Document, Path, Transaction, Value};
 use proptest::{collection::vec as some, prelude::*};
 
 /// A document by two authors, who joined each other's state now and then.
@@ -36,6 +36,29 @@ fn document(steps: &[(bool, u8, u8, u8, bool)]) -> Document {
     one
 }
 
+/// A small tree whose nodes two authors move and remove, often at the same time.
+fn tree(steps: &[(bool, u8, u8, u8, bool)]) -> Document {
+    let mut one = Document::new([5; 32]);
+    let mut nodes = Vec::new();
+    let plant =
+        |tx: &mut Transaction<'_>| (0..3).try_for_each(|at| tx.plant("t", None, at).map(|id| nodes.push(id)));
+    one.edit(0, plant).unwrap();
+    let mut other = one.fork([3; 32]);
+    for (who, what, at, to, hears) in steps.iter().take(8) {
+        if *hears && what % 2 == 0 {
+            one.merge(&other).unwrap();
+        }
+        let (node, parent) = (nodes[usize::from(at % 3)], nodes.get(usize::from(to % 4)).copied());
+        // Some of these edits are refused, such as a move below the node itself.
+        let _ = if *who { &mut one } else { &mut other }.edit(0, |tx| match what % 5 {
+            0 => tx.remove(Path::from("t").node(node)),
+            _ => tx.graft("t", node, parent, 0),
+        });
+    }
+    one.merge(&other).unwrap();
+    one
+}
+
 /// A snapshot in its parts: header, columns, waiting changes.
 fn parts(saved: &[u8]) -> (&[u8], Vec<Vec<u8>>, &[u8]) {
     let mut from = Reader::new(saved);
@@ -45,20 +68,21 @@ fn parts(saved: &[u8]) -> (&[u8], Vec<Vec<u8>>, &[u8]) {
         from.u64().unwrap();
     }
     let header = saved.len() - from.rest().len();
-    let columns = (0..11).map(|_| unpack(&mut from).unwrap()).collect();
+    let columns = (0..11).map(|_| unpack(&mut from).unwrap().into_owned()).collect();
     (&saved[..header], columns, from.rest())
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(64))]
+    #![proptest_config(ProptestConfig::with_cases(128))]
 
     /// CRDT-9: the checks during reading refuse all bytes that writing the result would not give.
     #[test]
     fn damaged_columns_are_refused_or_saved_again_as_the_same_bytes(
         steps in some((any::<bool>(), any::<u8>(), 0u8..40, any::<u8>(), any::<bool>()), 1..40),
         damage in some(some((0usize..11, any::<u16>(), 0u8..12, any::<bool>()), 1..4), 200),
+        is_tree: bool,
     ) {
-        let saved = document(&steps).save();
+        let saved = if is_tree { tree(&steps) } else { document(&steps) }.save();
         let (header, columns, waiting) = parts(&saved);
         for spots in damage {
             let mut columns = columns.clone();

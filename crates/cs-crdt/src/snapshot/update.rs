@@ -7,7 +7,7 @@ use crate::{
     change::Change,
     fault::{DecodeError, LoadError},
     snapshot::{
-        Authors, COLUMNS, Snapshot, packing::pack, read_authors, read_columns, read_pending, sink::Sink,
+        Authors, Snapshot, packing::pack, read_authors, read_columns, read_pending, sink::Sink,
         source::Source, write_authors, write_pending,
     },
     state::State,
@@ -16,9 +16,6 @@ use crate::{
     state::join::{Kept, Update},
     wire::{Reader, UPDATE_VERSION, put_u64},
 };
-
-/// Columns of an update: those of a snapshot, and two with the old dots that are left.
-const UPDATE_COLUMNS: usize = COLUMNS + 2;
 
 /// Writes what `state` has and a replica at `base` lacks. `state` must have reached `base`.
 pub(crate) fn write(state: &State, base: &Context, pending: &[&Change]) -> Vec<u8> {
@@ -98,13 +95,11 @@ pub(crate) fn read(mut from: Reader<'_>, bytes: &[u8], known: &Actors) -> Result
     if base.is_empty() {
         return Err(DecodeError::NotCanonical.into());
     }
-    let unpacked = read_columns(&mut from, UPDATE_COLUMNS)?;
-    let columns: Vec<&[u8]> = unpacked.iter().map(|column| &**column).collect();
-    let (columns, kept) = columns.split_at_checked(COLUMNS).ok_or(DecodeError::Truncated)?;
-    let [alive, claims] = kept else { return Err(DecodeError::Truncated.into()) };
-    let kept = Kept { alive: read_dots(alive, &table, &base)?, claims: read_dots(claims, &table, &base)? };
-    let mut source =
-        Source::new(columns, &table, [&context, &floor], &actors).ok_or(DecodeError::Truncated)?;
+    let columns = read_columns(&mut from)?;
+    // Two more columns have the old dots that are left.
+    let [alive, claims] = read_columns(&mut from)?;
+    let kept = Kept { alive: read_dots(&alive, &table, &base)?, claims: read_dots(&claims, &table, &base)? };
+    let mut source = Source::new(&columns, &table, [&context, &floor], &actors);
     source.is_update = true;
     let root = source.slot(0)?;
     source.finish()?;

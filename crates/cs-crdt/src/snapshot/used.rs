@@ -13,6 +13,7 @@ const BITS_PER_STRETCH: u64 = 16;
 pub(crate) struct Used(Vec<(Dot, u64)>);
 
 impl Used {
+    #[inline]
     pub(crate) fn push(&mut self, first: Dot, count: u64) {
         match self.0.last_mut() {
             Some((before, own)) if before.plus(*own) == first => *own += count,

@@ -31,20 +31,32 @@ pub(crate) fn apply_change(root: &mut Slot, change: &Change, author: u32, actors
     let mut wide: BTreeMap<u32, Seen> = BTreeMap::new();
     let mut loose: BTreeSet<u32> = BTreeSet::new();
     let is_flood = change.edits.iter().filter(|edit| shapes_a_tree(&edit.action)).count() > TREE_EDITS_MAX;
-    let mut ineffective = 0;
+    let mut effective = 0;
     let mut dot = Dot::new(author, change.first);
-    for edit in &change.edits {
-        let hops = hops_of(&change.places, edit.place);
-        let effect = root.edit_at(&hops, &mut |slot| {
-            let wide = (slot.is_wide() && clears_place(&edit.action)).then_some(&mut wide);
-            let effect = apply_edit(slot, edit, dot, change.unix_ms, actors, wide);
-            if is_flood && shapes_a_tree(&edit.action) && slot.edit_tree(Tree::loosen) == Some(true) {
-                loose.insert(edit.place);
+    let mut apply = |slot: &mut Slot, edit: &Edit, dot: Dot| {
+        let wide = (slot.is_wide() && clears_place(&edit.action)).then_some(&mut wide);
+        let effect = apply_edit(slot, edit, dot, change.unix_ms, actors, wide);
+        if is_flood && shapes_a_tree(&edit.action) && slot.edit_tree(Tree::loosen) == Some(true) {
+            loose.insert(edit.place);
+        }
+        effect
+    };
+    let place = |edit: &Edit| change.places.get(edit.place.checked_sub(1)? as usize);
+    let parent = |edit: &Edit| place(edit).map(|place| place.parent);
+    // Consecutive edits of the members of one container share the walk down to it.
+    for edits in change.edits.chunk_by(|a, b| parent(a) == parent(b)) {
+        let hops = hops_of(&change.places, edits.first().and_then(parent).unwrap_or(0));
+        let first = dot;
+        root.edit_at(&hops, &mut |container| {
+            let mut dot = first;
+            for edit in edits {
+                let hop = place(edit).map(|place| &place.hop);
+                let effect = container.edit_at(hop.as_slice(), &mut |slot| apply(slot, edit, dot));
+                effective += usize::from(effect == Some(true));
+                dot = dot.plus(edit.action.width());
             }
-            effect
         });
-        ineffective += usize::from(effect != Some(true));
-        dot = dot.plus(edit.action.width());
+        dot = dot.plus(edits.iter().map(|edit| edit.action.width()).sum());
     }
     for (place, seen) in wide {
         root.edit_at(&hops_of(&change.places, place), &mut |slot| slot.clear(&seen));
@@ -54,7 +66,7 @@ pub(crate) fn apply_change(root: &mut Slot, change: &Change, author: u32, actors
             slot.edit_tree(|tree| tree.rebuild(actors))
         });
     }
-    ineffective
+    change.edits.len() - effective
 }
 
 /// If a change has more edits of trees than this, their shapes may be computed once, at its end.
@@ -72,7 +84,7 @@ pub(crate) fn apply_hidden(root: &mut Slot, change: &Change, author: u32, actors
         let width = edit.action.width();
         root.edit_at(&hops_of(&change.places, edit.place), &mut |slot| match &edit.action {
             Action::Insert { left, right, items } => slot.edit_parts(|parts| {
-                let slots = items.iter().map(hidden_slot).collect();
+                let slots = items.iter().map(hidden_slot);
                 parts.list.get_or_insert_default().insert(dot, *left, *right, slots, actors);
             }),
             Action::Splice { left, right, .. } => slot.edit_parts(|parts| {
@@ -98,7 +110,7 @@ fn hide_later(slot: &mut Slot, action: &Action, dot: Dot, unix_ms: u64, actors: 
     match action {
         Action::Move { left, right, .. } => slot.edit_parts(|parts| {
             let list = parts.list.get_or_insert_default();
-            list.insert(dot, *left, *right, Vec::from([Slot::default()]), actors);
+            list.insert(dot, *left, *right, [Slot::BLANK], actors);
         }),
         Action::Plant(target) => slot.edit_parts(|parts| {
             parts.rare.get_or_insert_default().tree.plant(dot, *target, unix_ms, false, actors);
@@ -213,7 +225,7 @@ fn apply_later(
     match action {
         Action::Move { element, left, right } => {
             let Some(list) = list.as_mut().filter(|list| list.runs.contains(*element)) else { return false };
-            if !list.insert(dot, *left, *right, Vec::from([Slot::default()]), actors) {
+            if !list.insert(dot, *left, *right, [Slot::BLANK], actors) {
                 return false;
             }
             rare.get_or_insert_default().moves.claim(list, *element, dot, seen, unix_ms, actors);
@@ -302,8 +314,8 @@ fn remove(parts: &mut Parts, dot: Dot, (first, count): (Dot, u64), seen: &Seen, 
     removed
 }
 
-fn slots_of(items: &[Item], dot: Dot, unix_ms: u64) -> Vec<Slot> {
-    let slot_of = |(at, item): (usize, &Item)| {
+fn slots_of(items: &[Item], dot: Dot, unix_ms: u64) -> impl ExactSizeIterator<Item = Slot> {
+    let slot_of = move |(at, item): (usize, &Item)| {
         let mut slot = Slot::default();
         let dot = dot.plus(at as u64);
         match item {
@@ -312,5 +324,5 @@ fn slots_of(items: &[Item], dot: Dot, unix_ms: u64) -> Vec<Slot> {
         }
         slot
     };
-    items.iter().enumerate().map(slot_of).collect()
+    items.iter().enumerate().map(slot_of)
 }

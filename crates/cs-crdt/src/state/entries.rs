@@ -124,6 +124,7 @@ impl<V> Entries<V> {
         entry.map_or(Self::Empty, |(dot, value)| Self::one(dot, value))
     }
 
+    #[inline]
     pub(crate) fn one(dot: Dot, value: V) -> Self {
         match ShortDot::new(dot) {
             Some(dot) => Self::One(dot, value),

@@ -135,6 +135,9 @@ pub(crate) fn place_all<C: Items>(
     mut missing: Vec<Span<C>>,
     actors: &Actors,
 ) -> usize {
+    if missing.is_empty() {
+        return 0;
+    }
     missing.sort_by_key(|span| span.id());
     let ranges: Vec<(Dot, u64)> = missing.iter().map(|span| (span.id(), span.items.len().into())).collect();
     let mut missing: Vec<Option<Span<C>>> = missing.into_iter().map(Some).collect();

@@ -146,9 +146,12 @@ impl List {
 
     /// Computes `aside` again, after all elements changed.
     fn find_aside(&mut self) {
-        let items =
-            self.runs.spans().flat_map(|span| (0..).map(|at| span.id().plus(at)).zip(span.items.slots()));
-        self.aside = items.filter(|(_, slot)| is_aside(slot)).map(|(dot, _)| dot).collect();
+        let unshown = |span: &Span<Run>| {
+            let first = span.id();
+            let held = span.items.unshown().filter(|(_, slot)| slot.holds_any());
+            held.map(|(at, _)| first.plus(at.into())).collect::<Vec<Dot>>()
+        };
+        self.aside = self.runs.spans().flat_map(unshown).collect();
     }
 
     /// Makes a list from the parts that a snapshot has.
@@ -170,17 +173,19 @@ impl List {
         id: Dot,
         left: Option<Dot>,
         right: Option<Dot>,
-        slots: Vec<Slot>,
+        slots: impl IntoIterator<Item = Slot, IntoIter: ExactSizeIterator>,
         actors: &Actors,
     ) -> bool {
         let mut rest = slots.into_iter();
         let (mut id, mut left) = (id, left);
         while rest.len() > 0 {
-            // Each run allocates memory only for its own elements.
-            let mut run = Vec::with_capacity(rest.len().min(RUN_ITEMS_MAX));
-            run.extend(rest.by_ref().take(RUN_ITEMS_MAX));
-            let count = run.len() as u64;
-            if !self.runs.insert(Span::new(id, left, right, Run::new(run)), actors) {
+            let count = rest.len().min(RUN_ITEMS_MAX);
+            let run = match count {
+                1 => rest.next().unwrap_or_default().into(),
+                _ => Run::new(rest.by_ref().take(count).collect()),
+            };
+            let count = count as u64;
+            if !self.runs.insert(Span::new(id, left, right, run), actors) {
                 return false;
             }
             left = Some(id.plus(count - 1));

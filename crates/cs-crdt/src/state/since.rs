@@ -179,17 +179,12 @@ impl RareParts {
 impl Tree {
     fn since(&self, base: &Context) -> Self {
         let is_new = |dot: &Dot| !base.contains(*dot);
-        let nodes = self.nodes.iter().map(|(id, node)| (*id, node.since(base)));
+        let nodes = self.nodes.iter().map(|(id, node)| (id, node.since(base)));
         let rows = self.rows.iter().map(|(parent, row)| (*parent, new_items(row, base)));
         Self {
             presence: self.presence.since(base),
             nodes: nodes.filter(|(id, node)| is_new(id) || !node.is_blank()).collect(),
-            spots: self
-                .spots
-                .iter()
-                .filter(|(dot, _)| is_new(dot))
-                .map(|(dot, spot)| (*dot, *spot))
-                .collect(),
+            spots: self.spots.iter().filter(|(dot, _)| is_new(dot)).map(|(dot, spot)| (dot, *spot)).collect(),
             rows: rows.filter(|(_, row)| !row.is_empty()).collect(),
             ..Self::default()
         }

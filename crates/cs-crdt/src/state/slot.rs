@@ -134,6 +134,11 @@ impl Slot {
     /// A place that holds nothing.
     pub(crate) const BLANK: Self = Self::Plain(Entries::Empty);
 
+    /// A place that holds one scalar.
+    pub(crate) fn of(dot: Dot, unix_ms: u64, scalar: Scalar) -> Self {
+        Self::Plain(Entries::one(dot, Written { unix_ms, scalar }))
+    }
+
     pub(crate) fn register(&self) -> &Entries<Written> {
         match self {
             Self::Plain(register) => register,
@@ -196,14 +201,23 @@ impl Slot {
 
     /// Lets `edit` change the parts, then drops the blank ones.
     pub(crate) fn edit_parts<R>(&mut self, edit: impl FnOnce(&mut Parts) -> R) -> R {
-        let mut wide = match mem::take(self) {
-            Self::Plain(register) => Box::new((register, Parts::default())),
-            Self::Wide(wide) => wide,
-        };
-        let result = edit(&mut wide.1);
-        wide.1.prune();
-        *self = if wide.1.is_blank() { Self::Plain(wide.0) } else { Self::Wide(wide) };
+        let (register, parts) = self.widened();
+        let result = edit(parts);
+        parts.prune();
+        if parts.is_blank() {
+            *self = Self::Plain(mem::take(register));
+        }
         result
+    }
+
+    fn widened(&mut self) -> &mut (Entries<Written>, Parts) {
+        if let Self::Plain(register) = self {
+            *self = Self::Wide(Box::new((mem::take(register), Parts::default())));
+        }
+        match self {
+            Self::Wide(wide) => wide,
+            Self::Plain(_) => unreachable!("it was made wide"),
+        }
     }
 
     pub(crate) fn map(&self) -> Option<&Map> {
@@ -261,7 +275,11 @@ impl Slot {
 
     /// Whether this place, as an item of a list, shows an element: its own or one that was moved
     /// here.
+    #[inline]
     pub(crate) fn is_shown(&self) -> bool {
+        if let Self::Plain(register) = self {
+            return !register.is_empty();
+        }
         match self.position() {
             Position::Home => self.is_element(),
             Position::Away => false,
@@ -377,6 +395,13 @@ impl Slot {
     /// update.
     pub(crate) fn lasting_map(&mut self) -> Option<&mut Map> {
         self.parts_mut()?.map.as_mut().filter(|map| map.is_live())
+    }
+
+    /// The list that is shown here, if it has its own mark. An insertion then changes nothing above.
+    pub(crate) fn lasting_list(&mut self) -> Option<&mut List> {
+        let parts = self.parts_mut()?;
+        let is_shown = !parts.map.as_ref().is_some_and(Map::is_live);
+        parts.list.as_deref_mut().filter(|list| is_shown && !list.presence.is_empty())
     }
 
     /// The text that is shown here, if it has its own mark. Such a text stays live even if all

@@ -28,57 +28,14 @@ use crate::{
     actor::{Actors, Dot},
     id::Id,
     state::context::{Context, Seen},
+    state::dot_map::DotMap,
     state::entries::Entries,
     state::join::{Join, adopt},
-    state::sequence::{Items, Sequence, Span},
+    state::row::Row,
+    state::sequence::{Items as _, Sequence, Span},
     state::slot::Slot,
     value::Value,
 };
-
-/// Maximum number of positions of a run in memory.
-const ROW_ITEMS_MAX: usize = 32;
-
-/// Positions among the children of one node: for each, whether it shows a node now.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Row(Vec<bool>);
-
-impl Row {
-    /// Makes `count` positions that show nothing.
-    pub(crate) fn hidden(count: u32) -> Self {
-        Self(vec![false; count as usize])
-    }
-}
-
-impl Items for Row {
-    fn len(&self) -> u32 {
-        self.0.len() as u32
-    }
-
-    fn visible(&self) -> u32 {
-        self.0.iter().filter(|shown| **shown).count() as u32
-    }
-
-    fn split_off(&mut self, at: u32) -> Self {
-        Self(self.0.split_off(at as usize))
-    }
-
-    fn append(&mut self, next: &mut Self) -> bool {
-        let has_room = self.0.len() + next.0.len() <= ROW_ITEMS_MAX;
-        if has_room {
-            self.0.append(&mut next.0);
-        }
-        has_room
-    }
-
-    fn offset_of_visible(&self, within: u32) -> u32 {
-        let mut shown = self.0.iter().enumerate().filter(|(_, shown)| **shown);
-        shown.nth(within as usize).map_or(within, |(at, _)| at as u32)
-    }
-
-    fn visible_before(&self, offset: u32) -> u32 {
-        self.0.iter().take(offset as usize).filter(|shown| **shown).count() as u32
-    }
-}
 
 /// A position of a node, from its creation or from a move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,8 +96,8 @@ pub(crate) struct NodeState {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Tree {
     pub(crate) presence: Entries<()>,
-    pub(crate) nodes: BTreeMap<Dot, Node>,
-    pub(crate) spots: BTreeMap<Dot, Spot>,
+    pub(crate) nodes: DotMap<Node>,
+    pub(crate) spots: DotMap<Spot>,
     pub(crate) rows: BTreeMap<Option<Dot>, Sequence<Row>>,
     /// Nodes whose winning spot would close a cycle.
     pub(crate) astray: BTreeSet<Dot>,
@@ -211,8 +168,7 @@ impl Tree {
     pub(crate) fn children(&self, parent: Option<Dot>, actors: &Actors) -> Vec<Dot> {
         let mut children = Vec::new();
         for span in self.rows.get(&parent).into_iter().flat_map(|row| row.spans()) {
-            let shown = span.items.0.iter().enumerate().filter(|(_, shown)| **shown);
-            let nodes = shown.filter_map(|(at, _)| self.spots.get(&span.id().plus(at as u64)));
+            let nodes = span.items.shown().filter_map(|at| self.spots.get(&span.id().plus(at.into())));
             children.extend(nodes.map(|spot| spot.node));
         }
         if parent.is_none() {
@@ -221,6 +177,14 @@ impl Tree {
             children.extend(strays);
         }
         children
+    }
+
+    /// The index of a node among the shown children of `parent`, if it is one of them.
+    pub(crate) fn index(&self, node: Dot, parent: Option<Dot>, actors: &Actors) -> Option<usize> {
+        match self.nodes.get(&node).filter(|node| node.shown)?.at {
+            Some(spot) => self.rows.get(&parent)?.index_of(spot),
+            None => self.children(parent, actors).iter().position(|child| *child == node),
+        }
     }
 
     /// All shown nodes with their parents, parents before children, siblings in order. Takes linear
@@ -255,7 +219,7 @@ impl Tree {
         if spot.parent.is_some_and(|parent| !self.nodes.contains_key(&parent)) {
             return false;
         }
-        let span = Span::new(dot, target.left, target.right, Row::hidden(1));
+        let span = Span::new(dot, target.left, target.right, Row::one(false));
         let row = self.rows.entry(spot.parent).or_default();
         if !row.insert(span, actors) {
             if row.is_empty() {
@@ -415,33 +379,30 @@ impl Tree {
         let mut next = Some(node).filter(|_| !self.is_loose);
         while let Some(id) = next {
             self.climbed.0 += 1;
-            let below = self.rows.get(&Some(id)).is_some_and(|row| row.visible() > 0);
             let Some(node) = self.nodes.get_mut(&id) else { return };
-            let shown = below || !node.alive.is_empty();
+            let shown =
+                !node.alive.is_empty() || self.rows.get(&Some(id)).is_some_and(|row| row.visible() > 0);
             if shown == node.shown {
                 return;
             }
             node.shown = shown;
             let Some(spot) = node.at else { return };
-            self.show(spot, shown);
-            next = self.spots.get(&spot).and_then(|spot| spot.parent);
+            next = self.show(spot, shown);
         }
     }
 
-    pub(crate) fn show(&mut self, spot: Dot, shown: bool) {
+    /// Sets whether a spot shows its node. Returns the parent there.
+    pub(crate) fn show(&mut self, spot: Dot, shown: bool) -> Option<Dot> {
         let parent = self.spots.get(&spot).and_then(|spot| spot.parent);
         if let Some(row) = self.rows.get_mut(&parent) {
-            row.edit_item(spot, |items, at| {
-                if let Some(flag) = items.0.get_mut(at as usize) {
-                    *flag = shown;
-                }
-            });
+            row.edit_item(spot, |items, at| items.show(at, shown));
         }
+        parent
     }
 
     pub(crate) fn clear(&mut self, seen: &Seen) {
         self.presence.clear(seen);
-        let ids: Vec<Dot> = self.nodes.keys().copied().collect();
+        let ids: Vec<Dot> = self.nodes.keys().collect();
         for node in self.nodes.values_mut() {
             node.alive.clear(seen);
             node.content.clear(seen);
@@ -461,11 +422,11 @@ impl Tree {
             let nodes = &self.nodes;
             self.spots.retain(|spot, own| {
                 own.from = None;
-                nodes.get(&own.node).is_some_and(|node| node.at == Some(*spot))
+                nodes.get(&own.node).is_some_and(|node| node.at == Some(spot))
             });
             self.rows.retain(|parent, row| {
                 row.compact(|_, items| {
-                    items.0.iter().map(|shown| (1, shown.then(|| Row(vec![true])))).collect()
+                    (0..items.len()).map(|at| (1, items.is_shown(at).then_some(Row::one(true)))).collect()
                 });
                 parent.is_none_or(|parent| nodes.contains_key(&parent)) && !row.is_empty()
             });
@@ -485,9 +446,10 @@ impl Tree {
     /// may lack the spot of their creation.
     pub(crate) fn is_whole(&self, may_move: impl Fn(Dot) -> bool) -> bool {
         let is_node = |node: Dot| self.nodes.contains_key(&node);
-        let of_node = |(id, node): (&Dot, &Node)| {
-            let is_own = |spot: Dot| self.spots.get(&spot).is_some_and(|spot| spot.node == *id);
-            !node.claims.is_empty() && (is_own(*id) || may_move(*id)) && node.claims.dots().all(is_own)
+        let of_node = |(id, node): (Dot, &Node)| {
+            let is_own = |spot: Dot| self.spots.get(&spot).is_some_and(|spot| spot.node == id);
+            let is_planted = || node.claims.contains(id) || is_own(id) || may_move(id);
+            !node.claims.is_empty() && is_planted() && node.claims.dots().all(is_own)
         };
         self.nodes.iter().all(of_node)
             && self.spots.values().all(|spot| is_node(spot.node) && spot.parent.is_none_or(is_node))
@@ -499,12 +461,13 @@ impl Tree {
         }
         self.presence.join(other.presence, join);
         let mut others = other.nodes;
-        join.expect(|| others.keys().all(|id| join.is_new(*id) || self.nodes.contains_key(id)));
-        others.keys().for_each(|id| _ = self.nodes.entry(*id).or_default());
-        for (id, own) in &mut self.nodes {
-            own.join(others.remove(id).unwrap_or_default(), join);
+        let new: Vec<Dot> = others.keys().filter(|id| !self.nodes.contains_key(id)).collect();
+        join.expect(|| new.iter().all(|id| join.is_new(*id)));
+        self.nodes.extend(new.into_iter().map(|id| (id, Node::default())));
+        for (id, own) in self.nodes.iter_mut() {
+            own.join(others.get_mut(&id).map(core::mem::take).unwrap_or_default(), join);
         }
-        self.spots.extend(other.spots);
+        self.spots.extend(other.spots.into_entries());
         for (parent, row) in other.rows {
             adopt(self.rows.entry(parent).or_default(), row, join);
         }

@@ -21,8 +21,9 @@ use core::cmp::Ordering;
 
 use crate::{
     actor::{Actors, Dot},
+    state::dot_map::DotMap,
     state::sequence::Items as _,
-    state::tree::{Climbed, Row, Tree},
+    state::tree::{Climbed, Node, Tree},
 };
 
 /// How many earlier spots of a node are tried.
@@ -49,17 +50,17 @@ impl Tree {
         let mut changed = self.astray.clone();
         // Clears `astray` only for the nodes of this cycle. If the cycle still exists, the search
         // below finds the node to skip again.
-        let (cycle, depth) = self.cycle(id);
-        for member in cycle {
-            self.astray.remove(&member);
+        let mut depth = 0;
+        if !self.astray.is_empty() {
+            self.cycle(id, &mut depth).iter().for_each(|member| _ = self.astray.remove(member));
         }
-        self.climbed.0 += depth * (2 + self.astray.len().min(CHOOSERS_MAX)) + self.astray.len();
         if let Some(node) = self.nodes.get_mut(&id) {
             node.winner = new;
         }
-        if let Some(newest) = self.newest(&self.cycle(id).0, actors) {
+        if let Some(newest) = self.newest(&self.cycle(id, &mut depth), actors) {
             self.astray.insert(newest);
         }
+        self.climbed.0 += depth * (2 + self.astray.len().min(CHOOSERS_MAX)) + self.astray.len();
         changed.extend(&self.astray);
         changed.insert(id);
         self.resettle(&changed, actors);
@@ -76,44 +77,63 @@ impl Tree {
     /// Computes everything again, after loading, joining or many edits.
     pub(crate) fn rebuild(&mut self, actors: &Actors) {
         (self.is_loose, self.climbed) = (false, Climbed::default());
-        let ids: Vec<Dot> = self.nodes.keys().copied().collect();
-        for row in self.rows.values_mut() {
-            row.edit_all(|_, items| *items = Row::hidden(items.len()));
-        }
-        for id in &ids {
-            let winner = self.nodes.get(id).and_then(|node| self.latest(node.claims.dots(), actors));
-            if let Some(node) = self.nodes.get_mut(id) {
-                (node.winner, node.at, node.shown) = (winner, winner, false);
-            }
+        let latest = |node: &Node| self.latest(node.claims.dots(), actors);
+        let winners: Vec<Option<Dot>> = self.nodes.values().map(latest).collect();
+        for (node, winner) in self.nodes.values_mut().zip(winners) {
+            (node.winner, node.at, node.shown) = (winner, winner, !node.alive.is_empty());
         }
         self.strays.clear();
-        self.astray = self.all_astray(&ids, actors);
+        self.astray = self.all_astray(actors);
         for (id, spot) in self.fallbacks(actors) {
             self.attach(id, spot);
         }
-        for id in ids {
-            self.refresh(id);
+        self.show_ancestors();
+        let Self { nodes, spots, rows, .. } = self;
+        let shows = |spot: Dot| {
+            let node = spots.get(&spot).and_then(|spot| nodes.get(&spot.node));
+            node.is_some_and(|node| node.shown && node.at == Some(spot))
+        };
+        for row in rows.values_mut() {
+            row.edit_all(|first, row| {
+                (0..row.len()).for_each(|at| row.show(at, shows(first.plus(at.into()))))
+            });
+        }
+    }
+
+    /// Marks the nodes above shown ones as shown. Does not update the rows.
+    fn show_ancestors(&mut self) {
+        if self.nodes.values().all(|node| node.shown) {
+            return;
+        }
+        let mut open: Vec<Dot> = self.nodes.iter().filter(|(_, node)| node.shown).map(|(id, _)| id).collect();
+        while let Some(id) = open.pop() {
+            if let Some(parent) = self.parent(id)
+                && let Some(node) = self.nodes.get_mut(&parent).filter(|node| !node.shown)
+            {
+                node.shown = true;
+                open.push(parent);
+            }
         }
     }
 
     /// Finds, in each cycle of winning spots, the node with the latest spot.
-    fn all_astray(&self, ids: &[Dot], actors: &Actors) -> BTreeSet<Dot> {
+    fn all_astray(&self, actors: &Actors) -> BTreeSet<Dot> {
+        let parent = |node: &Node| self.spots.get(&node.winner?)?.parent;
+        // For each node, its parent, and the node from which a walk first reached it.
+        let mut walks: DotMap<(Option<Dot>, Option<Dot>)> =
+            self.nodes.iter().map(|(id, node)| (id, (parent(node), None))).collect();
         let mut astray = BTreeSet::new();
-        let mut done: BTreeSet<Dot> = BTreeSet::new();
-        for id in ids {
-            let mut walk: Vec<Dot> = Vec::new();
-            let mut on_walk: BTreeMap<Dot, usize> = BTreeMap::new();
-            let mut next = Some(*id);
-            while let Some(node) = next.filter(|node| !done.contains(node)) {
-                if let Some(start) = on_walk.get(&node) {
-                    astray.extend(self.newest(walk.get(*start..).unwrap_or_default(), actors));
-                    break;
+        for start in self.nodes.keys() {
+            let mut next = Some(start);
+            while let Some(node) = next
+                && let Some((parent, reached_from)) = walks.get_mut(&node)
+            {
+                if *reached_from == Some(start) {
+                    astray.extend(self.newest(&self.cycle(node, &mut 0), actors));
                 }
-                on_walk.insert(node, walk.len());
-                walk.push(node);
-                next = self.claimed_parent(node);
+                next = parent.filter(|_| reached_from.is_none());
+                reached_from.get_or_insert(start);
             }
-            done.extend(walk);
         }
         astray
     }
@@ -122,21 +142,24 @@ impl Tree {
         self.spots.get(&self.nodes.get(&node)?.winner?)?.parent
     }
 
-    /// The nodes of the cycle of winning spots that contains `id`, if there is one, and how many
-    /// nodes were visited.
-    fn cycle(&self, id: Dot) -> (Vec<Dot>, usize) {
-        let mut walk = Vec::from([id]);
-        let mut known = BTreeSet::new();
-        let mut next = self.claimed_parent(id);
-        while let Some(node) = next.filter(|node| *node != id) {
-            if !known.insert(node) {
-                return (Vec::new(), walk.len());
+    /// The nodes of the cycle of winning spots that contains `id`, if there is one. Raises `depth`
+    /// to the number of visited nodes. Brent's method ends a walk that runs into another cycle.
+    fn cycle(&self, id: Dot, depth: &mut usize) -> Vec<Dot> {
+        let above = || core::iter::successors(self.claimed_parent(id), |node| self.claimed_parent(*node));
+        let mut marked = id;
+        for (node, count) in above().zip(1usize..) {
+            *depth = count.max(*depth);
+            if node == id {
+                return above().take(count).collect();
             }
-            walk.push(node);
-            next = self.claimed_parent(node);
+            if node == marked {
+                break;
+            }
+            if count.is_power_of_two() {
+                marked = node;
+            }
         }
-        let depth = walk.len();
-        if next == Some(id) { (walk, depth) } else { (Vec::new(), depth) }
+        Vec::new()
     }
 
     fn newest(&self, nodes: &[Dot], actors: &Actors) -> Option<Dot> {
@@ -236,11 +259,10 @@ impl Tree {
         }
         for (id, spot) in moving {
             self.attach(id, spot);
-            if let Some(spot) = spot.filter(|_| self.is_shown(id)) {
-                self.show(spot, true);
-                if let Some(parent) = self.spots.get(&spot).and_then(|spot| spot.parent) {
-                    self.refresh(parent);
-                }
+            if let Some(spot) = spot.filter(|_| self.is_shown(id))
+                && let Some(parent) = self.show(spot, true)
+            {
+                self.refresh(parent);
             }
         }
     }
@@ -249,11 +271,10 @@ impl Tree {
         self.strays.remove(&id);
         let Some(node) = self.nodes.get_mut(&id) else { return };
         let Some(spot) = node.at.take() else { return };
-        if node.shown {
-            self.show(spot, false);
-            if let Some(parent) = self.spots.get(&spot).and_then(|spot| spot.parent) {
-                self.refresh(parent);
-            }
+        if node.shown
+            && let Some(parent) = self.show(spot, false)
+        {
+            self.refresh(parent);
         }
     }
 

@@ -10,6 +10,9 @@ use crate::{
     path::Hop,
 };
 
+/// How many places are compared with all others, one by one.
+const FEW_PLACES: usize = 8;
+
 impl Change {
     /// Checks every rule that does not depend on a document. Takes O(n log n) time for a change of
     /// n edits.
@@ -19,7 +22,7 @@ impl Change {
             return Err(DecodeError::Invalid);
         }
         self.check_actors()?;
-        self.check_places()?;
+        self.check_places(last)?;
         let mut dot = first;
         for edit in &self.edits {
             self.check_edit(edit, dot)?;
@@ -48,38 +51,46 @@ impl Change {
         if !others.is_sorted_by(|a, b| a < b) || others.contains(author) {
             return Err(DecodeError::NotCanonical);
         }
-        let mut mentioned = vec![false; self.actors.len()];
-        for dot in self.references() {
-            *mentioned.get_mut(dot.actor as usize).ok_or(DecodeError::Invalid)? = true;
-            if dot.counter == 0 || dot.counter > MAX_COUNTER {
-                return Err(DecodeError::Invalid);
-            }
+        let mut mentioned = vec![false; others.len()];
+        let is_valid = self.all_references(|dot| {
+            let other =
+                dot.actor.checked_sub(1).map(|at| mentioned.get_mut(at as usize).map(|it| *it = true));
+            other != Some(None) && (1..=MAX_COUNTER).contains(&dot.counter)
+        });
+        if !is_valid {
+            return Err(DecodeError::Invalid);
         }
-        if mentioned.iter().skip(1).any(|mentioned| !mentioned) {
+        if mentioned.contains(&false) {
             return Err(DecodeError::NotCanonical);
         }
         if self.deps.limit(0) > 0 { Err(DecodeError::NotCanonical) } else { Ok(()) }
     }
 
     /// Each place must be listed once, after its parent, and not too deep.
-    fn check_places(&self) -> Result<(), DecodeError> {
-        let mut depths: Vec<usize> = vec![0];
-        let mut known = BTreeSet::new();
-        let last = self.counters().1;
-        for place in &self.places {
-            let depth = depths.get(place.parent as usize).ok_or(DecodeError::Invalid)? + 1;
-            if depth > MAX_DEPTH {
-                return Err(DecodeError::TooDeep);
-            }
-            if matches!(place.hop, Hop::Element(dot) if dot.actor == 0 && dot.counter > last) {
+    fn check_places(&self, last: u64) -> Result<(), DecodeError> {
+        // A few places need no set, and cannot be too deep.
+        let (few, more) = self.places.split_at(self.places.len().min(FEW_PLACES));
+        for (at, place) in self.places.iter().enumerate() {
+            let is_future = matches!(place.hop, Hop::Element(dot) if dot.actor == 0 && dot.counter > last);
+            if place.parent as usize > at || is_future {
                 return Err(DecodeError::Invalid);
             }
-            if !known.insert(place) {
+            if few.iter().take(at).any(|earlier| earlier == place) {
                 return Err(DecodeError::NotCanonical);
             }
-            depths.push(depth);
         }
-        Ok(())
+        if more.is_empty() {
+            return Ok(());
+        }
+        let mut depths: Vec<usize> = vec![0];
+        for place in &self.places {
+            depths.push(depths.get(place.parent as usize).map_or(0, |depth| depth + 1));
+        }
+        if depths.iter().any(|depth| *depth > MAX_DEPTH) {
+            return Err(DecodeError::TooDeep);
+        }
+        let is_distinct = more.iter().collect::<BTreeSet<_>>().len() == more.len();
+        if is_distinct { Ok(()) } else { Err(DecodeError::NotCanonical) }
     }
 
     /// An edit may refer only to earlier dots of its author, and to a listed place.
@@ -91,7 +102,7 @@ impl Change {
             Action::Mark { mark, .. } => mark.rank == 0 || mark.rank > MAX_COUNTER,
             _ => false,
         };
-        let future = edit.references().any(|dot_seen| dot_seen.actor == 0 && dot_seen.counter >= dot);
+        let future = !edit.all_references(|named| named.actor != 0 || named.counter < dot);
         if empty || future || edit.place as usize > self.places.len() {
             return Err(DecodeError::Invalid);
         }

@@ -49,7 +49,18 @@ impl<'a> Reader<'a> {
         Ok(*first)
     }
 
+    #[inline]
     pub(crate) fn u64(&mut self) -> Result<u64, DecodeError> {
+        match self.bytes {
+            [small @ ..0x80, rest @ ..] => {
+                self.bytes = rest;
+                Ok((*small).into())
+            }
+            _ => self.long_number(),
+        }
+    }
+
+    fn long_number(&mut self) -> Result<u64, DecodeError> {
         let mut value = 0u64;
         for shift in (0..64).step_by(7) {
             let byte = self.u8()?;
@@ -77,6 +88,7 @@ impl<'a> Reader<'a> {
 
     /// Reads a count of things that take at least `bytes_each` bytes each. Refuses it if too few
     /// bytes are left, so the caller can safely allocate for it.
+    #[inline]
     pub(crate) fn count(&mut self, bytes_each: usize) -> Result<usize, DecodeError> {
         let count = usize::try_from(self.u64()?).map_err(|_| DecodeError::TooLarge)?;
         match count.checked_mul(bytes_each) {

@@ -36,7 +36,10 @@ impl Change {
         let unix_ms = from.u64()?;
         let deps = read_seen(&mut from, 0)?;
         let count = from.count(3)?;
-        let places = (0..count).map(|_| read_place(&mut from)).collect::<Result<Vec<_>, _>>()?;
+        let mut places = Vec::with_capacity(count);
+        for _ in 0..count {
+            places.push(read_place(&mut from)?);
+        }
         let count = from.count(3)?;
         let mut dot = first;
         let mut edits = Vec::with_capacity(count);
@@ -73,7 +76,8 @@ impl Change {
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         // Most changes fit, so that the bytes need one allocation.
-        let mut bytes = Vec::with_capacity(32 * (self.actors.len() + 1) + 12 * self.edits.len());
+        let mut bytes =
+            Vec::with_capacity(32 * (self.actors.len() + 1) + 12 * (self.places.len() + self.edits.len()));
         self.encode(&mut bytes);
         bytes
     }

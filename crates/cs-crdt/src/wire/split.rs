@@ -121,11 +121,9 @@ impl Change {
 
     fn drop_unused_actors(&mut self) {
         let mut is_named = vec![false; self.actors.len()];
-        for dot in self.references().chain([Dot::new(0, 1)]) {
-            if let Some(named) = is_named.get_mut(dot.actor as usize) {
-                *named = true;
-            }
-        }
+        let mut name = |dot: Dot| is_named.get_mut(dot.actor as usize).into_iter().for_each(|it| *it = true);
+        name(Dot::new(0, 1));
+        self.visit_references(name);
         let mut numbers = vec![u32::MAX; self.actors.len()];
         let mut kept: Vec<Actor> = Vec::new();
         for ((actor, is_named), number) in self.actors.iter().zip(is_named).zip(&mut numbers) {

@@ -1,5 +1,7 @@
 //! cs-crdt as one of the compared libraries.
 
+use std::sync::LazyLock;
+
 use cs_crdt::{Document, Id, Path, Value};
 
 use crate::{
@@ -7,19 +9,21 @@ use crate::{
     traces::{End, Kind, Patch},
 };
 
+// A path belongs to no document, so a program makes each one once.
+static TEXT: LazyLock<Path> = LazyLock::new(|| "text".into());
+static COUNTER: LazyLock<Path> = LazyLock::new(|| "counter".into());
+static SET: LazyLock<Path> = LazyLock::new(|| "set".into());
+static LIST: LazyLock<Path> = LazyLock::new(|| "list".into());
+
 pub struct Ours {
     pub document: Document,
     sent: Option<Vec<u8>>,
-    text: Path,
-    counter: Path,
-    set: Path,
     nodes: Vec<Id>,
 }
 
 impl From<Document> for Ours {
     fn from(document: Document) -> Self {
-        let [text, counter, set] = ["text", "counter", "set"].map(Path::from);
-        Self { document, sent: None, text, counter, set, nodes: Vec::new() }
+        Self { document, sent: None, nodes: Vec::new() }
     }
 }
 
@@ -51,7 +55,7 @@ impl Peer for Ours {
     fn splice(&mut self, patches: &[Patch]) {
         for patch in patches {
             let range = patch.at..patch.at + patch.removed;
-            self.document.splice(0, &self.text, range, &patch.text).expect("the text is long enough");
+            self.document.splice(0, &TEXT, range, &patch.text).expect("the text is long enough");
         }
     }
 
@@ -88,23 +92,23 @@ impl Peer for Ours {
     }
 
     fn increment(&mut self, by: i64) {
-        let change = self.document.increment(0, &self.counter, by);
+        let change = self.document.increment(0, &COUNTER, by);
         self.keep(change.expect("a counter"));
     }
 
     fn member(&mut self, member: i64, is_in: bool) {
         let change = match is_in {
-            true => self.document.add(0, &self.set, member),
-            false => self.document.discard(0, &self.set, member),
+            true => self.document.add(0, &SET, member),
+            false => self.document.discard(0, &SET, member),
         };
         self.keep(change.expect("a set"));
     }
 
     fn item(&mut self, at: usize, item: Option<i64>) {
-        let change = self.document.edit(0, |tx| match item {
-            Some(item) => tx.insert("list", at, item),
-            None => tx.remove(Path::from("list").index(at)),
-        });
+        let change = match item {
+            Some(item) => self.document.insert(0, &LIST, at, item),
+            None => self.document.edit(0, |tx| tx.remove(LIST.clone().index(at))),
+        };
         self.keep(change.expect("a list"));
     }
 

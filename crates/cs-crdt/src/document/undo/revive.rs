@@ -164,15 +164,15 @@ impl Transaction<'_> {
             }
         }
         // Removed nodes too: a later undo may bring them back with their content.
-        for (node, state) in &rare.tree.nodes {
-            let Some(tree) = self.tree(hops).ok().filter(|tree| tree.content(*node).is_some()) else {
+        for (node, state) in rare.tree.nodes.iter() {
+            let Some(tree) = self.tree(hops).ok().filter(|tree| tree.content(node).is_some()) else {
                 continue;
             };
-            if !state.alive.is_empty() && !tree.is_alive(*node) {
-                self.emit(hops, Seen::default(), Action::Touch(*node))?;
+            if !state.alive.is_empty() && !tree.is_alive(node) {
+                self.emit(hops, Seen::default(), Action::Touch(node))?;
             }
             let mut place = hops.to_vec();
-            place.push(Hop::Element(*node));
+            place.push(Hop::Element(node));
             self.revive(&place, &state.content)?;
         }
         Ok(())

@@ -35,11 +35,17 @@ impl From<Packed> for Run {
     }
 }
 
+impl From<Slot> for Run {
+    fn from(slot: Slot) -> Self {
+        if slot.is_shown() { Self::One(slot) } else { Self::Many(Packed::one(slot)) }
+    }
+}
+
 impl Run {
     /// Makes a run of at most [`RUN_ITEMS_MAX`] elements.
     pub(crate) fn new(mut slots: Vec<Slot>) -> Self {
         match &mut *slots {
-            [slot] if slot.is_shown() => Self::One(mem::take(slot)),
+            [slot] => mem::take(slot).into(),
             _ => Self::Many(Packed::new(slots)),
         }
     }
@@ -58,7 +64,26 @@ impl Run {
 
     /// Returns the shown elements, each with its offset.
     pub(crate) fn shown(&self) -> impl Iterator<Item = (u32, &Slot)> {
-        (0..).zip(self.slots()).filter(move |(at, _)| self.packed().is_none_or(|own| own.is_shown(*at)))
+        self.held().filter(move |(at, _)| self.packed().is_none_or(|own| own.is_shown(*at)))
+    }
+
+    /// Returns the elements that are neither blank nor shown, each with its offset.
+    pub(crate) fn unshown(&self) -> impl Iterator<Item = (u32, &Slot)> {
+        let packed = self.packed().filter(|own| own.has_unshown());
+        packed.into_iter().flat_map(|own| self.held().filter(|(at, _)| !own.is_shown(*at)))
+    }
+
+    /// Returns the elements that are not blank, each with its offset.
+    fn held(&self) -> impl Iterator<Item = (u32, &Slot)> {
+        let (mut bits, slots) = match self {
+            Self::One(slot) => (1, core::slice::from_ref(slot)),
+            Self::Many(packed) => packed.held(),
+        };
+        slots.iter().map_while(move |slot| {
+            let at = (bits > 0).then(|| bits.trailing_zeros())?;
+            bits &= bits - 1;
+            Some((at, slot))
+        })
     }
 
     /// Returns all elements, also removed ones.
@@ -74,7 +99,7 @@ impl Run {
         let Self::One(slot) = self else { return self.edit_packed(|packed| packed.edit(at, edit)) };
         let result = (at == 0).then(|| edit(slot));
         if !slot.is_shown() {
-            *self = Self::new(Vec::from([mem::take(slot)]));
+            *self = mem::take(slot).into();
         }
         result
     }
@@ -98,7 +123,7 @@ impl Run {
     /// Lets `edit` change the run in its packed form, then stores it in the smaller form.
     fn edit_packed<R>(&mut self, edit: impl FnOnce(&mut Packed) -> R) -> R {
         let mut packed = match mem::replace(self, Self::One(Slot::BLANK)) {
-            Self::One(slot) => Packed::new(Vec::from([slot])),
+            Self::One(slot) => Packed::one(slot),
             Self::Many(packed) => packed,
         };
         let result = edit(&mut packed);
@@ -121,6 +146,11 @@ impl Items for Run {
     }
 
     fn append(&mut self, next: &mut Self) -> bool {
+        if let (Self::Many(packed), Self::One(slot)) = (&mut *self, &mut *next)
+            && packed.len() > 0
+        {
+            return packed.push(slot);
+        }
         self.edit_packed(|packed| next.edit_packed(|next| packed.append(next)))
     }
 

@@ -44,6 +44,47 @@ impl Packed {
         run
     }
 
+    pub(crate) fn one(slot: Slot) -> Self {
+        let mut run = Self { slots: Box::default(), held: 1 << 1, shown: 0 };
+        run.mark(0, &slot);
+        if !slot.is_blank() {
+            run.slots = Box::new([slot]);
+        }
+        run
+    }
+
+    /// Returns the bits of the elements that are not blank, and slots that begin with these.
+    pub(crate) fn held(&self) -> (u32, &[Slot]) {
+        (self.held & first(self.len()), &self.slots)
+    }
+
+    /// Whether an element is neither blank nor shown.
+    pub(crate) fn has_unshown(&self) -> bool {
+        self.held().0 != self.shown
+    }
+
+    /// Moves a shown element to the end, if there is room.
+    pub(crate) fn push(&mut self, slot: &mut Slot) -> bool {
+        let count = self.len();
+        if count as usize == RUN_ITEMS_MAX {
+            return false;
+        }
+        let own = self.held_before(count);
+        self.grow(own, 1);
+        self.slots.get_mut(own).into_iter().for_each(|free| *free = mem::take(slot));
+        self.held |= 2 << count;
+        self.shown |= 1 << count;
+        true
+    }
+
+    /// Makes room for `more` elements after `own` ones. Doubles the capacity when it is used up, so
+    /// that appending an element takes amortized constant time.
+    fn grow(&mut self, own: usize, more: usize) {
+        if self.slots.len() < own + more {
+            self.make_room((own + more).max(RUN_ITEMS_MAX.min(2 * own)));
+        }
+    }
+
     /// Updates the bits of an element.
     fn mark(&mut self, at: u32, slot: &Slot) {
         self.held = self.held & !(1 << at) | u32::from(!slot.is_blank()) << at;
@@ -156,17 +197,13 @@ impl Items for Packed {
         tail
     }
 
-    /// Doubles the capacity when it is used up, so that appending an element takes amortized
-    /// constant time.
     fn append(&mut self, next: &mut Self) -> bool {
         let count = self.len();
         if count + next.len() > RUN_ITEMS_MAX as u32 {
             return false;
         }
         let (own, more) = (self.held_before(count), next.held_before(next.len()));
-        if self.slots.len() < own + more {
-            self.make_room((own + more).max(RUN_ITEMS_MAX.min(2 * own)));
-        }
+        self.grow(own, more);
         let next = mem::replace(next, Self::new(Vec::new()));
         let free = self.slots.iter_mut().skip(own);
         free.zip(next.slots.into_iter().take(more)).for_each(|(free, slot)| *free = slot);

@@ -1,6 +1,6 @@
 //! Keys of maps, in memory.
 
-use alloc::boxed::Box;
+use alloc::{boxed::Box, string::String};
 use core::{borrow::Borrow, cmp::Ordering, ops::Deref};
 
 /// Maximum bytes of a key that needs no allocation.
@@ -19,6 +19,19 @@ pub(crate) enum Key {
 }
 
 impl Key {
+    /// Joins two parts of a key. `None` if the result is not UTF-8.
+    pub(crate) fn of_parts(start: &[u8], rest: &[u8]) -> Option<Self> {
+        let mut bytes = [0; SHORT_MAX];
+        let Some(whole) = bytes.get_mut(..start.len() + rest.len()) else {
+            return String::from_utf8([start, rest].concat()).ok().map(|key| Self::Long(key.into()));
+        };
+        let (first, second) = whole.split_at_mut(start.len());
+        first.copy_from_slice(start);
+        second.copy_from_slice(rest);
+        let length = whole.len() as u8;
+        (whole.is_ascii() || core::str::from_utf8(whole).is_ok()).then_some(Self::Short { length, bytes })
+    }
+
     pub(crate) fn as_str(&self) -> &str {
         match self {
             // Never fails: the bytes come from a whole string.
@@ -87,7 +100,7 @@ impl PartialOrd for Key {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use alloc::{string::String, vec::Vec};
+    use alloc::vec::Vec;
     use proptest::{collection::vec as some, prelude::*};
 
     proptest! {

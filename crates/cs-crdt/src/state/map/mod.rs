@@ -124,6 +124,11 @@ impl Map {
         self.children.iter().map(|(key, slot)| (key.as_str(), slot))
     }
 
+    /// The same as [`children`](Self::children), without converting the keys.
+    pub(crate) fn keyed_children(&self) -> impl Iterator<Item = (&Key, &Slot)> {
+        self.children.iter()
+    }
+
     pub(crate) fn child_count(&self) -> usize {
         self.children.len()
     }

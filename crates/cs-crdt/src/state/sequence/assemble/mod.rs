@@ -63,6 +63,12 @@ impl<C: Items> Sequence<C> {
         C: From<S>,
     {
         spans.sort_by_key(|span| span.id());
+        if is_appended(&spans) {
+            let leaves = (0..).map(|at| at / SPANS_FILL as u32);
+            let index = Index::of(spans.iter().map(Span::id).zip(leaves));
+            let tree = Tree::of(spans.len(), spans.into_iter().map(Span::into_kept));
+            return (Self { tree, index, ..Self::default() }, Vec::new());
+        }
         let starts = Starts::new(spans.iter().map(|span| span.id()).collect());
         let mut runs = Runs { spans: spans.into_iter().map(Some).collect(), starts };
         let family = runs.family(actors);
@@ -86,6 +92,13 @@ impl<C: Items> Sequence<C> {
     pub(crate) fn unordered(spans: Vec<Span<C>>) -> Self {
         Self { tree: Tree::of(spans.len(), spans.into_iter()), ..Self::default() }
     }
+}
+
+/// Whether each span was inserted at the end, after the one before it. They are then in document
+/// order already.
+fn is_appended<C: Items>(spans: &[Span<C>]) -> bool {
+    let mut last = None;
+    spans.iter().all(|span| span.right().is_none() && span.left() == last.replace(span.last()))
 }
 
 impl<C: Items> Runs<C> {

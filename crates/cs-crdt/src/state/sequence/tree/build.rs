@@ -15,6 +15,13 @@ impl<C: Items> Tree<C> {
     /// [`SPANS_FILL`].
     pub(crate) fn of(count: usize, mut spans: impl Iterator<Item = Span<C>>) -> Self {
         let mut tree = Self::default();
+        if (1..=SPANS_FILL).contains(&count) {
+            let mut own = Vec::with_capacity(count);
+            own.extend(spans);
+            tree.visible = own.iter().map(|span: &Span<C>| span.items.visible() as usize).sum();
+            tree.leaves = Vec::from([Leaf::new(NOBODY, own)]);
+            return tree;
+        }
         let (room, count) = (count.min(SPANS_FILL), count.div_ceil(SPANS_FILL));
         tree.leaves.reserve_exact(count);
         let mut kids: Vec<Kid> = Vec::with_capacity(count);
