@@ -136,3 +136,28 @@ fn a_compaction_removes_the_obsolete_operations_and_no_others() {
     assert_eq!(content(&open(&disk.crash(1)).0), expected);
     assert_eq!(store.contains(&obsolete[0]), Ok(false));
 }
+
+#[test]
+fn a_power_cut_while_operations_are_removed_loses_no_other_one() {
+    let worn = worn_disk();
+    let obsolete = [20, 40].map(|clock| operation(1, &[1], 1, clock));
+    let is_obsolete = |_: &_, id: &_| obsolete.iter().any(|it| it.id() == *id);
+    for calls in 0.. {
+        let disk = worn.crash(0);
+        let (mut store, _) = open(&disk);
+        let (facts, mut staying) = content(&store);
+        staying.retain(|bytes| obsolete.iter().all(|it| it.bytes() != bytes));
+        disk.cut_power_after(calls);
+        let result = store.compact_without(is_obsolete);
+        for seed in 0..4 {
+            // The obsolete ones may still be there. The next compaction removes them.
+            let (mut again, _) = open(&disk.crash(seed));
+            assert_eq!(content(&again).0, facts, "after {calls} calls");
+            again.compact_without(is_obsolete).unwrap();
+            assert_eq!(content(&again).1, staying, "after {calls} calls");
+        }
+        if result.is_ok() {
+            return assert!(calls > 20, "there are several segments");
+        }
+    }
+}
