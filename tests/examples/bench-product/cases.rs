@@ -12,16 +12,17 @@ use crate::keepers::{Group, Upload, restic};
 use crate::pair::{Cost, System, first_sync};
 use crate::rows::{Failure, Metric};
 use crate::syncthing::Syncthing;
-use crate::{documents, hub, sources};
+use crate::{documents, hub, scale, sources};
 
 type Case = fn(&Bench) -> Result<(), Failure>;
 
 /// All cases by name.
-pub(crate) const CASES: [(&str, Case); 10] = [
+pub(crate) const CASES: [(&str, Case); 11] = [
     ("first-sync", begin),
     ("large", large),
     ("small", small),
     ("crates", crates),
+    ("scale", scale::many_files),
     ("live", live),
     ("hub", hub::with_leaves),
     ("keepers", keepers),
@@ -48,7 +49,7 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(1);
 /// The directory of a run, and whether it uses full or quick sizes.
 pub(crate) struct Bench {
     temp: TempDir,
-    is_quick: bool,
+    pub(crate) is_quick: bool,
     is_alone: bool,
     peer: Option<Syncthing>,
 }
@@ -73,7 +74,7 @@ impl Bench {
     }
 
     /// Returns the goal, or `None` in a quick run, since goals apply to full sizes only.
-    fn goal(&self, goal: f64) -> Option<f64> {
+    pub(crate) fn goal(&self, goal: f64) -> Option<f64> {
         (!self.is_quick).then_some(goal)
     }
 

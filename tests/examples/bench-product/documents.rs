@@ -2,15 +2,15 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
-use cs_node::api::{Access, Request, SpaceState};
-use cs_tests::real::{Node, Setup, until_every};
+use cs_node::api::{Access, Request};
+use cs_tests::real::Setup;
 use serde_json::{Map, Value, json};
 
 use crate::cases::Bench;
-use crate::keepers::{cpu, room};
+use crate::keepers::room;
 use crate::rows::{Failure, Metric};
+use crate::scale::settle;
 
 /// How many programs write at once.
 const WRITERS: usize = 16;
@@ -60,19 +60,7 @@ fn costs(bench: &Bench, way: Way) -> Result<[f64; 3], Failure> {
         let writers: Vec<_> = (0..WRITERS as u64).map(writer).collect();
         writers.into_iter().try_for_each(|writer| writer.join().expect("a writer does not panic"))
     })?;
-    let has_all = |node: &Node| {
-        node.space().is_some_and(|space| {
-            space.state == SpaceState::UpToDate && space.files + space.documents == count
-        })
-    };
-    // Work that follows the sync counts too, so wait until the nodes are idle.
-    let mut used = 0.0;
-    let rests = || {
-        let before = std::mem::replace(&mut used, cpu(&nodes).ok()?);
-        (used - before < 0.1 && nodes.iter().all(has_all)).then_some(used)
-    };
-    let used = until_every(Duration::from_secs(2), Duration::from_secs(900), rests);
-    let used = used.ok_or_else(|| Failure::new("not everything arrives"))?;
+    let used = settle(&nodes, count)?;
     let peak = nodes.iter().filter_map(|node| Some(node.usage()?.peak)).max().unwrap_or(0);
     // Lengths would mislead: an index ends in a hole, and each copy of a small file takes a block.
     let state = room(setups[1].home())? + room(&to.join(".cosync"))?;

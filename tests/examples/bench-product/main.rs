@@ -11,6 +11,7 @@ mod hub;
 mod keepers;
 mod pair;
 mod rows;
+mod scale;
 mod sources;
 mod syncthing;
 

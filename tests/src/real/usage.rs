@@ -14,6 +14,8 @@ pub struct Usage {
     pub resident: u64,
     /// Maximum bytes in memory so far.
     pub peak: u64,
+    /// Bytes that it has written to disks.
+    pub written: u64,
 }
 
 /// Ticks a second in `/proc/PID/stat`. This is a constant of the kernel's interface.
@@ -35,13 +37,20 @@ pub fn usage(pid: u32) -> Option<Usage> {
         threads: threads(pid).iter().filter_map(|thread| on_processor(thread)).sum(),
         resident: bytes("VmRSS:")?,
         peak: bytes("VmHWM:")?,
+        written: written(pid).unwrap_or(0),
     };
     Some(children(pid).into_iter().filter_map(usage).fold(own, |sum, child| Usage {
         cpu: sum.cpu + child.cpu,
         threads: sum.threads + child.threads,
         resident: sum.resident + child.resident,
         peak: sum.peak + child.peak,
+        written: sum.written + child.written,
     }))
+}
+
+fn written(pid: u32) -> Option<u64> {
+    let counts = std::fs::read_to_string(format!("/proc/{pid}/io")).ok()?;
+    counts.lines().find_map(|line| line.strip_prefix("write_bytes: "))?.parse().ok()
 }
 
 fn threads(pid: u32) -> Vec<PathBuf> {
