@@ -113,3 +113,32 @@ fn managers_whose_clocks_are_years_apart_do_not_replace_epochs_in_turn() {
     world.run_for(600 * SECOND).unwrap();
     assert_eq!(epochs(&mut world, 0, &space), BTreeSet::from([0, 1]));
 }
+
+/// NODE-43: the backup lacks the last epoch, and so does the first member that the manager meets.
+#[test]
+fn a_restored_manager_waits_before_it_replaces_an_epoch_that_looks_old() {
+    let (mut world, space) = world_of(34, &[Access::Write, Access::Write]);
+    let restart_on_day = |world: &mut World, day: i64, nodes: &[usize]| {
+        for node in 0..3 {
+            world.kill(node);
+            world.skew_clock(node, day * DAY_MS);
+        }
+        nodes.iter().for_each(|node| world.start_after(*node, SECOND));
+        world.run_for(600 * SECOND).unwrap();
+    };
+    world.restamp(0);
+    restart_on_day(&mut world, 0, &[0, 1, 2]);
+    let backup = world.back_up(0);
+    restart_on_day(&mut world, 31, &[0, 1]);
+    assert_eq!(epochs(&mut world, 1, &space), BTreeSet::from([0, 1]));
+    world.run_for(5 * SECOND).unwrap();
+
+    world.set_back(0, &backup, true);
+    world.restamp(0);
+    restart_on_day(&mut world, 32, &[0, 2]);
+    assert_eq!(epochs(&mut world, 2, &space), BTreeSet::from([0]), "a second epoch 1 would be a fork");
+    world.run_for(5 * SECOND).unwrap();
+    restart_on_day(&mut world, 33, &[0, 1, 2]);
+    restart_on_day(&mut world, 64, &[0, 1, 2]);
+    assert_eq!(epochs(&mut world, 2, &space), BTreeSet::from([0, 1, 2]), "it still manages the space");
+}

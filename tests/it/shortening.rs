@@ -291,8 +291,11 @@ fn the_history_stays_while_only_the_manager_has_the_newest_versions() {
     (0..2).for_each(|node| world.skew_clock(node, 31 * DAY_MS));
     world.run_for(Duration::from_secs(25 * 60 * 60)).unwrap();
     assert_eq!(versions(&mut world, 0, "note"), EDITS);
+    let notice = |world: &mut World| finding(world, 0, "The history is shortened only while");
+    assert!(notice(&mut world).is_some());
     world.start_after(1, SECOND);
     world.run_for(2 * LIMIT).unwrap();
+    assert!(notice(&mut world).is_none());
     assert_eq!(versions(&mut world, 1, "note"), 1);
 }
 

@@ -17,7 +17,7 @@ pub mod text;
 pub mod ticket;
 pub mod wire;
 
-pub use driver::{Driver, Handle, Options, StartError};
+pub use driver::{Driver, Handle, Options, StartError, Starting};
 pub use folder::worker::Agent;
 pub use home::Home;
 pub use names::{Named, NamedKind};

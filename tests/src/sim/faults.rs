@@ -50,6 +50,12 @@ impl World {
         self.tell(|| format!("n{node} is set back, whole: {is_whole}"));
     }
 
+    /// Gives the state directory of a machine a new stamp. If it had one, its next start takes the
+    /// directory for a copy.
+    pub fn restamp(&mut self, node: usize) {
+        *self.machines[node].stamp.get_or_insert(0) += 1;
+    }
+
     /// Gives the files of a machine that is down new inode numbers, as if they were copied back.
     pub fn renumber(&mut self, node: usize) {
         let unix_ms = self.machines[node].unix_ms(self.now());

@@ -27,6 +27,8 @@ pub(crate) struct Machine {
     /// The disks on which it stores spaces for others.
     pub(crate) vaults: Vaults,
     pub(crate) places: BTreeMap<PathBuf, Place>,
+    /// The stamp of its state directory. Without one, it does not notice that it was restored.
+    pub(crate) stamp: Option<u8>,
     /// Error of its wall clock in milliseconds.
     pub(crate) skew_ms: i64,
     /// Number of the present or last run of its process.
@@ -87,6 +89,7 @@ impl Machine {
             disk: MemDisk::new(),
             vaults: Vaults::default(),
             places: BTreeMap::new(),
+            stamp: None,
             skew_ms: chance.below(4_001) as i64 - 2_000,
             life: 0,
             process: None,
@@ -145,6 +148,10 @@ impl Machine {
             let mut vaults = vaults.lock().expect("nothing panics while it is held");
             Vault::on_disks(vec![vaults.entry(*space).or_default().clone()], room)
         });
+        if let Some(stamp) = self.stamp {
+            core.check_stamp(&[stamp]);
+            core.keep_stamp(|| vec![stamp]);
+        }
         self.process = Some(Process {
             core,
             folders: BTreeMap::new(),

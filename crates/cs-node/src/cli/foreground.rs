@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cs_node::api::{Problem, ProblemCode, Reply, Request};
 use cs_node::core::Event;
-use cs_node::{Driver, Handle, http};
+use cs_node::{Handle, Starting, http};
 use cs_store::{Recovery, StoreError};
 use sd_notify::NotifyState;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -63,11 +63,12 @@ impl Running {
         };
         let Config { old_versions, relay_command, .. } = Config::read(&client.home.config())?;
         let turn_servers = start::turn_servers(client, node)?;
+        let refused = |error| start::problem_of(client, &error);
+        let (starting, handle) = Starting::new(&client.home, options).await.map_err(refused)?;
         // The socket opens early. So commands wait for a node that starts, and do not call it stopped.
-        let mut listener = Err(io::ErrorKind::NotConnected.into());
-        let listen = || listener = http::listen(&client.home.socket());
-        let opened = Driver::open_with(&client.home, options, Box::new(log), listen).await;
-        let (mut driver, handle, recovery) = opened.map_err(|error| start::problem_of(client, &error))?;
+        let listener = http::listen(&client.home.socket()).map_err(|error| socket_problem(client, &error))?;
+        let api = tokio::spawn(http::serve(listener, handle.clone()));
+        let (mut driver, recovery) = starting.finish(Box::new(log)).await.map_err(refused)?;
         driver.set_kept_limit(old_versions.0);
         driver.follow(start::names(client, node)?);
         driver.set_turn_servers(turn_servers);
@@ -76,10 +77,8 @@ impl Running {
         }
         driver.set_external(node.external.clone());
         driver.serve_members(start::role(client, node)? == Role::Auto);
-        let listener = listener.map_err(|error| socket_problem(client, &error))?;
         tell_recovery(client, &recovery);
         tracing::info!(node = %handle.id(), home = %client.home.path().display(), "started");
-        let api = tokio::spawn(http::serve(listener, handle.clone()));
         let node = tokio::spawn(driver.run());
         // Notifies systemd that the node is ready. Does nothing elsewhere.
         let _ = sd_notify::notify(&[NotifyState::Ready]);

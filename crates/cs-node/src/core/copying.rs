@@ -143,7 +143,7 @@ impl Node {
         self.copying.sources.take_if(|sources| sources.until <= self.cx.now);
         let sources = self.copying.sources.get_or_insert_with(|| {
             let spaces = self.spaces.values().filter(|space| space.files.is_open());
-            let files: u64 = spaces.clone().map(|space| space.tree.iter().count() as u64).sum();
+            let files: u64 = spaces.clone().map(|space| space.tree.len() as u64).sum();
             Sources {
                 by_size: spaces.flat_map(|space| space.files_here(&self.cx)).collect(),
                 until: self.cx.now + Duration::from_millis(1 + files * 1_000 / FILES_A_SECOND),

@@ -55,6 +55,7 @@ mod logs;
 mod merging;
 mod network;
 mod node;
+mod overview;
 mod parts;
 mod pausing;
 mod peers;
@@ -81,6 +82,7 @@ pub use crate::folder::{FolderCommand, FolderEvent};
 pub use commands::check_ticket;
 pub use context::Entropy;
 pub use network::Network;
+pub(crate) use overview::last_overview;
 pub use ports::{CommandId, Event, Input, Output, SessionId, Severity};
 
 use crate::core::archive::Archive;
@@ -297,13 +299,14 @@ impl<D: Disk> NodeCore<D> {
         }
     }
 
-    /// Checks whether the state directory is a copy. `found` is its stamp at the start.
-    pub(crate) fn check_stamp(&mut self, found: &[u8]) {
+    /// Checks whether the state directory is a copy. `found` is its stamp at the start: bytes that
+    /// differ in any copy. A copy signs no statement before it has met a member (NODE-43).
+    pub fn check_stamp(&mut self, found: &[u8]) {
         self.node.check_stamp(found);
     }
 
     /// Gives the state directory a new stamp by `renew`, and stores it.
-    pub(crate) fn keep_stamp(&mut self, renew: impl FnOnce() -> Vec<u8>) {
+    pub fn keep_stamp(&mut self, renew: impl FnOnce() -> Vec<u8>) {
         self.node.keep_stamp(renew);
     }
 

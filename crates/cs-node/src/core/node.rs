@@ -274,6 +274,8 @@ impl Node {
                 self.keep_store_small();
                 self.measure_health();
                 self.renew_limits();
+                self.keep_overview();
+                self.spaces.values_mut().for_each(|space| space.tree.rest());
             }
         }
         Ok(())
@@ -378,6 +380,7 @@ impl Node {
 
     pub(crate) fn close(mut self) {
         self.cx.journal.save(&mut self.cx.store);
+        self.keep_overview();
         for space in self.spaces.values_mut() {
             space.seen.keep(Duration::MAX, &space.id, &mut self.cx);
         }
@@ -422,7 +425,7 @@ impl Node {
         }
         self.stop_if_broken();
         self.run_deferred();
-
+        self.spaces.values_mut().for_each(|space| space.tree.limit_memory());
         // Continues `leave --delete-files`, which may wait for keepers or for files of documents.
         for space in self.spaces.values_mut().filter(|space| space.freeing.jobs.is_leaving()) {
             space.free_on(&mut self.cx);

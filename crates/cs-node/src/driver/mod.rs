@@ -11,7 +11,7 @@
 //! | `turns` | lets folders that share files work one after the other |
 //! | `serving` | keeps to the limits for content, and reads chunks as fast as peers receive them |
 //! | `lan`, `router`, `metered` | ask the local network, the router and the system |
-//! | `store` | opens the store |
+//! | `start`, `store` | start the node, and open its store |
 //! | `clock`, `options` | provide the time, and the options of a node |
 
 mod clock;
@@ -24,6 +24,7 @@ mod requests;
 mod router;
 mod serving;
 mod sockets;
+mod start;
 mod store;
 mod turns;
 
@@ -32,18 +33,18 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cs_dht::Contact;
 use cs_identity::{NodeId, SpaceId};
-use cs_store::{DirDisk, Recovery, StoreError};
-use cs_transport::net::{self, BindError, DialFault, Endpoint, Events, Rates, RpcToken};
+use cs_store::{DirDisk, StoreError};
+use cs_transport::net::{self, DialFault, Endpoint, Events, Rates, RpcToken};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
 pub use options::Options;
+pub use start::{StartError, Starting};
 
 use crate::api::{Problem, ProblemCode, Reply, Request};
 use crate::core::{
-    self, CommandId, Event, FolderCommand, FolderEvent, Input, Network, NodeCore, Output, SessionId,
+    CommandId, Event, FolderCommand, FolderEvent, Input, Network, NodeCore, Output, SessionId,
 };
 use crate::folder::KeptLimit;
 use crate::home::Home;
@@ -53,38 +54,10 @@ use clock::{Monotonic, utc_offset_s};
 use folders::{Folders, News, Opening};
 use router::Router;
 use serving::Reads;
-use store::open_store;
-
-/// Why a node does not start. The data in the state directory is kept.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum StartError {
-    /// Another node uses this state directory.
-    #[error("another cosync already uses the state directory {0}")]
-    Locked(String),
-    /// This state directory cannot be used.
-    #[error("the state directory {0} cannot be used: {1}")]
-    Home(String, std::io::Error),
-    /// The store is damaged.
-    #[error("{0}")]
-    Store(cs_store::OpenError),
-    /// The store opened, but cannot be read.
-    #[error("{0}")]
-    Broken(StoreError),
-    /// No socket could be opened.
-    #[error("cannot listen: {0}")]
-    Bind(BindError),
-}
 
 /// A request, and the sender for its answer.
 pub(crate) type Asked = (Request, Answer);
 pub(crate) type Answer = oneshot::Sender<Result<Reply, Problem>>;
-
-/// The most requests that wait for the core.
-const REQUESTS: usize = 64;
-
-/// The most reports from folders that wait for the core. With more, the folder's thread waits.
-const NEWS: usize = 64;
 
 /// The most inputs that are taken before the outputs are handled. One commit serves all of them.
 const TURN: usize = 64;
@@ -156,6 +129,8 @@ pub struct Driver {
     clock: Monotonic,
     endpoint: Endpoint,
     events: Events,
+    /// Requests that came while the node started.
+    early: Vec<Asked>,
     asked: mpsc::Receiver<Asked>,
     folders: Folders,
     news: folders::Received,
@@ -195,90 +170,6 @@ impl std::fmt::Debug for Driver {
 }
 
 impl Driver {
-    /// Opens the state directory and the sockets. `log` receives all events.
-    ///
-    /// # Errors
-    /// [`StartError`], for example if another node uses the state directory.
-    pub async fn open(
-        home: &Home,
-        options: Options,
-        log: Box<dyn FnMut(&Event) + Send>,
-    ) -> Result<(Self, Handle, Recovery), StartError> {
-        Self::open_with(home, options, log, || {}).await
-    }
-
-    /// The same as [`Driver::open`]. Calls `on_locked` once no other node can use the state
-    /// directory. Reading the history comes after that, and takes seconds in a large space.
-    ///
-    /// # Errors
-    /// The same as [`Driver::open`].
-    pub async fn open_with(
-        home: &Home,
-        options: Options,
-        log: Box<dyn FnMut(&Event) + Send>,
-        on_locked: impl FnOnce(),
-    ) -> Result<(Self, Handle, Recovery), StartError> {
-        let unusable = |error| StartError::Home(home.path().display().to_string(), error);
-        home.create().map_err(unusable)?;
-        let (store, recovery) = open_store(home, options.salvage)?;
-        on_locked();
-        let secret = home.secret().map_err(unusable)?;
-        let (endpoint, events) = sockets::bind(&secret, &options).await.map_err(StartError::Bind)?;
-        let clock = Monotonic::start();
-        let contact = |(id, addr): &(NodeId, SocketAddr)| Contact { id: *id, addrs: vec![*addr] };
-        let addrs = endpoint.reachable_addrs();
-        let bound = if options.no_port_mapping { Vec::new() } else { endpoint.local_addrs() };
-        let router = Router::of(&addrs, &bound);
-        let config = core::Config {
-            is_hidden: router.is_between(),
-            addrs,
-            bootstrap: options.bootstrap.iter().map(contact).collect(),
-            is_bootstrap: options.is_bootstrap,
-            is_hub: options.is_hub,
-            relays: options.relays,
-            lost_statements: !recovery.damage.is_empty(),
-            unix_ms: unix_ms(),
-        };
-        let mut core = NodeCore::new(config, secret, store, clock.now(), Box::new(random));
-        core.set_index_state(recovery.index);
-        core.set_on_lan(options.lan);
-        store::settle_in(&mut core, home)?;
-        let (asked_sender, asked) = mpsc::channel(REQUESTS);
-        let (news_sender, news) = mpsc::channel(NEWS);
-        let (inbox_sender, inbox) = mpsc::unbounded_channel();
-        let handle = Handle { asked: asked_sender, is_stop_asked: watch::Sender::new(false), id: core.id() };
-        let lan = options.lan.then(|| {
-            let heard = inbox_sender.clone();
-            let tell = move |peer| heard.send(Arrived::Lan(peer)).is_ok();
-            lan::spawn(core.id(), lan::port(&endpoint), tell)
-        });
-        let driver = Self {
-            core,
-            home: home.clone(),
-            clock,
-            endpoint,
-            events,
-            asked,
-            folders: Folders::new(home.clone(), news_sender),
-            news,
-            inbox,
-            inbox_sender,
-            sessions: BTreeMap::new(),
-            numbers: BTreeMap::new(),
-            tokens: BTreeMap::new(),
-            answers: BTreeMap::new(),
-            waiting_reads: BTreeMap::new(),
-            sending: Rates::default(),
-            lan,
-            router,
-            names: Followed::default(),
-            next: 0,
-            stopping: false,
-            log,
-        };
-        Ok((driver, handle, recovery))
-    }
-
     /// Sets the room for old versions in each folder. The default is a share of the free space.
     /// Call this before [`Driver::run`].
     pub fn set_kept_limit(&mut self, limit: KeptLimit) {
@@ -310,6 +201,7 @@ impl Driver {
     pub async fn run(mut self) -> Result<(), StoreError> {
         let mut wall_clock_at = Instant::now() + WALL_CLOCK_INTERVAL;
         self.ask_if_metered();
+        std::mem::take(&mut self.early).into_iter().for_each(|asked| self.on_asked(asked));
         self.carry_out();
         while !self.stopping {
             let due = self.core.poll_timeout().and_then(|at| self.clock.instant(at)).map(Instant::from_std);

@@ -1,7 +1,7 @@
 //! Requests about the policies of a space. Managers sign them for paths, and all members follow
 //! them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cs_identity::BlindPath;
 use cs_identity::control::{Action, Policy, Redundancy};
@@ -131,10 +131,11 @@ impl Space {
     /// Returns the policies of the space, and of the paths that this device knows.
     fn policies(&self) -> Vec<PathPolicy> {
         let (stated, mut policies) = (self.stated_policies(), Vec::new());
-        let paths = self.tree.iter().flat_map(|(path, _)| path.ancestors().chain([path.clone()]));
-        let mut paths: Vec<Option<RelPath>> = paths.map(Some).chain([None]).collect();
-        paths.sort();
-        paths.dedup();
+        let mut paths = BTreeSet::from([None]);
+        for (path, _) in self.tree.iter() {
+            paths.extend(path.ancestors().map(Some));
+            paths.insert(Some(path));
+        }
         for path in paths {
             let Ok(prefix) = self.blind_or_root(path.as_ref()) else { continue };
             let Some(policy) = stated.get(&prefix) else { continue };

@@ -13,7 +13,7 @@ use crate::api::{Keeper, Safety};
 use crate::core::context::Context;
 use crate::core::keepers::MOST_PATIENCE_MS;
 use crate::core::keepers::confirmed::Record;
-use crate::core::space::files::tree::{Node, Totals};
+use crate::core::space::files::tree::{Head, Node, Totals};
 use crate::core::space::report::show;
 use crate::core::space::{Space, Summary};
 use crate::folder::{Content, IGNORE_FILE, RelPath, is_reserved};
@@ -41,8 +41,10 @@ pub(crate) struct State {
 }
 
 /// A file or document.
-struct Item<'a> {
-    path: &'a RelPath,
+struct Item {
+    path: RelPath,
+    /// Whether this device does not keep it.
+    is_elsewhere: bool,
     /// The bytes in its chunks.
     size: u64,
     /// The hybrid clock of its last change.
@@ -61,11 +63,11 @@ impl Space {
         (safety.files, safety.bytes) = (own.len() as u64, own.values().map(|size| size.bytes).sum());
         let keepers_count = self.has_recent_keeper(cx);
         let (keepers_are_level, lacking) = (keepers_count && self.has_level_keeper(), self.least_lacking());
-        let (mut alone, mut unkept): (Vec<&RelPath>, Vec<&RelPath>) =
-            (own.keys().copied().collect(), Vec::new());
+        safety.examples = own.keys().take(Safety::EXAMPLES).map(|path| show(path)).collect();
+        let (mut alone, mut unkept) = (own.len() as u64, 0);
         let (held_until, mut newest) = (self.held_by_any_until(), 0);
-        for Item { path, size, clock, record } in
-            self.contents().filter(|item| is_asked(item.path) && !own.contains_key(item.path))
+        for Item { path, is_elsewhere, size, clock, record } in
+            self.contents().filter(|item| is_asked(&item.path) && !own.contains_key(&item.path))
         {
             newest = newest.max(clock);
             safety.files += 1;
@@ -74,22 +76,24 @@ impl Space {
                 Some(record) => safety.add_kept(size, record.spare.into(), record.unix_ms()),
                 None if size == 0 && keepers_are_level => safety.files_kept += 1,
                 None if Some(clock) <= held_until => {}
-                None if lacking != Some(0) && self.tree.is_elsewhere(path) => {
+                None if lacking != Some(0) && is_elsewhere => {
                     safety.unaccounted += u64::from(lacking.is_none());
                 }
-                None if lacking.is_none() => alone.push(path),
-                None if size > 0 => unkept.push(path),
+                None if lacking.is_none() => {
+                    alone += 1;
+                    safety.examples.extend((safety.examples.len() < Safety::EXAMPLES).then(|| show(&path)));
+                }
+                None if size > 0 => unkept += 1,
                 None => {}
             }
         }
         // If another device has only some of the files, this device knows how many but not which.
-        safety.only_here = alone.len() as u64 + lacking.unwrap_or(0).min(unkept.len() as u64);
+        safety.only_here = alone + lacking.unwrap_or(0).min(unkept);
         let has_all = |(_, until): &(NodeId, u64)| own.is_empty() && *until >= newest;
         safety.whole_on = self.held_until().filter(has_all).map(|(device, _)| device.to_string()).collect();
         safety.unchecked =
             self.folder_is_ready().err().filter(|_| self.files.dir.is_some()).map(|problem| problem.message);
         safety.ignores = RelPath::new(IGNORE_FILE).is_ok_and(|path| self.tree.has(&path));
-        safety.examples = alone.into_iter().take(Safety::EXAMPLES).map(show).collect();
         safety.keepers = self.all_keepers().iter().map(|id| self.keeper(id)).collect();
         safety.no_room = self.no_room_notice();
         safety.warning = self.recovery_warning(cx);
@@ -104,14 +108,26 @@ impl Space {
     }
 
     /// Returns all files and documents.
-    fn contents(&self) -> impl Iterator<Item = Item<'_>> {
+    fn contents(&self) -> impl Iterator<Item = Item> {
         let files = self.tree.iter().filter_map(|(path, node)| {
             let Content::File { size, .. } = node.winner()?.content else { return None };
             let clock = node.heads().iter().map(|head| head.clock).max()?;
-            Some(Item { path, size, clock, record: self.confirmation(node) })
+            Some(Item {
+                path,
+                is_elsewhere: node.is_elsewhere(),
+                size,
+                clock,
+                record: self.confirmation(&node),
+            })
         });
         let documents = self.documents.iter().filter(|(path, _)| !is_reserved(path));
-        files.chain(documents.map(|(path, entry)| Item { path, size: 0, clock: entry.clock, record: None }))
+        files.chain(documents.map(|(path, entry)| Item {
+            path: path.clone(),
+            is_elsewhere: self.tree.is_elsewhere(path),
+            size: 0,
+            clock: entry.clock,
+            record: None,
+        }))
     }
 
     /// Returns for each other device the hybrid clock up to which it has everything.
@@ -152,10 +168,10 @@ impl Space {
     fn bytes_to_repair(&self, cx: &Context) -> u64 {
         let Some(others) = self.all_keepers().len().checked_sub(1) else { return 0 };
         let is_weak =
-            |node: &&Node| self.confirmation(node).is_none_or(|record| others > 0 && record.spare == 0);
+            |node: &Node| self.confirmation(node).is_none_or(|record| others > 0 && record.spare == 0);
         let weak = self.tree.iter().map(|(_, node)| node).filter(is_weak).filter(|node| node.is_settled());
-        let old = weak.filter_map(Node::winner).filter(|head| head.unix_ms() + HOUR_MS < cx.unix_ms());
-        old.map(|head| head.content.size()).sum()
+        let is_old = |head: &&Head| head.unix_ms() + HOUR_MS < cx.unix_ms();
+        weak.filter_map(|node| Some(node.winner().filter(is_old)?.content.size())).sum()
     }
 
     /// Returns the paths whose content other members may lack although they have all operations:

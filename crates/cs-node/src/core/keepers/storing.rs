@@ -214,7 +214,7 @@ impl Space {
                 storing.search_at = storing.search_at.map(|at| at.max(cx.now + SEARCH_AFTER));
                 let of = Of::Space(self.id);
                 if cx.is_troubled(Trouble::Copies, of)
-                    && self.tree.iter().all(|(_, it)| self.unconfirmed(it).is_none())
+                    && self.tree.iter().all(|(_, it)| self.unconfirmed(&it).is_none())
                 {
                     cx.healed(Trouble::Copies, of);
                 }
@@ -244,12 +244,12 @@ impl Space {
         let (mut batch, mut later) = (Batch::default(), None);
         let needs_all = self.keepers.storing.sweep.is_some() || self.freeing.jobs.is_leaving();
         for (path, node) in self.tree.after(last.as_ref()) {
-            let Some(head) = self.unconfirmed(node) else { continue };
+            let Some(head) = self.unconfirmed(&node) else { continue };
             let age = Duration::from_millis(cx.unix_ms().abs_diff(head.unix_ms()));
             let may_send = self.links.contains_key(&head.author) || self.is_out_of_sight(&head.author);
             if head.author != cx.me && may_send && age < OTHERS_AFTER && !needs_all {
                 later = Some(later.unwrap_or(OTHERS_AFTER).min(OTHERS_AFTER - age));
-            } else if !self.add_to_batch(cx, &mut batch, path, head) {
+            } else if !self.add_to_batch(cx, &mut batch, &path, head) {
                 break;
             }
         }

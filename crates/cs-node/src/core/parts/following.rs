@@ -56,7 +56,7 @@ impl Space {
             !files.is_empty() && files.iter().all(|(path, content)| now(path) == Some(*content))
         };
         let mut found = self.tree.iter().filter(|(to, node)| is_new(node) && has_all(to));
-        found.next().filter(|_| found.next().is_none()).map(|(to, _)| to.clone())
+        found.next().filter(|_| found.next().is_none()).map(|(to, _)| to)
     }
 
     /// Whether the rest of a directory can be renamed, without replacing or losing anything.

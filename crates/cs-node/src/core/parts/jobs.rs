@@ -131,7 +131,7 @@ impl Space {
         match goal {
             Goal::Leave => {
                 after = Parts::leaving();
-                paths.extend(self.tree.iter().map(|(path, _)| path.clone()));
+                paths.extend(self.tree.iter().map(|(path, _)| path));
             }
             Goal::Paths(named, _) => {
                 for path in named {

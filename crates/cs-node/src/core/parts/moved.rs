@@ -81,8 +81,8 @@ impl Space {
 
     /// Forgets the wanted paths whose files have all arrived.
     fn forget_fetched(&mut self, cx: &mut Context) {
-        let (unsettled, had_some) = (self.tree.unsettled(), !self.moved.wanted.is_empty());
-        self.moved.wanted.retain(|path| unsettled.range(path..).next().is_some_and(|next| path.holds(next)));
+        let had_some = !self.moved.wanted.is_empty();
+        self.moved.wanted.retain(|path| self.tree.has_unsettled_in(path));
         if had_some && self.moved.wanted.is_empty() {
             self.keep_settings(cx);
         }
@@ -122,7 +122,8 @@ impl Space {
         let parts = self.tree.parts();
         let mut found = BTreeMap::new();
         for (from, node) in self.tree.iter() {
-            let Some(winner) = node.winner().filter(|_| node.on_disk.is_empty() && !parts.keeps(from)) else {
+            let Some(winner) = node.winner().filter(|_| node.on_disk.is_empty() && !parts.keeps(&from))
+            else {
                 continue;
             };
             let is_near = |(_, head): &(RelPath, Head)| {
@@ -138,7 +139,7 @@ impl Space {
             let Some(content) = content else { continue };
             let same = content.refs().first().and_then(|first| new.get(&first.id)).into_iter().flatten();
             let same =
-                same.filter(|(path, head)| head.content.same_bytes(&content) && parts.has_gap(path, from));
+                same.filter(|(path, head)| head.content.same_bytes(&content) && parts.has_gap(path, &from));
             found.extend(same.map(|(path, _)| (path.clone(), from.clone())));
         }
         found

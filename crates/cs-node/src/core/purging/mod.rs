@@ -243,7 +243,7 @@ impl Space {
             self.keys.blind(path).and_then(Result::ok).is_some_and(|below| blind.is_prefix_of(&below))
         })?;
         let is_it = |above: &RelPath| above.components().count() == blind.depth();
-        if is_it(path) { Some(path.clone()) } else { path.ancestors().find(is_it) }
+        if is_it(&path) { Some(path) } else { path.ancestors().find(is_it) }
     }
 
     /// Returns the paths whose old versions the folder must remove with this command.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use cs_identity::control::ControlGraph;
+use cs_identity::control::{Action, ControlGraph};
 use cs_identity::{NodeId, OpId, Rights};
 
 use crate::wire::{Fate, Listed, SHORTENING};
@@ -37,22 +37,36 @@ pub(crate) struct Fates {
     void_removed: Versions,
 }
 
-impl Fates {
-    /// Reads the lists in a control graph. Only issuers (NODE-28) and managers can make them. They
-    /// are the keys whose grants all allow further grants.
-    pub(crate) fn new(graph: &ControlGraph) -> Self {
+/// The statements that have lists, each with whether it counts.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Lists(Vec<(OpId, bool)>);
+
+impl Lists {
+    /// Finds the lists in a control graph, without decoding them. Only issuers (NODE-28) and
+    /// managers can make them. They are the keys whose grants all allow further grants.
+    pub(crate) fn of(graph: &ControlGraph) -> Self {
         let is_issuer = |key: &NodeId| {
             let grants = graph.statements().filter_map(|statement| statement.action.as_grant());
             grants.filter(|grant| grant.holder == *key).map(|grant| grant.depth).min() > Some(0)
         };
         let counting: BTreeSet<OpId> =
             graph.extensions(SHORTENING, Rights::WRITE).map(|it| it.id()).collect();
-        let (mut valid, mut void, mut issuers) = (Vec::new(), Vec::new(), BTreeMap::new());
-        for statement in graph.statements() {
-            let Some(list) = Listed::in_action(&statement.action) else { continue };
-            if *issuers.entry(statement.author).or_insert_with_key(is_issuer) {
-                if counting.contains(&statement.id()) { &mut valid } else { &mut void }.extend(list);
-            }
+        let mut issuers = BTreeMap::new();
+        let lists = graph.statements().filter(|statement| {
+            matches!(statement.action, Action::Extension { kind: SHORTENING, .. })
+                && *issuers.entry(statement.author).or_insert_with_key(is_issuer)
+        });
+        Self(lists.map(|list| (list.id(), counting.contains(&list.id()))).collect())
+    }
+}
+
+impl Fates {
+    /// Decodes and sorts the lists, which takes long if there are many.
+    pub(crate) fn new(graph: &ControlGraph, lists: &Lists) -> Self {
+        let (mut valid, mut void) = (Vec::new(), Vec::new());
+        for (id, counts) in &lists.0 {
+            let list = graph.get(id).and_then(|statement| Listed::in_action(&statement.action));
+            if *counts { &mut valid } else { &mut void }.extend(list.unwrap_or_default());
         }
         Self {
             first: Versions::of(&valid, Fate::First),

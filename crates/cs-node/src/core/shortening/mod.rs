@@ -23,6 +23,7 @@ use cs_identity::control::{Action, DocumentId, MAX_STATEMENTS, Verdict};
 use cs_identity::{BlindPath, NodeId, OpId, Signed};
 use cs_store::Operation;
 
+use fates::Lists;
 pub(crate) use fates::{Fates, Versions};
 
 use crate::core::context::{Context, at_the_latest};
@@ -62,6 +63,8 @@ const MANY: usize = 100_000;
 #[derive(Debug, Default)]
 pub(crate) struct Shortening {
     pub(crate) fates: Fates,
+    /// The lists from which `fates` was made.
+    lists: Lists,
     /// For each file, the clock of the newest version that names a missing one of a void list.
     pub(crate) gaps: BTreeMap<DocumentId, u64>,
     /// When this device next searches for old versions.
@@ -74,7 +77,12 @@ impl Space {
         if self.may_invite(cx).is_ok() && self.retention().values().any(|days| *days > 0) {
             at_the_latest(&mut self.shortening.look_at, cx.now + SOON);
         }
-        let fates = Fates::new(&self.graph);
+        let lists = Lists::of(&self.graph);
+        if lists == self.shortening.lists {
+            return false;
+        }
+        let fates = Fates::new(&self.graph, &lists);
+        self.shortening.lists = lists;
         let has_changed = fates != self.shortening.fates;
         if has_changed {
             cx.store.hide(self.id, fates.removed.clone());
@@ -133,7 +141,7 @@ impl Space {
 
     /// Returns about how many operations are not the newest of their path.
     fn count_replaced(&self) -> usize {
-        self.count_operations().saturating_sub(self.tree.iter().count() + self.documents.iter().count())
+        self.count_operations().saturating_sub(self.tree.len() + self.documents.iter().count())
     }
 
     /// Reads the whole history, and returns the entries of the next round.

@@ -21,10 +21,10 @@ impl Space {
     /// Returns the removed versions whose operations this device still needs. `None` if it does not
     /// know what its folder holds.
     pub(crate) fn removed_in_use(&self) -> Option<BTreeSet<OpId>> {
-        let held = self.tree.iter().flat_map(|(_, node)| &node.on_disk);
-        let used = held.chain(self.drafts.iter().flat_map(|(_, draft)| &draft.deps));
+        let held = self.tree.iter().flat_map(|(_, node)| node.on_disk);
+        let used = held.chain(self.drafts.iter().flat_map(|(_, draft)| &draft.deps).copied());
         let removed = used.filter(|id| self.shortening.fates.removed.contains(id));
-        matches!(self.files.state, FolderState::None | FolderState::Ready).then(|| removed.copied().collect())
+        matches!(self.files.state, FolderState::None | FolderState::Ready).then(|| removed.collect())
     }
 
     /// Returns the removed versions that the folder holds at a path.
@@ -37,6 +37,9 @@ impl Space {
     /// Notes that the folder has replaced the file at a path. If that was a removed version, it can
     /// still be restored from the old versions.
     pub(crate) fn note_removed_replaced(&mut self, cx: &Context, path: &RelPath) {
+        if self.shortening.fates.gone() == 0 {
+            return;
+        }
         let files =
             self.removed_on_disk(cx, path).into_iter().filter(|(_, it)| matches!(it, Content::File { .. }));
         let kept = |(id, content)| KeptVersion {

@@ -21,7 +21,7 @@ impl Space {
     fn absent_files(&self, dir: Option<&RelPath>) -> Vec<AbsentEntry> {
         let depth = dir.map_or(0, |dir| dir.components().count());
         let mut entries = Vec::new();
-        let mut next = self.tree.after(dir).next();
+        let mut next = self.tree.next(dir);
         while let Some((path, node)) = next {
             let Some(name) = path.components().nth(depth) else { break };
             let Ok(child) = RelPath::under(dir, name) else { break };

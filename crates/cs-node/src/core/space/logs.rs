@@ -16,32 +16,51 @@ use cs_identity::{NodeId, OpId, Signed};
 use cs_store::Operation;
 
 use crate::core::context::Context;
-use crate::core::space::Space;
+use crate::core::space::{Fault, Space};
 
 type Key = (NodeId, DocumentId);
 
 /// The last operation of each log, and which logs are odd.
 #[derive(Debug, Default)]
 pub(crate) struct Logs {
-    ends: BTreeMap<NodeId, BTreeMap<DocumentId, Mark>>,
+    ends: BTreeMap<NodeId, Ends>,
     /// Logs that must be judged as a whole: forked, restored from a backup, or with a gap that disk
     /// damage left.
     odd: BTreeSet<Key>,
 }
 
-impl Logs {
-    /// Returns the last operation of an author in a document.
-    pub(crate) fn end(&self, author: NodeId, document: DocumentId) -> Option<Mark> {
-        self.ends.get(&author)?.get(&document).copied()
+/// The last operation of one author in each document.
+#[derive(Debug, Default)]
+struct Ends {
+    /// For logs of at most [`SHORT`] operations, only the last number. Most files have such a log,
+    /// and the store finds the rest quickly.
+    short: BTreeMap<DocumentId, u8>,
+    long: BTreeMap<DocumentId, Mark>,
+}
+
+const SHORT: u64 = 4;
+
+impl Ends {
+    fn last_seq(&self, document: &DocumentId) -> Option<u64> {
+        self.long.get(document).map(|end| end.seq).or_else(|| Some((*self.short.get(document)?).into()))
     }
 
+    fn note(&mut self, document: DocumentId, mark: Mark) {
+        if let Some(end) = self.long.get_mut(&document) {
+            *end = mark.max(*end);
+        } else if mark.seq < SHORT {
+            let last = self.short.entry(document).or_default();
+            *last = (mark.seq as u8).max(*last);
+        } else {
+            self.short.remove(&document);
+            self.long.insert(document, mark);
+        }
+    }
+}
+
+impl Logs {
     pub(crate) fn is_odd_log(&self, author: NodeId, document: DocumentId) -> bool {
         self.odd.contains(&(author, document))
-    }
-
-    /// Returns the last operation of an author in each document, ascending by document.
-    pub(crate) fn ends_of(&self, author: &NodeId) -> impl Iterator<Item = (DocumentId, Mark)> {
-        self.ends.get(author).into_iter().flatten().map(|(document, end)| (*document, *end))
     }
 
     /// Returns the documents that have an odd log.
@@ -64,14 +83,14 @@ impl Logs {
         may_begin: bool,
     ) -> bool {
         let key = (op.author, op.document);
-        let mark = Mark { seq: op.seq, id: op.id };
         let ends = self.ends.entry(op.author).or_default();
-        let end = ends.get(&op.document).copied();
-        ends.insert(op.document, end.map_or(mark, |end| end.max(mark)));
-        let is_next = match (end, previous) {
+        let last_seq = ends.last_seq(&op.document);
+        ends.note(op.document, Mark { seq: op.seq, id: op.id });
+        let is_next = match (last_seq, previous) {
             (None, None) => may_begin,
-            (Some(end), Some(previous)) => {
-                end.id == previous.id && !matches!(graph.continues(previous, op), Some(Err(_)))
+            // A log that is not odd has one operation with each number.
+            (Some(last_seq), Some(previous)) => {
+                last_seq == previous.seq && !matches!(graph.continues(previous, op), Some(Err(_)))
             }
             _ => false,
         };
@@ -80,6 +99,34 @@ impl Logs {
 }
 
 impl Space {
+    /// Returns the last operation of an author in a document.
+    ///
+    /// # Errors
+    /// [`Fault::Disk`] if the store cannot be read. The log must not look empty then.
+    pub(crate) fn log_end(
+        &self,
+        cx: &Context,
+        author: NodeId,
+        document: DocumentId,
+    ) -> Result<Option<Mark>, Fault> {
+        let Some(ends) = self.logs.ends.get(&author) else { return Ok(None) };
+        if !ends.short.contains_key(&document) {
+            return Ok(ends.long.get(&document).copied());
+        }
+        let log = self.log(cx, (author, document)).into_iter();
+        let known = log.filter(|op| self.operations.contains(op.id.as_bytes()));
+        known.map(|op| Mark { seq: op.seq, id: op.id }).max().ok_or(Fault::Disk).map(Some)
+    }
+
+    /// Returns the last operation of an author in each document, ascending by document.
+    pub(crate) fn log_ends(&self, cx: &Context, author: NodeId) -> Vec<(DocumentId, Mark)> {
+        let ends = self.logs.ends.get(&author).into_iter();
+        let documents: BTreeSet<&DocumentId> =
+            ends.flat_map(|it| it.short.keys().chain(it.long.keys())).collect();
+        let end = |document: &DocumentId| Some((*document, self.log_end(cx, author, *document).ok()??));
+        documents.into_iter().filter_map(end).collect()
+    }
+
     /// Notes an operation in its author's log. `previous` is the one that its backlink names, which
     /// must have been noted before. Returns `true` if this makes the log odd.
     pub(crate) fn note_in_log(&mut self, previous: Option<&OpFacts>, op: &OpFacts) -> bool {

@@ -17,9 +17,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_identity::control::{
-    Action, DataFrontier, DocumentId, Draft, Frontier, MAX_FRONTIER_DOCUMENTS, Mark, Statement,
-};
+use cs_identity::control::{Action, DataFrontier, Draft, Frontier, MAX_FRONTIER_DOCUMENTS, Statement};
 use cs_identity::{Area, BlindPath, NodeId, OpId, Rights, SecretKey, Signed};
 use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
@@ -365,7 +363,7 @@ impl Space {
     /// Returns which operations of a device still count after its revocation: all that this node
     /// has now. If their list is too long or incomplete, a cut-off time is given instead (NODE-41).
     fn frontier_of(&self, cx: &Context, who: &NodeId) -> Vec<(NodeId, Frontier)> {
-        let ends: Vec<(DocumentId, Mark)> = self.logs.ends_of(who).collect();
+        let ends = self.log_ends(cx, *who);
         let data = if ends.len() <= MAX_FRONTIER_DOCUMENTS && self.scope.known.is_whole() {
             DataFrontier::Listed(ends)
         } else {

@@ -74,6 +74,7 @@ pub(crate) use crate::core::space::body::Body;
 pub(crate) use crate::core::space::files::{Files, FolderState};
 pub(crate) use crate::core::space::link::{Link, Summary};
 pub(crate) use crate::core::space::members::access_name;
+pub(crate) use crate::core::space::settings::settings_key;
 
 use crate::core::context::Context;
 use crate::core::health::Delays;

@@ -122,7 +122,7 @@ impl Space {
     /// Whether changes are still to be written to the folder.
     fn is_unsettled(&self) -> bool {
         let is_changing =
-            || self.tree.unsettled().len() > self.held_deletions().count() || self.is_rendering();
+            || self.tree.count_unsettled() > self.held_deletions().count() || self.is_rendering();
         self.files.state != FolderState::None && is_changing()
     }
 
@@ -288,7 +288,10 @@ impl Space {
             && self.all_keepers().is_empty();
         let lacks_content = |path: &&RelPath| self.files.is_unavailable(path, false);
         let (stranded, place): (Vec<&RelPath>, _) = match is_last {
-            true => (self.tree.unsettled().iter().filter(lacks_content).collect(), "device that is left"),
+            true => (
+                self.tree.unsettled().map(|(path, _)| path).filter(lacks_content).collect(),
+                "device that is left",
+            ),
             false => (self.files.stranded.iter().collect(), "connected device"),
         };
         (!stranded.is_empty())
@@ -335,7 +338,7 @@ impl Space {
         let prefix = prefix.trim_matches('/').as_bytes();
         let below = |path: &RelPath| is_within(path.as_bytes(), prefix);
         let files = self.tree.iter().filter(|(path, node)| below(path) && !node.is_gone());
-        let files = files.filter_map(|(path, node)| self.entry(path, node));
+        let files = files.filter_map(|(path, node)| self.entry(&path, &node));
         let documents = self.documents.iter().filter(|(path, _)| below(path) && !is_reserved(path)).map(
             |(path, entry)| api::Entry {
                 path: show(path),
@@ -380,8 +383,8 @@ impl Space {
             author: winner.author.to_string(),
             by: None,
             conflict: node.in_conflict(),
-            pending: self.files.state != FolderState::None && self.tree.unsettled().contains(path),
-            elsewhere: self.tree.is_elsewhere(path),
+            pending: self.files.state != FolderState::None && node.needs_change(),
+            elsewhere: node.is_elsewhere(),
         })
     }
 

@@ -87,7 +87,7 @@ impl Node {
     }
 
     pub(crate) fn forget_settings(&mut self, id: SpaceId) {
-        self.cx.store.remove_local(&[SPACE, id.as_bytes()].concat());
+        self.cx.store.remove_local(&settings_key(&id));
     }
 
     /// Stores the settings of a space.
@@ -118,6 +118,11 @@ impl Space {
     /// Stores the settings of the space.
     pub(crate) fn keep_settings(&self, cx: &mut Context) {
         let bytes = minicbor::to_vec(self.settings()).expect("writing to a vector cannot fail");
-        cx.store.put_local(&[SPACE, self.id.as_bytes()].concat(), &bytes);
+        cx.store.put_local(&settings_key(&self.id), &bytes);
     }
+}
+
+/// Returns the key of a space's settings in the store.
+pub(crate) fn settings_key(id: &SpaceId) -> Vec<u8> {
+    [SPACE, id.as_bytes()].concat()
 }

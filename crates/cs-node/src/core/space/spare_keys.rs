@@ -94,7 +94,7 @@ impl Space {
     /// Returns the last operation that this device signed in a document with its present signing
     /// key.
     pub(crate) fn own_end(&self, cx: &Context, document: DocumentId) -> Option<Mark> {
-        self.logs.end(self.signing_key(cx, document).node_id(), document)
+        self.log_end(cx, self.signing_key(cx, document).node_id(), document).ok()?
     }
 
     fn spare_key(&self, cx: &Context, document: DocumentId) -> Option<SecretKey> {

@@ -62,7 +62,7 @@ impl Space {
         let author = secret.node_id();
         let grant =
             self.graph.grant_for(&author, &path, cx.unix_ms(), Rights::WRITE).ok_or(Fault::Forbidden)?;
-        let last = self.logs.end(author, document);
+        let last = self.log_end(cx, author, document)?;
         let previous = last.and_then(|last| self.stored_operation(cx, &last.id));
         let before = self.latest(cx, &deps).max(previous.as_ref().map(|previous| previous.clock));
         let clock = before.map_or(clock, |before| clock.max(before + 1));

@@ -139,16 +139,15 @@ struct Around<'a> {
 
 impl<'a> Around<'a> {
     fn look(tree: &'a Tree, doomed: &'a BTreeMap<RelPath, Doomed>) -> Self {
-        let sought: BTreeSet<Data<'a>> = doomed.values().filter_map(Doomed::data).collect();
+        let mut sought: Vec<Data<'a>> = doomed.values().filter_map(Doomed::data).collect();
+        sought.sort_unstable();
         let repositories: BTreeSet<RelPath> = doomed.keys().filter_map(repository).collect();
         let mut around = Self { standing: BTreeSet::new(), written: BTreeMap::new() };
         for (path, node) in tree.iter() {
             let Some(Head { author, clock, content, .. }) = node.winner() else { continue };
             let Some(data) = Data::of(content) else { continue };
-            if sought.contains(&data) {
-                around.standing.insert(data);
-            }
-            if let Some(repository) = repository(path).filter(|found| repositories.contains(found)) {
+            around.standing.extend(sought.binary_search_by(|other| other.cmp(&data)).map(|at| sought[at]));
+            if let Some(repository) = repository(&path).filter(|found| repositories.contains(found)) {
                 let written = around.written.entry((repository, *author)).or_default();
                 *written = (*written).max(*clock);
             }

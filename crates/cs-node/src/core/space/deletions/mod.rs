@@ -148,7 +148,7 @@ impl Deletions {
 impl Space {
     /// Returns the deletions that wait for a person.
     pub(crate) fn held_deletions(&self) -> impl Iterator<Item = &RelPath> {
-        self.files.deletions.held.iter().filter(|path| self.tree.unsettled().contains(*path))
+        self.files.deletions.held.iter().filter(|path| self.tree.is_unsettled(path))
     }
 
     /// Returns the paths whose deletion is held back, with the size of what the folder holds there.
@@ -199,10 +199,9 @@ impl Space {
     fn note_doomed(&mut self, cx: &Context) {
         let mut before = std::mem::take(&mut self.files.deletions.doomed);
         let (mut doomed, mut agreed) = (BTreeMap::new(), Vec::new());
-        for path in self.tree.unsettled() {
-            let winner = self.tree.node(path).and_then(|node| node.winner());
+        for (path, node) in self.tree.unsettled() {
             let is_foreign = |head: &&Head| head.content == Content::Deleted && head.author != cx.me;
-            let Some(head) = winner.filter(is_foreign) else { continue };
+            let Some(head) = node.winner().filter(is_foreign) else { continue };
             if self.files.deletions.accepted.contains(path) {
                 continue;
             }

@@ -501,6 +501,10 @@ impl Space {
     pub(crate) fn settle(&mut self, cx: &mut Context) {
         self.merge_conflicts(cx);
         self.render_documents(cx);
+        if self.files.applying.is_empty() && self.files.begun.is_empty() {
+            // During a first scan, this list would otherwise grow to all paths.
+            self.tree.take_settled(|_| false);
+        }
         if self.paused {
             return;
         }
@@ -511,7 +515,8 @@ impl Space {
     }
 
     fn apply_unsettled(&mut self, cx: &mut Context) {
-        let settled = self.tree.take_settled();
+        let Files { applying, begun, .. } = &self.files;
+        let settled = self.tree.take_settled(|path| applying.contains_key(path) || begun.contains(path));
         for path in &settled {
             if self.files.stranded.contains(path) {
                 self.files.take_back(path);
@@ -519,11 +524,10 @@ impl Space {
         }
         let mut batch = self.called_off(settled);
         let may_be_endorsed = self.may_be_endorsed(cx);
-        for path in self.tree.unsettled() {
+        for (path, node) in self.tree.unsettled() {
             if self.files.under_way() + batch.len() >= MAX_APPLYING || batch.len() >= APPLY_BATCH {
                 break;
             }
-            let Some(node) = self.tree.node(path) else { continue };
             let versions = node.winning();
             if self.files.applying.get(path) == Some(&versions) {
                 continue;

@@ -159,14 +159,14 @@ fn totals_and_sets_follow_every_change() {
     let (mut tree, at) = (Tree::default(), path("a"));
     tree.add(&at, &[], head(1, 1, file(7)));
     assert_eq!(tree.totals(), Totals { files: 1, bytes: 7 });
-    assert!(tree.unsettled().contains(&at));
+    assert!(tree.is_unsettled(&at));
     assert_eq!(tree.lacking(), Totals { files: 1, bytes: 7 });
     tree.set_on_disk(&at, vec![id(1)]);
-    assert!(tree.unsettled().is_empty());
+    assert_eq!(tree.count_unsettled(), 0);
     assert_eq!(tree.lacking(), Totals::default());
     tree.add(&at, &[id(1)], head(2, 2, Content::Deleted));
     assert_eq!((tree.totals(), tree.lacking()), Default::default(), "a deletion lacks no content");
-    assert!(tree.unsettled().contains(&at), "the file is still to be removed");
+    assert!(tree.is_unsettled(&at), "the file is still to be removed");
     tree.set_on_disk(&at, vec![id(2)]);
-    assert!(tree.unsettled().is_empty());
+    assert_eq!(tree.count_unsettled(), 0);
 }

@@ -8,6 +8,9 @@
 //! An edit survives a concurrent deletion: the folder holds the newest version that is not a
 //! deletion.
 
+mod packing;
+mod pages;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
@@ -15,6 +18,7 @@ use cs_identity::{NodeId, OpId};
 
 use crate::core::parts::Parts;
 use crate::folder::{Access, Content, RelPath};
+use pages::Pages;
 
 /// A version that nothing supersedes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,12 +48,28 @@ impl Head {
 }
 
 /// The versions of one path.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Node {
     heads: Vec<Head>,
     /// The versions whose content the folder holds, as far as is known. Empty if it holds nothing
     /// at this path.
     pub(crate) on_disk: Vec<OpId>,
+    need: Need,
+}
+
+/// What the folder needs at a path.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Need {
+    #[default]
+    Nothing,
+    /// The folder must still change there. We call such a path *unsettled*.
+    Change,
+    /// This device does not keep the path, and the folder has nothing of it.
+    Elsewhere,
+}
+
+impl Need {
+    const ALL: [Self; 3] = [Self::Nothing, Self::Change, Self::Elsewhere];
 }
 
 impl Node {
@@ -104,8 +124,22 @@ impl Node {
 
     /// Whether the folder need not change at this path.
     pub(crate) fn is_settled(&self) -> bool {
-        let wanted = self.winning();
-        self.on_disk == wanted || self.has_nothing_left()
+        let has_winner = match &self.heads[..] {
+            [only] => self.on_disk == [only.id],
+            _ => self.on_disk == self.winning(),
+        };
+        has_winner || self.has_nothing_left()
+    }
+
+    /// Whether the folder must still change at this path. It need not if this device does not keep
+    /// the path.
+    pub(crate) fn needs_change(&self) -> bool {
+        self.need == Need::Change
+    }
+
+    /// Whether the path is in no part that this device keeps, and the folder has nothing of it.
+    pub(crate) fn is_elsewhere(&self) -> bool {
+        self.need == Need::Elsewhere
     }
 
     /// Whether the path is deleted, and the folder has nothing of it.
@@ -154,7 +188,7 @@ impl Totals {
 /// All paths of a space.
 #[derive(Debug, Default)]
 pub(crate) struct Tree {
-    nodes: BTreeMap<RelPath, Node>,
+    nodes: Pages,
     /// Maps each operation that does not count to the last ones before it that do.
     transparent: BTreeMap<OpId, Vec<OpId>>,
     /// The operations that do not count because a log forked. Another writer will endorse them, so
@@ -164,9 +198,9 @@ pub(crate) struct Tree {
     private: BTreeMap<OpId, Access>,
     /// The newest version of a path, if it is a rollback (see `rollbacks`).
     rollbacks: BTreeMap<RelPath, OpId>,
-    /// Paths at which the folder must still change.
-    unsettled: BTreeSet<RelPath>,
-    /// Paths that left `unsettled` since the last [`Tree::take_settled`].
+    /// The number of paths at which the folder must still change.
+    unsettled: usize,
+    /// Paths that ceased to be unsettled since the last [`Tree::take_settled`].
     settled: BTreeSet<RelPath>,
     conflicts: BTreeSet<RelPath>,
     /// Paths at which an old version in the folder may be the only copy of a head.
@@ -177,9 +211,7 @@ pub(crate) struct Tree {
     /// The part of `totals` whose content is not in the folder.
     lacking: Totals,
     parts: Parts,
-    /// Paths that this device does not keep, and of which its folder has nothing.
-    elsewhere: BTreeSet<RelPath>,
-    /// The part of `lacking` that is in `elsewhere`.
+    /// The part of `lacking` that this device does not keep.
     absent: Totals,
 }
 
@@ -190,11 +222,8 @@ impl Tree {
         self.change(path, |node| {
             node.heads.retain(|h| !superseded.contains(&h.id));
             if node.heads.iter().all(|h| h.id != head.id) {
-                if node.heads.is_empty() {
-                    // Nearly all paths have one head. `push` alone would make room for four, which
-                    // costs 400 bytes for each file.
-                    node.heads.reserve_exact(1);
-                }
+                // Nearly all paths have one head. `push` alone would make room for four.
+                node.heads.reserve_exact(1);
                 node.heads.push(head);
             }
         });
@@ -203,7 +232,7 @@ impl Tree {
     /// Forgets the versions of a path, which are about to be added again. What the folder holds
     /// stays known.
     pub(crate) fn forget_versions(&mut self, path: &RelPath) {
-        if self.nodes.contains_key(path) {
+        if self.node(path).is_some() {
             self.change(path, |node| node.heads.clear());
         }
     }
@@ -264,8 +293,8 @@ impl Tree {
 
     /// Forgets what the folder holds, at all paths.
     pub(crate) fn forget_disk(&mut self) {
-        let held = self.nodes.iter().filter(|(_, node)| !node.on_disk.is_empty());
-        let paths: Vec<RelPath> = held.map(|(path, _)| path.clone()).collect();
+        let held = self.iter().filter(|(_, node)| !node.on_disk.is_empty());
+        let paths: Vec<RelPath> = held.map(|(path, _)| path).collect();
         paths.iter().for_each(|path| self.set_on_disk(path, Vec::new()));
     }
 
@@ -274,38 +303,51 @@ impl Tree {
         let Self { nodes, parts, mut guarded, mut conflicts, .. } = std::mem::take(self);
         guarded.append(&mut conflicts);
         *self = Self { parts, guarded, ..Self::default() };
-        nodes.into_iter().filter(|(_, n)| !n.on_disk.is_empty()).map(|(path, n)| (path, n.on_disk)).collect()
+        let held = nodes.copies(Bound::Unbounded).filter(|(_, node)| !node.on_disk.is_empty());
+        held.map(|(path, node)| (path, node.on_disk)).collect()
     }
 
     /// Changes a node. Every change must use this method, so that the sets and totals stay
     /// consistent with the nodes.
     fn change(&mut self, path: &RelPath, edit: impl FnOnce(&mut Node)) {
-        let node = self.nodes.entry(path.clone()).or_default();
-        let before = (weight(node), unplaced(node));
-        let was_elsewhere = self.elsewhere.contains(path);
-        edit(node);
-        let after = (weight(node), unplaced(node));
-        let is_elsewhere = !node.is_settled() && node.on_disk.is_empty() && !self.parts.keeps(path);
-        self.totals.replace(before.0, after.0);
-        self.lacking.replace(before.1, after.1);
-        let part = |is_part: bool, of: Totals| if is_part { of } else { Totals::default() };
-        self.absent.replace(part(was_elsewhere, before.1), part(is_elsewhere, after.1));
-        note(&mut self.elsewhere, path, is_elsewhere);
-        let (was_unsettled, is_unsettled) =
-            (self.unsettled.contains(path), !node.is_settled() && !is_elsewhere);
-        note(&mut self.unsettled, path, is_unsettled);
-        if was_unsettled && !is_unsettled {
-            self.settled.insert(path.clone());
-        }
-        let (was, is) = (self.conflicts.contains(path), node.in_conflict());
-        note(&mut self.conflicts, path, is);
-        if was && !is {
-            // The side that remains may still be among the old versions.
-            self.guarded.insert(path.clone());
-        }
-        if was || is {
-            self.disputed.insert(path.clone());
-        }
+        self.nodes.edit(path, |node| {
+            let (before, was_unsettled) = (weights(node), node.needs_change());
+            edit(node);
+            node.need = match node.is_settled() {
+                true => Need::Nothing,
+                false if node.on_disk.is_empty() && !self.parts.keeps(path) => Need::Elsewhere,
+                false => Need::Change,
+            };
+            let sums = [&mut self.totals, &mut self.lacking, &mut self.absent];
+            for (sum, (before, after)) in sums.into_iter().zip(before.into_iter().zip(weights(node))) {
+                sum.replace(before, after);
+            }
+            self.unsettled = self.unsettled + usize::from(node.needs_change()) - usize::from(was_unsettled);
+            if was_unsettled && !node.needs_change() {
+                self.settled.insert(path.clone());
+            }
+            let (was, is) = (self.conflicts.contains(path), node.in_conflict());
+            if is && !was {
+                self.conflicts.insert(path.clone());
+            } else if was && !is {
+                self.conflicts.remove(path);
+                // The side that remains may still be among the old versions.
+                self.guarded.insert(path.clone());
+            }
+            if was || is {
+                self.disputed.insert(path.clone());
+            }
+        });
+    }
+
+    /// Frees the memory that reading many paths has taken.
+    pub(crate) fn limit_memory(&mut self) {
+        self.nodes.limit_open();
+    }
+
+    /// Frees all memory that only speeds up the next reads.
+    pub(crate) fn rest(&mut self) {
+        self.nodes.close();
     }
 
     /// Returns the versions of a path.
@@ -313,9 +355,14 @@ impl Tree {
         self.nodes.get(path)
     }
 
-    /// Returns all paths in path order, also deleted ones.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&RelPath, &Node)> {
-        self.nodes.iter()
+    /// Returns the number of paths, also deleted ones.
+    pub(crate) fn len(&self) -> usize {
+        self.nodes.len()
+    }
+
+    /// Returns copies of all paths in path order, also deleted ones.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (RelPath, Node)> {
+        self.after(None)
     }
 
     /// Whether a path exists and is not deleted.
@@ -325,29 +372,34 @@ impl Tree {
 
     /// Returns a path and everything below it, also deleted paths.
     pub(crate) fn below(&self, path: &RelPath) -> impl Iterator<Item = (&RelPath, &Node)> {
-        self.nodes.range(path..).take_while(|(below, _)| path.holds(below))
+        self.nodes.from(Bound::Included(path)).take_while(|(below, _)| path.holds(below))
     }
 
-    /// Returns the paths after this one in path order, or all paths.
-    pub(crate) fn after(&self, path: Option<&RelPath>) -> impl Iterator<Item = (&RelPath, &Node)> {
-        let from = path.map_or(Bound::Unbounded, Bound::Excluded);
-        self.nodes.range::<RelPath, _>((from, Bound::Unbounded))
+    /// Returns copies of the paths after this one in path order, or of all paths.
+    pub(crate) fn after(&self, path: Option<&RelPath>) -> impl Iterator<Item = (RelPath, Node)> {
+        self.nodes.copies(path.map_or(Bound::Unbounded, Bound::Excluded))
+    }
+
+    /// Returns the first path after this one, or the first of all.
+    pub(crate) fn next(&self, path: Option<&RelPath>) -> Option<(&RelPath, &Node)> {
+        self.nodes.from(path.map_or(Bound::Unbounded, Bound::Excluded)).next()
     }
 
     /// Returns the first path after a directory and everything below it.
     pub(crate) fn beyond(&self, dir: &RelPath) -> Option<(&RelPath, &Node)> {
         // Paths are ordered as if the separator were the byte 0, and no name has that byte.
         match RelPath::new([dir.as_bytes(), b"\x01"].concat()) {
-            Ok(next) => self.nodes.range(next..).next(),
+            Ok(next) => self.nodes.from(Bound::Included(&next)).next(),
             // The name already has the maximum length.
-            Err(_) => self.nodes.range(dir..).find(|(path, _)| !dir.holds(path)),
+            Err(_) => self.nodes.from(Bound::Included(dir)).find(|(path, _)| !dir.holds(path)),
         }
     }
 
     /// Sets which parts of the space this device keeps.
     pub(crate) fn keep_parts(&mut self, parts: Parts) {
         self.parts = parts;
-        let open: Vec<RelPath> = self.unsettled.union(&self.elsewhere).cloned().collect();
+        let open: Vec<RelPath> =
+            self.iter().filter(|(_, node)| node.need != Need::Nothing).map(|(path, _)| path).collect();
         open.iter().for_each(|path| self.change(path, |_| {}));
     }
 
@@ -357,24 +409,37 @@ impl Tree {
 
     /// Whether a path is in no part that this device keeps, and the folder has nothing of it.
     pub(crate) fn is_elsewhere(&self, path: &RelPath) -> bool {
-        self.elsewhere.contains(path)
+        self.node(path).is_some_and(Node::is_elsewhere)
     }
 
     /// Returns the paths at which the folder must still change, in path order.
-    pub(crate) fn unsettled(&self) -> &BTreeSet<RelPath> {
-        &self.unsettled
+    pub(crate) fn unsettled(&self) -> impl Iterator<Item = (&RelPath, &Node)> {
+        self.nodes.unsettled(None)
+    }
+
+    pub(crate) fn count_unsettled(&self) -> usize {
+        self.unsettled
+    }
+
+    pub(crate) fn is_unsettled(&self, path: &RelPath) -> bool {
+        self.node(path).is_some_and(Node::needs_change)
+    }
+
+    /// Whether the folder must still change at a path, or below it.
+    pub(crate) fn has_unsettled_in(&self, path: &RelPath) -> bool {
+        self.nodes.unsettled(Some(path)).next().is_some_and(|(next, _)| path.holds(next))
     }
 
     /// Returns the versions that the folder must still get at a path.
     pub(crate) fn wanted(&self, path: &RelPath) -> Option<Vec<OpId>> {
-        self.node(path).filter(|_| self.unsettled.contains(path)).map(Node::winning)
+        self.node(path).filter(|node| node.needs_change()).map(Node::winning)
     }
 
     /// Returns the paths that became settled since the last call: the folder need not change there
-    /// any more.
-    pub(crate) fn take_settled(&mut self) -> Vec<RelPath> {
+    /// any more. Drops those for which `matters` is false.
+    pub(crate) fn take_settled(&mut self, matters: impl Fn(&RelPath) -> bool) -> Vec<RelPath> {
         let settled = std::mem::take(&mut self.settled);
-        settled.into_iter().filter(|path| !self.unsettled.contains(path)).collect()
+        settled.into_iter().filter(|path| matters(path) && !self.is_unsettled(path)).collect()
     }
 
     /// Whether all versions that the folder holds at a path were put in quarantine, and none of
@@ -437,7 +502,13 @@ impl Tree {
     /// a version that was requested earlier.
     pub(crate) fn open_sides<'a>(&'a self, applying: impl Iterator<Item = &'a RelPath>) -> BTreeSet<OpId> {
         let moving = applying.filter(|path| self.guarded.contains(path));
-        let paths = self.conflicts.iter().chain(self.guarded.intersection(&self.unsettled)).chain(moving);
+        let waiting: Vec<&RelPath> = match self.guarded.len() < self.unsettled {
+            true => self.guarded.iter().filter(|path| self.is_unsettled(path)).collect(),
+            false => {
+                self.unsettled().map(|(path, _)| path).filter(|path| self.guarded.contains(path)).collect()
+            }
+        };
+        let paths = self.conflicts.iter().chain(waiting).chain(moving);
         let heads = paths.filter_map(|path| self.nodes.get(path)).flat_map(Node::heads);
         let sides = heads.filter(|head| head.content != Content::Deleted);
         let names = |side: &Head| std::iter::once(side.id).chain(side.content.any_version());
@@ -467,22 +538,11 @@ pub(crate) fn resolve(transparent: &BTreeMap<OpId, Vec<OpId>>, deps: &[OpId]) ->
     deps.iter().flat_map(behind).collect()
 }
 
-fn note(set: &mut BTreeSet<RelPath>, path: &RelPath, member: bool) {
-    if member {
-        if !set.contains(path) {
-            set.insert(path.clone());
-        }
-    } else {
-        set.remove(path);
-    }
-}
-
-fn weight(node: &Node) -> Totals {
-    node.winner().map(|winner| Totals::of(&winner.content)).unwrap_or_default()
-}
-
-fn unplaced(node: &Node) -> Totals {
-    if node.is_settled() { Totals::default() } else { weight(node) }
+/// Returns what a node adds to the totals of all paths, of the lacking ones and of the absent ones.
+fn weights(node: &Node) -> [Totals; 3] {
+    let weight = node.winner().map(|winner| Totals::of(&winner.content)).unwrap_or_default();
+    [true, node.need != Need::Nothing, node.is_elsewhere()]
+        .map(|counts| if counts { weight } else { Totals::default() })
 }
 
 #[cfg(test)]

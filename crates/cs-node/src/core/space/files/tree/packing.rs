@@ -1,0 +1,154 @@
+//! Nodes as bytes, for pages that are not in use. These bytes never leave the memory.
+//!
+//! Paths are written without the part that they share with the path before, and authors by their
+//! number. A file of one chunk takes about 100 bytes.
+
+use cs_identity::{NodeId, OpId};
+
+use super::{Head, Need, Node};
+use crate::folder::wire::{put_bytes, put_varint, take_bytes, take_u8, take_varint, unzigzag, zigzag};
+use crate::folder::{ChunkList, ChunkRef, Content, RelPath};
+
+/// Packs and unpacks nodes. It knows the authors of all heads that it has packed.
+#[derive(Debug, Default)]
+pub(crate) struct Packer {
+    authors: Vec<NodeId>,
+}
+
+impl Packer {
+    pub(crate) fn pack(&mut self, nodes: &[(RelPath, Node)]) -> Box<[u8]> {
+        let mut out = Vec::with_capacity(128 * nodes.len());
+        put_varint(&mut out, nodes.len() as u64);
+        let mut before: &[u8] = &[];
+        for (path, node) in nodes {
+            let shared = before.iter().zip(path.as_bytes()).take_while(|(a, b)| a == b).count();
+            before = path.as_bytes();
+            put_varint(&mut out, shared as u64);
+            put_bytes(&mut out, &before[shared..]);
+            self.put_node(node, &mut out);
+        }
+        // A copy, since shrinking would leave a small hole in the heap after each page.
+        out.as_slice().into()
+    }
+
+    pub(crate) fn unpack(&self, mut bytes: &[u8]) -> Vec<(RelPath, Node)> {
+        self.take_nodes(&mut bytes).expect("this packer wrote the bytes")
+    }
+
+    fn put_node(&mut self, node: &Node, out: &mut Vec<u8>) {
+        out.push(node.need as u8);
+        put_varint(out, node.heads.len() as u64);
+        for Head { id, author, clock, content } in &node.heads {
+            let number = self.authors.iter().position(|known| known == author).unwrap_or_else(|| {
+                self.authors.push(*author);
+                self.authors.len() - 1
+            });
+            out.extend_from_slice(id.as_bytes());
+            put_varint(out, number as u64);
+            out.extend_from_slice(&clock.to_le_bytes());
+            put_content(content, out);
+        }
+        put_varint(out, node.on_disk.len() as u64);
+        for version in &node.on_disk {
+            // The number of its head. Other versions have the next number, and then their ID.
+            let head = node.heads.iter().position(|head| head.id == *version);
+            put_varint(out, head.unwrap_or(node.heads.len()) as u64);
+            if head.is_none() {
+                out.extend_from_slice(version.as_bytes());
+            }
+        }
+    }
+
+    fn take_nodes(&self, input: &mut &[u8]) -> Option<Vec<(RelPath, Node)>> {
+        let count = take_number(input)?;
+        let mut nodes: Vec<(RelPath, Node)> = Vec::with_capacity(count + 1);
+        for _ in 0..count {
+            let before = nodes.last().map_or(&[][..], |(path, _)| path.as_bytes());
+            let shared = before.get(..take_number(input)?)?;
+            let path = RelPath::new([shared, take_bytes(input, usize::MAX).ok()?].concat()).ok()?;
+            nodes.push((path, self.take_node(input)?));
+        }
+        Some(nodes)
+    }
+
+    fn take_node(&self, input: &mut &[u8]) -> Option<Node> {
+        let need = *Need::ALL.get(usize::from(take_u8(input).ok()?))?;
+        let heads = take_list(input, |input| {
+            Some(Head {
+                id: OpId::from_bytes(take_array(input)?),
+                author: *self.authors.get(take_number(input)?)?,
+                clock: u64::from_le_bytes(take_array(input)?),
+                content: take_content(input)?,
+            })
+        })?;
+        let on_disk = take_list(input, |input| match heads.get(take_number(input)?) {
+            Some(head) => Some(head.id),
+            None => take_array(input).map(OpId::from_bytes),
+        })?;
+        Some(Node { heads, on_disk, need })
+    }
+}
+
+/// Unlike [`Content::encode`], this has a decoder that accepts every value.
+fn put_content(content: &Content, out: &mut Vec<u8>) {
+    match content {
+        Content::Deleted => out.push(DELETED),
+        Content::Dir => out.push(DIR),
+        Content::Symlink { target } => {
+            out.push(SYMLINK);
+            put_bytes(out, target);
+        }
+        Content::File { size, exec, mtime_ns, chunks } => {
+            let indirect = if matches!(chunks, ChunkList::Indirect(_)) { INDIRECT } else { 0 };
+            out.push(FILE | indirect | if *exec { EXEC } else { 0 });
+            put_varint(out, *size);
+            put_varint(out, zigzag(*mtime_ns));
+            put_varint(out, chunks.refs().len() as u64);
+            chunks.refs().iter().for_each(|chunk| chunk.encode(out));
+        }
+    }
+}
+
+const DELETED: u8 = 0;
+const DIR: u8 = 1;
+const SYMLINK: u8 = 2;
+/// The tag of a file, and the flags that are added to it.
+const FILE: u8 = 4;
+const EXEC: u8 = 1;
+const INDIRECT: u8 = 2;
+
+fn take_content(input: &mut &[u8]) -> Option<Content> {
+    Some(match take_u8(input).ok()? {
+        DELETED => Content::Deleted,
+        DIR => Content::Dir,
+        SYMLINK => Content::Symlink { target: take_bytes(input, usize::MAX).ok()?.to_vec() },
+        tag => {
+            let (size, mtime_ns) = (take_varint(input).ok()?, unzigzag(take_varint(input).ok()?));
+            let chunk = |input: &mut &[u8]| {
+                Some(ChunkRef { id: take_array(input)?, len: take_number(input)? as u32 })
+            };
+            let refs = take_list(input, chunk)?;
+            let chunks = if tag & INDIRECT > 0 { ChunkList::Indirect(refs) } else { ChunkList::Inline(refs) };
+            Content::File { size, exec: tag & EXEC > 0, mtime_ns, chunks }
+        }
+    })
+}
+
+fn take_list<T>(input: &mut &[u8], take: impl Fn(&mut &[u8]) -> Option<T>) -> Option<Vec<T>> {
+    let count = take_number(input)?;
+    let mut items = Vec::with_capacity(count);
+    for _ in 0..count {
+        items.push(take(input)?);
+    }
+    Some(items)
+}
+
+fn take_number(input: &mut &[u8]) -> Option<usize> {
+    take_varint(input).ok()?.try_into().ok()
+}
+
+fn take_array<const N: usize>(input: &mut &[u8]) -> Option<[u8; N]> {
+    let (array, rest) = input.split_first_chunk()?;
+    *input = rest;
+    Some(*array)
+}
