@@ -3,6 +3,7 @@
 //! they are added.
 
 use crate::format::{Kind, Place, split_local};
+use crate::id_filter::IdFilter;
 use crate::index::{Index, IndexFault, Scan};
 use crate::keys;
 use crate::log::Position;
@@ -15,6 +16,11 @@ use std::collections::BTreeMap;
 const HEAD: u8 = 0;
 /// An ID that an operation refers to, and that is not in this store.
 const MISSING: u8 = 1;
+
+/// The filter is made when the operations that were added since the start reach this number, and
+/// this share of all entries. Reading all IDs then costs less than the look-ups so far.
+const FILTER_AFTER: u64 = 1024;
+const FILTER_SHARE: u64 = 32;
 
 /// The key and value of a local fact.
 pub type LocalFact = (Vec<u8>, Vec<u8>);
@@ -48,11 +54,15 @@ pub(crate) struct Catalog {
     pub(crate) index: Index,
     /// The numbers of spaces, including those that are only staged.
     spaces: BTreeMap<SpaceId, u32>,
+    /// Has the IDs of all records and tips. It exists only once many operations are being added.
+    filter: Option<IdFilter>,
+    /// How many operations were added since the start.
+    added: u64,
 }
 
 impl Catalog {
     pub(crate) fn new(index: Index) -> Result<Self, IndexFault> {
-        let mut catalog = Self { index, spaces: BTreeMap::new() };
+        let mut catalog = Self { index, spaces: BTreeMap::new(), filter: None, added: 0 };
         catalog.load_spaces()?;
         Ok(catalog)
     }
@@ -88,7 +98,43 @@ impl Catalog {
     }
 
     pub(crate) fn contains(&self, id: &OpId) -> Result<bool, IndexFault> {
-        self.index.contains(&keys::record(id))
+        Ok(self.may_know(id) && self.index.contains(&keys::record(id))?)
+    }
+
+    /// Whether a record or a tip may have this ID.
+    fn may_know(&self, id: &OpId) -> bool {
+        self.filter.as_ref().is_none_or(|filter| filter.may_have(id))
+    }
+
+    fn note_id(&mut self, id: &OpId) {
+        self.filter.iter_mut().for_each(|filter| filter.insert(id));
+    }
+
+    /// Makes the filter, or a larger one, if that is due.
+    fn renew_filter(&mut self) -> Result<(), IndexFault> {
+        let is_due = match &self.filter {
+            Some(filter) => filter.is_full(),
+            None => self.added >= FILTER_AFTER && self.added * FILTER_SHARE >= self.index.count()?,
+        };
+        if is_due {
+            let mut count = 0;
+            self.visit_ids(|_| count += 1)?;
+            let mut filter = IdFilter::new(2 * count);
+            self.visit_ids(|id| filter.insert(id))?;
+            self.filter = Some(filter);
+        }
+        Ok(())
+    }
+
+    /// Calls `visit` with the ID of each record and of each tip.
+    fn visit_ids(&self, mut visit: impl FnMut(&OpId)) -> Result<(), IndexFault> {
+        for table in [b"i", b"t"] {
+            let mut scan = self.index.scan(table, &keys::after_prefix(table))?;
+            while let Some(id) = scan.next_with(|key, _| keys::order_id(key)) {
+                visit(&id?.ok_or(IndexFault::Damaged)?);
+            }
+        }
+        Ok(())
     }
 
     pub(crate) fn place_of(&self, id: &OpId) -> Result<Option<(Kind, Place)>, IndexFault> {
@@ -103,7 +149,12 @@ impl Catalog {
     /// Adds an operation that is not known yet.
     pub(crate) fn add_operation(&mut self, filing: &Filing, place: Place) -> Result<(), IndexFault> {
         let Filing { id, space, path, document, clock, .. } = filing;
-        let space = self.number_of(space);
+        self.added += 1;
+        // Without a filter, look-ups are only slower. They also report a damaged index.
+        if self.renew_filter().is_err() {
+            (self.filter, self.added) = (None, 0);
+        }
+        let (space, may_be_named) = (self.number_of(space), self.may_know(id));
         self.put_record(id, Kind::Operation, place);
         self.index.put(&keys::order(space, path, document, *clock, id), &keys::encode_place(place));
         let lies = keys::document(space, document, path);
@@ -111,12 +162,12 @@ impl Catalog {
         if filing.parents.is_empty() || !self.index.contains(&lies)? {
             self.index.put(&lies, &[]);
         }
-        self.move_tips(space, filing)
+        self.move_tips(space, filing, may_be_named)
     }
 
-    fn move_tips(&mut self, space: u32, filing: &Filing) -> Result<(), IndexFault> {
+    fn move_tips(&mut self, space: u32, filing: &Filing, may_be_named: bool) -> Result<(), IndexFault> {
         let own = keys::tip(space, &filing.document, &filing.id);
-        if self.index.contains(&own)? {
+        if may_be_named && self.index.contains(&own)? {
             // Another operation already refers to this one, so it is not a head.
             self.index.remove(&own);
         } else {
@@ -128,7 +179,10 @@ impl Catalog {
                 Some(true) => self.index.remove(&key),
                 Some(false) => {}
                 None if self.contains(parent)? => {}
-                None => self.index.put(&key, &[MISSING]),
+                None => {
+                    self.note_id(parent);
+                    self.index.put(&key, &[MISSING]);
+                }
             }
         }
         Ok(())
@@ -151,6 +205,7 @@ impl Catalog {
 
     fn put_record(&mut self, id: &OpId, kind: Kind, place: Place) {
         let value = [[kind as u8].as_slice(), &keys::encode_place(place)].concat();
+        self.note_id(id);
         self.index.put(&keys::record(id), &value);
     }
 

@@ -11,7 +11,10 @@
 use crate::disk::DiskFile;
 use crate::index_file::IndexFile;
 use core::ops::Bound;
-use redb::{Database, Durability, ReadOnlyTable, ReadableDatabase, ReadableTable, TableDefinition};
+use redb::{
+    Database, Durability, ReadOnlyTable, ReadableDatabase, ReadableTable, ReadableTableMetadata,
+    TableDefinition,
+};
 use std::collections::BTreeMap;
 use std::collections::btree_map;
 
@@ -108,6 +111,11 @@ impl Index {
 
     pub(crate) fn contains(&self, key: &[u8]) -> Result<bool, IndexFault> {
         Ok(self.read(key, |_| ())?.is_some())
+    }
+
+    /// Returns about how many entries there are.
+    pub(crate) fn count(&self) -> Result<u64, IndexFault> {
+        Ok(self.table()?.len()? + (self.pending.len() + self.staged.len()) as u64)
     }
 
     /// Returns the entries with keys in `from..to`, ascending.

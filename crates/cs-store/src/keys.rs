@@ -72,7 +72,7 @@ fn put_components(key: &mut Vec<u8>, path: &BlindPath) {
     }
 }
 
-/// Returns the ID at the end of an `o` key.
+/// Returns the ID at the end of an `i`, `o` or `t` key.
 pub(crate) fn order_id(key: &[u8]) -> Option<OpId> {
     key.last_chunk::<32>().map(|id| OpId::from_bytes(*id))
 }
@@ -145,7 +145,9 @@ pub(crate) fn tip_id(key: &[u8]) -> Option<OpId> {
 
 /// Returns the prefix of the keys of one document in table `d` or `t`.
 pub(crate) fn of_document(table: u8, space: u32, document: &DocumentId) -> Vec<u8> {
-    let mut key = vec![table];
+    // Has room for an ID, or for a path of some names.
+    let mut key = Vec::with_capacity(128);
+    key.push(table);
     key.extend_from_slice(&space.to_be_bytes());
     key.extend_from_slice(document);
     key

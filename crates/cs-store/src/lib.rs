@@ -6,6 +6,7 @@ mod compact;
 mod disk;
 mod fault;
 mod format;
+mod id_filter;
 mod index;
 mod index_file;
 mod keys;

@@ -124,9 +124,10 @@ impl Operation {
     }
 
     fn normalised_envelope(&self, out: &mut Vec<u8>) {
-        let mut envelope = Self { sealed: Vec::new(), ..self.clone() };
-        envelope = envelope.normalised();
-        envelope.encode_envelope(out);
+        if [&self.deps, &self.control_heads].iter().all(|ids| ids.is_sorted_by(|a, b| a < b)) {
+            return self.encode_envelope(out);
+        }
+        self.normalised().encode_envelope(out);
     }
 
     /// Returns which fields follow from others and are omitted (STORE-22). A field that can be
@@ -151,6 +152,8 @@ impl Operation {
 
     fn encode_envelope(&self, out: &mut Vec<u8>) {
         let flags = self.flags();
+        // Enough for most operations, with their content and signature.
+        out.reserve(512);
         out.extend_from_slice(&[VERSION, flags]);
         out.extend_from_slice(self.space.as_bytes());
         self.path.encode(out);

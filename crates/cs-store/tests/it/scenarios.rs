@@ -1,7 +1,7 @@
 //! Typical uses of a store: commits, restarts and queries.
 
 use crate::make::{after, open, operation, path, small, space};
-use cs_store::{DirDisk, Disk, DiskFile, IndexState, MemDisk, OpenError, Staged, Store};
+use cs_store::{DirDisk, Disk, DiskFile, IndexState, MemDisk, OpenError, OpenOptions, Staged, Store};
 
 #[test]
 fn committed_records_are_there_after_a_restart() {
@@ -156,4 +156,25 @@ fn setting_a_fact_to_its_value_takes_no_room() {
     store.commit().unwrap();
     assert!(store.log_bytes() > bytes);
     assert_eq!(store.local(b"contacts").unwrap(), Some(vec![8; 1000]));
+}
+
+/// From about a thousand operations on, a filter decides most look-ups.
+#[test]
+fn duplicates_and_late_parents_are_recognised_among_many_operations() {
+    let (mut store, _) = Store::open(MemDisk::new(), OpenOptions::default()).unwrap();
+    let parents: Vec<_> = (0..3_000).map(|clock| after(&[], 1, clock)).collect();
+    let children: Vec<_> = (3_000..).zip(&parents).map(|(clock, it)| after(&[it.id()], 1, clock)).collect();
+    for (at, operation) in children.iter().chain(&parents).enumerate() {
+        assert_eq!(store.stage_operation(operation), Ok(Staged::New));
+        if at % 700 == 0 {
+            store.checkpoint().unwrap();
+        }
+    }
+    for operation in children.iter().chain(&parents) {
+        assert_eq!(store.stage_operation(operation), Ok(Staged::Duplicate));
+    }
+    let mut heads: Vec<_> = children.iter().map(|child| child.id()).collect();
+    heads.sort();
+    assert!(store.heads(&space(1), &[1; 16]).unwrap() == heads);
+    assert_eq!(store.missing(&space(1), &[1; 16]).unwrap(), []);
 }
