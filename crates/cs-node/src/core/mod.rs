@@ -82,7 +82,7 @@ pub use crate::folder::{FolderCommand, FolderEvent};
 pub use commands::check_ticket;
 pub use context::Entropy;
 pub use network::Network;
-pub(crate) use overview::last_overview;
+pub(crate) use overview::Overview;
 pub use ports::{CommandId, Event, Input, Output, SessionId, Severity};
 
 use crate::core::archive::Archive;

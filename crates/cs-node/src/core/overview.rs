@@ -1,10 +1,11 @@
-//! The figures of the spaces as they were last, for `status` while a node starts.
+//! The last answers to the requests of `cosync status`, for the time in which a node starts.
 //!
 //! A start reads the whole history, which takes seconds in a large space.
 
-use cs_store::{Disk, Store};
+use cs_store::{Disk, MAX_LOCAL_VALUE, Store};
+use serde::{Deserialize, Serialize};
 
-use crate::api::{self, SpaceState};
+use crate::api::{self, Reply, Request, SpaceState};
 use crate::core::node::Node;
 use crate::core::space::{Space, settings_key};
 
@@ -14,13 +15,37 @@ const OVERVIEW: &[u8] = b"overview";
 /// A node with fewer operations starts so quickly that it keeps no overview.
 const OPERATIONS_MIN: usize = 10_000;
 
-/// The most bytes of an overview, which is enough for hundreds of spaces.
-const BYTES_MAX: usize = cs_store::MAX_LOCAL_VALUE;
+/// The state of a node, without anything that depends on other devices.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Overview {
+    /// Sorted by name. None is called up to date.
+    pub(crate) spaces: Vec<api::Space>,
+    /// The answers to other requests.
+    pub(crate) answers: Vec<(Request, Reply)>,
+}
+
+impl Overview {
+    /// Reads the stored overview. Leaves out the spaces that this device has left since.
+    pub(crate) fn read<D: Disk>(store: &Store<D>) -> Option<Self> {
+        let mut overview: Self = serde_json::from_slice(&store.local(OVERVIEW).ok()??).ok()?;
+        let is_here = |id| store.local(&settings_key(&id)).is_ok_and(|settings| settings.is_some());
+        overview.spaces.retain(|space| space.id.parse().is_ok_and(is_here));
+        Some(overview)
+    }
+}
 
 impl Node {
-    /// Stores the overview. It has nothing that depends on other devices, and calls no space up to
-    /// date.
+    /// Stores the overview, if the history is long. Costs no write if it has not changed.
     pub(crate) fn keep_overview(&mut self) {
+        let is_long = self.spaces.values().map(Space::count_operations).sum::<usize>() >= OPERATIONS_MIN;
+        let bytes = is_long.then(|| serde_json::to_vec(&self.overview()).ok()).flatten();
+        match bytes.filter(|bytes| bytes.len() <= MAX_LOCAL_VALUE) {
+            Some(bytes) => self.cx.store.put_local(OVERVIEW, &bytes),
+            None => self.cx.store.remove_local(OVERVIEW),
+        }
+    }
+
+    fn overview(&self) -> Overview {
         let starting = |space: &Space| api::Space {
             state: if space.paused { SpaceState::Paused } else { SpaceState::Scanning },
             bytes_wanted: 0,
@@ -32,21 +57,13 @@ impl Node {
             devices: Vec::new(),
             ..space.status(&self.cx)
         };
-        let is_large = self.spaces.values().map(Space::count_operations).sum::<usize>() >= OPERATIONS_MIN;
-        let spaces = is_large.then(|| self.spaces.values().map(starting).collect::<Vec<_>>());
-        match spaces.and_then(|spaces| serde_json::to_vec(&spaces).ok()).filter(|it| it.len() <= BYTES_MAX) {
-            Some(overview) => self.cx.store.put_local(OVERVIEW, &overview),
-            None => self.cx.store.remove_local(OVERVIEW),
-        }
+        let mut spaces: Vec<_> = self.spaces.values().map(starting).collect();
+        spaces.sort_by(|a, b| a.name.cmp(&b.name));
+        let answers = vec![
+            (Request::Pauses, self.pauses()),
+            (Request::ThisDevice, self.this_device()),
+            (Request::Limits, self.list_limits()),
+        ];
+        Overview { spaces, answers }
     }
-}
-
-/// Returns the spaces of the stored overview, sorted by name. Leaves out those that this device has
-/// left since.
-pub(crate) fn last_overview<D: Disk>(store: &Store<D>) -> Option<Vec<api::Space>> {
-    let mut spaces: Vec<api::Space> = serde_json::from_slice(&store.local(OVERVIEW).ok()??).ok()?;
-    let is_here = |id| store.local(&settings_key(&id)).is_ok_and(|settings| settings.is_some());
-    spaces.retain(|space| space.id.parse().is_ok_and(is_here));
-    spaces.sort_by(|a, b| a.name.cmp(&b.name));
-    Some(spaces)
 }

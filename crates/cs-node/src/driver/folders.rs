@@ -34,6 +34,10 @@ pub(crate) type Received = tokio::sync::mpsc::Receiver<(SpaceId, News)>;
 /// less often, and asks a peer for many chunks in one message.
 const BURST: usize = 16;
 
+/// An event with this many paths is large. A scan is faster than the core, so such events would
+/// otherwise fill the queue, and take dozens of megabytes.
+const LARGE: usize = 128;
+
 /// A folder closes its files when it has had no work for this time.
 const LINGER: Duration = Duration::from_millis(100);
 
@@ -46,7 +50,8 @@ pub(crate) enum News {
     Event(FolderEvent, Vec<(RelPath, Access)>),
     /// Paths whose old versions were removed.
     Purged(Vec<RelPath>),
-
+    /// Follows a large event. Dropping it lets the folder send the next large one.
+    Receipt(Sender<()>),
     /// The scan that a client waits for has ended. Its changes were reported before.
     Scanned(Answer),
     /// A warning for the user, and whether the system reports changes in the folder.
@@ -224,8 +229,7 @@ fn serve(
     turns: &Turns,
     news: &NewsSender,
 ) {
-    let mut reporter =
-        Reporter { space: opening.space, news, held: Vec::new(), clients: Vec::new(), has_told_kept: false };
+    let mut reporter = Reporter::new(opening.space, news);
     let mut folder = match open(home, opening).and_then(|mut folder| folder.keep_bases().map(|()| folder)) {
         Ok(folder) => folder,
         Err(error) => return reporter.send(News::Event(opening_failed(&opening.dir, error), Vec::new())),
@@ -346,13 +350,20 @@ struct Reporter<'a> {
     /// The clients that wait for the end of a scan.
     clients: Vec<Answer>,
     has_told_kept: bool,
+    /// Closes when the core has taken the last large event.
+    receipt: Option<Receiver<()>>,
 }
 
-impl Reporter<'_> {
+impl<'a> Reporter<'a> {
+    fn new(space: SpaceId, news: &'a NewsSender) -> Self {
+        Self { space, news, held: Vec::new(), clients: Vec::new(), has_told_kept: false, receipt: None }
+    }
+
     fn report(&mut self, event: FolderEvent) {
+        let is_large = is_large(&event);
         self.held.push(event);
         let has_edits = || self.held.iter().any(|event| matches!(event, FolderEvent::Changed { .. }));
-        if self.held.len() >= BURST && !has_edits() {
+        if (is_large || self.held.len() >= BURST) && !has_edits() {
             std::mem::take(&mut self.held).into_iter().for_each(|it| self.send(News::Event(it, Vec::new())));
         }
     }
@@ -379,9 +390,24 @@ impl Reporter<'_> {
         }
     }
 
-    fn send(&self, news: News) {
-        // There is no receiver when the node ends.
+    fn send(&mut self, news: News) {
+        let is_large = matches!(&news, News::Event(event, _) if is_large(event));
+        // There is no receiver when the node ends. Its queue is dropped then, with all receipts.
         let _ = self.news.blocking_send((self.space, news));
+        if is_large {
+            let (taken, receipt) = channel();
+            let _ = self.news.blocking_send((self.space, News::Receipt(taken)));
+            // Waits for the event before this one, so that the core always has work.
+            self.receipt.replace(receipt).inspect(|earlier| _ = earlier.recv());
+        }
+    }
+}
+
+fn is_large(event: &FolderEvent) -> bool {
+    match event {
+        FolderEvent::Changed { changes } => changes.len() >= LARGE,
+        FolderEvent::Holds { paths } => paths.len() >= LARGE,
+        _ => false,
     }
 }
 
@@ -472,6 +498,24 @@ mod tests {
             .open(Opening { device: device(), space, dir, chunk_key: [2; 32], create: true })
             .expect("a thread");
         folders.close_all(news);
+    }
+
+    #[test]
+    fn a_folder_stays_at_most_two_large_events_ahead_of_the_core() {
+        let (sender, mut news) = tokio::sync::mpsc::channel(1000);
+        let paths = vec![(RelPath::new("a").expect("a path"), Vec::new()); LARGE];
+        let folder = std::thread::spawn(move || {
+            let mut reporter = Reporter::new(SpaceId::from_bytes([1; 32]), &sender);
+            (0..50).for_each(|_| reporter.report(FolderEvent::Holds { paths: paths.clone() }));
+        });
+        // Each event is followed by its receipt.
+        let mut taken: Vec<_> = (0..2).filter_map(|_| news.blocking_recv()).collect();
+        while let Some(event) = news.blocking_recv() {
+            let next = [event].into_iter().chain(news.blocking_recv()).collect();
+            assert!(news.is_empty(), "the folder did not wait for the receipt that is held here");
+            drop(std::mem::replace(&mut taken, next));
+        }
+        folder.join().expect("the folder does not panic");
     }
 
     /// A regression: `move` closes a folder and opens it again at once. The new thread found the

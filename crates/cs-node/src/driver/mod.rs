@@ -312,7 +312,7 @@ impl Driver {
             News::Scanned(answer) => {
                 drop(answer.send(Ok(Reply::Done { message: "The folder was scanned.".into() })))
             }
-
+            News::Receipt(taken) => drop(taken),
             News::Purged(paths) => self.core.note_purged(self.clock.now(), &space, &paths),
             News::Notice { text, is_watched } => self.core.set_folder_notice(&space, text, is_watched),
         }

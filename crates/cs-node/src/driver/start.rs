@@ -17,7 +17,7 @@ use super::router::Router;
 use super::store::{open_store, settle_in};
 use super::{Arrived, Asked, Driver, Handle, Options, lan, random, sockets, unix_ms};
 use crate::api::{API_VERSION, Reply, Request, Status};
-use crate::core::{self, Event, NodeCore};
+use crate::core::{self, Event, NodeCore, Overview};
 use crate::home::Home;
 use crate::names::Followed;
 
@@ -110,12 +110,12 @@ impl Starting {
         let (clock, addrs) = (Monotonic::start(), endpoint.reachable_addrs());
         let bound = if options.no_port_mapping { Vec::new() } else { endpoint.local_addrs() };
         let router = Router::of(&addrs, &bound);
-        let status = last_status(&store, secret.node_id(), &addrs);
+        let answers = last_answers(&store, secret.node_id(), &addrs);
         let config = config_of(&options, addrs, router.is_between(), &recovery);
         let now = clock.now();
         let load = move || NodeCore::new(config, secret, store, now, Box::new(random));
-        let (mut core, early) = match status {
-            Some(status) => load_slowly(load, &status, began_at, &mut asked).await,
+        let (mut core, early) = match answers {
+            Some(answers) => load_slowly(load, &answers, began_at, &mut asked).await,
             None => (load(), Vec::new()),
         };
         core.set_index_state(recovery.index);
@@ -176,24 +176,27 @@ fn config_of(
     }
 }
 
-/// Returns the status of a node that starts. `None` if its history is short.
-fn last_status(store: &Store<DirDisk>, id: NodeId, addrs: &[SocketAddr]) -> Option<Status> {
-    Some(Status {
-        spaces: core::last_overview(store)?,
+/// Returns the answers of a node that starts. `None` if its history is short.
+fn last_answers(store: &Store<DirDisk>, id: NodeId, addrs: &[SocketAddr]) -> Option<Vec<(Request, Reply)>> {
+    let Overview { spaces, mut answers } = Overview::read(store)?;
+    let status = Status {
+        spaces,
         version: API_VERSION,
         node: id.to_string(),
         listen: addrs.iter().map(ToString::to_string).collect(),
         peers: Vec::new(),
         dht_contacts: 0,
         joining: Vec::new(),
-    })
+    };
+    answers.push((Request::Status, Reply::Status(status)));
+    Some(answers)
 }
 
-/// Runs `load` on another thread, and answers requests for the status meanwhile. Also returns the
+/// Runs `load` on another thread, and meanwhile answers the requests in `answers`. Also returns the
 /// other requests that came.
 async fn load_slowly<T: Send + 'static>(
     load: impl FnOnce() -> T + Send + 'static,
-    status: &Status,
+    answers: &[(Request, Reply)],
     began_at: Instant,
     asked: &mut mpsc::Receiver<Asked>,
 ) -> (T, Vec<Asked>) {
@@ -202,9 +205,9 @@ async fn load_slowly<T: Send + 'static>(
     while loaded.is_none() {
         tokio::select! {
             ended = &mut loading => loaded = Some(ended),
-            Some(request) = asked.recv() => match request {
-                (Request::Status, answer) => drop(answer.send(Ok(Reply::Status(status.clone())))),
-                other => early.push(other),
+            Some((request, answer)) = asked.recv() => match answers.iter().find(|(known, _)| *known == request) {
+                Some((_, reply)) => drop(answer.send(Ok(reply.clone()))),
+                None => early.push((request, answer)),
             },
         }
     }
@@ -222,18 +225,16 @@ mod tests {
 
     #[tokio::test]
     async fn status_is_answered_during_a_slow_start_and_other_requests_wait() {
-        let status: Status = serde_json::from_str(
-            r#"{"version": 1, "node": "n", "listen": [], "peers": [], "spaces": [], "dht_contacts": 0}"#,
-        )
-        .unwrap();
+        let known = Reply::Done { message: "as before".into() };
         let (sender, mut asked) = mpsc::channel(2);
         let ((stop, _stopped), (answer, answered)) = (oneshot::channel(), oneshot::channel());
         sender.send((Request::Stop, stop)).await.unwrap();
         sender.send((Request::Status, answer)).await.unwrap();
         // The load ends only after the answer.
         let load = move || answered.blocking_recv().unwrap();
-        let (reply, early) = load_slowly(load, &status, Instant::now(), &mut asked).await;
-        assert_eq!(reply, Ok(Reply::Status(status)));
+        let (reply, early) =
+            load_slowly(load, &[(Request::Status, known.clone())], Instant::now(), &mut asked).await;
+        assert_eq!(reply, Ok(known));
         assert!(matches!(early[..], [(Request::Stop, _)]));
     }
 }

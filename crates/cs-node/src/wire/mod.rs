@@ -544,7 +544,7 @@ impl Message {
             } => data.len(),
             _ => 0,
         };
-        let mut bytes = Vec::with_capacity(chunk + 128);
+        let mut bytes = Vec::with_capacity(chunk + 256);
         minicbor::encode(self, &mut bytes).expect("writing to a vector cannot fail");
         bytes
     }

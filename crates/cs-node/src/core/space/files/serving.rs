@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cs_identity::{NodeId, OpId, Rights};
+use cs_identity::{BlindPath, NodeId, OpId, Rights};
 use cs_shard::{Admission, AdmissionConfig};
 use cs_transport::wire::Lane;
 
@@ -107,8 +107,10 @@ impl Space {
     }
 
     pub(crate) fn may_read(&self, cx: &Context, who: &NodeId, version: &OpId) -> bool {
-        let Some(operation) = self.stored_operation(cx, version) else { return false };
-        self.graph.rights(who, &operation.path, cx.unix_ms()).contains(Rights::READ)
+        let may_read = |path: &BlindPath| self.graph.rights(who, path, cx.unix_ms()).contains(Rights::READ);
+        // Most members may read everything. Then the operation need not be read from the disk.
+        (may_read(&BlindPath::root()) && self.operations.contains(version.as_bytes()))
+            || self.stored_operation(cx, version).is_some_and(|operation| may_read(&operation.path))
     }
 
     /// Refuses a chunk. The refusal uses the lane of summaries, so that a later summary cannot
