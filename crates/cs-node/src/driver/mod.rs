@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `sockets` | binds the sockets, and configures the relay |
 //! | `folders`, `lookout` | run each folder on a thread of its own, and detect changes in it |
+//! | `news` | carries the reports of folders to the core |
 //! | `turns` | lets folders that share files work one after the other |
 //! | `serving` | keeps to the limits for content, and reads chunks as fast as peers receive them |
 //! | `lan`, `router`, `metered` | ask the local network, the router and the system |
@@ -19,6 +20,7 @@ mod folders;
 mod lan;
 mod lookout;
 mod metered;
+mod news;
 mod options;
 mod requests;
 mod router;
@@ -51,7 +53,8 @@ use crate::home::Home;
 use crate::names::{Followed, Named};
 pub(crate) use clock::unix_ms;
 use clock::{Monotonic, utc_offset_s};
-use folders::{Folders, News, Opening};
+use folders::{Folders, Opening};
+use news::News;
 use router::Router;
 use serving::Reads;
 
@@ -133,7 +136,7 @@ pub struct Driver {
     early: Vec<Asked>,
     asked: mpsc::Receiver<Asked>,
     folders: Folders,
-    news: folders::Received,
+    news: news::Received,
     inbox: mpsc::UnboundedReceiver<Arrived>,
     inbox_sender: mpsc::UnboundedSender<Arrived>,
     sessions: BTreeMap<SessionId, (net::SessionId, NodeId)>,

@@ -286,12 +286,9 @@ impl Space {
             && self.links.is_empty()
             && self.other_devices().next().is_none()
             && self.all_keepers().is_empty();
-        let lacks_content = |path: &&RelPath| self.files.is_unavailable(path, false);
+        let lacks_content = |path: &&RelPath| self.tree.is_unsettled(path);
         let (stranded, place): (Vec<&RelPath>, _) = match is_last {
-            true => (
-                self.tree.unsettled().map(|(path, _)| path).filter(lacks_content).collect(),
-                "device that is left",
-            ),
+            true => (self.files.applying.keys().filter(lacks_content).collect(), "device that is left"),
             false => (self.files.stranded.iter().collect(), "connected device"),
         };
         (!stranded.is_empty())

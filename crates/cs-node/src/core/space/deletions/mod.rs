@@ -199,7 +199,7 @@ impl Space {
     fn note_doomed(&mut self, cx: &Context) {
         let mut before = std::mem::take(&mut self.files.deletions.doomed);
         let (mut doomed, mut agreed) = (BTreeMap::new(), Vec::new());
-        for (path, node) in self.tree.unsettled() {
+        for (ref path, node) in self.tree.unsettled() {
             let is_foreign = |head: &&Head| head.content == Content::Deleted && head.author != cx.me;
             let Some(head) = node.winner().filter(is_foreign) else { continue };
             if self.files.deletions.accepted.contains(path) {

@@ -524,7 +524,7 @@ impl Space {
         }
         let mut batch = self.called_off(settled);
         let may_be_endorsed = self.may_be_endorsed(cx);
-        for (path, node) in self.tree.unsettled() {
+        for (ref path, ref node) in self.tree.unsettled() {
             if self.files.under_way() + batch.len() >= MAX_APPLYING || batch.len() >= APPLY_BATCH {
                 break;
             }

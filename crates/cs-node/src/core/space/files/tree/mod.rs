@@ -412,8 +412,8 @@ impl Tree {
         self.node(path).is_some_and(Node::is_elsewhere)
     }
 
-    /// Returns the paths at which the folder must still change, in path order.
-    pub(crate) fn unsettled(&self) -> impl Iterator<Item = (&RelPath, &Node)> {
+    /// Returns copies of the paths at which the folder must still change, in path order.
+    pub(crate) fn unsettled(&self) -> impl Iterator<Item = (RelPath, Node)> {
         self.nodes.unsettled(None)
     }
 
@@ -427,7 +427,7 @@ impl Tree {
 
     /// Whether the folder must still change at a path, or below it.
     pub(crate) fn has_unsettled_in(&self, path: &RelPath) -> bool {
-        self.nodes.unsettled(Some(path)).next().is_some_and(|(next, _)| path.holds(next))
+        self.nodes.unsettled(Some(path)).next().is_some_and(|(next, _)| path.holds(&next))
     }
 
     /// Returns the versions that the folder must still get at a path.
@@ -502,11 +502,9 @@ impl Tree {
     /// a version that was requested earlier.
     pub(crate) fn open_sides<'a>(&'a self, applying: impl Iterator<Item = &'a RelPath>) -> BTreeSet<OpId> {
         let moving = applying.filter(|path| self.guarded.contains(path));
-        let waiting: Vec<&RelPath> = match self.guarded.len() < self.unsettled {
+        let waiting: Vec<&RelPath> = match self.guarded.len() <= self.unsettled {
             true => self.guarded.iter().filter(|path| self.is_unsettled(path)).collect(),
-            false => {
-                self.unsettled().map(|(path, _)| path).filter(|path| self.guarded.contains(path)).collect()
-            }
+            false => self.unsettled().filter_map(|(path, _)| self.guarded.get(&path)).collect(),
         };
         let paths = self.conflicts.iter().chain(waiting).chain(moving);
         let heads = paths.filter_map(|path| self.nodes.get(path)).flat_map(Node::heads);

@@ -9,6 +9,10 @@ use super::{Head, Need, Node};
 use crate::folder::wire::{put_bytes, put_varint, take_bytes, take_u8, take_varint, unzigzag, zigzag};
 use crate::folder::{ChunkList, ChunkRef, Content, RelPath};
 
+/// Flags next to the [`Need`] of a node, for the two usual cases. Otherwise the versions are listed.
+const NOTHING_ON_DISK: u8 = 4;
+const HEAD_ON_DISK: u8 = 8;
+
 /// Packs and unpacks nodes. It knows the authors of all heads that it has packed.
 #[derive(Debug, Default)]
 pub(crate) struct Packer {
@@ -16,7 +20,7 @@ pub(crate) struct Packer {
 }
 
 impl Packer {
-    pub(crate) fn pack(&mut self, nodes: &[(RelPath, Node)]) -> Box<[u8]> {
+    pub(crate) fn pack(&mut self, nodes: &[(RelPath, Node)]) -> Vec<u8> {
         let mut out = Vec::with_capacity(128 * nodes.len());
         put_varint(&mut out, nodes.len() as u64);
         let mut before: &[u8] = &[];
@@ -27,8 +31,7 @@ impl Packer {
             put_bytes(&mut out, &before[shared..]);
             self.put_node(node, &mut out);
         }
-        // A copy, since shrinking would leave a small hole in the heap after each page.
-        out.as_slice().into()
+        out
     }
 
     pub(crate) fn unpack(&self, mut bytes: &[u8]) -> Vec<(RelPath, Node)> {
@@ -36,7 +39,12 @@ impl Packer {
     }
 
     fn put_node(&mut self, node: &Node, out: &mut Vec<u8>) {
-        out.push(node.need as u8);
+        let on_disk = match (&node.on_disk[..], &node.heads[..]) {
+            ([], _) => NOTHING_ON_DISK,
+            ([version], [head, ..]) if *version == head.id => HEAD_ON_DISK,
+            _ => 0,
+        };
+        out.push(node.need as u8 | on_disk);
         put_varint(out, node.heads.len() as u64);
         for Head { id, author, clock, content } in &node.heads {
             let number = self.authors.iter().position(|known| known == author).unwrap_or_else(|| {
@@ -48,14 +56,9 @@ impl Packer {
             out.extend_from_slice(&clock.to_le_bytes());
             put_content(content, out);
         }
-        put_varint(out, node.on_disk.len() as u64);
-        for version in &node.on_disk {
-            // The number of its head. Other versions have the next number, and then their ID.
-            let head = node.heads.iter().position(|head| head.id == *version);
-            put_varint(out, head.unwrap_or(node.heads.len()) as u64);
-            if head.is_none() {
-                out.extend_from_slice(version.as_bytes());
-            }
+        if on_disk == 0 {
+            put_varint(out, node.on_disk.len() as u64);
+            node.on_disk.iter().for_each(|version| out.extend_from_slice(version.as_bytes()));
         }
     }
 
@@ -72,7 +75,8 @@ impl Packer {
     }
 
     fn take_node(&self, input: &mut &[u8]) -> Option<Node> {
-        let need = *Need::ALL.get(usize::from(take_u8(input).ok()?))?;
+        let flags = take_u8(input).ok()?;
+        let need = *Need::ALL.get(usize::from(flags % NOTHING_ON_DISK))?;
         let heads = take_list(input, |input| {
             Some(Head {
                 id: OpId::from_bytes(take_array(input)?),
@@ -81,10 +85,11 @@ impl Packer {
                 content: take_content(input)?,
             })
         })?;
-        let on_disk = take_list(input, |input| match heads.get(take_number(input)?) {
-            Some(head) => Some(head.id),
-            None => take_array(input).map(OpId::from_bytes),
-        })?;
+        let on_disk = match flags - need as u8 {
+            NOTHING_ON_DISK => Vec::new(),
+            HEAD_ON_DISK => vec![heads.first()?.id],
+            _ => take_list(input, |input| take_array(input).map(OpId::from_bytes))?,
+        };
         Some(Node { heads, on_disk, need })
     }
 }

@@ -36,21 +36,28 @@ pub(crate) struct Pages {
     len: usize,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Page {
-    /// Empty if the page was changed since it was opened.
     packed: Box<[u8]>,
+    /// Whether `packed` is out of date.
+    is_changed: bool,
     open: OnceCell<Vec<Entry>>,
     /// The number of the page with the next paths; 0 if there is none.
     next: u32,
     /// How many of its nodes are unsettled.
-    unsettled: u32,
+    unsettled: u16,
+}
+
+impl Page {
+    fn of(entries: Vec<Entry>, next: u32) -> Self {
+        Self { packed: Box::default(), is_changed: true, open: entries.into(), next, unsettled: 0 }
+    }
 }
 
 impl Default for Pages {
     fn default() -> Self {
         Self {
-            pages: vec![Page { open: Vec::new().into(), ..Page::default() }],
+            pages: vec![Page::of(Vec::new(), 0)],
             starts: BTreeMap::new(),
             unsettled: BTreeMap::new(),
             opened: vec![0].into(),
@@ -78,27 +85,18 @@ impl Pages {
 
     /// Returns copies of the nodes from a path on. Opens only the first page.
     pub(crate) fn copies(&self, from: Bound<&RelPath>) -> impl Iterator<Item = Entry> + use<'_> {
-        let copy = |page: usize| {
-            let Page { packed, open, .. } = &self.pages[page];
-            open.get().map_or_else(|| self.packer.unpack(packed), Vec::clone)
-        };
         let (page, at) = self.find(from);
-        self.following(page).flat_map(copy).skip(at)
+        self.following(page).flat_map(|page| self.copy(page)).skip(at)
     }
 
-    /// Returns the unsettled nodes from a path on. Opens only pages that have some.
-    pub(crate) fn unsettled<'a>(
-        &'a self,
-        from: Option<&'a RelPath>,
-    ) -> impl Iterator<Item = (&'a RelPath, &'a Node)> {
-        let later = self
-            .unsettled
-            .range::<RelPath, _>((from.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
+    /// Returns copies of the unsettled nodes from a path on. Reads only pages that have some.
+    pub(crate) fn unsettled(&self, from: Option<&RelPath>) -> impl Iterator<Item = Entry> {
+        let after = from.map_or(Bound::Unbounded, Bound::Excluded);
+        let later = self.unsettled.range::<RelPath, _>((after, Bound::Unbounded)).map(|(_, page)| *page);
         let first =
             once(from.map_or(0, |from| self.page_of(from))).filter(|at| self.pages[*at].unsettled > 0);
-        let entries = first.chain(later.map(|(_, page)| *page)).flat_map(|page| self.open(page));
-        let is_wanted = move |(path, node): &&Entry| node.need == Need::Change && Some(path) >= from;
-        entries.filter(is_wanted).map(|(path, node)| (path, node))
+        let entries = first.chain(later).flat_map(|page| self.copy(page));
+        entries.filter(move |(path, node)| node.need == Need::Change && Some(path) >= from)
     }
 
     /// Lets `edit` change the node of a path. A new node is empty.
@@ -107,7 +105,7 @@ impl Pages {
         let number = self.page_of(path);
         let found = self.open(number).binary_search_by(|(own, _)| own.cmp(path));
         let page = &mut self.pages[number];
-        page.packed = Box::default();
+        page.is_changed = true;
         let entries = page.open.get_mut().expect("it was just opened");
         let at = found.unwrap_or_else(|at| {
             entries.insert(at, (path.clone(), Node::default()));
@@ -135,8 +133,12 @@ impl Pages {
     pub(crate) fn close(&mut self) {
         for number in std::mem::take(self.opened.get_mut()) {
             let page = &mut self.pages[number];
-            if let Some(entries) = page.open.take().filter(|_| page.packed.is_empty()) {
-                page.packed = self.packer.pack(&entries);
+            let Some(entries) = page.open.take().filter(|_| page.is_changed) else { continue };
+            page.is_changed = false;
+            match self.packer.pack(&entries) {
+                // A start changes every page. New allocations would leave the old ones as holes.
+                bytes if bytes.len() == page.packed.len() => page.packed.copy_from_slice(&bytes),
+                bytes => page.packed = bytes.as_slice().into(),
             }
         }
     }
@@ -147,6 +149,11 @@ impl Pages {
             self.opened.borrow_mut().push(number);
             self.packer.unpack(&page.packed)
         })
+    }
+
+    fn copy(&self, number: usize) -> Vec<Entry> {
+        let Page { packed, open, .. } = &self.pages[number];
+        open.get().map_or_else(|| self.packer.unpack(packed), Vec::clone)
     }
 
     fn page_of(&self, path: &RelPath) -> usize {
@@ -171,7 +178,7 @@ impl Pages {
         let number = self.pages.len();
         let next = std::mem::replace(&mut self.pages[before].next, number as u32);
         self.starts.insert(entries[0].0.clone(), number);
-        self.pages.push(Page { open: entries.into(), next, ..Page::default() });
+        self.pages.push(Page::of(entries, next));
         self.opened.get_mut().push(number);
         self.recount(number);
     }
@@ -180,7 +187,7 @@ impl Pages {
     fn recount(&mut self, number: usize) {
         let page = &mut self.pages[number];
         let entries = page.open.get().expect("a changed page is open");
-        let count = entries.iter().filter(|(_, node)| node.need == Need::Change).count() as u32;
+        let count = entries.iter().filter(|(_, node)| node.need == Need::Change).count() as u16;
         // Every page but the first begins with the path that it has in `starts`.
         let (start, _) = &entries[0];
         match (std::mem::replace(&mut page.unsettled, count), count) {
@@ -250,7 +257,7 @@ mod tests {
                 }
                 for from in [Some(&probe), None] {
                     let wanted = map.iter().filter(|(path, node)| Some(*path) >= from && node.need == Need::Change);
-                    prop_assert!(pages.unsettled(from).eq(wanted));
+                    prop_assert!(pages.unsettled(from).eq(wanted.map(|(path, node)| (path.clone(), node.clone()))));
                 }
             }
         }
@@ -259,10 +266,12 @@ mod tests {
     #[test]
     fn few_pages_stay_open_and_copies_open_none() {
         let mut pages = Pages::default();
-        (0..100).for_each(|n| pages.edit(&RelPath::new(format!("{}", n * 37 % 100)).unwrap(), |_| {}));
+        let paths = (0..100).map(|n| RelPath::new(format!("{}", n * 37 % 100)).unwrap());
+        paths.for_each(|path| pages.edit(&path, |node| node.need = Need::Change));
         let open = |pages: &Pages| pages.pages.iter().filter(|page| page.open.get().is_some()).count();
         assert!(open(&pages) <= OPEN_MAX + 2, "{}", open(&pages));
         pages.close();
-        assert_eq!((pages.copies(Bound::Unbounded).count(), open(&pages)), (100, 0));
+        let counts = (pages.copies(Bound::Unbounded).count(), pages.unsettled(None).count());
+        assert_eq!((counts, open(&pages)), ((100, 100), 0));
     }
 }
