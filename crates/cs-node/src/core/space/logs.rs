@@ -118,13 +118,14 @@ impl Space {
         known.map(|op| Mark { seq: op.seq, id: op.id }).max().ok_or(Fault::Disk).map(Some)
     }
 
-    /// Returns the last operation of an author in each document, ascending by document.
-    pub(crate) fn log_ends(&self, cx: &Context, author: NodeId) -> Vec<(DocumentId, Mark)> {
+    /// Returns the last operation of an author in each document, ascending by document. `None` if
+    /// the store cannot be read.
+    pub(crate) fn log_ends(&self, cx: &Context, author: NodeId) -> Option<Vec<(DocumentId, Mark)>> {
         let ends = self.logs.ends.get(&author).into_iter();
         let documents: BTreeSet<&DocumentId> =
             ends.flat_map(|it| it.short.keys().chain(it.long.keys())).collect();
         let end = |document: &DocumentId| Some((*document, self.log_end(cx, author, *document).ok()??));
-        documents.into_iter().filter_map(end).collect()
+        documents.into_iter().map(end).collect()
     }
 
     /// Notes an operation in its author's log. `previous` is the one that its backlink names, which

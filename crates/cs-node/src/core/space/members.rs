@@ -364,7 +364,9 @@ impl Space {
     /// has now. If their list is too long or incomplete, a cut-off time is given instead (NODE-41).
     fn frontier_of(&self, cx: &Context, who: &NodeId) -> Vec<(NodeId, Frontier)> {
         let ends = self.log_ends(cx, *who);
-        let data = if ends.len() <= MAX_FRONTIER_DOCUMENTS && self.scope.known.is_whole() {
+        let is_complete = ends.is_some() && self.scope.known.is_whole();
+        let ends = ends.unwrap_or_default();
+        let data = if ends.len() <= MAX_FRONTIER_DOCUMENTS && is_complete {
             DataFrontier::Listed(ends)
         } else {
             // The device's clock may be ahead of this one.
