@@ -462,7 +462,7 @@ mod tests {
                 if hears {
                     for change in &said {
                         one.apply(change).unwrap();
-                        other.apply(change).unwrap();
+                        other.apply_any(change).unwrap();
                     }
                 }
                 let range = usize::from(at)..usize::from(at + width);

@@ -133,6 +133,14 @@ fn second_encodings_are_refused() {
     // The second key of the second record is less than its first.
     refused(&records, named_once, &[(1, b"abc"), (9, &[6, 0, 3, 1]), (10, &[6, 2])]);
 
+    let mut tree = Document::new([7; 32]);
+    tree.edit(0, |tx| (0..2).try_for_each(|at| tx.plant(Path::root(), None, at).map(drop))).unwrap();
+    let ascending: &[(usize, &[u8])] = &[(2, &[16, 0]), (3, &[17, 2, 2, 0, 0, 2, 0, 0, 1])];
+    refused(&tree, ascending, &[(3, &[11, 2, 4, 0, 0, 1, 6, 0])]);
+    // The first spot names its own dot as the node that moved there.
+    let shape = [3, 0, 8, 1, 0, 2, 1, 0, 1, 0, 1, 0, 1, 0, 1, 0, 1, 0, 0, 0, 0];
+    refused(&tree, ascending, &[(0, &shape), (2, &[18, 0]), (3, &[19, 2, 2, 0, 0, 2, 0, 0, 1, 3])]);
+
     let mut number = Document::new([7; 32]);
     number.edit(0, |tx| tx.set("a", 1)).unwrap();
     let with_an_empty_set = [4, 1, 0, 1, 33, 3, 0];
