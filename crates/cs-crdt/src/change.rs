@@ -266,6 +266,11 @@ impl Change {
         self.actors.first().copied().unwrap_or(Actor([0; 32]))
     }
 
+    /// The actor of a dot that this change refers to, unless that is the author of the change.
+    pub(crate) fn other_actor(&self, dot: Dot) -> Option<&Actor> {
+        self.actors.get(dot.actor as usize).filter(|_| dot.actor > 0)
+    }
+
     pub(crate) fn set_author(&mut self, author: Actor) {
         if let Some(first) = self.actors.first_mut() {
             *first = author;

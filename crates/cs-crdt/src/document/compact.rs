@@ -87,10 +87,7 @@ impl Document {
             let seen = || self.state.actors.find(actor).map_or(0, |actor| self.state.context.last(actor));
             self.lost.get(actor).is_some_and(|from| counter >= *from && counter > seen())
         };
-        let is_kept = |dot: Dot| {
-            let other = change.actors.get(dot.actor as usize).filter(|_| dot.actor > 0);
-            other.is_none_or(|actor| !is_gone(actor, dot.counter))
-        };
+        let is_kept = |dot: Dot| change.other_actor(dot).is_none_or(|actor| !is_gone(actor, dot.counter));
         !self.lost.is_empty() && (is_gone(&change.author(), change.first) || !change.all_references(is_kept))
     }
 

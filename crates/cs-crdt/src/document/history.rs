@@ -4,7 +4,7 @@
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
 
 use crate::{
-    actor::{Actor, Dot},
+    actor::Actor,
     change::Change,
     document::{Applied, Document, Version, witness::witnesses},
     fault::{ChangeFault, DecodeError, HistoryError, LoadError},
@@ -76,10 +76,10 @@ impl History {
     /// Records a change that was just applied. Its dots refer to its own table of authors.
     pub(crate) fn note(&mut self, change: &Change, is_hidden: bool) {
         let mut mentions: BTreeMap<Actor, u64> = BTreeMap::new();
-        change.visit_references(|Dot { actor, counter }| {
-            if let Some(actor) = change.actors.get(actor as usize).filter(|_| actor > 0) {
+        change.visit_references(|dot| {
+            if let Some(actor) = change.other_actor(dot) {
                 let seen = mentions.entry(*actor).or_default();
-                *seen = counter.max(*seen);
+                *seen = dot.counter.max(*seen);
             }
         });
         let mut bytes = Vec::new();

@@ -500,8 +500,9 @@ impl Document {
             };
             need(change.author(), change.first - 1);
             change.visit_references(|dot| {
-                let other = change.actors.get(dot.actor as usize).filter(|_| dot.actor > 0);
-                other.into_iter().for_each(|actor| need(*actor, dot.counter));
+                if let Some(actor) = change.other_actor(dot) {
+                    need(*actor, dot.counter);
+                }
             });
         }
         missing

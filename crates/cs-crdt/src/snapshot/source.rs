@@ -162,7 +162,7 @@ impl<'a> Source<'a> {
         }
         match self.shape.u8()? {
             0 => Ok(Slot::BLANK),
-            part::ONE => self.write().map(|(dot, written)| Slot::Plain(Entries::one(dot, written))),
+            part::ONE => self.written().map(|(dot, written)| Slot::Plain(Entries::one(dot, written))),
             tag => self.other_slot(tag, depth),
         }
     }
@@ -211,7 +211,7 @@ impl<'a> Source<'a> {
         let mut register = Entries::Empty;
         let mut last = None;
         for _ in 0..count {
-            let (dot, written) = self.write()?;
+            let (dot, written) = self.written()?;
             self.ascend(&mut last, dot)?;
             register.insert(dot, written);
         }
@@ -219,7 +219,7 @@ impl<'a> Source<'a> {
     }
 
     #[inline(always)]
-    fn write(&mut self) -> Result<(Dot, Written), LoadError> {
+    fn written(&mut self) -> Result<(Dot, Written), LoadError> {
         Ok((self.used_dots(1)?, Written { unix_ms: self.clock()?, scalar: self.scalar()? }))
     }
 

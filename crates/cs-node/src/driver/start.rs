@@ -101,7 +101,8 @@ impl Starting {
     }
 
     /// Reads the history. If that is slow, [`Request::Status`] gets the last stored figures, with the
-    /// state `Scanning`. Other requests wait for [`Driver::run`]. `log` receives all events.
+    /// state `Scanning`. The requests for pauses, limits and this device get stored answers too. All
+    /// others wait for [`Driver::run`]. `log` receives all events.
     ///
     /// # Errors
     /// [`StartError::Broken`].

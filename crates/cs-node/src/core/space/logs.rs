@@ -38,6 +38,7 @@ struct Ends {
     long: BTreeMap<DocumentId, Mark>,
 }
 
+/// A log with more operations than this is long: [`Ends`] keeps its whole mark.
 const SHORT: u64 = 4;
 
 impl Ends {

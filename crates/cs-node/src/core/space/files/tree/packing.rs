@@ -3,6 +3,7 @@
 //! Paths are written without the part that they share with the path before, and authors by their
 //! number. A file of one chunk takes about 100 bytes.
 
+use cs_identity::wire::take_array;
 use cs_identity::{NodeId, OpId};
 
 use super::{Head, Need, Node};
@@ -79,16 +80,16 @@ impl Packer {
         let need = *Need::ALL.get(usize::from(flags % NOTHING_ON_DISK))?;
         let heads = take_list(input, |input| {
             Some(Head {
-                id: OpId::from_bytes(take_array(input)?),
+                id: OpId::from_bytes(take_array(input).ok()?),
                 author: *self.authors.get(take_number(input)?)?,
-                clock: u64::from_le_bytes(take_array(input)?),
+                clock: u64::from_le_bytes(take_array(input).ok()?),
                 content: take_content(input)?,
             })
         })?;
         let on_disk = match flags - need as u8 {
             NOTHING_ON_DISK => Vec::new(),
             HEAD_ON_DISK => vec![heads.first()?.id],
-            _ => take_list(input, |input| take_array(input).map(OpId::from_bytes))?,
+            _ => take_list(input, |input| take_array(input).ok().map(OpId::from_bytes))?,
         };
         Some(Node { heads, on_disk, need })
     }
@@ -130,7 +131,7 @@ fn take_content(input: &mut &[u8]) -> Option<Content> {
         tag => {
             let (size, mtime_ns) = (take_varint(input).ok()?, unzigzag(take_varint(input).ok()?));
             let chunk = |input: &mut &[u8]| {
-                Some(ChunkRef { id: take_array(input)?, len: take_number(input)? as u32 })
+                Some(ChunkRef { id: take_array(input).ok()?, len: take_number(input)? as u32 })
             };
             let refs = take_list(input, chunk)?;
             let chunks = if tag & INDIRECT > 0 { ChunkList::Indirect(refs) } else { ChunkList::Inline(refs) };
@@ -150,10 +151,4 @@ fn take_list<T>(input: &mut &[u8], take: impl Fn(&mut &[u8]) -> Option<T>) -> Op
 
 fn take_number(input: &mut &[u8]) -> Option<usize> {
     take_varint(input).ok()?.try_into().ok()
-}
-
-fn take_array<const N: usize>(input: &mut &[u8]) -> Option<[u8; N]> {
-    let (array, rest) = input.split_first_chunk()?;
-    *input = rest;
-    Some(*array)
 }

@@ -16,8 +16,7 @@ use crate::folder::RelPath;
 /// A page with more nodes is split. Opening a page takes a few microseconds.
 const NODES_MAX: usize = if cfg!(test) { 3 } else { 24 };
 
-/// [`Pages::limit_open`] lets this many pages stay open, which take about 2 MB. They are enough for
-/// the paths that a folder applies at once.
+/// [`Pages::limit_open`] lets this many pages stay open, which take about 2 MB.
 const OPEN_MAX: usize = if cfg!(test) { 2 } else { 256 };
 
 type Entry = (RelPath, Node);
@@ -42,7 +41,7 @@ struct Page {
     /// Whether `packed` is out of date.
     is_changed: bool,
     open: OnceCell<Vec<Entry>>,
-    /// The number of the page with the next paths; 0 if there is none.
+    /// The number of the next page. The last page has 0 here.
     next: u32,
     /// How many of its nodes are unsettled.
     unsettled: u16,
