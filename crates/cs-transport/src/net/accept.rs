@@ -42,7 +42,11 @@ pub(crate) async fn accept_all(shared: Arc<Shared>) {
 }
 
 async fn accept(shared: Arc<Shared>, incoming: Incoming, place: Place) {
-    let accepted = incoming.accept().ok().and_then(|connecting| connecting.into_0rtt().ok());
+    let connecting = match shared.jumbo.server(incoming.remote_address()) {
+        Some(config) => incoming.accept_with(config),
+        None => incoming.accept(),
+    };
+    let accepted = connecting.ok().and_then(|connecting| connecting.into_0rtt().ok());
     // A forged first message leaves no state, but it costs a multiplication. It counts against the
     // limit of handshakes for a while, which limits the rate of such messages.
     let Some((connection, complete)) = accepted else { return sleep(REMAINS).await };

@@ -230,7 +230,8 @@ async fn connect(
     after: Duration,
 ) -> Result<Connection, DialFault> {
     sleep(after).await;
-    let connecting = shared.quic.connect_with(shared.client.clone(), address, name);
+    let config = shared.jumbo.client(address).unwrap_or_else(|| shared.client.clone());
+    let connecting = shared.quic.connect_with(config, address, name);
     let connecting = connecting.map_err(|error| match error {
         ConnectError::EndpointStopping => DialFault::Closed,
         _ => DialFault::NoAddress,

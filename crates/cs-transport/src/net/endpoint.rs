@@ -25,6 +25,7 @@ use super::datagrams;
 use super::dial;
 use super::event::{self, DialId, EventSender, Events, RpcToken, SendRefused, SessionEnd, SessionId, Slot};
 use super::handshakes::Handshakes;
+use super::jumbo::Jumbo;
 use super::outlets::Outlets;
 use super::pace::{Pace, Rates};
 use super::parking::{self, Policy};
@@ -91,6 +92,7 @@ pub(crate) struct Shared {
     pub(crate) client: noq::ClientConfig,
     /// Configuration of dials with early data (TP-17).
     pub(crate) early_client: noq::ClientConfig,
+    pub(crate) jumbo: Jumbo,
     pub(crate) local: Vec<SocketAddr>,
     pub(crate) datagrams: DatagramSender,
     pub(crate) events: EventSender,
@@ -198,6 +200,7 @@ impl Endpoint {
         let client = client(crypto(), &transport);
         let server = ServerCrypto::new(local_key.clone(), incarnation, source).with_early(ask::gate());
         let server = settings::server(server, (*transport).clone(), config.keep_alive)?;
+        let jumbo = Jumbo::new(&client, &transport, &server);
         let (endpoint, runtime) = (quic(&config.secret), Arc::new(TokioRuntime));
         let quic = noq::Endpoint::new_with_abstract_socket(endpoint, Some(server), Box::new(socket), runtime);
         let quic = quic.map_err(|source| BindError::Socket { address: first(&local), source })?;
@@ -216,6 +219,7 @@ impl Endpoint {
             quic,
             client,
             early_client,
+            jumbo,
             local,
             datagrams,
             events,

@@ -22,6 +22,7 @@ mod dial;
 mod endpoint;
 mod event;
 mod handshakes;
+mod jumbo;
 mod lan;
 mod lanes;
 mod load;

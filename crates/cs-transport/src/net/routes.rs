@@ -12,6 +12,7 @@ use bytes::Bytes;
 use tokio::sync::{Notify, mpsc};
 
 use super::addresses::canonical;
+use super::jumbo::ORDINARY_BYTES;
 use super::tail::Tails;
 use crate::quic::Answers;
 
@@ -174,7 +175,9 @@ impl Routes {
         *used = uses;
         let (exit, peer) = (*exit, *peer);
         let Some(way) = table.exits.get(&exit) else { return };
-        for datagram in contents.chunks(segment.unwrap_or(contents.len()).max(1)) {
+        // A session that began on a wide link probes its other paths for large datagrams too.
+        let fits = |datagram: &&[u8]| datagram.len() <= usize::from(ORDINARY_BYTES);
+        for datagram in contents.chunks(segment.unwrap_or(contents.len()).max(1)).filter(fits) {
             let _ = way.sender.try_send((peer, datagram.to_vec()));
         }
     }
@@ -276,6 +279,7 @@ mod tests {
         assert_eq!((from, &bytes[..]), (routes.show(exit, peer(7)), &b"in"[..]));
         assert_eq!(routes.behind(from), Some((Some(relay), peer(7))));
         assert_ne!(routes.show(exit, peer(8)), from);
+        routes.send(from, &[0; ORDINARY_BYTES as usize + 1], None);
         routes.send(from, b"onetwo3", Some(3));
         let sent = core::iter::from_fn(|| leaving.try_recv().ok()).collect::<Vec<_>>();
         assert_eq!(sent, [b"one".to_vec(), b"two".to_vec(), b"3".to_vec()].map(|bytes| (peer(7), bytes)));

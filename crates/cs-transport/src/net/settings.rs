@@ -11,6 +11,7 @@ use super::cids::ConnectionIds;
 use super::config::{BindError, EndpointConfig};
 use super::endpoint::entropy;
 use super::handshakes::HANDSHAKES_MAX;
+use super::jumbo::JUMBO_BYTES;
 use super::lanes::BULK_STREAMS;
 use crate::quic::{ClientCrypto, CongestionConfig, QUIC_VERSION, ResetKey, ServerCrypto, TokenKey};
 use crate::wire::EARLY_WINDOW;
@@ -36,6 +37,7 @@ const RESETS: Duration = Duration::from_micros(500);
 pub(crate) fn quic(secret: &SecretKey) -> noq::EndpointConfig {
     let mut config = noq::EndpointConfig::new(Arc::new(ResetKey::of(secret)));
     config.supported_versions(vec![QUIC_VERSION]).grease_quic_bit(false).min_reset_interval(RESETS);
+    config.max_udp_payload_size(JUMBO_BYTES).expect("it is within the range of RFC 9000");
     let ids = ConnectionIds::new(secret);
     config.cid_generator(Arc::new(move || Box::new(ids.clone())));
     config

@@ -21,6 +21,7 @@ use super::addresses::{canonical, mapped, mapped_ip};
 use super::batches::Joining;
 use super::config::BindError;
 use super::counters::Tally;
+use super::jumbo::JUMBO_BYTES;
 use super::outlets::{Outlets, Way};
 use super::routes::{Arrived, Routes, is_route};
 use crate::wire::{Datagram, ParkDatagram, classify};
@@ -286,7 +287,10 @@ impl AsyncUdpSocket for SharedSocket {
     }
 
     fn max_receive_segments(&self) -> NonZeroUsize {
-        self.inner.iter().map(|bound| bound.socket.max_receive_segments()).max().unwrap_or(NonZeroUsize::MIN)
+        // noq makes room for this many of the largest datagrams. The kernel joins at most 64 KiB.
+        const ENOUGH: NonZeroUsize = NonZeroUsize::new(u16::MAX.div_ceil(JUMBO_BYTES) as usize).unwrap();
+        let most = self.inner.iter().map(|bound| bound.socket.max_receive_segments()).max();
+        most.map_or(NonZeroUsize::MIN, |most| most.min(ENOUGH))
     }
 
     fn may_fragment(&self) -> bool {

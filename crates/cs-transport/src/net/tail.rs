@@ -22,6 +22,7 @@ use tokio::time::{Duration, timeout};
 
 use super::addresses::mapped;
 use super::endpoint::Shared;
+use super::jumbo::JUMBO_BYTES;
 use super::lanes::{Reader, send_alone};
 use crate::few::Few;
 use crate::wire::{Datagram, classify};
@@ -32,7 +33,7 @@ pub(crate) const TAIL_STREAM: u8 = 3;
 /// packets that hold only acknowledgements.
 const PACKETS: usize = 3;
 /// Most bytes of a message: the number of the path, and a datagram.
-const MESSAGE_MAX: usize = 4 + 1500;
+const MESSAGE_MAX: usize = 4 + JUMBO_BYTES as usize;
 /// Time limit for sending. Otherwise a peer that grants no stream could make packets pile up.
 const SEND_LIMIT: Duration = Duration::from_secs(1);
 

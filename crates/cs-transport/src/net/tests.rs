@@ -113,7 +113,8 @@ impl Line {
 async fn forward(from: &UdpSocket, to: &UdpSocket, delay: &Mutex<Option<Duration>>) {
     let (queue, mut queued) = mpsc::unbounded_channel();
     let receive = async {
-        let mut buffer = [0; 2048];
+        // Larger datagrams are cut, and so lost, as on Ethernet.
+        let mut buffer = [0; jumbo::ORDINARY_BYTES as usize];
         while let Ok(length) = from.recv(&mut buffer).await {
             if let Some(delay) = *delay.lock().unwrap() {
                 queue.send((Instant::now() + delay, buffer[..length].to_vec())).unwrap();
@@ -408,4 +409,35 @@ async fn tp_50_an_acceptor_sends_keep_alives_only_if_the_dialler_does_not() {
     line.set(None);
     sleep(15 * SECOND).await;
     assert!(pings()[1] > before[1]);
+}
+
+/// Returns the largest datagrams of both sides, after their searches have ended.
+async fn largest_datagrams(one: &Node, mut two: Node) -> [u16; 2] {
+    for _ in 0..40 {
+        one.send(&mut two, 100_000).await;
+    }
+    sleep(5 * SECOND).await;
+    let links = [one.link(&two), two.link(one)];
+    links.map(|link| link.unwrap().connection.path_stats(noq::PathId::ZERO).unwrap().current_mtu)
+}
+
+/// The loopback of Linux takes 64 KiB.
+#[cfg(target_os = "linux")]
+#[tokio::test(start_paused = true)]
+async fn tp_50_datagrams_grow_beyond_ethernet_on_a_wide_link() {
+    advance_in_steps();
+    for listen in [V4, V6] {
+        let (one, two) = (Node::new(1, listen).await, Node::new(2, listen).await);
+        one.connect(&two, vec![two.addr], vec![]).await;
+        assert_eq!(largest_datagrams(&one, two).await, [jumbo::JUMBO_BYTES; 2], "{listen}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn tp_50_a_path_that_is_wide_only_at_its_ends_gets_the_datagrams_of_ethernet() {
+    advance_in_steps();
+    let (one, two) = (Node::new(1, V6).await, Node::new(2, V4).await);
+    one.connect(&two, vec![Line::to(&two, MS).await.addr], vec![]).await;
+    let largest = largest_datagrams(&one, two).await;
+    assert!(largest.iter().all(|bytes| (1450..=1452).contains(bytes)), "{largest:?}");
 }

@@ -50,7 +50,7 @@ fn node_server() -> (Side, (SocketAddr, NodeId)) {
 }
 
 async fn quinn_connection(cipher: Cipher, address: SocketAddr) -> (quinn::Endpoint, quinn::Connection) {
-    let client = tls::client(cipher, false);
+    let client = tls::wide_client(cipher);
     let connection = client.connect(address, "peer").expect("a valid name").await.expect("it accepts");
     (client, connection)
 }

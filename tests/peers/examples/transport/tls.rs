@@ -48,8 +48,35 @@ pub(crate) fn server(cipher: Cipher) -> quinn::Endpoint {
         .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(fresh(&provider))));
     tls.max_early_data_size = u32::MAX;
     let crypto = QuicServerConfig::with_initial(Arc::new(tls), initial()).expect("a suite of QUIC");
-    let config = quinn::ServerConfig::with_crypto(Arc::new(crypto));
-    quinn::Endpoint::server(config, loopback()).expect("the loopback is there")
+    let mut config = quinn::ServerConfig::with_crypto(Arc::new(crypto));
+    config.transport_config(wide_transport());
+    wide_endpoint(Some(config))
+}
+
+/// The largest datagram of cs-transport on the loopback. quinn gets the same size for streams.
+const JUMBO_BYTES: u16 = 5232;
+
+/// Returns a client with a new key, for bulk data.
+pub(crate) fn wide_client(cipher: Cipher) -> quinn::Endpoint {
+    let (mut endpoint, mut config) = (wide_endpoint(None), client_config(cipher, false));
+    config.transport_config(wide_transport());
+    endpoint.set_default_client_config(config);
+    endpoint
+}
+
+fn wide_transport() -> Arc<quinn::TransportConfig> {
+    let (mut transport, mut search) =
+        (quinn::TransportConfig::default(), quinn::MtuDiscoveryConfig::default());
+    search.upper_bound(JUMBO_BYTES);
+    transport.mtu_discovery_config(Some(search));
+    Arc::new(transport)
+}
+
+fn wide_endpoint(server: Option<quinn::ServerConfig>) -> quinn::Endpoint {
+    let mut config = quinn::EndpointConfig::default();
+    config.max_udp_payload_size(JUMBO_BYTES).expect("it is within the range of RFC 9000");
+    let socket = std::net::UdpSocket::bind(loopback()).expect("the loopback is there");
+    quinn::Endpoint::new(config, server, socket, Arc::new(quinn::TokioRuntime)).expect("a socket was given")
 }
 
 /// Returns a client with a new key. If `resumes` is true, it resumes earlier sessions with early
