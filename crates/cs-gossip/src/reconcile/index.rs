@@ -17,6 +17,8 @@ pub type Id = [u8; 32];
 const LEAF_MAX: usize = 256;
 /// A leaf below this number of ids is merged with a neighbour that has room.
 const LEAF_MIN: usize = 64;
+/// A full leaf gets room for this many more ids. Doubling would leave half of the memory unused.
+const LEAF_GROWTH: usize = 16;
 /// Maximum number of sketches that one leaf caches, each of at most 384 bytes.
 const CACHED: usize = 6;
 /// A cached sketch takes this many changes at once. That takes about as long as one change alone.
@@ -127,7 +129,7 @@ struct Recent {
 /// width of short ids computes sketches for all ids. The cost of later sessions depends only on the
 /// difference, since unchanged leaves cache their sketches.
 ///
-/// **Memory.** Each id takes about 60 bytes, or 70 with cached sketches. A clone only adds a
+/// **Memory.** Each id takes about 50 bytes, or 60 with cached sketches. A clone only adds a
 /// reference. A [`Session`](crate::reconcile::Session) uses a clone as its snapshot while the
 /// original changes. The first write after a clone copies one leaf and the list of leaves, which
 /// has 60 bytes for about 170 ids.
@@ -241,14 +243,17 @@ impl Index {
         let slots = Arc::make_mut(&mut self.slots);
         let slot = &mut slots[at];
         let leaf = Arc::make_mut(&mut slot.leaf);
+        if leaf.elements.len() == leaf.elements.capacity() {
+            leaf.elements.reserve_exact(LEAF_GROWTH);
+            leaf.tails.reserve_exact(LEAF_GROWTH);
+        }
         leaf.elements.insert(within, element);
         leaf.tails.insert(within, element.hash as u32);
         leaf.toggle_sketches(&element);
         slot.first = leaf.elements[0];
         if leaf.elements.len() > LEAF_MAX {
             let upper = Leaf::new(leaf.elements.split_off(LEAF_MAX / 2));
-            leaf.tails.truncate(LEAF_MAX / 2);
-            leaf.sketches = Mutex::default();
+            *leaf = Leaf::new(leaf.elements.clone());
             slots.insert(at + 1, Slot { first: upper.elements[0], leaf: Arc::new(upper) });
         }
     }
