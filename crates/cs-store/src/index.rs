@@ -10,24 +10,14 @@
 
 use crate::disk::DiskFile;
 use crate::index_file::IndexFile;
+use crate::layer::{Entry, Layer};
 use core::ops::Bound;
 use redb::{
     Database, Durability, ReadOnlyTable, ReadableDatabase, ReadableTable, ReadableTableMetadata,
     TableDefinition,
 };
-use std::collections::BTreeMap;
-use std::collections::btree_map;
+use std::collections::btree_set;
 
-type Bytes = Box<[u8]>;
-/// Approximate memory of an entry in addition to its content.
-const ENTRY: usize = 80;
-
-fn weight(key: &Bytes, value: Option<&Bytes>) -> usize {
-    key.len() + value.map_or(0, |value| value.len()) + ENTRY
-}
-
-/// A layer in memory. A value of `None` marks a removed key, and hides its entry in lower layers.
-type Layer = BTreeMap<Bytes, Option<Bytes>>;
 type Table = ReadOnlyTable<&'static [u8], &'static [u8]>;
 
 const TABLE: TableDefinition<'static, &'static [u8], &'static [u8]> = TableDefinition::new("index");
@@ -94,17 +84,17 @@ impl Index {
     }
 
     pub(crate) fn put(&mut self, key: &[u8], value: &[u8]) {
-        self.staged.insert(key.into(), Some(value.into()));
+        self.staged.replace(Entry::new(key, Some(value)));
     }
 
     pub(crate) fn remove(&mut self, key: &[u8]) {
-        self.staged.insert(key.into(), None);
+        self.staged.replace(Entry::new(key, None));
     }
 
     /// Returns the result of `read` for the value of a key.
     pub(crate) fn read<T>(&self, key: &[u8], read: impl FnOnce(&[u8]) -> T) -> Result<Option<T>, IndexFault> {
-        if let Some(value) = self.staged.get(key).or_else(|| self.pending.get(key)) {
-            return Ok(value.as_ref().map(|value| read(value)));
+        if let Some(entry) = self.staged.get(key).or_else(|| self.pending.get(key)) {
+            return Ok(entry.value().map(read));
         }
         Ok(self.table()?.get(key)?.map(|guard| read(guard.value())))
     }
@@ -131,18 +121,16 @@ impl Index {
 
     /// Moves the staged entries to `pending`, since their batch is durable.
     pub(crate) fn commit_staged(&mut self) {
-        for (key, value) in core::mem::take(&mut self.staged) {
+        for entry in core::mem::take(&mut self.staged) {
             // Most removed entries are newer than the last checkpoint, so the index file has no
             // entry to hide.
-            let replaced = if value.is_none() && self.is_certainly_unstored(&key) {
-                self.pending.remove(&key).map(|old| weight(&key, old.as_ref()))
+            let replaced = if entry.value().is_none() && self.is_certainly_unstored(entry.key()) {
+                self.pending.take(entry.key())
             } else {
-                self.pending_bytes += weight(&key, value.as_ref());
-                let key_length = key.len();
-                let old = self.pending.insert(key, value);
-                old.map(|old| key_length + ENTRY + old.map_or(0, |old| old.len()))
+                self.pending_bytes += entry.weight();
+                self.pending.replace(entry)
             };
-            self.pending_bytes = self.pending_bytes.saturating_sub(replaced.unwrap_or(0));
+            self.pending_bytes -= replaced.map_or(0, |old| old.weight());
         }
     }
 
@@ -193,10 +181,10 @@ impl Stored {
         transaction.set_quick_repair(true);
         {
             let mut table = transaction.open_table(TABLE)?;
-            for (key, value) in layer {
-                match value {
-                    Some(value) => table.insert(&**key, &**value)?,
-                    None => table.remove(&**key)?,
+            for entry in layer {
+                match entry.value() {
+                    Some(value) => table.insert(entry.key(), value)?,
+                    None => table.remove(entry.key())?,
                 };
             }
         }
@@ -214,8 +202,8 @@ impl Stored {
 pub(crate) struct Scan<'a> {
     stored: StoredRange<'a>,
     has_failed: bool,
-    pending: core::iter::Peekable<btree_map::Range<'a, Bytes, Option<Bytes>>>,
-    staged: core::iter::Peekable<btree_map::Range<'a, Bytes, Option<Bytes>>>,
+    pending: core::iter::Peekable<btree_set::Range<'a, Entry>>,
+    staged: core::iter::Peekable<btree_set::Range<'a, Entry>>,
 }
 
 impl core::fmt::Debug for Scan<'_> {
@@ -241,8 +229,8 @@ impl Scan<'_> {
             }
             let stored = self.stored.key();
             let layered = match (self.pending.peek(), self.staged.peek()) {
-                (Some((pending, _)), Some((staged, _))) => Some((&***pending).min(&***staged)),
-                (Some((key, _)), None) | (None, Some((key, _))) => Some(&***key),
+                (Some(pending), Some(staged)) => Some(pending.key().min(staged.key())),
+                (Some(entry), None) | (None, Some(entry)) => Some(entry.key()),
                 (None, None) => None,
             };
             match (stored, layered) {
@@ -254,36 +242,38 @@ impl Scan<'_> {
                 (Some(stored), Some(layered)) if stored == layered => self.stored.current = None,
                 _ => {}
             }
-            if let Some((key, Some(value))) = self.next_layered() {
-                return Some(Ok(map(key, value)));
+            if let Some(entry) = self.next_layered()
+                && let Some(value) = entry.value()
+            {
+                return Some(Ok(map(entry.key(), value)));
             }
         }
     }
 
     /// Returns the next entry of the two layers in memory. If both have the same key, the staged
     /// entry wins, and both layers advance.
-    fn next_layered(&mut self) -> Option<(&Bytes, Option<&Bytes>)> {
+    fn next_layered(&mut self) -> Option<&Entry> {
         let order = match (self.pending.peek(), self.staged.peek()) {
-            (Some((pending, _)), Some((staged, _))) => pending.cmp(staged),
+            (Some(pending), Some(staged)) => pending.cmp(staged),
             (Some(_), None) => core::cmp::Ordering::Less,
             _ => core::cmp::Ordering::Greater,
         };
         if order.is_le() {
             let pending = self.pending.next();
             if order.is_lt() {
-                return pending.map(|(key, value)| (key, value.as_ref()));
+                return pending;
             }
         }
-        self.staged.next().map(|(key, value)| (key, value.as_ref()))
+        self.staged.next()
     }
 }
 
-type Entry<'a> = (redb::AccessGuard<'a, &'static [u8]>, redb::AccessGuard<'a, &'static [u8]>);
+type Row<'a> = (redb::AccessGuard<'a, &'static [u8]>, redb::AccessGuard<'a, &'static [u8]>);
 
 /// The range of redb, with its first entry taken out for comparison.
 struct StoredRange<'a> {
     range: redb::Range<'a, &'static [u8], &'static [u8]>,
-    current: Option<Entry<'a>>,
+    current: Option<Row<'a>>,
 }
 
 impl<'a> StoredRange<'a> {

@@ -10,6 +10,7 @@ mod id_filter;
 mod index;
 mod index_file;
 mod keys;
+mod layer;
 mod log;
 mod mem_disk;
 mod operation;
