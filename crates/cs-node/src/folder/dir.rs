@@ -182,21 +182,25 @@ impl Vfs for DirVfs {
     }
 
     fn list(&self, dir: Option<&RelPath>) -> Result<Vec<(Vec<u8>, Stat)>, VfsError> {
-        let (dir, names) = self.names(dir)?;
-        let mut entries = Vec::with_capacity(names.len());
-        for name in names {
-            match self.stat_at(dir.as_fd(), OsStr::from_bytes(&name)) {
-                Ok(stat) => entries.push((name, stat)),
-                Err(Errno::NOENT) => {}
-                Err(errno) => return Err(fault(errno)),
-            }
-        }
+        let mut entries = Vec::new();
+        self.visit(dir, &mut |name, stat| entries.push((name.to_vec(), stat)))?;
         Ok(entries)
     }
 
+    fn visit(&self, dir: Option<&RelPath>, visit: &mut dyn FnMut(&[u8], Stat)) -> Result<(), VfsError> {
+        self.visit_names(dir, |dir, name| match self.stat_at(dir, OsStr::from_bytes(name)) {
+            Err(Errno::NOENT) => Ok(()),
+            found => found.map(|stat| visit(name, stat)),
+        })
+    }
+
     fn is_listed(&self, path: &RelPath) -> bool {
-        let names = self.names(path.parent().as_ref());
-        names.is_ok_and(|(_, names)| names.iter().any(|name| name == path.name()))
+        let mut is_found = false;
+        let read = self.visit_names(path.parent().as_ref(), |_, name| {
+            is_found |= name == path.name();
+            Ok(())
+        });
+        read.is_ok() && is_found
     }
 
     fn open(&self, path: &RelPath) -> Result<DirFile, VfsError> {
@@ -327,22 +331,25 @@ impl Vfs for DirVfs {
 const SYNC_SINGLY: usize = 64;
 
 impl DirVfs {
-    /// Opens a directory and reads the names in it.
-    fn names(&self, dir: Option<&RelPath>) -> Result<(OwnedFd, Vec<Vec<u8>>), VfsError> {
+    /// Opens a directory, and calls `visit` with it and each name in it.
+    fn visit_names(
+        &self,
+        dir: Option<&RelPath>,
+        mut visit: impl FnMut(BorrowedFd<'_>, &[u8]) -> Result<(), Errno>,
+    ) -> Result<(), VfsError> {
         let dir = match dir {
             Some(path) => self.dir(path)?,
             None => fs::openat(&self.root()?.fd, c".", DIRECTORY, Mode::empty()).map_err(fault)?,
         };
-        let mut names = Vec::new();
         let mut reader = fs::Dir::read_from(&dir).map_err(fault)?;
         while let Some(entry) = reader.read() {
             let entry = entry.map_err(fault)?;
             let name = entry.file_name().to_bytes();
             if !matches!(name, b"." | b"..") {
-                names.push(name.to_vec());
+                visit(dir.as_fd(), name).map_err(fault)?;
             }
         }
-        Ok((dir, names))
+        Ok(())
     }
 
     /// Opens a path without following a link at the end, and without waiting for the other end of a

@@ -5,6 +5,7 @@
 //! edited meanwhile get a conflict. No data is lost. Changes are visible at once, and
 //! [`Index::commit`] makes them durable together.
 
+use std::ops::Bound;
 use std::path::Path;
 use std::sync::Mutex;
 
@@ -401,14 +402,19 @@ impl Index {
         })
     }
 
-    pub(crate) fn all_kept(&mut self) -> Result<Vec<(SourceId, Kept)>, IndexError> {
+    /// Returns up to `most` old versions with a number above `after`, in order.
+    pub(crate) fn kept_page(
+        &mut self,
+        after: Bound<SourceId>,
+        most: usize,
+    ) -> Result<Vec<(SourceId, Kept)>, IndexError> {
         self.with(|tables, _| {
-            let mut all = Vec::new();
-            for row in tables.kept.iter()? {
+            let mut page = Vec::new();
+            for row in tables.kept.range((after, Bound::Unbounded))?.take(most) {
                 let (source, kept) = row?;
-                all.push((source.value(), Kept::from_bytes(kept.value()).map_err(unreadable)?));
+                page.push((source.value(), Kept::from_bytes(kept.value()).map_err(unreadable)?));
             }
-            Ok(all)
+            Ok(page)
         })
     }
 

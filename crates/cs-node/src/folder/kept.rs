@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use super::content::{Content, Version};
 use super::index::{Index, IndexError, SourceId};
 use super::kept_list::kept_list;
+use super::kept_walk::{KeptWalk, number};
 use super::record::{Kept, Place};
 use super::retention::KeptLimit;
 use super::source::kept_path;
@@ -29,7 +30,8 @@ impl<F: Vfs> Folder<F> {
     /// Returns the old versions, in no particular order.
     pub fn kept(&mut self) -> Result<Vec<KeptVersion>, FolderError> {
         let mut old = Vec::new();
-        for (_, kept) in self.index.all_kept()? {
+        let mut walk = KeptWalk::default();
+        while let Some((_, kept)) = walk.next(&mut self.index)? {
             if !self.is_base(&kept)? {
                 let Kept { path, content, versions, kept_unix_ms, .. } = kept;
                 old.push(KeptVersion { path, content, versions, kept_unix_ms });
@@ -49,13 +51,7 @@ impl<F: Vfs> Folder<F> {
             KeptLimit::Retention => self.drop_oldest(unix_ms, age_max)?,
             _ => self.drop_old(unix_ms, age_max)? + self.review_limit(unix_ms)?,
         };
-        let kept = self.index.all_kept()?.into_iter().map(|(source, _)| kept_path(source));
-        let staged = self.staged.values().map(|staged| staged.tmp.clone());
-        let in_use = self.downloads.files().chain(self.strays.files());
-        let known = kept.chain(staged).chain(in_use).chain([kept_list()]).collect();
-        for dir in [KEPT, TMP] {
-            removed += self.remove_orphans(&own(&[dir]), &known, unix_ms, age_max)?;
-        }
+        removed += self.remove_orphans(unix_ms, age_max)?;
         self.complete_list()?;
         self.shorten_list()?;
         Ok(removed)
@@ -64,7 +60,8 @@ impl<F: Vfs> Folder<F> {
     /// Moves an old version back into the folder, next to its former path, if a program changed it.
     /// A program that had a file open while it was replaced goes on writing to the old version.
     fn rescue_late_writes(&mut self) -> Result<(), FolderError> {
-        for (source, kept) in self.index.all_kept()? {
+        let mut walk = KeptWalk::default();
+        while let Some((source, kept)) = walk.next(&mut self.index)? {
             let file = kept_path(source);
             let Ok(now) = self.vfs.stat(&file) else { continue };
             let is_written =
@@ -102,10 +99,15 @@ impl<F: Vfs> Folder<F> {
     }
 
     fn drop_oldest(&mut self, unix_ms: u64, age_max: u64) -> Result<usize, FolderError> {
-        let kept = self.removable()?;
-        let mut bytes: u64 = kept.iter().map(|(_, kept)| kept.stat.size).sum();
-        let mut removed = 0;
-        for (source, kept) in kept {
+        let (mut all, mut bytes, mut removed) = (Vec::new(), 0, 0);
+        self.visit_removable(|_, source, kept| {
+            all.push((kept.kept_unix_ms, source));
+            bytes += kept.stat.size;
+            Ok(())
+        })?;
+        all.sort_unstable();
+        for (_, source) in all {
+            let Some(kept) = self.index.kept(source)? else { continue };
             let old = unix_ms.saturating_sub(kept.kept_unix_ms) > age_max && !self.is_base(&kept)?;
             if old || bytes > self.options.retention.bytes_max {
                 bytes -= kept.stat.size;
@@ -136,25 +138,29 @@ impl<F: Vfs> Folder<F> {
     }
 
     /// Removes old files that the index does not know. Their age counts from their last rename.
-    fn remove_orphans(
-        &mut self,
-        dir: &RelPath,
-        known: &BTreeSet<RelPath>,
-        unix_ms: u64,
-        age_max: u64,
-    ) -> Result<usize, FolderError> {
-        let mut removed = 0;
-        for (name, stat) in self.vfs.list(Some(dir)).map_err(FolderError::Disk)? {
-            let Ok(path) = RelPath::under(Some(dir), &name) else { continue };
-            let since = u64::try_from(stat.ctime_ns.max(stat.mtime_ns) / 1_000_000).unwrap_or(0);
-            if !known.contains(&path)
-                && unix_ms.saturating_sub(since) > age_max
-                && self.vfs.remove_file(&path).is_ok()
-            {
-                removed += 1;
-            }
+    fn remove_orphans(&mut self, unix_ms: u64, age_max: u64) -> Result<usize, FolderError> {
+        let (mut sources, mut walk) = (Vec::new(), KeptWalk::default());
+        while let Some((source, _)) = walk.next(&mut self.index)? {
+            sources.push(source);
         }
-        Ok(removed)
+        let staged = self.staged.values().map(|staged| staged.tmp.clone());
+        let in_use: BTreeSet<RelPath> =
+            staged.chain(self.downloads.files()).chain(self.strays.files()).chain([kept_list()]).collect();
+        let is_known = |path: &RelPath| {
+            let source = number(path.name()).filter(|source| kept_path(*source) == *path);
+            in_use.contains(path) || source.is_some_and(|source| sources.binary_search(&source).is_ok())
+        };
+        let mut orphans = Vec::new();
+        for dir in [KEPT, TMP].map(|dir| own(&[dir])) {
+            let mut check = |name: &[u8], stat: Stat| {
+                let since = u64::try_from(stat.ctime_ns.max(stat.mtime_ns) / 1_000_000).unwrap_or(0);
+                if unix_ms.saturating_sub(since) > age_max {
+                    orphans.extend(RelPath::under(Some(&dir), name).ok().filter(|path| !is_known(path)));
+                }
+            };
+            self.vfs.visit(Some(&dir), &mut check).map_err(FolderError::Disk)?;
+        }
+        Ok(orphans.iter().filter(|path| self.vfs.remove_file(path).is_ok()).count())
     }
 }
 

@@ -18,9 +18,10 @@ use data_encoding::HEXLOWER;
 use super::chunker::Chunker;
 use super::content::Version;
 use super::index::SourceId;
+use super::kept_walk::{KeptFiles, KeptWalk, number};
 use super::record::{Kept, Place};
 use super::source::kept_path;
-use super::vfs::{Kind, Rename, Stat, Vfs, VfsError, VfsFile};
+use super::vfs::{Rename, Stat, Vfs, VfsError, VfsFile};
 use super::{Folder, FolderError, KEPT, RelPath, own, shows_document};
 
 /// The list is rewritten if more than this many bytes are about files that are gone.
@@ -76,7 +77,8 @@ impl<F: Vfs> Folder<F> {
         }
         self.keeping.is_list_behind = false;
         let (listed, mut lacking) = (read_list(&self.vfs), Vec::new());
-        for (source, kept) in self.index.all_kept()? {
+        let mut walk = KeptWalk::default();
+        while let Some((source, kept)) = walk.next(&mut self.index)? {
             let is_listed = listed.get(&source).is_some_and(|(_, versions, _)| *versions == kept.versions);
             if !is_listed && !self.is_base(&kept)? {
                 lacking.extend(line(source, &kept));
@@ -103,7 +105,11 @@ impl<F: Vfs> Folder<F> {
     }
 
     fn lines(&mut self) -> Result<Vec<u8>, FolderError> {
-        Ok(self.index.all_kept()?.iter().flat_map(|(source, kept)| line(*source, kept)).collect())
+        let (mut lines, mut walk) = (Vec::new(), KeptWalk::default());
+        while let Some((source, kept)) = walk.next(&mut self.index)? {
+            lines.extend(line(source, &kept));
+        }
+        Ok(lines)
     }
 
     /// Writes the list again, without files that are gone.
@@ -125,17 +131,14 @@ impl<F: Vfs> Folder<F> {
     /// for two files. The index would then remove the wrong file, so its row for that number is
     /// dropped. So are the rows of files that are gone.
     pub(crate) fn find_strays(&mut self) -> Result<Vec<Stat>, FolderError> {
-        let listed = self.vfs.list(Some(&own(&[KEPT]))).map_err(FolderError::Disk)?;
-        let files = listed.iter().filter(|(_, stat)| stat.kind == Kind::File);
-        let mut strays: BTreeMap<SourceId, Stat> =
-            files.filter_map(|(name, stat)| Some((number(name)?, *stat))).collect();
-        for (source, kept) in self.index.all_kept()? {
-            if strays.get(&source).is_none_or(|stat| !stat.may_be_copy(&kept.stat)) {
+        let mut files = KeptFiles::read(&self.vfs).map_err(FolderError::Disk)?;
+        let mut walk = KeptWalk::default();
+        while let Some((source, kept)) = walk.next(&mut self.index)? {
+            if files.take_if(source, |stat| stat.may_be_copy(&kept.stat)).is_none() {
                 self.forget_row(source, &kept)?;
-            } else {
-                strays.remove(&source);
             }
         }
+        let strays: BTreeMap<SourceId, Stat> = files.rest().collect();
         self.strays.left = strays.keys().copied().collect();
         if !strays.is_empty() {
             self.strays.lines = read_list(&self.vfs);
@@ -228,11 +231,6 @@ pub(crate) fn kept_list() -> RelPath {
     own(&[KEPT, b"list"])
 }
 
-fn number(name: &[u8]) -> Option<SourceId> {
-    let name = std::str::from_utf8(name).ok().filter(|name| name.len() == 16)?;
-    u64::from_str_radix(name, 16).ok().filter(|number| *number < u64::MAX)
-}
-
 fn line(source: SourceId, kept: &Kept) -> Vec<u8> {
     let versions: Vec<String> =
         kept.versions.iter().map(|version| HEXLOWER.encode(version.as_bytes())).collect();
@@ -281,7 +279,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::folder::Content;
+    use crate::folder::{Content, Kind};
 
     fn stat() -> Stat {
         Stat { kind: Kind::File, size: 0, mtime_ns: 0, ctime_ns: 0, inode: 0, foreign: false, mode: 0 }

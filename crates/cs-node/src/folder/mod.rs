@@ -72,6 +72,7 @@ mod index;
 mod inherit;
 mod kept;
 mod kept_list;
+mod kept_walk;
 mod marker;
 mod marks;
 mod mem;
@@ -130,6 +131,7 @@ use busy::Busy;
 use download::Downloads;
 pub(crate) use ignore::{IgnoreRules, is_reserved};
 use kept_list::Strays;
+use kept_walk::KeptWalk;
 use place::Staged;
 use record::Entry;
 use retention::Keeping;
@@ -277,7 +279,10 @@ impl<F: Vfs> Folder<F> {
         index.commit()?;
         let is_replaced = marker::is_replaced(&vfs, &mut index)?;
         let ran_until = marker::ran_until(&vfs, &mut index)?;
-        let bytes = index.all_kept()?.iter().map(|(_, kept)| kept.stat.size).sum();
+        let (mut bytes, mut walk) = (0, KeptWalk::default());
+        while let Some((_, kept)) = walk.next(&mut index)? {
+            bytes += kept.stat.size;
+        }
         let keeping = Keeping::of(bytes);
         let mut rules = IgnoreRules::none();
         rules.refresh(&vfs, &[]);

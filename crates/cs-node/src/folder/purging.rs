@@ -1,5 +1,6 @@
 //! Removes the old versions of a path permanently (NODE-34).
 
+use super::kept_walk::KeptWalk;
 use super::vfs::Vfs;
 use super::{Folder, FolderError, RelPath};
 
@@ -9,7 +10,8 @@ impl<F: Vfs> Folder<F> {
     /// [`Folder::adopt_kept`] has nothing left to do. Returns the number of removed files.
     pub fn purge(&mut self, path: &RelPath) -> Result<usize, FolderError> {
         let mut removed = 0;
-        for (source, kept) in self.index.all_kept()? {
+        let mut walk = KeptWalk::default();
+        while let Some((source, kept)) = walk.next(&mut self.index)? {
             if path.holds(&kept.path) {
                 self.forget_kept(source, &kept)?;
                 removed += 1;

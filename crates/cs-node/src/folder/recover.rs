@@ -11,40 +11,39 @@ use std::collections::BTreeMap;
 use super::content::{Content, Version};
 use super::index::{Index, SourceId};
 use super::kept::{keep_again, note_kept};
+use super::kept_walk::{KeptFiles, KeptWalk};
 use super::record::{Entry, Kept, Place};
 use super::source::kept_path;
 use super::vfs::{Kind, Rename, Stat, Vfs, VfsError};
-use super::{Folder, FolderError, KEPT, RelPath, TMP, own, shows_document};
+use super::{Folder, FolderError, RelPath, TMP, own, shows_document};
 
 /// Corrects the index and `kept/`, and numbers new sources above those that exist. Reads two
 /// directories, and the whole index if a file was left behind.
 pub(crate) fn recover(vfs: &impl Vfs, index: &mut Index) -> Result<(), FolderError> {
-    let files = list(vfs, KEPT)?;
-    let numbers = files.iter().filter_map(|(path, stat)| Some((source_of(path)?, *stat)));
-    let on_disk: BTreeMap<SourceId, Stat> = numbers.collect();
-    index.reserve_sources(on_disk.keys().next_back().copied().unwrap_or(0))?;
-    let known: BTreeMap<SourceId, Kept> = index.all_kept()?.into_iter().collect();
-    let strays = list(vfs, TMP)?;
-    let mut placed = Vec::new();
-    for (source, kept) in &known {
-        if let Some(stat) = on_disk.get(source) {
+    let mut files = KeptFiles::read(vfs).or_else(nothing_if_missing)?;
+    index.reserve_sources(files.highest())?;
+    let strays = temporary_files(vfs)?;
+    let (mut placed, mut walk) = (Vec::new(), KeptWalk::default());
+    while let Some((source, mut kept)) = walk.next(index)? {
+        if let Some(stat) = files.take_if(source, |_| true) {
             if kept.becomes.is_some() && stat.may_be_copy(&kept.stat) {
-                note_kept(index, *source, kept, *stat)?;
+                note_kept(index, source, &kept, stat)?;
             }
             continue;
         }
         let same = |stat: &Stat| stat.inode == kept.stat.inode && stat.size == kept.stat.size;
         if let Some((stray, _)) = strays.iter().find(|(_, stat)| same(stat)) {
-            keep_again(vfs, index, *source, kept, stray)?;
-        } else if let Some((path, versions)) = &kept.becomes {
-            placed.push((*source, kept, path, versions));
+            keep_again(vfs, index, source, &kept, stray)?;
+        } else if let Some(becomes) = kept.becomes.take() {
+            placed.push((source, kept, becomes));
         }
     }
-    if !strays.is_empty() || on_disk.keys().any(|source| !known.contains_key(source)) {
-        adopt_replaced(vfs, index, &on_disk, &known, &strays)?;
+    let unknown: BTreeMap<SourceId, Stat> = files.rest().collect();
+    if !strays.is_empty() || !unknown.is_empty() {
+        adopt_replaced(vfs, index, &unknown, &strays)?;
     }
-    for (source, kept, path, versions) in placed {
-        note_placed(index, source, kept, path, versions)?;
+    for (source, kept, (path, versions)) in placed {
+        note_placed(index, source, &kept, &path, &versions)?;
     }
     Ok(())
 }
@@ -68,15 +67,12 @@ fn note_placed(
 fn adopt_replaced(
     vfs: &impl Vfs,
     index: &mut Index,
-    on_disk: &BTreeMap<SourceId, Stat>,
-    known: &BTreeMap<SourceId, Kept>,
+    unknown: &BTreeMap<SourceId, Stat>,
     strays: &[(RelPath, Stat)],
 ) -> Result<(), FolderError> {
     for (path, entry) in replaced_files(index)? {
         let (Some(source), Some(stat)) = (entry.source, entry.stat) else { continue };
-        let in_kept = on_disk
-            .get(&source)
-            .filter(|kept| vfs.is_moved_file(&path, &stat, kept) && !known.contains_key(&source));
+        let in_kept = unknown.get(&source).filter(|kept| vfs.is_moved_file(&path, &stat, kept));
         let stray = strays.iter().find(|(_, stray)| stray.same_file(&stat));
         if in_kept.is_none() {
             let Some((stray, _)) = stray else { continue };
@@ -158,17 +154,14 @@ fn replaced_files(index: &mut Index) -> Result<Vec<(RelPath, Entry)>, FolderErro
     }
 }
 
-fn list(vfs: &impl Vfs, dir: &[u8]) -> Result<Vec<(RelPath, Stat)>, FolderError> {
-    let dir = own(&[dir]);
-    let listed = match vfs.list(Some(&dir)) {
-        Err(VfsError::NotFound) => Vec::new(),
-        listed => listed.map_err(FolderError::Disk)?,
-    };
+fn temporary_files(vfs: &impl Vfs) -> Result<Vec<(RelPath, Stat)>, FolderError> {
+    let dir = own(&[TMP]);
+    let listed = vfs.list(Some(&dir)).or_else(nothing_if_missing)?;
     let files = listed.into_iter().filter(|(_, stat)| stat.kind == Kind::File);
     Ok(files.filter_map(|(name, stat)| Some((RelPath::under(Some(&dir), &name).ok()?, stat))).collect())
 }
 
-fn source_of(path: &RelPath) -> Option<SourceId> {
-    let name = std::str::from_utf8(path.name()).ok()?;
-    u64::from_str_radix(name, 16).ok().filter(|number| *number < u64::MAX)
+/// Lets a missing directory count as empty.
+fn nothing_if_missing<T: Default>(error: VfsError) -> Result<T, FolderError> {
+    if error == VfsError::NotFound { Ok(T::default()) } else { Err(FolderError::Disk(error)) }
 }

@@ -6,6 +6,7 @@ use cs_identity::OpId;
 
 use super::ignore::is_reserved;
 use super::index::SourceId;
+use super::kept_walk::KeptWalk;
 use super::record::{Entry, Kept, Place};
 use super::vfs::Vfs;
 use super::{Folder, FolderError, RelPath, Why};
@@ -222,10 +223,11 @@ impl<F: Vfs> Folder<F> {
     /// the number of removed files.
     fn give_way(&mut self, bytes: u64, unix_ms: u64, notice_ms: u64) -> Result<usize, FolderError> {
         let (mut freed, mut promised, mut removed) = (0, 0, 0);
-        for (worth, source, kept) in self.by_worth()? {
+        for (worth, _, source) in self.by_worth()? {
             if freed + promised >= bytes {
                 break;
             }
+            let Some(kept) = self.index.kept(source)? else { continue };
             if !self.keeping.had_notice((worth, source, &kept.path), unix_ms, notice_ms) {
                 promised += kept.stat.size;
                 continue;
@@ -237,31 +239,36 @@ impl<F: Vfs> Folder<F> {
         Ok(removed)
     }
 
-    /// Returns the kept versions that may be removed, the oldest first.
-    pub(crate) fn removable(&mut self) -> Result<Vec<(SourceId, Kept)>, FolderError> {
+    /// Calls `visit` with each kept version that may be removed.
+    pub(crate) fn visit_removable(
+        &mut self,
+        mut visit: impl FnMut(&mut Self, SourceId, Kept) -> Result<(), FolderError>,
+    ) -> Result<(), FolderError> {
         if self.keeping.is_on_hold {
-            return Ok(Vec::new());
+            return Ok(());
         }
         let leaving: BTreeSet<SourceId> = self.staged.values().filter_map(|staged| staged.source).collect();
-        let mut all = self.index.all_kept()?;
-        all.retain(|(source, kept)| !leaving.contains(source) && !self.keeping.protects(kept));
-        all.sort_by_key(|(source, kept)| (kept.kept_unix_ms, *source));
-        Ok(all)
-    }
-
-    /// Returns the kept versions that may be removed, the least valuable first, and the oldest
-    /// first among equals.
-    fn by_worth(&mut self) -> Result<Vec<(Worth, SourceId, Kept)>, FolderError> {
-        let all = self.removable()?;
-        let mut ranked = Vec::with_capacity(all.len());
-        let mut old = Vec::with_capacity(all.len());
-        for (source, kept) in all {
-            if self.is_base(&kept)? {
-                ranked.push((Worth::Base, source, kept));
-            } else {
-                old.push((source, kept));
+        let mut walk = KeptWalk::default();
+        while let Some((source, kept)) = walk.next(&mut self.index)? {
+            if !leaving.contains(&source) && !self.keeping.protects(&kept) {
+                visit(self, source, kept)?;
             }
         }
+        Ok(())
+    }
+
+    /// Returns the kept versions that may be removed, each with the Unix time in milliseconds when
+    /// it was kept. The least valuable come first, and the oldest first among equals.
+    fn by_worth(&mut self) -> Result<Vec<(Worth, u64, SourceId)>, FolderError> {
+        let (mut ranked, mut old) = (Vec::new(), Vec::new());
+        self.visit_removable(|folder, source, kept| {
+            match folder.is_base(&kept)? {
+                true => ranked.push((Worth::Base, kept.kept_unix_ms, source)),
+                false => old.push((source, kept)),
+            }
+            Ok(())
+        })?;
+        old.sort_unstable_by_key(|(source, kept)| (kept.kept_unix_ms, *source));
         let newest: BTreeMap<RelPath, SourceId> =
             old.iter().map(|(source, kept)| (kept.path.clone(), *source)).collect();
         for (source, kept) in old {
@@ -274,9 +281,9 @@ impl<F: Vfs> Folder<F> {
             } else {
                 Worth::Last
             };
-            ranked.push((worth, source, kept));
+            ranked.push((worth, kept.kept_unix_ms, source));
         }
-        ranked.sort_by_key(|(worth, source, kept)| (*worth, kept.kept_unix_ms, *source));
+        ranked.sort_unstable();
         Ok(ranked)
     }
 
@@ -307,14 +314,15 @@ impl<F: Vfs> Folder<F> {
     /// Removes versions that were kept for longer than `age_max`, in milliseconds.
     pub(crate) fn drop_old(&mut self, unix_ms: u64, age_max: u64) -> Result<usize, FolderError> {
         let mut removed = 0;
-        for (worth, source, kept) in self.by_worth()? {
-            let is_old = unix_ms.saturating_sub(kept.kept_unix_ms) > age_max;
+        for (worth, kept_unix_ms, source) in self.by_worth()? {
+            if worth == Worth::Base || unix_ms.saturating_sub(kept_unix_ms) <= age_max {
+                continue;
+            }
+            let Some(kept) = self.index.kept(source)? else { continue };
             // Only the last copy of a deleted file gets a warning. Otherwise every edited file
             // would get one.
-            let old = (worth, source, &kept.path);
-            if is_old
-                && worth != Worth::Base
-                && (worth != Worth::Last || self.keeping.had_notice(old, unix_ms, NOTICE_MS))
+            if worth != Worth::Last
+                || self.keeping.had_notice((worth, source, &kept.path), unix_ms, NOTICE_MS)
             {
                 self.forget_kept(source, &kept)?;
                 removed += 1;

@@ -151,6 +151,13 @@ pub trait Vfs {
     /// Makes all changes through `self` durable, and the files passed to [`Vfs::must_last`].
     fn sync(&self) -> Result<(), VfsError>;
 
+    /// Calls `visit` with each entry that [`Vfs::list`] would return. Use it for a directory that
+    /// may be too large to hold in memory.
+    fn visit(&self, dir: Option<&RelPath>, visit: &mut dyn FnMut(&[u8], Stat)) -> Result<(), VfsError> {
+        self.list(dir)?.iter().for_each(|(name, stat)| visit(name, *stat));
+        Ok(())
+    }
+
     /// Returns whether the directory lists exactly this name. A file system that ignores case or
     /// Unicode form also finds a path by other spellings.
     fn is_listed(&self, path: &RelPath) -> bool {
