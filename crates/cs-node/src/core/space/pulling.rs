@@ -32,9 +32,11 @@ impl Space {
     /// Notes what a peer lacks. Each item is sent after those that it names, since the peer holds
     /// only a limited number that come too early (NODE-10).
     pub(crate) fn note_missing(&mut self, cx: &Context, peer: NodeId, set: Set, mut ids: VecDeque<OpId>) {
-        let among = |all: Vec<OpId>| {
-            let missing: BTreeSet<&OpId> = ids.iter().collect();
-            all.into_iter().filter(|id| missing.contains(id)).collect()
+        ids.make_contiguous().sort_unstable();
+        let among = |mut all: Vec<OpId>| {
+            all.retain(|id| ids.binary_search(id).is_ok());
+            all.shrink_to_fit();
+            all.into()
         };
         match set {
             Set::Control => ids = among(self.graph.statements().map(|statement| statement.id()).collect()),
