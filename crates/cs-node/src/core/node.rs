@@ -275,7 +275,7 @@ impl Node {
                 self.measure_health();
                 self.renew_limits();
                 self.keep_overview();
-                self.spaces.values_mut().for_each(|space| space.tree.rest());
+                self.spaces.values_mut().for_each(Space::free_caches);
             }
         }
         Ok(())
@@ -425,7 +425,7 @@ impl Node {
         }
         self.stop_if_broken();
         self.run_deferred();
-        self.spaces.values_mut().for_each(|space| space.tree.limit_memory());
+        self.spaces.values_mut().for_each(Space::limit_memory);
         // Continues `leave --delete-files`, which may wait for keepers or for files of documents.
         for space in self.spaces.values_mut().filter(|space| space.freeing.jobs.is_leaving()) {
             space.free_on(&mut self.cx);

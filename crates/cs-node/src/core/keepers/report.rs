@@ -16,7 +16,7 @@ use crate::core::keepers::confirmed::Record;
 use crate::core::space::files::tree::{Head, Node, Totals};
 use crate::core::space::report::show;
 use crate::core::space::{Space, Summary};
-use crate::folder::{Content, IGNORE_FILE, RelPath, is_reserved};
+use crate::folder::{Content, IGNORE_FILE, RelPath};
 
 const HOUR_MS: u64 = 60 * 60 * 1000;
 
@@ -120,10 +120,9 @@ impl Space {
                 record: self.confirmation(&node),
             })
         });
-        let documents = self.documents.iter().filter(|(path, _)| !is_reserved(path));
-        files.chain(documents.map(|(path, entry)| Item {
-            path: path.clone(),
-            is_elsewhere: self.tree.is_elsewhere(path),
+        files.chain(self.documents.list.of_users().map(|(path, entry)| Item {
+            is_elsewhere: self.tree.is_elsewhere(&path),
+            path,
             size: 0,
             clock: entry.clock,
             record: None,

@@ -21,13 +21,19 @@ impl Space {
     /// Returns the children of a directory that are absent documents, or directories with some.
     /// `dir` is `None` for the top of the space.
     pub(crate) fn absent_children(&self, cx: &Context, dir: Option<&RelPath>) -> Vec<AbsentEntry> {
-        let below: Vec<&RelPath> = match dir {
-            Some(dir) => self.absent_documents(dir).collect(),
-            None => self.documents.iter().map(|(path, _)| path).filter(|path| self.is_absent(path)).collect(),
+        let below: Vec<RelPath> = match dir {
+            Some(dir) => self.absent_documents(dir).cloned().collect(),
+            None => self
+                .documents
+                .list
+                .present()
+                .map(|(path, _)| path)
+                .filter(|path| self.is_absent(path))
+                .collect(),
         };
         let depth = dir.map_or(0, |dir| dir.components().count());
         let mut entries: Vec<AbsentEntry> = Vec::new();
-        for path in below {
+        for path in &below {
             let Some(Ok(name)) = path.components().nth(depth).map(std::str::from_utf8) else { continue };
             if entries.last().is_some_and(|last| last.name == name) {
                 continue;

@@ -134,8 +134,10 @@ impl Space {
         if new.is_empty() {
             return BTreeSet::new();
         }
-        let shown = self.rendering.shown.values().map(|shown| shown.content.refs());
-        shown.filter(|chunks| new.contains(chunks)).map(<[ChunkRef]>::to_vec).collect()
+        let is_new = |chunks: &&[ChunkRef]| new.contains(chunks);
+        let shown =
+            self.rendering.shown.pick(|_, shown| Some(shown.content.refs()).filter(is_new).map(Vec::from));
+        shown.into_iter().collect()
     }
 
     fn is_new(&self, change: &LocalChange) -> bool {

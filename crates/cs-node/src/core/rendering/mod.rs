@@ -11,6 +11,7 @@
 //! | Module | What it does |
 //! |---|---|
 //! | `shown` | knows which value of a document the folder holds, also after a crash |
+//! | `shown_files` | holds that for all documents, in little memory |
 //! | `news` | takes the events of the folder that are about such files |
 //! | `edits` | turns an edit of such a file into a change of the document |
 //! | `found` | imports a text whose base version is unknown |
@@ -36,6 +37,7 @@ mod news;
 mod places;
 mod readers;
 mod shown;
+mod shown_files;
 mod sides;
 mod size;
 mod survival;
@@ -53,7 +55,8 @@ use crate::core::context::{Context, at_the_latest};
 use crate::core::merging::Reading;
 use crate::core::rendering::files::Written;
 use crate::core::rendering::shown::Shown;
-use crate::core::space::documents::Entry;
+use crate::core::rendering::shown_files::ShownFiles;
+use crate::core::space::document_list::Entry;
 use crate::core::space::drafts::Edit;
 use crate::core::space::files::made::{Made, ToPlace};
 use crate::core::space::{FolderState, Space};
@@ -62,7 +65,7 @@ use crate::json;
 
 /// The most files that are read and written for documents at once. It bounds the memory for many
 /// documents.
-const MAX_JOBS: usize = 512;
+const MAX_JOBS: usize = 256;
 
 /// The shortest time between two rounds of writing files. So one sync of the disk serves all
 /// documents that a program changes in that time.
@@ -78,7 +81,10 @@ const PATIENCE: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub(crate) struct Rendering {
     /// The documents that are in the folder, and the state of their files.
-    shown: BTreeMap<RelPath, Box<Shown>>,
+    pub(crate) shown: ShownFiles,
+    /// Documents that could have no file when they were last checked, since something was in the
+    /// way.
+    blocked: BTreeSet<RelPath>,
     /// Documents whose file may have to change.
     due: BTreeSet<RelPath>,
     /// Documents whose file must be compared with their value, even if their version is the same.
@@ -165,7 +171,7 @@ impl Rendering {
 
     /// Whether the folder holds the file of a document at this path.
     pub(crate) fn is_shown(&self, path: &RelPath) -> bool {
-        self.shown.contains_key(path)
+        self.shown.get(path).is_some()
     }
 
     /// Returns who may read the file of a document that is being placed, if a user chose that.
@@ -179,14 +185,14 @@ impl Rendering {
 
     /// Forgets what the folder holds. The folder reports that again when it is opened.
     fn forget_folder(&mut self) {
-        self.shown.clear();
+        self.shown = ShownFiles::default();
         self.moved.clear();
         self.moved_until = None;
     }
 
     /// Notes that changes of documents may no longer count, so that all their files are checked.
     pub(crate) fn doubt_all(&mut self) {
-        self.doubted.extend(self.shown.keys().cloned());
+        self.doubted.extend(self.shown.paths());
     }
 }
 
@@ -232,9 +238,10 @@ impl Space {
             }
             texts.extend(self.render(cx, &path));
             self.documents.forget_first(&path);
+            self.limit_memory();
             let Some(job) = self.rendering.jobs.get(&path) else { continue };
             let shown = if let Job::Placing { shown, .. } = job {
-                Some(shown)
+                Some(&**shown)
             } else {
                 self.rendering.shown.get(&path)
             };
@@ -253,18 +260,18 @@ impl Space {
 
     /// Checks the files of all documents.
     pub(crate) fn render_all(&mut self) {
-        let documents = self.documents.iter().map(|(path, _)| path);
-        self.rendering.due.extend(documents.chain(self.rendering.shown.keys()).cloned().collect::<Vec<_>>());
+        let documents = self.documents.list.present().map(|(path, _)| path);
+        self.rendering.due.extend(documents.chain(self.rendering.shown.paths()));
     }
 
     /// Checks the files of documents of which no change counts any more, as after a revocation.
     pub(crate) fn render_void(&mut self, cx: &Context) {
-        let placing = self.rendering.jobs.iter().filter_map(|(path, job)| match job {
-            Job::Placing { shown, .. } => Some((path, shown)),
+        let if_void = |path: &RelPath, shown: &Shown| self.is_void(cx, shown).then(|| path.clone());
+        let mut paths = self.rendering.shown.pick(if_void);
+        paths.extend(self.rendering.jobs.iter().filter_map(|(path, job)| match job {
+            Job::Placing { shown, .. } => if_void(path, shown),
             _ => None,
-        });
-        let void = self.rendering.shown.iter().chain(placing).filter(|(_, shown)| self.is_void(cx, shown));
-        let paths: Vec<RelPath> = void.map(|(path, _)| path.clone()).collect();
+        }));
         self.rendering.due.extend(paths);
     }
 
@@ -288,11 +295,12 @@ impl Space {
         // before another member has sent them.
         let is_early = !self.knows_past(cx) && self.drafts.of(path).is_empty();
         let is_doubted = self.rendering.doubted.remove(path);
+        let has_room = self.check_room(path);
         let shown = self.rendering.shown.get(path);
         // A file that exists stays in sync, unless this device leaves the space.
         let stays = shown.is_some() && !self.freeing.jobs.is_leaving();
         let is_kept = stays || self.tree.parts().keeps(path);
-        let entry = self.documents.entry(path).filter(|_| is_kept && self.has_room(path));
+        let entry = self.documents.entry(path).filter(|_| is_kept && has_room);
         let (Some(_), Some(shown)) = (entry, shown) else {
             let is_deleted = self.documents.entry_ever(path).is_some_and(Entry::is_gone);
             match (entry, shown) {

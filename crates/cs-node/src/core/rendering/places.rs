@@ -31,6 +31,18 @@ impl Space {
         !is_reserved(path) && self.obstacle(path).is_none()
     }
 
+    /// Returns whether there is a document at a path that can have a file. If it cannot, notes that
+    /// for [`Space::hidden_documents`].
+    pub(crate) fn check_room(&mut self, path: &RelPath) -> bool {
+        let is_of_user = self.documents.entry(path).is_some() && !is_reserved(path);
+        if is_of_user && self.obstacle(path).is_some() {
+            self.rendering.blocked.insert(path.clone());
+            return false;
+        }
+        self.rendering.blocked.remove(path);
+        is_of_user
+    }
+
     /// Returns what keeps a document from having a file.
     fn obstacle(&self, path: &RelPath) -> Option<&'static str> {
         if let Some(node) = self.tree.node(path).filter(|node| is_there(node)) {
@@ -50,10 +62,11 @@ impl Space {
     /// Returns the documents that have no file, and why. Documents that cosync itself uses are left
     /// out.
     pub(crate) fn hidden_documents(&self) -> impl Iterator<Item = (&RelPath, &str)> {
-        let documents = self.documents.iter().filter(|_| self.files.state != FolderState::None);
-        let documents = documents.filter(|(path, _)| !self.rendering.is_shown(path) && !is_reserved(path));
+        let is_hidden =
+            |path: &&RelPath| self.documents.entry(path).is_some() && !self.rendering.is_shown(path);
+        let blocked = self.rendering.blocked.iter().filter(|_| self.files.state != FolderState::None);
         let unfinished = self.documents.unfinished.keys().map(|path| (path, UNFINISHED));
-        documents.filter_map(|(path, _)| Some((path, self.obstacle(path)?))).chain(unfinished)
+        blocked.filter(is_hidden).filter_map(|path| Some((path, self.obstacle(path)?))).chain(unfinished)
     }
 
     /// Checks the documents near a path again, after a file appeared or disappeared there.

@@ -27,13 +27,13 @@ pub(crate) struct Shown {
     pub(crate) content: Content,
     /// The [`Version`] of the document when the file was written, in ascending lists. Its sets
     /// would take 400 bytes for each document.
-    heads: Box<[OpId]>,
-    hidden: Box<[OpId]>,
+    pub(crate) heads: Box<[OpId]>,
+    pub(crate) hidden: Box<[OpId]>,
     /// The value of the file. `None` if it is the value of the document at this version.
-    value: Option<Box<Value>>,
+    pub(crate) value: Option<Box<Value>>,
     /// The ID of the text before this one. If a crash undid the last steps of the folder, the
     /// folder still knows the file by that ID.
-    before: Option<OpId>,
+    pub(crate) before: Option<OpId>,
 }
 
 #[derive(Encode, Decode)]
@@ -138,7 +138,7 @@ impl Space {
     pub(crate) fn note_shown(&mut self, cx: &mut Context, path: &RelPath, shown: Box<Shown>) {
         self.forget_unknown_text(path);
         let id = shown.id;
-        let before = self.rendering.shown.insert(path.clone(), shown);
+        let before = self.rendering.shown.replace(path, Some(*shown));
         if let Some(oldest) = before.filter(|before| before.id != id).and_then(|before| before.before) {
             cx.store.remove_local(&[key(&self.id, path).as_slice(), oldest.as_bytes()].concat());
         }
@@ -147,7 +147,7 @@ impl Space {
     /// Notes that the folder no longer holds a file of this document.
     pub(crate) fn forget_shown(&mut self, cx: &mut Context, path: &RelPath) {
         self.forget_unknown_text(path);
-        if self.rendering.shown.remove(path).is_none() {
+        if self.rendering.shown.replace(path, None).is_none() {
             return;
         }
         let placing = match self.rendering.jobs.get(path) {
@@ -180,9 +180,7 @@ impl Space {
         let shown = row.and_then(|row| Shown::from_row(*id, &row));
         let shown =
             shown.filter(|shown| self.documents.entry_ever(path).is_some() || self.is_void(cx, shown));
-        let is_document = shown.is_some();
-        self.rendering.shown.extend(shown.map(|shown| (path.clone(), shown)));
-        is_document
+        shown.map(|shown| self.rendering.shown.replace(path, Some(*shown))).is_some()
     }
 
     /// Finds a text that this device had placed or taken before a crash, and that the folder now

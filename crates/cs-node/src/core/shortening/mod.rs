@@ -141,7 +141,7 @@ impl Space {
 
     /// Returns about how many operations are not the newest of their path.
     fn count_replaced(&self) -> usize {
-        self.count_operations().saturating_sub(self.tree.len() + self.documents.iter().count())
+        self.count_operations().saturating_sub(self.tree.len() + self.documents.list.count_of_users())
     }
 
     /// Reads the whole history, and returns the entries of the next round.

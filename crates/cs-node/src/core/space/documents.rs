@@ -19,8 +19,10 @@ use cs_store::{MAX_SEALED, Operation};
 
 use crate::core::context::Context;
 use crate::core::space::body::{KIND_JSON, deletes};
+use crate::core::space::document_list::{DocumentList, Entry};
 use crate::core::space::drafts::Edit;
 use crate::core::space::files::tree::resolve;
+use crate::core::space::first_changes::FirstChanges;
 use crate::core::space::keys::document_id;
 use crate::core::space::open_document::Open;
 use crate::core::space::version::Version;
@@ -44,59 +46,16 @@ const LEAST_PART: usize = 1 << 10;
 /// closed.
 const MAX_OPEN: usize = 64;
 
-/// The most bytes of first changes that are kept in memory.
-const MAX_FIRST_BYTES: usize = 2 << 20;
-
-/// The facts about a document that are known without opening it.
-#[derive(Debug, Default)]
-pub(crate) struct Entry {
-    /// The changes that no other one replaces.
-    pub(crate) heads: Vec<OpId>,
-    /// The changes in `heads` that delete the document.
-    deletions: BTreeSet<OpId>,
-    /// The only change of a new document, until its file is written. So the many documents of an
-    /// import need not be read back from the store.
-    first: Option<Box<[u8]>>,
-    /// Whether the newest draft deletes the document. `None` if there is no draft.
-    is_draft_gone: Option<bool>,
-    /// Whether two devices have ever changed it at the same time. Only then can a *place*, a
-    /// position in the JSON value, be in conflict.
-    pub(crate) was_forked: bool,
-    pub(crate) author: Option<NodeId>,
-    /// The highest hybrid clock of its changes.
-    pub(crate) clock: u64,
-}
-
-impl Entry {
-    /// Whether the document is deleted. An edit that is concurrent with the deletion keeps the
-    /// document.
-    pub(crate) fn is_gone(&self) -> bool {
-        let all_delete = || !self.heads.is_empty() && self.edits().next().is_none();
-        self.is_draft_gone.unwrap_or_else(all_delete)
-    }
-
-    /// Returns the time for the document's file: that of its last change, in Unix nanoseconds.
-    pub(crate) fn mtime_ns(&self) -> i64 {
-        i64::try_from(self.clock >> 16).unwrap_or(0).saturating_mul(1_000_000)
-    }
-
-    /// Returns the newest changes that do not delete the document.
-    pub(crate) fn edits(&self) -> impl Iterator<Item = OpId> {
-        self.heads.iter().filter(|head| !self.deletions.contains(head)).copied()
-    }
-}
-
 /// The documents of a space.
 #[derive(Debug, Default)]
 pub(crate) struct Documents {
-    entries: BTreeMap<RelPath, Box<Entry>>,
+    pub(crate) list: DocumentList,
     /// Maps each change that does not count to the last changes before it that do.
     transparent: BTreeMap<OpId, Vec<OpId>>,
     /// For each document, all changes that are stored and do not count now.
     hidden: BTreeMap<DocumentId, BTreeSet<OpId>>,
     open: Vec<(RelPath, Box<Open>)>,
-    /// The bytes of all changes in [`Entry::first`].
-    first_bytes: usize,
+    firsts: FirstChanges,
     /// Documents that may have changed since [`Documents::take_changed`].
     changed: BTreeSet<RelPath>,
     /// Documents with places for which two devices have chosen different values.
@@ -110,21 +69,20 @@ impl Documents {
     /// Takes a change. Everything that it names must be here already.
     pub(crate) fn add(&mut self, path: &RelPath, operation: &Signed<Operation>, change: &[u8]) {
         let superseded = resolve(&self.transparent, &operation.deps);
-        let entry = self.entries.entry(path.clone()).or_default();
-        self.first_bytes -= entry.first.take().map_or(0, |first| first.len());
-        if entry.heads.is_empty() && self.first_bytes + change.len() <= MAX_FIRST_BYTES {
-            self.first_bytes += change.len();
-            entry.first = Some(change.into());
-        }
-        entry.heads.retain(|h| !superseded.contains(h));
-        // Nearly all documents have one head. `push` alone would make room for four.
-        entry.heads.reserve_exact(1);
-        entry.heads.push(operation.id());
-        entry.deletions.retain(|h| !superseded.contains(h));
-        entry.was_forked |= entry.heads.len() > 1;
-        if deletes(change) {
-            entry.deletions.insert(operation.id());
-        }
+        self.list.edit(path, |entry| {
+            let entry = entry.get_or_insert_default();
+            self.firsts.replace(path, entry.heads.is_empty().then_some(change));
+            entry.heads.retain(|h| !superseded.contains(h));
+            // Nearly all documents have one head. `push` alone would make room for four.
+            entry.heads.reserve_exact(1);
+            entry.heads.push(operation.id());
+            entry.deletions.retain(|h| !superseded.contains(h));
+            entry.deletions.extend(deletes(change).then(|| operation.id()));
+            entry.was_forked |= entry.heads.len() > 1;
+            if operation.clock > entry.clock {
+                (entry.clock, entry.author) = (operation.clock, Some(operation.author));
+            }
+        });
         let mut parts = self.unfinished.remove(path).unwrap_or_default();
         parts.retain(|part| !superseded.contains(part));
         parts.extend(
@@ -132,9 +90,6 @@ impl Documents {
         );
         self.unfinished.extend((!parts.is_empty()).then(|| (path.clone(), parts)));
         self.changed.insert(path.clone());
-        if operation.clock > entry.clock {
-            (entry.clock, entry.author) = (operation.clock, Some(operation.author));
-        }
         if let Some(at) = self.open.iter().rposition(|(p, _)| p == path)
             && !self.open[at].1.apply(change)
         {
@@ -160,45 +115,43 @@ impl Documents {
 
     /// Shows an edit of this device that is not signed yet.
     pub(crate) fn show_draft(&mut self, path: &RelPath, me: NodeId, clock: u64, is_gone: bool) {
-        let entry = self.entries.entry(path.clone()).or_default();
-        (entry.clock, entry.author) = (entry.clock.max(clock), Some(me));
-        entry.is_draft_gone = Some(is_gone);
+        self.list.edit(path, |entry| {
+            let entry = entry.get_or_insert_default();
+            (entry.clock, entry.author) = (entry.clock.max(clock), Some(me));
+            entry.is_draft_gone = Some(is_gone);
+        });
         self.close(path);
         self.changed.insert(path.clone());
     }
 
     /// Hides the draft of a document, before the draft is signed or dropped.
     pub(crate) fn hide_draft(&mut self, path: &RelPath) {
-        match self.entries.get_mut(path) {
-            Some(entry) if entry.heads.is_empty() => drop(self.entries.remove(path)),
-            Some(entry) => entry.is_draft_gone = None,
-            None => return,
+        if self.list.get(path).is_none() {
+            return;
         }
+        self.list.edit(path, |entry| match entry {
+            Some(entry) if !entry.heads.is_empty() => entry.is_draft_gone = None,
+            _ => *entry = None,
+        });
         self.close(path);
         self.changed.insert(path.clone());
     }
 
     /// Returns the changes of a document that count, if they are all in memory.
-    fn in_memory(&self, path: &RelPath) -> Option<&[Box<[u8]>]> {
-        match self.entries.get(path).filter(|entry| !entry.heads.is_empty()) {
-            Some(entry) => entry.first.as_ref().map(std::slice::from_ref),
-            None => Some(&[]),
+    fn in_memory(&self, path: &RelPath) -> Option<Vec<&[u8]>> {
+        match self.list.get(path).filter(|entry| !entry.heads.is_empty()) {
+            Some(_) => self.firsts.get(path).map(|first| vec![first]),
+            None => Some(Vec::new()),
         }
     }
 
     /// Frees the memory for the first change of a document.
     pub(crate) fn forget_first(&mut self, path: &RelPath) {
-        let first = self.entries.get_mut(path).and_then(|entry| entry.first.take());
-        self.first_bytes -= first.map_or(0, |first| first.len());
+        self.firsts.replace(path, None);
     }
 
     fn close(&mut self, path: &RelPath) {
         self.open.retain(|(open, _)| open != path);
-    }
-
-    /// Returns the documents that are not deleted.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&RelPath, &Entry)> {
-        self.entries.iter().map(|(path, entry)| (path, &**entry)).filter(|(_, entry)| !entry.is_gone())
     }
 
     /// Returns a document unless it is deleted.
@@ -208,15 +161,12 @@ impl Documents {
 
     /// Returns a document even if it is deleted.
     pub(crate) fn entry_ever(&self, path: &RelPath) -> Option<&Entry> {
-        self.entries.get(path).map(Box::as_ref)
+        self.list.get(path)
     }
 
     /// Returns the documents at and below a path, also deleted ones.
     pub(crate) fn within<'a>(&'a self, path: &'a RelPath) -> impl Iterator<Item = (&'a RelPath, &'a Entry)> {
-        self.entries
-            .range(path..)
-            .take_while(|(below, _)| path.holds(below))
-            .map(|(path, entry)| (path, &**entry))
+        self.list.within(path)
     }
 
     /// Notes that a document may have changed.

@@ -14,9 +14,9 @@
 //! - **Rights and keys**: `members`, `keys`. `ending` handles time-limited access.
 //! - **Keys that are used on two machines**: `logs` finds forked logs, `forks` rescues their
 //!   content, and `spare_keys` gives the device another key to write with.
-//! - **Content**: `files` is the folder, `documents` the JSON documents, `deletions` the protection
-//!   against mass deletion, and `past` the old versions. `orphans` has the old versions whose
-//!   operations are lost.
+//! - **Content**: `files` is the folder, `documents` and `document_list` the JSON documents,
+//!   `deletions` the protection against mass deletion, and `past` the old versions. `orphans` has
+//!   the old versions whose operations are lost. `pages` holds many paths in little memory.
 //! - **Files that are only on other devices**: `absent` lists and renames them.
 //! - **Local choices**: `settings` has the name, the folder and the parts that this device keeps.
 //! - **Answers to the user**: `report` for `status`, `findings` for `doctor`, `history` for `log`.
@@ -28,11 +28,13 @@
 mod absent;
 pub(crate) mod body;
 pub(crate) mod deletions;
+pub(crate) mod document_list;
 pub(crate) mod documents;
 pub(crate) mod drafts;
 mod ending;
 pub(crate) mod files;
 mod findings;
+mod first_changes;
 mod forks;
 mod history;
 pub(crate) mod holders;
@@ -46,6 +48,7 @@ mod neighbours;
 mod open_document;
 mod operations;
 mod orphans;
+pub(crate) mod pages;
 mod past;
 mod pulling;
 pub(crate) mod report;
@@ -278,6 +281,20 @@ impl Space {
             source: None,
             paced_until: cx.now,
         }
+    }
+
+    /// Frees the memory that reading many paths has taken.
+    pub(crate) fn limit_memory(&mut self) {
+        self.tree.limit_memory();
+        self.documents.list.limit_memory();
+        self.rendering.shown.limit_memory();
+    }
+
+    /// Frees all memory that only speeds up the next reads.
+    pub(crate) fn free_caches(&mut self) {
+        self.tree.rest();
+        self.documents.list.rest();
+        self.rendering.shown.rest();
     }
 
     /// Pauses or resumes the sync. A paused space has no links, so no peer waits for an answer

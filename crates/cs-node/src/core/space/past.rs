@@ -9,7 +9,7 @@ use cs_identity::{NodeId, OpId};
 use crate::api;
 use crate::core::context::Context;
 use crate::core::space::body::{KIND_FILE, KIND_JSON, Span};
-use crate::core::space::documents::Entry;
+use crate::core::space::document_list::Entry;
 use crate::core::space::files::tree::Node;
 use crate::core::space::keys::document_id;
 use crate::core::space::{Body, Fault, FolderState, Space};

@@ -15,7 +15,7 @@ use crate::core::space::files::tree::{Head, Node};
 use crate::core::space::link::Link;
 use crate::core::space::{FolderState, Space, Summary, access_name, restored};
 use crate::folder::worker::DISK_FULL;
-use crate::folder::{Content, RelPath, is_reserved, is_within};
+use crate::folder::{Content, RelPath, is_within};
 use crate::wire::Holding;
 
 /// Shown for a device whose log forked.
@@ -91,7 +91,7 @@ impl Space {
             state: self.state_now(cx),
             files: totals.files,
             bytes: totals.bytes,
-            documents: self.documents.iter().filter(|(path, _)| !is_reserved(path)).count() as u64,
+            documents: self.documents.list.count_of_users() as u64,
             conflicts: self.count_conflicts(),
             held_deletions: self.held_deletions().count() as u64,
             files_wanted: self.files_wanted(),
@@ -336,19 +336,18 @@ impl Space {
         let below = |path: &RelPath| is_within(path.as_bytes(), prefix);
         let files = self.tree.iter().filter(|(path, node)| below(path) && !node.is_gone());
         let files = files.filter_map(|(path, node)| self.entry(&path, &node));
-        let documents = self.documents.iter().filter(|(path, _)| below(path) && !is_reserved(path)).map(
-            |(path, entry)| api::Entry {
-                path: show(path),
+        let documents =
+            self.documents.list.of_users().filter(|(path, _)| below(path)).map(|(path, entry)| api::Entry {
+                path: show(&path),
                 kind: "document".to_owned(),
                 size: 0,
                 changed_unix_ms: entry.clock >> 16,
                 author: entry.author.map(|a| self.device_of(&a).to_string()).unwrap_or_default(),
                 by: None,
-                conflict: self.documents.in_conflict.contains(path),
+                conflict: self.documents.in_conflict.contains(&path),
                 pending: false,
                 elsewhere: false,
-            },
-        );
+            });
         let mut entries: Vec<api::Entry> = files.chain(documents).collect();
         entries.sort_by(|a, b| a.path.cmp(&b.path));
         entries

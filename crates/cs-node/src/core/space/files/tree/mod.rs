@@ -9,7 +9,6 @@
 //! deletion.
 
 mod packing;
-mod pages;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -17,8 +16,8 @@ use std::ops::Bound;
 use cs_identity::{NodeId, OpId};
 
 use crate::core::parts::Parts;
+use crate::core::space::pages::Pages;
 use crate::folder::{Access, Content, RelPath};
-use pages::Pages;
 
 /// A version that nothing supersedes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -188,7 +187,7 @@ impl Totals {
 /// All paths of a space.
 #[derive(Debug, Default)]
 pub(crate) struct Tree {
-    nodes: Pages,
+    nodes: Pages<Node>,
     /// Maps each operation that does not count to the last ones before it that do.
     transparent: BTreeMap<OpId, Vec<OpId>>,
     /// The operations that do not count because a log forked. Another writer will endorse them, so
@@ -414,7 +413,7 @@ impl Tree {
 
     /// Returns copies of the paths at which the folder must still change, in path order.
     pub(crate) fn unsettled(&self) -> impl Iterator<Item = (RelPath, Node)> {
-        self.nodes.unsettled(None)
+        self.nodes.marked(None)
     }
 
     pub(crate) fn count_unsettled(&self) -> usize {
@@ -427,7 +426,7 @@ impl Tree {
 
     /// Whether the folder must still change at a path, or below it.
     pub(crate) fn has_unsettled_in(&self, path: &RelPath) -> bool {
-        self.nodes.unsettled(Some(path)).next().is_some_and(|(next, _)| path.holds(&next))
+        self.nodes.marked(Some(path)).next().is_some_and(|(next, _)| path.holds(&next))
     }
 
     /// Returns the versions that the folder must still get at a path.
