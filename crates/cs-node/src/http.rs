@@ -25,7 +25,7 @@ use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use tokio::net::{UnixListener, UnixStream};
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, Semaphore, mpsc};
 use tokio::task::AbortHandle;
 
 use crate::api::{Problem, ProblemCode, Reply, Request};
@@ -73,7 +73,7 @@ pub async fn serve(listener: UnixListener, node: Handle) {
         .route("/events", get(follow))
         .layer(axum::extract::DefaultBodyLimit::max(BODY_LIMIT));
     let router = TowerToHyperService::new(router.with_state(()));
-    let mut open = Vec::new();
+    let (mut open, large) = (Vec::new(), Arc::new(Semaphore::new(LARGE_AT_ONCE)));
     loop {
         make_room(&mut open);
         let Ok((stream, _)) = listener.accept().await else {
@@ -84,6 +84,7 @@ pub async fn serve(listener: UnixListener, node: Handle) {
         let caller = Caller {
             node: node.clone(),
             events: events.clone(),
+            large: Arc::clone(&large),
             is_asked: Arc::default(),
             hang_up: Arc::default(),
         };
@@ -111,11 +112,18 @@ pub async fn serve(listener: UnixListener, node: Handle) {
 struct Caller {
     node: Handle,
     events: Stream,
+    /// The turns for large requests, which all connections share.
+    large: Arc<Semaphore>,
     /// Whether a request waits for its answer.
     is_asked: Arc<AtomicBool>,
     /// Closes the connection.
     hang_up: Arc<Notify>,
 }
+
+/// Parsed JSON takes about ten times the memory of its text. So only a few requests with more than
+/// this many bytes are parsed and handled at a time. The others wait as text.
+const LARGE_BYTES: usize = 8 << 10;
+const LARGE_AT_ONCE: usize = 2;
 
 /// Most connections at a time. Each holds a file descriptor, and the folders need many.
 const MAX_CONNECTIONS: usize = 64;
@@ -142,10 +150,12 @@ fn make_room(open: &mut Vec<Open>) {
 }
 
 async fn answer(
-    Extension(Caller { node, is_asked, .. }): Extension<Caller>,
+    Extension(Caller { node, large, is_asked, .. }): Extension<Caller>,
     body: Result<Bytes, BytesRejection>,
 ) -> Response {
     is_asked.store(true, Ordering::Relaxed);
+    let is_large = body.as_ref().is_ok_and(|bytes| bytes.len() > LARGE_BYTES);
+    let _turn = if is_large { large.acquire().await.ok() } else { None };
     let result = match body.as_ref().map(|bytes| (serde_json::from_slice::<Request>(bytes), rounded(bytes))) {
         Ok((Ok(_), Some(number))) => Err(Problem::new(
             ProblemCode::Usage,

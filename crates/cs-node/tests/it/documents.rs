@@ -91,3 +91,18 @@ fn many_documents_are_written_by_one_command() {
     }
     until_file(&theirs.join("numbers/7.json"), "\"seven\"\n");
 }
+
+#[test]
+fn large_requests_that_come_together_are_all_answered() {
+    let lab = Lab::new();
+    let a = lab.node("a");
+    a.share(&lab.folder("mine", &[]), &[]);
+    let value = json!("x".repeat(20_000)).to_string();
+    std::thread::scope(|scope| {
+        for number in 0..8 {
+            let (a, value) = (&a, &value);
+            scope.spawn(move || a.json(&["put", &format!("{number}.json"), value]));
+        }
+    });
+    assert_eq!(a.space()["documents"], 8);
+}
