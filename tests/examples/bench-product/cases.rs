@@ -87,13 +87,14 @@ impl Bench {
         Ok(dir)
     }
 
-    /// Syncs `from` with each program to a folder of its own, and prints the results.
+    /// Syncs `from` with each program to a folder of its own, and prints the results. `goal_cpu`
+    /// gets the peer's processor time.
     fn compare(
         &self,
         row: &'static str,
         from: &Path,
         files: u64,
-        goal_cpu: Option<f64>,
+        goal_cpu: impl FnOnce(Option<f64>) -> Option<f64>,
     ) -> Result<(), Failure> {
         let once = |system: &dyn System| -> Result<Cost, Failure> {
             let work = self.fresh("work")?;
@@ -113,6 +114,7 @@ impl Bench {
             let peer = self.peer.as_ref().map(System::name).zip(theirs.as_ref().map(of));
             Metric { row, metric, unit, goal }.print(of(&ours), peer);
         };
+        let goal_cpu = goal_cpu(theirs.as_ref().map(|theirs| theirs.cpu)).and_then(|goal| self.goal(goal));
         print("CPU of both", "s", goal_cpu, |cost| cost.cpu);
         print("time", "s", None, |cost| cost.elapsed);
         print("peak RSS", "MiB", self.goal(64.0), |cost| cost.peak);
@@ -205,7 +207,7 @@ fn begin_with_nodes_up(bench: &Bench) -> Result<f64, Failure> {
 fn large(bench: &Bench) -> Result<(), Failure> {
     let from = one_file(bench)?;
     let row = if bench.is_quick { "64 MiB" } else { "1 GiB" };
-    bench.compare(row, &from, 1, bench.goal(20.0))
+    bench.compare(row, &from, 1, |theirs| Some(0.7 * theirs?))
 }
 
 fn one_file(bench: &Bench) -> Result<PathBuf, Failure> {
@@ -218,7 +220,7 @@ fn one_file(bench: &Bench) -> Result<PathBuf, Failure> {
 fn small(bench: &Bench) -> Result<(), Failure> {
     let (from, files) = many_files(bench)?;
     let row = if bench.is_quick { "1,000 x 4 KiB" } else { "10,000 x 4 KiB" };
-    bench.compare(row, &from, files, bench.goal(10.0))
+    bench.compare(row, &from, files, |_| Some(10.0))
 }
 
 fn many_files(bench: &Bench) -> Result<(PathBuf, u64), Failure> {
@@ -271,7 +273,7 @@ fn crates(bench: &Bench) -> Result<(), Failure> {
         return Ok(());
     }
     eprintln!("  {files} files");
-    bench.compare("crates of the registry", &from, files, None)
+    bench.compare("crates of the registry", &from, files, |_| None)
 }
 
 fn copy(from: &Path, to: &Path, limit: u64, files: &mut u64) -> Result<(), Failure> {

@@ -169,7 +169,7 @@ fn told(name: &str, upload: Upload) -> Upload {
 }
 
 /// Returns the seconds of processor time of all children that have ended, with their children.
-fn ended_children() -> Result<f64, Failure> {
+pub(crate) fn ended_children() -> Result<f64, Failure> {
     let stat = fs::read_to_string("/proc/self/stat")?;
     let fields = stat.rsplit_once(") ").map(|(_, fields)| fields.split(' ').collect::<Vec<_>>());
     let ticks = |at: usize| fields.as_ref()?.get(at)?.parse::<f64>().ok();
