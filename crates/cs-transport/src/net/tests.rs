@@ -157,7 +157,8 @@ async fn tp_59_data_of_a_dead_path_is_sent_again_one_round_trip_after_it_is_clos
 #[tokio::test(start_paused = true)]
 async fn tp_59_anything_but_a_packet_with_a_short_header_ends_the_session() {
     advance_in_steps();
-    for packet in [vec![], vec![0xc0; 1200], vec![0x80; 64], vec![0x41; 1501]] {
+    for packet in [vec![], vec![0xc0; 1200], vec![0x80; 64], vec![0x41; usize::from(jumbo::JUMBO_BYTES) + 1]]
+    {
         let (one, two) = (Node::new(1, V4).await, Node::new(2, V4).await);
         one.connect(&two, vec![two.addr], vec![]).await;
         tail::send(one.link(&two).unwrap().connection.clone(), 0, [packet].into()).await;
