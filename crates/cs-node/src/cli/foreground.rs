@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use cs_node::api::{Problem, ProblemCode, Reply, Request};
 use cs_node::core::Event;
-use cs_node::{Driver, Handle, Starting, http};
+use cs_node::{Handle, Starting, http};
 use cs_store::{Recovery, StoreError};
 use sd_notify::NotifyState;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
-use tokio::sync::oneshot;
 use tokio::task::{JoinError, JoinHandle};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -36,8 +35,6 @@ pub(crate) enum Way {
 pub(crate) struct Running {
     handle: Handle,
     node: JoinHandle<Result<(), StoreError>>,
-    /// Dropping this ends the node at once, so that it does not outlive the runtime.
-    _lifeline: oneshot::Sender<()>,
     api: JoinHandle<()>,
     events: UnboundedReceiver<Event>,
     signals: Signals,
@@ -82,10 +79,10 @@ impl Running {
         driver.serve_members(start::role(client, node)? == Role::Auto);
         tell_recovery(client, &recovery);
         tracing::info!(node = %handle.id(), home = %client.home.path().display(), "started");
-        let (node, _lifeline) = run_on_own_thread(driver);
+        let node = tokio::spawn(driver.run());
         // Notifies systemd that the node is ready. Does nothing elsewhere.
         let _ = sd_notify::notify(&[NotifyState::Ready]);
-        Ok(Self { handle, node, _lifeline, api, events, signals, live })
+        Ok(Self { handle, node, api, events, signals, live })
     }
 
     pub(crate) fn id(&self) -> String {
@@ -185,23 +182,6 @@ impl Running {
             }
         }
     }
-}
-
-/// Runs a node until it ends, or the returned sender is dropped.
-///
-/// The node waits for its disk, which must not hold up the sockets. On one thread, it also needs
-/// less memory, since the allocator keeps freed memory for each thread.
-fn run_on_own_thread(driver: Driver) -> (JoinHandle<Result<(), StoreError>>, oneshot::Sender<()>) {
-    let (lifeline, dropped) = oneshot::channel();
-    let run = async {
-        tokio::select! {
-            biased;
-            _ = dropped => Ok(()),
-            ended = driver.run() => ended,
-        }
-    };
-    let runtime = tokio::runtime::Handle::current();
-    (tokio::task::spawn_blocking(move || runtime.block_on(run)), lifeline)
 }
 
 /// The signals that end a node.

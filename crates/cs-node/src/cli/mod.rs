@@ -124,7 +124,7 @@ fn carry_out(args: Args, out: Output) -> Result<(), Problem> {
             "Name one by `--home DIR` or the variable COSYNC_HOME.",
         )
     })?;
-    // Two threads serve the sockets. The node and each folder have threads of their own.
+    // Two threads: the node's own work and its sockets. Folders have threads of their own.
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.map_err(|error| {
         Problem::new(
