@@ -345,7 +345,7 @@ impl Space {
         let made = Made::new(self.keys.cutting()?, &text, exec, mtime_ns);
         let shown = self.describe(cx, path, (&value, true), made.content.clone());
         let versions = vec![shown.id];
-        self.rendering.begin(path, Job::Placing { shown, until: cx.now + PATIENCE });
+        self.rendering.begin(path, Job::Placing { shown: Box::new(shown), until: cx.now + PATIENCE });
         Some((path.clone(), made, versions))
     }
 

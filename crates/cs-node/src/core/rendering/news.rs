@@ -87,7 +87,7 @@ impl Space {
             Some(Job::Placing { shown, .. }) => {
                 self.files.no_trouble(path);
                 self.files.refused.remove(path);
-                self.note_shown(cx, path, shown);
+                self.note_shown(cx, path, *shown);
                 self.render_documents(cx);
             }
             Some(Job::Writing { written, .. }) => self.finish_writing(cx, path, *written),

@@ -82,19 +82,19 @@ impl Shown {
         minicbor::to_vec(row).expect("writing to a vector cannot fail")
     }
 
-    fn from_row(id: OpId, bytes: &[u8]) -> Option<Box<Self>> {
+    fn from_row(id: OpId, bytes: &[u8]) -> Option<Self> {
         let row: Row = minicbor::decode(bytes).ok()?;
         let ids = |bytes: &[u8]| -> Box<[OpId]> {
             bytes.as_chunks::<32>().0.iter().map(|id| OpId::from_bytes(*id)).collect()
         };
-        Some(Box::new(Self {
+        Some(Self {
             id,
             content: Content::decode(&mut row.content.as_slice()).ok()?,
             heads: ids(&row.heads),
             hidden: row.hidden.map(|hidden| ids(&hidden)).unwrap_or_default(),
             value: row.value.and_then(|text| Value::from_json(&text).ok().map(Box::new)),
             before: row.before.and_then(|id| ids(&id).first().copied()),
-        }))
+        })
     }
 }
 
@@ -112,7 +112,7 @@ impl Space {
         path: &RelPath,
         (value, is_current): (&Value, bool),
         content: Content,
-    ) -> Box<Shown> {
+    ) -> Shown {
         let (version, is_said) = (self.version_now(path), is_current && self.drafts.of(path).is_empty());
         let mut shown = Shown {
             id: OpId::from_bytes([0; 32]),
@@ -131,14 +131,14 @@ impl Space {
         let name = [key.as_slice(), &row].concat();
         shown.id = version_of_document(blake3::derive_key("cosync 2026 text of a document", &name));
         cx.store.put_local(&[key.as_slice(), shown.id.as_bytes()].concat(), &row);
-        Box::new(shown)
+        shown
     }
 
     /// Notes that the folder holds this text now.
-    pub(crate) fn note_shown(&mut self, cx: &mut Context, path: &RelPath, shown: Box<Shown>) {
+    pub(crate) fn note_shown(&mut self, cx: &mut Context, path: &RelPath, shown: Shown) {
         self.forget_unknown_text(path);
         let id = shown.id;
-        let before = self.rendering.shown.replace(path, Some(*shown));
+        let before = self.rendering.shown.replace(path, Some(shown));
         if let Some(oldest) = before.filter(|before| before.id != id).and_then(|before| before.before) {
             cx.store.remove_local(&[key(&self.id, path).as_slice(), oldest.as_bytes()].concat());
         }
@@ -180,12 +180,12 @@ impl Space {
         let shown = row.and_then(|row| Shown::from_row(*id, &row));
         let shown =
             shown.filter(|shown| self.documents.entry_ever(path).is_some() || self.is_void(cx, shown));
-        shown.map(|shown| self.rendering.shown.replace(path, Some(*shown))).is_some()
+        shown.map(|shown| self.rendering.shown.replace(path, Some(shown))).is_some()
     }
 
     /// Finds a text that this device had placed or taken before a crash, and that the folder now
     /// reports as an edit.
-    pub(crate) fn shown_before_crash(&self, cx: &Context, change: &LocalChange) -> Option<Box<Shown>> {
+    pub(crate) fn shown_before_crash(&self, cx: &Context, change: &LocalChange) -> Option<Shown> {
         let base = change.base.first().filter(|_| self.files.is_scanning())?;
         let rows = cx.store.local_prefix(&key(&self.id, &change.path));
         let shown = rows.iter().filter_map(|(key, row)| {
