@@ -39,5 +39,6 @@ mod segments;
 mod set_back;
 mod shard_machines;
 mod shortening;
+mod snapshots;
 mod stories;
 mod swarms;

@@ -11,13 +11,13 @@ use crate::stories::{file, path, put, world_of};
 
 const LIMIT: Duration = Duration::from_secs(300);
 const SECOND: Duration = Duration::from_secs(1);
-const TODO: &str = "notes/todo.json";
+pub(crate) const TODO: &str = "notes/todo.json";
 
 fn text(world: &World, node: usize, name: &str) -> Option<String> {
     file(world, node, name).map(|bytes| String::from_utf8(bytes).expect("a text"))
 }
 
-fn settled(world: &mut World) {
+pub(crate) fn settled(world: &mut World) {
     world.run_for(2 * SECOND).unwrap();
     world.converge(LIMIT).unwrap();
 }
@@ -28,7 +28,7 @@ fn command(world: &mut World, node: usize, request: Request) -> Result<Reply, Pr
     answer
 }
 
-fn write(world: &mut World, node: usize, name: &str, value: Value) {
+pub(crate) fn write(world: &mut World, node: usize, name: &str, value: Value) {
     command(world, node, Request::Put { space: None, path: name.into(), value }).unwrap();
 }
 
@@ -36,7 +36,7 @@ fn set(world: &mut World, node: usize, name: &str, key: &str, value: Value) {
     command(world, node, Request::Set { space: None, path: name.into(), key: key.into(), value }).unwrap();
 }
 
-fn get(world: &mut World, node: usize, name: &str) -> Result<Value, ProblemCode> {
+pub(crate) fn get(world: &mut World, node: usize, name: &str) -> Result<Value, ProblemCode> {
     match command(world, node, Request::Get { space: None, path: name.into() })? {
         Reply::Document { value, .. } => Ok(value),
         other => panic!("{other:?}"),

@@ -366,6 +366,20 @@ impl<D: Disk> Store<D> {
         Ok(Records::new(self, places))
     }
 
+    /// Returns the locations of the operations of a document, in the order of
+    /// [`Store::document_operations`].
+    ///
+    /// # Errors
+    /// [`StoreError::IndexDamaged`].
+    pub fn document_locations(
+        &self,
+        space: &SpaceId,
+        document: &DocumentId,
+    ) -> Result<Vec<Location>, StoreError> {
+        let operations = self.catalog.document_operations(space, document)?;
+        Ok(operations.into_iter().map(|(_, id, place)| Location(id, place)).collect())
+    }
+
     /// Returns the documents at and under a path, ascending, with their paths.
     ///
     /// # Errors

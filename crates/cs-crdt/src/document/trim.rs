@@ -12,7 +12,12 @@
 //!
 //! If a change needs what was forgotten, the replica builds the document again from all changes.
 
-use crate::{actor::Dot, document::Document, state::slot::Slot};
+use crate::{
+    actor::{Actor, Dot},
+    document::{Applied, Document},
+    fault::LoadError,
+    state::slot::Slot,
+};
 
 impl Document {
     /// Frees the memory of removed list elements on this replica alone, at any version. It also
@@ -24,7 +29,8 @@ impl Document {
     /// [`ineffective`](crate::Applied::ineffective) edits. In both cases, build a new document from
     /// the stored changes.
     ///
-    /// Exchange only changes afterwards: do not load or join a snapshot of a trimmed document.
+    /// Exchange only changes afterwards. A snapshot of a trimmed document is for this replica alone,
+    /// and must be opened with [`load_trimmed`](Self::load_trimmed).
     pub fn trim(&mut self) {
         self.close_typing();
         self.state.root.trim();
@@ -34,6 +40,19 @@ impl Document {
         if let Some(undo) = &mut self.undo {
             **undo = Default::default();
         }
+    }
+
+    /// Does the same as [`load`](Self::load), for a snapshot of a replica that may have been
+    /// [trimmed](Self::trim). With it, a program needs to apply only the later changes at a start.
+    ///
+    /// # Errors
+    /// See [`LoadError`].
+    pub fn load_trimmed(snapshot: &[u8], actor: impl Into<Actor>) -> Result<Self, LoadError> {
+        let mut document = Self::new(actor);
+        document.open(snapshot)?;
+        document.is_trimmed = true;
+        document.release(&mut Applied::default());
+        Ok(document)
     }
 
     /// Whether an item of the list in `slot` may be a stub.

@@ -53,6 +53,15 @@ fn a_late_insertion_after_a_trimmed_element_is_refused() {
 }
 
 #[test]
+fn a_trimmed_element_stays_forgotten_in_a_snapshot() {
+    let (mut own, mut late) = ahead_and_late();
+    own.trim();
+    let mut own = Document::load_trimmed(&own.save(), [1; 32]).unwrap();
+    let moved = late.edit(2, |tx| tx.move_item(Path::root(), 1, 3)).unwrap().unwrap();
+    assert_eq!(own.apply(&moved), Err(ChangeFault::Forgotten));
+}
+
+#[test]
 fn a_trimmed_list_stays_small_and_accepts_an_author_who_is_up_to_date() {
     let [mut author, mut own] = [1, 2].map(|name| Document::new([name; 32]));
     for n in 0..600 {
@@ -99,7 +108,7 @@ proptest! {
     #![proptest_config(crate::cases(256))]
 
     /// The twin never trims. Equal changes mean that no other replica, of any release, can notice
-    /// the trimming.
+    /// the trimming. That also holds after the trimmed replica has loaded its own snapshot.
     #[test]
     fn a_trimmed_replica_shows_and_writes_the_same_as_its_twin(
         steps in vec((0u8..11, any::<u8>(), (0u8..17, 0usize..4, 0usize..4, edit())), 1..150),
@@ -117,7 +126,11 @@ proptest! {
                     stored.extend(change.clone());
                     sent.extend(change);
                 }
-                6 => own.trim(),
+                6 if number % 2 == 0 => own.trim(),
+                6 => {
+                    own = Document::load_trimmed(&own.save(), [2; 32]).unwrap();
+                    twin = Document::load(&twin.save(), [2; 32]).unwrap();
+                }
                 7..9 => for change in &sent {
                     prop_assert_eq!(other.apply(change).unwrap().ineffective, 0);
                 },

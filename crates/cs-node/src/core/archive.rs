@@ -45,7 +45,7 @@ pub(crate) trait AnyStore: Send {
     fn contains(&self, id: &OpId) -> Result<bool, StoreError>;
     fn operation(&self, id: &OpId) -> Result<Option<Bytes>, StoreError>;
     fn operations(&self, space: &SpaceId, prefix: &BlindPath) -> Result<Vec<OpId>, StoreError>;
-    fn document(&self, space: &SpaceId, document: &DocumentId) -> Result<Vec<Bytes>, StoreError>;
+    fn document(&self, space: &SpaceId, document: &DocumentId) -> Result<Vec<Location>, StoreError>;
     fn statements(&self, space: &SpaceId) -> Result<Vec<Bytes>, StoreError>;
     fn local(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
     fn local_page(&self, prefix: &[u8], from: &[u8], most: usize) -> Result<Vec<(Bytes, Bytes)>, StoreError>;
@@ -116,8 +116,8 @@ impl<D: Disk> AnyStore for Store<D> {
         self.operations_under(space, prefix)?.collect()
     }
 
-    fn document(&self, space: &SpaceId, document: &DocumentId) -> Result<Vec<Bytes>, StoreError> {
-        self.document_operations(space, document)?.map(|record| Ok(record?.1)).collect()
+    fn document(&self, space: &SpaceId, document: &DocumentId) -> Result<Vec<Location>, StoreError> {
+        self.document_locations(space, document)
     }
 
     fn statements(&self, space: &SpaceId) -> Result<Vec<Bytes>, StoreError> {
@@ -288,8 +288,17 @@ impl Archive {
 
     /// Returns the operations of one document, each after those that it names.
     pub(crate) fn document(&self, space: &SpaceId, document: &DocumentId) -> Vec<Signed<Operation>> {
-        let records = self.read(|store| store.document(space, document)).unwrap_or_default();
-        records.iter().filter_map(|bytes| self.decode(bytes)).filter(|it| self.is_listed(it)).collect()
+        self.each_of_document(space, *document).collect()
+    }
+
+    /// Does the same as [`Self::document`], but reads one operation at a time.
+    pub(crate) fn each_of_document(
+        &self,
+        space: &SpaceId,
+        document: DocumentId,
+    ) -> impl Iterator<Item = Signed<Operation>> + use<'_> {
+        let locations = self.read(|store| store.document(space, &document)).unwrap_or_default();
+        locations.into_iter().filter_map(|location| self.operation_at(&location))
     }
 
     /// Returns all control statements of a space, in the order of their arrival.

@@ -210,6 +210,7 @@ impl Space {
             self.check_documents_above(&path);
             self.rendering.due.insert(path);
         }
+        self.trim_documents(cx);
         self.end_late_jobs(cx);
         self.files.joining.ours_before.take_if(|_| self.rendering.edits().next().is_none());
         let rendering = &mut self.rendering;
@@ -238,6 +239,7 @@ impl Space {
             }
             texts.extend(self.render(cx, &path));
             self.documents.forget_first(&path);
+            self.trim_documents(cx);
             self.limit_memory();
             let Some(job) = self.rendering.jobs.get(&path) else { continue };
             let shown = if let Job::Placing { shown, .. } = job {

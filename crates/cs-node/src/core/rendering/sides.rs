@@ -58,7 +58,7 @@ impl Space {
 
     /// Returns the sides of a document that is in conflict. The first one is in the folder.
     pub(crate) fn sides(&self, cx: &Context, path: &RelPath) -> Vec<Side> {
-        let Ok(document) = self.read_document(cx, path, None) else { return Vec::new() };
+        let Ok((document, _)) = self.read_document(cx, path) else { return Vec::new() };
         let explained = |conflict: Conflict| (document.explain(&conflict), conflict.path);
         let conflicts: Vec<_> = document.conflicts().into_iter().map(explained).collect();
         let mut authors: Vec<Actor> = Vec::new();
@@ -227,7 +227,7 @@ impl Space {
             not_found(message, "`cosync log PATH` lists its versions.")
         };
         let value = match named {
-            None => self.read_document(cx, path, None)?.to_json(),
+            None => self.read_document(cx, path)?.0.to_json(),
             Some(name) => {
                 let changes = self.document_version(cx, path, name).ok_or_else(|| unknown(name))?;
                 self.value_at(cx, path, &changes)?

@@ -1,8 +1,7 @@
 //! JSON documents. Each is a CRDT (cs-crdt), and each change of it is an operation.
 //!
 //! [`Documents`] lists all documents of a space, and keeps the last 64 open in memory. Any other
-//! document is rebuilt from its changes when it is needed. The cost then grows with the number of
-//! its changes.
+//! document is rebuilt when it is needed: from its snapshot, if it has one, and from its changes.
 //!
 //! A document that stays open forgets its removed list elements ([`Document::trim`]). If a late
 //! change needs them, the document is closed and read again from the store. So no edit is lost.
@@ -25,6 +24,7 @@ use crate::core::space::files::tree::resolve;
 use crate::core::space::first_changes::FirstChanges;
 use crate::core::space::keys::document_id;
 use crate::core::space::open_document::Open;
+use crate::core::space::snapshots::History;
 use crate::core::space::version::Version;
 use crate::core::space::{Body, Fault, Space};
 use crate::folder::RelPath;
@@ -55,6 +55,8 @@ pub(crate) struct Documents {
     /// For each document, all changes that are stored and do not count now.
     hidden: BTreeMap<DocumentId, BTreeSet<OpId>>,
     open: Vec<(RelPath, Box<Open>)>,
+    /// Whether an open document may be due for trimming.
+    is_any_due: bool,
     firsts: FirstChanges,
     /// Documents that may have changed since [`Documents::take_changed`].
     changed: BTreeSet<RelPath>,
@@ -90,9 +92,10 @@ impl Documents {
         );
         self.unfinished.extend((!parts.is_empty()).then(|| (path.clone(), parts)));
         self.changed.insert(path.clone());
-        if let Some(at) = self.open.iter().rposition(|(p, _)| p == path)
-            && !self.open[at].1.apply(change)
-        {
+        let Some(at) = self.open.iter().rposition(|(p, _)| p == path) else { return };
+        if self.open[at].1.apply(change) {
+            self.is_any_due |= self.open[at].1.is_due();
+        } else {
             // The document is read again from the store, which leaves out changes that do not
             // apply.
             self.open.remove(at);
@@ -186,37 +189,66 @@ impl Space {
         let at = match self.documents.open.iter().rposition(|(p, _)| p == path) {
             Some(at) => at,
             None => {
-                let document = self.read_document(cx, path, None)?;
+                let (document, changes) = self.read_document(cx, path)?;
                 if self.documents.open.len() >= MAX_OPEN {
                     self.documents.open.remove(0);
                 }
-                self.documents.open.push((path.clone(), Box::new(Open::new(document))));
+                self.documents.open.push((path.clone(), Box::new(Open::new(document, changes))));
+                self.documents.is_any_due |=
+                    self.documents.open.last().is_some_and(|(_, open)| open.is_due());
                 self.documents.open.len() - 1
             }
         };
         Ok(&mut self.documents.open[at].1.document)
     }
 
-    /// Rebuilds a document from its changes: all of them, or those up to `last`.
-    pub(crate) fn read_document(
-        &self,
-        cx: &Context,
-        path: &RelPath,
-        last: Option<OpId>,
-    ) -> Result<Document, Fault> {
-        let mut document = blank(cx);
-        let hidden = self.hidden_changes(path)?;
-        if let Some(changes) = self.documents.in_memory(path).filter(|_| hidden.is_empty() && last.is_none())
-        {
-            changes.iter().for_each(|change| _ = document.apply(change));
-        } else {
-            for operation in self.document_changes(cx, path)? {
-                self.replay(&hidden, &mut document, &operation);
-                if last == Some(operation.id()) {
-                    return Ok(document);
-                }
+    /// Trims the open documents that have had many changes, and stores their snapshots. No edit may
+    /// be under way, since its document is ahead of the store.
+    pub(crate) fn trim_documents(&mut self, cx: &mut Context) {
+        if !std::mem::take(&mut self.documents.is_any_due) {
+            return;
+        }
+        let mut all = std::mem::take(&mut self.documents.open);
+        for (path, open) in all.iter_mut().filter(|(_, open)| open.is_due()) {
+            let is_signed = self.drafts.of(path).is_empty() && self.counts_fully(path);
+            open.trim(|document| if is_signed { self.store_snapshot(cx, path, document) } else { 0 });
+        }
+        self.documents.open = all;
+    }
+
+    /// Rebuilds a document as it was after the change `last`.
+    pub(crate) fn document_until(&self, cx: &Context, path: &RelPath, last: OpId) -> Result<Document, Fault> {
+        let (mut document, hidden) = (blank(cx), self.hidden_changes(path)?);
+        for operation in self.each_change(cx, path)? {
+            self.replay(&hidden, &mut document, &operation);
+            if operation.id() == last {
+                break;
             }
         }
+        Ok(document)
+    }
+
+    /// Rebuilds a document from its stored changes. Also returns how many of them were applied.
+    fn read_signed(&self, cx: &Context, path: &RelPath) -> Result<(Document, usize), Fault> {
+        let (mut document, hidden) = (blank(cx), self.hidden_changes(path)?);
+        if let Some(changes) = self.documents.in_memory(path).filter(|_| hidden.is_empty()) {
+            changes.iter().for_each(|change| _ = document.apply(change));
+            return Ok((document, changes.len()));
+        }
+        if let Some(resumed) = self.resume(cx, path) {
+            return Ok((resumed.document, resumed.changes.len()));
+        }
+        let mut count = 0;
+        for operation in self.each_change(cx, path)? {
+            self.replay(&hidden, &mut document, &operation);
+            count += 1;
+        }
+        Ok((document, count))
+    }
+
+    /// Rebuilds a document with its drafts. Also returns how many stored changes were applied.
+    pub(crate) fn read_document(&self, cx: &Context, path: &RelPath) -> Result<(Document, usize), Fault> {
+        let (mut document, changes) = self.read_signed(cx, path)?;
         for (_, draft) in self.drafts.of(path) {
             // The draft is visible only on this device. The change for others is made when it is
             // signed.
@@ -234,7 +266,7 @@ impl Space {
             };
             shown.map_err(|_| Fault::TooLarge)?;
         }
-        Ok(document)
+        Ok((document, changes))
     }
 
     /// Returns all changes of a document, each after those that it names. Changes that are dated
@@ -245,10 +277,18 @@ impl Space {
         cx: &Context,
         path: &RelPath,
     ) -> Result<Vec<Signed<Operation>>, Fault> {
+        Ok(self.each_change(cx, path)?.collect())
+    }
+
+    /// Does the same as [`Self::document_changes`], but reads one change at a time.
+    fn each_change<'a>(
+        &'a self,
+        cx: &'a Context,
+        path: &RelPath,
+    ) -> Result<impl Iterator<Item = Signed<Operation>> + use<'a>, Fault> {
         let blind = self.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
-        let mut changes = cx.store.document(&self.id, &document_id(KIND_JSON, &blind));
-        changes.retain(|change| !self.early.contains(&change.id()));
-        Ok(changes)
+        let changes = cx.store.each_of_document(&self.id, document_id(KIND_JSON, &blind));
+        Ok(changes.filter(|change| !self.early.contains(&change.id())))
     }
 
     /// Returns the changes of a document that do not count now.
@@ -294,13 +334,14 @@ impl Space {
         path: &RelPath,
         version: &Version,
     ) -> Result<Document, Fault> {
-        let changes = self.document_changes(cx, path)?;
+        // A snapshot has no hidden changes, so it fits only a version without them.
+        let whole = if version.hidden.is_empty() { &version.heads } else { &BTreeSet::new() };
+        let History { start: mut document, changes, .. } = self.history_for(cx, path, whole)?;
         let mut hidden = &version.hidden | &self.hidden_changes(path)?;
         // A change may depend on one that its author did not see. So all changes are applied, and
         // those outside this version are hidden.
         let past = past(&changes, version.heads.clone());
         hidden.extend(changes.iter().map(|change| change.id()).filter(|id| !past.contains(id)));
-        let mut document = Document::new([0; 32]);
         for change in changes {
             self.replay(&hidden, &mut document, &change);
         }
@@ -316,12 +357,10 @@ impl Space {
         path: &RelPath,
         since: &BTreeSet<OpId>,
     ) -> Result<(Document, Vec<OpId>), Fault> {
-        let changes = self.document_changes(cx, path)?;
+        let History { start: mut document, mut heads, changes } = self.history_for(cx, path, since)?;
         let own = changes.iter().filter(|change| self.is_own(&change.author)).map(|change| change.id());
         let seen = since.iter().copied().chain(own).collect();
         let hidden = self.hidden_changes(path)?;
-        let mut document = blank(cx);
-        let mut heads = Vec::new();
         let past = past(&changes, seen);
         for change in changes.iter().filter(|change| past.contains(&change.id())) {
             self.replay(&hidden, &mut document, change);
@@ -435,6 +474,9 @@ impl Space {
         let unix_ms = cx.edit_ms();
         let may_sign = self.may_sign(cx);
         let deps = self.documents.entry_ever(path).map(|e| e.heads.clone()).unwrap_or_default();
+        // Signing may settle other work, which must not find this document due for a snapshot.
+        self.document(cx, path)?;
+        self.trim_documents(cx);
         let document = self.document(cx, path)?;
         let base = (!may_sign).then(|| document.to_json());
         let place = document.pointer(pointer)?;
@@ -482,7 +524,7 @@ impl Space {
 /// The device may have lost the record of its earlier edits, or another machine may use the same
 /// key. So the document is cloned, which gives it a new actor (CRDT-16). Its edits then never reuse
 /// the IDs of earlier edits.
-fn blank(cx: &Context) -> Document {
+pub(crate) fn blank(cx: &Context) -> Document {
     Document::new(*cx.me.as_bytes()).clone()
 }
 

@@ -16,7 +16,8 @@
 //!   content, and `spare_keys` gives the device another key to write with.
 //! - **Content**: `files` is the folder, `documents` and `document_list` the JSON documents,
 //!   `deletions` the protection against mass deletion, and `past` the old versions. `orphans` has
-//!   the old versions whose operations are lost. `pages` holds many paths in little memory.
+//!   the old versions whose operations are lost. `snapshots` opens a document without its past.
+//!   `pages` holds many paths in little memory.
 //! - **Files that are only on other devices**: `absent` lists and renames them.
 //! - **Local choices**: `settings` has the name, the folder and the parts that this device keeps.
 //! - **Answers to the user**: `report` for `status`, `findings` for `doctor`, `history` for `log`.
@@ -57,6 +58,7 @@ mod scope;
 mod seen;
 mod settings;
 mod signed_drafts;
+mod snapshots;
 mod spare_keys;
 mod statements;
 mod sync;

@@ -164,7 +164,7 @@ impl Space {
             return Ok(changes.first().filter(|_| is_undone).map(|(id, _)| *id));
         };
         let last = changes[last].0;
-        match self.read_document(cx, path, Some(last))?.value(cs_crdt::Path::root()) {
+        match self.document_until(cx, path, last)?.value(cs_crdt::Path::root()) {
             Some(then) => self.put(cx, path, &then)?,
             None => self.delete_document(cx, path)?,
         };
