@@ -90,7 +90,9 @@ fn an_edit_of_the_file_merges_with_changes_after_the_snapshot() {
     let (mut world, _) = world_of(232, &[Access::Write]);
     let mut ours = write_often(&mut world, 0);
     restart(&mut world, 1, |_| ());
-    world.partition(|node| node == 0);
+    // The other change arrives while the text is incomplete, so the file stays at its version.
+    put(&mut world, 1, TODO, b"{");
+    world.run_for(5 * SECOND).unwrap();
     let mut theirs = ours.clone();
     (ours["ours"], theirs["theirs"]) = (json!(1), json!(2));
     write(&mut world, 0, TODO, theirs);
