@@ -55,8 +55,6 @@ pub(crate) struct Documents {
     /// For each document, all changes that are stored and do not count now.
     hidden: BTreeMap<DocumentId, BTreeSet<OpId>>,
     open: Vec<(RelPath, Box<Open>)>,
-    /// Whether an open document may be due for trimming.
-    is_any_due: bool,
     firsts: FirstChanges,
     /// Documents that may have changed since [`Documents::take_changed`].
     changed: BTreeSet<RelPath>,
@@ -93,9 +91,7 @@ impl Documents {
         self.unfinished.extend((!parts.is_empty()).then(|| (path.clone(), parts)));
         self.changed.insert(path.clone());
         let Some(at) = self.open.iter().rposition(|(p, _)| p == path) else { return };
-        if self.open[at].1.apply(change) {
-            self.is_any_due |= self.open[at].1.is_due();
-        } else {
+        if !self.open[at].1.apply(change) {
             // The document is read again from the store, which leaves out changes that do not
             // apply.
             self.open.remove(at);
@@ -194,8 +190,6 @@ impl Space {
                     self.documents.open.remove(0);
                 }
                 self.documents.open.push((path.clone(), Box::new(Open::new(document, changes))));
-                self.documents.is_any_due |=
-                    self.documents.open.last().is_some_and(|(_, open)| open.is_due());
                 self.documents.open.len() - 1
             }
         };
@@ -205,9 +199,6 @@ impl Space {
     /// Trims the open documents that have had many changes, and stores their snapshots. No edit may
     /// be under way, since its document is ahead of the store.
     pub(crate) fn trim_documents(&mut self, cx: &mut Context) {
-        if !std::mem::take(&mut self.documents.is_any_due) {
-            return;
-        }
         let mut all = std::mem::take(&mut self.documents.open);
         for (path, open) in all.iter_mut().filter(|(_, open)| open.is_due()) {
             let is_signed = self.drafts.of(path).is_empty() && self.counts_fully(path);
@@ -236,7 +227,7 @@ impl Space {
             return Ok((document, changes.len()));
         }
         if let Some(resumed) = self.resume(cx, path) {
-            return Ok((resumed.document, resumed.changes.len()));
+            return Ok(resumed);
         }
         let mut count = 0;
         for operation in self.each_change(cx, path)? {

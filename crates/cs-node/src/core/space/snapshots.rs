@@ -29,13 +29,6 @@ pub(crate) struct History {
     pub(crate) changes: Vec<Signed<Operation>>,
 }
 
-/// A document with all its changes, made from its snapshot.
-pub(crate) struct Resumed {
-    pub(crate) document: Document,
-    snapshot: Snapshot,
-    pub(crate) changes: Vec<Signed<Operation>>,
-}
-
 #[derive(Debug, PartialEq, Eq)]
 struct Snapshot {
     heads: Vec<OpId>,
@@ -90,19 +83,11 @@ impl Space {
         self.hidden_changes(path).is_ok_and(|hidden| hidden.is_empty())
     }
 
-    /// Applies the later changes to the snapshot of a document. Returns `None` if there is no
-    /// snapshot, or if it does not fit.
-    pub(crate) fn resume(&self, cx: &Context, path: &RelPath) -> Option<Resumed> {
-        let heads = &self.documents.list.get(path).filter(|_| self.counts_fully(path))?.heads;
-        let parts = cx.store.local_prefix(&key(&self.id, path)).into_iter().map(|(_, part)| part);
-        let snapshot = Snapshot::from_bytes(&parts.collect::<Vec<_>>().concat())?;
-        let changes = between(&snapshot.heads, heads, |id| cx.store.operation(id))?;
-        let mut document = snapshot.open(cx)?;
-        let is_whole = changes.iter().all(|operation| match self.open_body(operation) {
-            Some(Body::Json { change, .. }) => applies_fully(&mut document, &change),
-            _ => false,
-        });
-        is_whole.then_some(Resumed { document, snapshot, changes })
+    /// Opens a document from its snapshot. Also returns how many later changes were applied. Returns
+    /// `None` if there is no snapshot, or if it does not fit.
+    pub(crate) fn resume(&self, cx: &Context, path: &RelPath) -> Option<(Document, usize)> {
+        let (snapshot, changes) = self.since_snapshot(cx, path)?;
+        Some((self.catch_up(snapshot.open(cx)?, &changes)?, changes.len()))
     }
 
     /// Returns the history of a document, from a version that is not after `version`.
@@ -112,18 +97,40 @@ impl Space {
         path: &RelPath,
         version: &BTreeSet<OpId>,
     ) -> Result<History, Fault> {
-        let from_snapshot = |Resumed { snapshot, changes, .. }| {
+        let from_snapshot = || {
+            let (snapshot, changes) = self.since_snapshot(cx, path)?;
             let seen = past(&changes, version.clone());
-            let start =
-                snapshot.open(cx).filter(|_| snapshot.heads.iter().all(|head| seen.contains(head)))?;
-            Some(History { start, heads: snapshot.heads, changes })
+            snapshot.heads.iter().all(|head| seen.contains(head)).then_some(())?;
+            if !changes.is_empty() {
+                // Only an attempt shows whether a change needs something that the snapshot forgot.
+                self.catch_up(snapshot.open(cx)?, &changes)?;
+            }
+            Some(History { start: snapshot.open(cx)?, heads: snapshot.heads, changes })
         };
-        match self.resume(cx, path).and_then(from_snapshot) {
+        match from_snapshot() {
             Some(history) => Ok(history),
             None => {
                 Ok(History { start: blank(cx), heads: Vec::new(), changes: self.document_changes(cx, path)? })
             }
         }
+    }
+
+    /// Returns the snapshot of a document, and the changes that it lacks.
+    fn since_snapshot(&self, cx: &Context, path: &RelPath) -> Option<(Snapshot, Vec<Signed<Operation>>)> {
+        let heads = &self.documents.list.get(path).filter(|_| self.counts_fully(path))?.heads;
+        let parts = cx.store.local_prefix(&key(&self.id, path)).into_iter().map(|(_, part)| part);
+        let snapshot = Snapshot::from_bytes(&parts.collect::<Vec<_>>().concat())?;
+        let changes = between(&snapshot.heads, heads, |id| cx.store.operation(id))?;
+        Some((snapshot, changes))
+    }
+
+    /// Applies changes to a trimmed document. Returns `None` if one of them does not apply fully.
+    fn catch_up(&self, mut document: Document, changes: &[Signed<Operation>]) -> Option<Document> {
+        let is_whole = changes.iter().all(|operation| match self.open_body(operation) {
+            Some(Body::Json { change, .. }) => applies_fully(&mut document, &change),
+            _ => false,
+        });
+        is_whole.then_some(document)
     }
 }
 
