@@ -27,18 +27,30 @@ fn write_often(world: &mut World, node: usize) -> Value {
     value(WRITES)
 }
 
-/// Restarts a device. While it is down, `change` gets the bytes of its only snapshot.
-fn restart(world: &mut World, node: usize, change: impl FnOnce(&mut Vec<u8>)) {
+/// Restarts a device. While it is down, `change` gets the bytes of each of the `N` parts of its only
+/// snapshot.
+fn restart_with_parts<const N: usize>(
+    world: &mut World,
+    node: usize,
+    change: impl FnOnce(&mut [Vec<u8>; N]),
+) {
     world.run_for(5 * SECOND).unwrap();
     world.kill(node);
     let (mut store, _) = Store::open(world.disk(node), OpenOptions::default()).unwrap();
-    let [(key, mut bytes)] = store.local_prefix(b"snapshot/").unwrap().try_into().expect("one snapshot");
-    change(&mut bytes);
-    store.put_local(&key, &bytes).unwrap();
+    let (keys, parts): (Vec<_>, Vec<_>) = store.local_prefix(b"snapshot/").unwrap().into_iter().unzip();
+    assert_eq!(parts.len(), N, "parts of {:?} bytes", parts.iter().map(Vec::len).collect::<Vec<_>>());
+    let mut parts = parts.try_into().unwrap();
+    change(&mut parts);
+    keys.iter().zip(parts).for_each(|(key, part)| store.put_local(key, &part).unwrap());
     store.commit().unwrap();
     store.close().unwrap();
     world.start_after(node, SECOND);
     world.run_for(5 * SECOND).unwrap();
+}
+
+/// Does the same for a snapshot of one part.
+fn restart(world: &mut World, node: usize, change: impl FnOnce(&mut Vec<u8>)) {
+    restart_with_parts(world, node, |[bytes]| change(bytes));
 }
 
 /// Replaces the document in a snapshot with one head, and leaves its hash as it is.
@@ -46,6 +58,11 @@ fn plant(bytes: &mut Vec<u8>) {
     let mut planted = Document::new([9; 32]);
     planted.edit(0, |tx| tx.set("planted", true)).unwrap();
     bytes.splice(32 + 4 + 32.., planted.save());
+}
+
+fn renew_hash(bytes: &mut [u8]) {
+    let hash = blake3::hash(&bytes[32..]);
+    bytes[..32].copy_from_slice(hash.as_bytes());
 }
 
 #[test]
@@ -60,10 +77,33 @@ fn a_document_is_opened_from_its_snapshot_unless_that_is_damaged() {
     assert_eq!(get(&mut world, 0, TODO), Ok(last));
     restart(&mut world, 1, |bytes| {
         plant(bytes);
-        let hash = blake3::hash(&bytes[32..]);
-        bytes[..32].copy_from_slice(hash.as_bytes());
+        renew_hash(bytes);
     });
     assert_eq!(get(&mut world, 1, TODO), Ok(json!({"planted": true})), "earlier changes are not read");
+}
+
+#[test]
+fn a_large_snapshot_is_read_from_its_parts_and_leaves_none_behind() {
+    let (mut world, _) = world_of(234, &[]);
+    // 2.6 MB of digits take 1.3 MB in a snapshot, and a part has 1 MiB.
+    let text: String = (0..40_000u32).map(|n| blake3::hash(&n.to_le_bytes()).to_string()).collect();
+    write(&mut world, 0, TODO, json!({"text": text}));
+    for n in 0..WRITES / 2 {
+        let set = Request::Set { space: None, path: TODO.into(), key: "n".into(), value: json!(n) };
+        world.ask(0, set).unwrap().unwrap();
+    }
+    restart_with_parts(&mut world, 0, |[first, second]| {
+        let mut bytes = [first.as_slice(), second].concat();
+        assert_eq!(blake3::hash(&bytes[32..]), bytes[..32], "the parts are complete and in order");
+        plant(&mut bytes);
+        renew_hash(&mut bytes);
+        *second = bytes.split_off(bytes.len() / 2);
+        *first = bytes;
+    });
+    assert_eq!(get(&mut world, 0, TODO), Ok(json!({"planted": true})));
+
+    write_often(&mut world, 0);
+    restart_with_parts::<1>(&mut world, 0, |_| ());
 }
 
 #[test]
