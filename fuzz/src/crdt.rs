@@ -32,6 +32,10 @@ pub fn snapshot(bytes: &[u8]) -> bool {
         assert_eq!(document.save(), bytes, "equal documents have equal snapshots");
     }
     survives(&document);
+    let mut trimmed = Document::load_trimmed(bytes, [9; 32]).expect("both ways accept the same bytes");
+    trimmed.trim();
+    trimmed.to_json();
+    Document::load_trimmed(&trimmed.save(), [9; 32]).expect("a trimmed snapshot loads");
     true
 }
 
