@@ -27,8 +27,8 @@ fn write_often(world: &mut World, node: usize) -> Value {
     value(WRITES)
 }
 
-/// Restarts a device. While it is down, `change` gets the bytes of each of the `N` parts of its only
-/// snapshot.
+/// Restarts a device. While it is down, `change` gets the bytes of each of the `N` parts of its
+/// only snapshot.
 fn restart_with_parts<const N: usize>(
     world: &mut World,
     node: usize,

@@ -83,8 +83,8 @@ impl Space {
         self.hidden_changes(path).is_ok_and(|hidden| hidden.is_empty())
     }
 
-    /// Opens a document from its snapshot. Also returns how many later changes were applied. Returns
-    /// `None` if there is no snapshot, or if it does not fit.
+    /// Opens a document from its snapshot. Also returns how many later changes were applied.
+    /// Returns `None` if there is no snapshot, or if it does not fit.
     pub(crate) fn resume(&self, cx: &Context, path: &RelPath) -> Option<(Document, usize)> {
         let (snapshot, changes) = self.since_snapshot(cx, path)?;
         Some((self.catch_up(snapshot.open(cx)?, &changes)?, changes.len()))
