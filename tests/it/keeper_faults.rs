@@ -3,7 +3,10 @@
 
 use std::time::Duration;
 
+use cs_identity::{Signed, SpaceId};
 use cs_node::api::{Level, Request};
+use cs_node::wire::{Keeping, Message};
+use cs_store::segment::{BLOCK, Coding, Label, Packer, object_name};
 use cs_store::{Disk, DiskFile};
 use cs_tests::sim::World;
 use serde_json::json;
@@ -167,6 +170,34 @@ fn wrong_and_cut_shards_of_any_one_keeper_do_not_delay_a_read() {
             );
         }
     }
+}
+
+/// STORE-33: device 0 sends a shard of two blocks, each in a part of its own.
+#[test]
+fn a_keeper_stores_a_shard_only_if_all_its_parts_are_right() {
+    let (mut world, keeper) = world_with_room(1 << 30);
+    let space: SpaceId = world.spaces(0)[0].id.parse().unwrap();
+    let (shard, of_another_segment) = (content(1, 2 * BLOCK), content(2, 2 * BLOCK));
+    let mut packer = Packer::default();
+    packer.push([1; 32], &shard).unwrap();
+    let label = Label { space, secret: [2; 32], maker: world.id(0) };
+    let coded = packer.finish().unwrap().encode(label, Coding::copies(2).unwrap(), |_, _| Ok::<_, ()>(()));
+    let info = Signed::sign(world.secret(0), coded.unwrap().info);
+    let mut is_stored = |shard: Option<usize>, bytes: &[u8]| {
+        let (before, object) = (used(&world, keeper), object_name(&info.id(), shard).into());
+        for (part, data) in bytes.chunks(BLOCK).enumerate().rev() {
+            let (offset, length) = ((part * BLOCK) as u32, bytes.len() as u32);
+            let what = Keeping::Store { object, offset, length, data: data.to_vec().into() };
+            assert!(world.inject(0, keeper, Message::Keeping { space: space.into(), what }.to_bytes()));
+        }
+        world.run_for(SECOND).unwrap();
+        used(&world, keeper) > before
+    };
+    assert!(is_stored(None, info.bytes()));
+    assert!(!is_stored(Some(0), &of_another_segment));
+    assert!(!is_stored(Some(0), &[&shard[..BLOCK], &of_another_segment[BLOCK..]].concat()));
+    assert!(!is_stored(Some(0), &shard[..BLOCK]));
+    assert!(is_stored(Some(0), &shard));
 }
 
 #[test]

@@ -54,6 +54,8 @@ pub trait DiskFile: Debug + Send + Sync + 'static {
     /// Makes content and length durable (`fdatasync`). After an error, the data since the last
     /// success may be lost, even if a second call succeeds.
     fn sync(&self) -> io::Result<()>;
+    /// Advises that the file will not be read soon, so its synced data need not stay in memory.
+    fn drop_cache(&self) {}
 }
 
 /// A directory of the file system. It is created if it is missing, and only its owner can read it.
@@ -150,6 +152,12 @@ pub struct DirFile {
 }
 
 impl DiskFile for DirFile {
+    #[cfg(target_os = "linux")]
+    fn drop_cache(&self) {
+        // Advice that fails changes nothing.
+        let _ = rustix::fs::fadvise(&self.file, 0, None, rustix::fs::Advice::DontNeed);
+    }
+
     fn size(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())
     }

@@ -45,6 +45,9 @@ const CHECK: &str = "cosmic-sync 2026 vault object 1";
 const CHECK_LENGTH: u64 = 32;
 /// The unit in which file systems usually allocate, and in which objects are counted.
 const UNIT: u64 = 4096;
+/// Objects from this size on leave the system's cache after they are written. They are rarely read,
+/// and would push out the files of other programs.
+const UNCACHED: u64 = 512 << 10;
 /// The name of a file that is being written.
 const UNFINISHED: &str = "unfinished";
 
@@ -155,18 +158,27 @@ impl<D: Disk> Vault<D> {
     /// [`VaultError::Full`], [`VaultError::TooLong`], [`VaultError::DiskFull`] or
     /// [`VaultError::Failed`].
     pub fn put(&mut self, name: &[u8; 32], bytes: &[u8]) -> Result<(), VaultError> {
-        if bytes.len() > MAX_OBJECT {
+        self.put_parts(name, &[bytes])
+    }
+
+    /// Does the same as [`Vault::put`] for an object that is in several buffers.
+    ///
+    /// # Errors
+    /// The same as [`Vault::put`].
+    pub fn put_parts(&mut self, name: &[u8; 32], parts: &[&[u8]]) -> Result<(), VaultError> {
+        let length: usize = parts.iter().map(|part| part.len()).sum();
+        if length > MAX_OBJECT {
             return Err(VaultError::TooLong);
         }
         let (shelf, file) = (self.shelf(name), hex(name));
         let before = shelf.length(&file)?.map_or(0, |length| charge(length.saturating_sub(CHECK_LENGTH)));
-        let after = charge(bytes.len() as u64);
+        let after = charge(length as u64);
         let others = self.used.saturating_sub(before);
         if after > before && others + after > self.room {
             let free = self.room.saturating_sub(self.used);
             return Err(VaultError::Full { needed: after - before, free });
         }
-        if let Err(error) = write(shelf, &[bytes, &check(name, bytes)]) {
+        if let Err(error) = write(shelf, &[parts, &[&check(name, parts)]].concat()) {
             // If this fails, the next `put` or the next start removes the file.
             let _ = shelf.remove(UNFINISHED);
             return Err(error.into());
@@ -188,7 +200,7 @@ impl<D: Disk> Vault<D> {
         let mut stored_check = [0; CHECK_LENGTH as usize];
         file.read_at(0, &mut bytes).map_err(|_| damaged)?;
         file.read_at(length as u64, &mut stored_check).map_err(|_| damaged)?;
-        if check(name, &bytes) == stored_check { Ok(Some(bytes)) } else { Err(damaged) }
+        if check(name, &[&bytes]) == stored_check { Ok(Some(bytes)) } else { Err(damaged) }
     }
 
     /// Reads a range of an object, such as a block for an audit. `None` if there is no object with
@@ -286,13 +298,20 @@ fn write<D: Disk>(shelf: &D, parts: &[&[u8]]) -> io::Result<()> {
         file.write_at(offset, part)?;
         offset += part.len() as u64;
     }
-    file.sync()
+    file.sync()?;
+    if offset >= UNCACHED {
+        file.drop_cache();
+    }
+    Ok(())
 }
 
 /// Returns the check after an object in its file. It covers the name, so a file with the wrong name
 /// fails the check.
-fn check(name: &[u8; 32], bytes: &[u8]) -> [u8; 32] {
-    *blake3::Hasher::new_derive_key(CHECK).update(name).update(bytes).finalize().as_bytes()
+fn check(name: &[u8; 32], parts: &[&[u8]]) -> [u8; 32] {
+    let mut hasher = blake3::Hasher::new_derive_key(CHECK);
+    hasher.update(name);
+    parts.iter().for_each(|part| _ = hasher.update(part));
+    *hasher.finalize().as_bytes()
 }
 
 /// Returns the bytes that an object of this length uses on the disk.

@@ -91,7 +91,8 @@ pub enum Keeping {
         data: Option<ByteVec>,
     },
     /// Stores a part of an object. A device sends the parts in order, and one object after the
-    /// other. They may arrive in another order.
+    /// other. They may arrive in another order. The parts of a shard consist of whole blocks
+    /// (STORE-33).
     #[n(5)]
     Store {
         /// The name of the shard or info (STORE-34).

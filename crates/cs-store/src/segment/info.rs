@@ -15,7 +15,9 @@ pub const MAX_INFO: usize = 128 + MAX_CHUNKS * (32 + 32 + 3) + MAX_BLOCKS * 32;
 
 /// Maximum number of block hashes. Except for copies, a shard is at most half of the segment.
 const MAX_BLOCKS: usize = MAX_SHARDS * (MAX_SEGMENT / 2 / BLOCK);
-const VERSION: u8 = 1;
+/// The version that is written. Version 1 also lists a hash of each chunk, which nothing needs.
+const VERSION: u8 = 2;
+const WITH_HASHES: u8 = 1;
 /// The last byte of an info's name. In the name of a shard, this byte is the shard's number.
 const INFO: u8 = u8::MAX;
 
@@ -36,6 +38,8 @@ pub struct SegmentInfo {
     pub chunks: Vec<ChunkEntry>,
     /// The BLAKE3 of each block of each shard. For copies, only those of the first.
     pub(crate) blocks: Vec<[u8; 32]>,
+    /// The hashes of the chunks in an info of version 1, so that it is encoded as it was signed.
+    pub(crate) hashes: Vec<[u8; 32]>,
 }
 
 /// A chunk of a segment.
@@ -43,9 +47,6 @@ pub struct SegmentInfo {
 pub struct ChunkEntry {
     /// The name under which it is stored, which reveals nothing of its content (CRYPTO-24).
     pub name: [u8; 32],
-    /// The BLAKE3 of its sealed bytes. A member that relies on another member's chunk compares this
-    /// hash with that of its own sealed copy.
-    pub hash: [u8; 32],
     /// The number of its sealed bytes.
     pub length: u32,
 }
@@ -84,25 +85,11 @@ pub fn parse_name(name: &[u8; 32]) -> Option<([u8; 31], Option<usize>)> {
     Some((segment.try_into().ok()?, shard)).filter(|_| is_known)
 }
 
-impl ChunkEntry {
-    /// Returns whether these are the sealed bytes of the chunk.
-    #[must_use]
-    pub fn is_intact(&self, bytes: &[u8]) -> bool {
-        bytes.len() == self.length as usize && blake3::hash(bytes) == self.hash
-    }
-}
-
 impl SegmentInfo {
     /// Returns the length of each shard in bytes.
     #[must_use]
     pub fn shard_length(&self) -> u32 {
         shard_length(&self.chunks, self.coding)
-    }
-
-    /// Returns the chunk with this sealed name.
-    #[must_use]
-    pub fn chunk(&self, name: &[u8; 32]) -> Option<&ChunkEntry> {
-        self.chunks.iter().find(|chunk| chunk.name == *name)
     }
 
     /// Returns the pieces of the shards that have this chunk, in order. For copies, they refer to
@@ -181,7 +168,7 @@ impl Signable for SegmentInfo {
     }
 
     fn encode(&self, out: &mut Vec<u8>) {
-        out.push(VERSION);
+        out.push(if self.hashes.is_empty() { VERSION } else { WITH_HASHES });
         for id in [self.space.as_bytes(), &self.secret, self.maker.as_bytes()] {
             out.extend_from_slice(id);
         }
@@ -189,35 +176,42 @@ impl Signable for SegmentInfo {
             [self.coding.data(), self.coding.locals(), self.coding.globals()].map(|count| count as u8),
         );
         wire::put_varint(out, self.chunks.len() as u64);
-        for chunk in &self.chunks {
+        for (at, chunk) in self.chunks.iter().enumerate() {
             out.extend_from_slice(&chunk.name);
-            out.extend_from_slice(&chunk.hash);
+            out.extend(self.hashes.get(at).into_iter().flatten());
             wire::put_varint(out, u64::from(chunk.length));
         }
         self.blocks.iter().for_each(|hash| out.extend_from_slice(hash));
     }
 
     fn decode(input: &mut &[u8]) -> Result<Self, DecodeError> {
-        wire::take_version(input, VERSION)?;
+        let version = wire::take_u8(input)?;
+        if !(WITH_HASHES..=VERSION).contains(&version) {
+            return Err(DecodeError::Unsupported);
+        }
         let space = SpaceId::from_bytes(wire::take_array(input)?);
         let secret = wire::take_array(input)?;
         let maker = wire::take_node_id(input)?;
         let [data, locals, globals] = wire::take_array(input)?.map(usize::from);
         let coding = Coding::new(data, locals, globals).map_err(|_| DecodeError::OutOfRange)?;
-        let chunks = take_chunks(input)?;
+        let (chunks, hashes) = take_chunks(input, version)?;
         let count = block_count(&chunks, coding);
         // Takes all hashes as one slice, so nothing is allocated for missing ones.
         let (blocks, _) = wire::take(input, count * 32)?.as_chunks::<32>();
-        Ok(Self { space, secret, maker, coding, chunks, blocks: blocks.to_vec() })
+        Ok(Self { space, secret, maker, coding, chunks, blocks: blocks.to_vec(), hashes })
     }
 }
 
-fn take_chunks(input: &mut &[u8]) -> Result<Vec<ChunkEntry>, DecodeError> {
-    let count = wire::take_count(input, MAX_CHUNKS, 65)?;
-    let mut chunks = Vec::with_capacity(count);
+/// Takes the list of chunks. Also returns their hashes, if this version has them.
+fn take_chunks(input: &mut &[u8], version: u8) -> Result<(Vec<ChunkEntry>, Vec<[u8; 32]>), DecodeError> {
+    let count = wire::take_count(input, MAX_CHUNKS, 33)?;
+    let (mut chunks, mut hashes) = (Vec::with_capacity(count), Vec::new());
     let (mut names, mut sum) = (BTreeSet::new(), 0);
     for _ in 0..count {
-        let (name, hash) = (wire::take_array(input)?, wire::take_array(input)?);
+        let name = wire::take_array(input)?;
+        if version == WITH_HASHES {
+            hashes.push(wire::take_array(input)?);
+        }
         let length = wire::take_varint(input)?;
         if length == 0 || length > MAX_CHUNK as u64 {
             return Err(DecodeError::OutOfRange);
@@ -226,11 +220,11 @@ fn take_chunks(input: &mut &[u8]) -> Result<Vec<ChunkEntry>, DecodeError> {
             return Err(DecodeError::NotCanonical);
         }
         sum += length;
-        chunks.push(ChunkEntry { name, hash, length: length as u32 });
+        chunks.push(ChunkEntry { name, length: length as u32 });
     }
     // Refuses an empty segment, and one above the limit.
     if sum == 0 || sum > MAX_SEGMENT as u64 {
         return Err(DecodeError::OutOfRange);
     }
-    Ok(chunks)
+    Ok((chunks, hashes))
 }

@@ -18,7 +18,7 @@
 //! let space = SpaceId::from_bytes([3; 32]);
 //! let label = Label { space, secret: [4; 32], maker: key.node_id() };
 //! // The closure computes the parity shards, with cs-erasure for example. Copies have none.
-//! let no_parity = |_data: &[Vec<u8>], _parity: &mut [Vec<u8>]| Ok::<_, ()>(());
+//! let no_parity = |_data: &[&[u8]], _parity: &mut [Vec<u8>]| Ok::<_, ()>(());
 //! let coded = segment.encode(label, Coding::copies(2)?, no_parity).expect("copies");
 //! let info = Signed::sign(&key, coded.info.clone());
 //!
@@ -31,7 +31,7 @@
 //! // A member reads one chunk without the rest of the segment.
 //! let piece = &at_keeper.pieces(&[1; 32]).expect("it is in the segment")[0];
 //! let bytes = &coded.shard(piece.shard)[piece.offset as usize..][..piece.length as usize];
-//! assert!(at_keeper.chunk(&[1; 32]).is_some_and(|chunk| chunk.is_intact(bytes)));
+//! assert_eq!(bytes, b"a sealed chunk");
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 

@@ -1,7 +1,7 @@
 //! Collects sealed chunks into segments, and cuts a segment into shards (STORE-30, STORE-31).
 
 use super::info::{ChunkEntry, MAX_CHUNKS, SegmentInfo, block_hashes};
-use super::{Coding, MAX_CHUNK, Unfit};
+use super::{Coding, MAX_CHUNK, MAX_SHARDS, Unfit};
 use cs_identity::{NodeId, SpaceId};
 use std::collections::BTreeSet;
 
@@ -39,8 +39,9 @@ pub struct Label {
 pub struct CodedSegment {
     /// The info. The maker signs it, and sends it to every keeper that gets a shard.
     pub info: SegmentInfo,
-    /// Only one shard for copies, since they are equal.
-    shards: Vec<Vec<u8>>,
+    /// The data shards, one after the other. For copies, the only shard.
+    data: Vec<u8>,
+    parity: Vec<Vec<u8>>,
 }
 
 impl Packer {
@@ -56,9 +57,13 @@ impl Packer {
         if !self.names.insert(name) {
             return Ok(None);
         }
-        let (hash, length) = (*blake3::hash(bytes).as_bytes(), bytes.len() as u32);
-        self.segment.chunks.push(ChunkEntry { name, hash, length });
-        self.segment.body.extend_from_slice(bytes);
+        let body = &mut self.segment.body;
+        if body.len() >= MAX_CHUNK {
+            // The segment will probably get full. Its vector then never moves, even for padding.
+            body.reserve_exact(FULL + MAX_CHUNK + MAX_SHARDS - body.len());
+        }
+        body.extend_from_slice(bytes);
+        self.segment.chunks.push(ChunkEntry { name, length: bytes.len() as u32 });
         let is_full = self.segment.body.len() >= FULL || self.segment.chunks.len() == MAX_CHUNKS;
         Ok(if is_full { self.finish() } else { None })
     }
@@ -80,23 +85,21 @@ impl Segment {
         self,
         label: Label,
         coding: Coding,
-        encode: impl FnOnce(&[Vec<u8>], &mut [Vec<u8>]) -> Result<(), E>,
+        encode: impl FnOnce(&[&[u8]], &mut [Vec<u8>]) -> Result<(), E>,
     ) -> Result<CodedSegment, E> {
-        let Self { chunks, mut body } = self;
-        let shards = if coding.is_copies() {
-            vec![body]
-        } else {
-            let length = body.len().div_ceil(coding.data());
-            body.resize(length * coding.data(), 0);
-            let mut shards: Vec<Vec<u8>> = body.chunks(length).map(<[u8]>::to_vec).collect();
-            shards.resize(coding.total(), vec![0; length]);
-            let (data, parity) = shards.split_at_mut(coding.data());
-            encode(data, parity)?;
-            shards
-        };
+        let Self { chunks, body: mut data } = self;
+        let length = data.len().div_ceil(coding.data()).max(1);
+        data.resize(length * coding.data(), 0);
+        let mut parity = Vec::new();
+        if !coding.is_copies() {
+            parity.resize_with(coding.total() - coding.data(), || vec![0; length]);
+            encode(&data.chunks(length).collect::<Vec<_>>(), &mut parity)?;
+        }
+        let blocks =
+            data.chunks(length).chain(parity.iter().map(Vec::as_slice)).flat_map(block_hashes).collect();
         let Label { space, secret, maker } = label;
-        let blocks = shards.iter().flat_map(|shard| block_hashes(shard)).collect();
-        Ok(CodedSegment { info: SegmentInfo { space, secret, maker, coding, chunks, blocks }, shards })
+        let info = SegmentInfo { space, secret, maker, coding, chunks, blocks, hashes: Vec::new() };
+        Ok(CodedSegment { info, data, parity })
     }
 }
 
@@ -105,7 +108,9 @@ impl CodedSegment {
     /// for any other number.
     #[must_use]
     pub fn shard(&self, shard: usize) -> &[u8] {
-        let index = if self.info.coding.is_copies() && shard < self.info.coding.total() { 0 } else { shard };
-        self.shards.get(index).map(Vec::as_slice).unwrap_or_default()
+        let coding = self.info.coding;
+        let index = if coding.is_copies() && shard < coding.total() { 0 } else { shard };
+        let data = self.data.chunks(self.data.len() / coding.data());
+        data.chain(self.parity.iter().map(Vec::as_slice)).nth(index).unwrap_or_default()
     }
 }

@@ -34,9 +34,9 @@ fn packed(lengths: &[usize]) -> Segment {
 }
 
 /// Computes the simplest parity: the sum of all data shards.
-fn sum(data: &[Vec<u8>], parity: &mut [Vec<u8>]) -> Result<(), ()> {
+fn sum(data: &[&[u8]], parity: &mut [Vec<u8>]) -> Result<(), ()> {
     for shard in data {
-        parity[0].iter_mut().zip(shard).for_each(|(sum, byte)| *sum ^= byte);
+        parity[0].iter_mut().zip(*shard).for_each(|(sum, byte)| *sum ^= byte);
     }
     Ok(())
 }
@@ -72,9 +72,6 @@ proptest! {
             let bytes = pieces.iter().map(read).collect::<Vec<_>>().concat();
             prop_assert!(pieces.iter().all(|piece| piece.shard < data));
             prop_assert_eq!(&bytes, &content(number, *length));
-            let entry = segment.info.chunk(&name(number)).unwrap();
-            prop_assert!(entry.is_intact(&bytes));
-            prop_assert!(!entry.is_intact(&content(number + 1, *length)));
         }
         prop_assert_eq!(segment.info.pieces(&name(lengths.len())), None);
     }
@@ -113,8 +110,8 @@ proptest! {
         let lost = lost.index(data + 1);
         let length = segment.shard(0).len();
         for offset in (0..length).step_by(BLOCK) {
-            let block = |shard| segment.shard(shard)[offset..length.min(offset + BLOCK)].to_vec();
-            let others: Vec<Vec<u8>> = (0..=data).filter(|shard| *shard != lost).map(block).collect();
+            let block = |shard| &segment.shard(shard)[offset..length.min(offset + BLOCK)];
+            let others: Vec<&[u8]> = (0..=data).filter(|shard| *shard != lost).map(block).collect();
             let mut rebuilt = vec![vec![0; others[0].len()]];
             sum(&others, &mut rebuilt).unwrap();
             prop_assert!(segment.info.is_intact(lost, offset as u32, &rebuilt[0]));
@@ -215,12 +212,28 @@ fn an_info_with_impossible_chunks_is_refused() {
     assert_eq!(decode(&|chunks| chunks.clear()), Err(DecodeError::OutOfRange));
     let many = |count: usize, length: u32| {
         move |chunks: &mut Vec<ChunkEntry>| {
-            *chunks =
-                (0..count).map(|number| ChunkEntry { name: name(number), hash: [0; 32], length }).collect();
+            *chunks = (0..count).map(|number| ChunkEntry { name: name(number), length }).collect();
         }
     };
     assert_eq!(decode(&many(17, MAX_CHUNK as u32)), Err(DecodeError::OutOfRange), "more than 16 MiB");
     assert_eq!(decode(&many(MAX_CHUNKS + 1, 1)), Err(DecodeError::TooLong));
+}
+
+/// STORE-32: keepers still have infos of version 1, and their signatures cover the hashes.
+#[test]
+fn an_info_of_version_1_is_read_and_encoded_as_it_was() {
+    let ids = [*space(1).as_bytes(), [2; 32], *key(1).node_id().as_bytes()].concat();
+    let chunk = [&name(0)[..], &[7; 32], &[5]].concat();
+    let bytes = [&[1], &ids[..], &[1, 0, 1, 1], &chunk, blake3::hash(&content(0, 5)).as_bytes()].concat();
+    let (old, new) = (SegmentInfo::decode(&mut bytes.as_slice()).unwrap(), coded(&[5], 1));
+    assert_eq!(old.chunks, new.info.chunks);
+    assert!(old.is_intact(1, 0, new.shard(1)));
+    assert_eq!(encoded(&old), bytes);
+    assert_eq!(encoded(&new.info).len(), bytes.len() - 32);
+    assert_eq!(
+        SegmentInfo::decode(&mut [&[3], &bytes[1..]].concat().as_slice()),
+        Err(DecodeError::Unsupported)
+    );
 }
 
 /// STORE-32: the largest info is accepted, and fits into a message.

@@ -100,7 +100,8 @@ proptest! {
             } else {
                 let mut next = model.clone();
                 next.insert(name(number), content(byte, length));
-                let put = vault.put(&name(number), &content(byte, length));
+                let bytes = content(byte, length);
+                let put = vault.put_parts(&name(number), &bytes.chunks(1000 * page).collect::<Vec<_>>());
                 if blocks(&next) <= room {
                     prop_assert_eq!(put, Ok(()));
                     model = next;

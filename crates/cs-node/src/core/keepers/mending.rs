@@ -396,7 +396,7 @@ impl Space {
         }
         let [bytes] = rebuilt;
         if job.to == cx.me {
-            let outcome = self.keep_object(cx, shard_name(&job.segment, job.shard), &bytes);
+            let outcome = self.keep_object(cx, shard_name(&job.segment, job.shard), &[&bytes]);
             return self.end_repair(cx, outcome == Outcome::Kept, bytes.len());
         }
         let info = job.info.bytes().to_vec();

@@ -103,7 +103,7 @@ impl Keeps {
 
 /// A vault on a disk of any type.
 pub(crate) trait AnyVault: Send {
-    fn put(&mut self, name: &[u8; 32], bytes: &[u8]) -> Result<(), VaultError>;
+    fn put(&mut self, name: &[u8; 32], parts: &[&[u8]]) -> Result<(), VaultError>;
     fn get(&self, name: &[u8; 32]) -> Result<Option<Vec<u8>>, VaultError>;
     fn read(&self, name: &[u8; 32], offset: u32, length: u32) -> Result<Option<Vec<u8>>, VaultError>;
     fn remove(&mut self, name: &[u8; 32]) -> Result<bool, VaultError>;
@@ -112,8 +112,8 @@ pub(crate) trait AnyVault: Send {
 }
 
 impl<D: Disk> AnyVault for Vault<D> {
-    fn put(&mut self, name: &[u8; 32], bytes: &[u8]) -> Result<(), VaultError> {
-        Self::put(self, name, bytes)
+    fn put(&mut self, name: &[u8; 32], parts: &[&[u8]]) -> Result<(), VaultError> {
+        Self::put_parts(self, name, parts)
     }
 
     fn get(&self, name: &[u8; 32]) -> Result<Option<Vec<u8>>, VaultError> {

@@ -25,7 +25,7 @@ use crate::wire::{ABILITY_KEEPING, FoundChunk, Keeping, MAX_NAMES, Outcome, RETE
 /// follow.
 const CHUNK: &[u8] = b"shelf/chunk/";
 /// The most segments that are noted for one chunk.
-const SEGMENTS_OF_CHUNK: usize = 4;
+pub(crate) const SEGMENTS_OF_CHUNK: usize = 4;
 /// The key prefix of the shards of a segment that are here. The space's ID and the segment's name
 /// follow.
 const SHARDS: &[u8] = b"shelf/shards/";
@@ -146,7 +146,7 @@ impl Shelf {
         self.arriving.remove(peer);
     }
 
-    /// Takes a part of an object. Returns the whole object once its last part has come.
+    /// Takes a part of an object. Returns all its parts in order, once the last one has come.
     fn take_part(
         &mut self,
         peer: NodeId,
@@ -154,7 +154,7 @@ impl Shelf {
         offset: u32,
         length: u32,
         data: Vec<u8>,
-    ) -> Result<Option<Vec<u8>>, Fault> {
+    ) -> Result<Option<Vec<Vec<u8>>>, Fault> {
         let length = length as usize;
         if length > 2 * MAX_SEGMENT {
             return Err(Fault::Flood);
@@ -171,7 +171,7 @@ impl Shelf {
         }
         let parts = self.arriving.remove(&peer).map(|arriving| arriving.parts).unwrap_or_default();
         // If parts overlap or leave a gap, the hash of the object is wrong, and it is refused.
-        Ok(Some(parts.into_values().collect::<Vec<_>>().concat()))
+        Ok(Some(parts.into_values().collect()))
     }
 }
 
@@ -291,8 +291,9 @@ impl Space {
             }
             Keeping::Store { object, offset, length, data } => {
                 let shelf = self.shelf.as_mut().expect("looked at above");
-                if let Some(bytes) = shelf.take_part(peer, object.0, offset, length, data.into())? {
-                    let outcome = self.keep_object(cx, object.0, &bytes);
+                if let Some(parts) = shelf.take_part(peer, object.0, offset, length, data.into())? {
+                    let parts: Vec<&[u8]> = parts.iter().map(Vec::as_slice).collect();
+                    let outcome = self.keep_object(cx, object.0, &parts);
                     self.say_keeping(cx, peer, Lane::Normal, Keeping::Stored { object, outcome });
                 }
             }
@@ -406,10 +407,10 @@ impl Space {
     }
 
     /// Checks that an object matches its name, and stores it.
-    pub(crate) fn keep_object(&mut self, cx: &mut Context, object: [u8; 32], bytes: &[u8]) -> Outcome {
+    pub(crate) fn keep_object(&mut self, cx: &mut Context, object: [u8; 32], parts: &[&[u8]]) -> Outcome {
         let stored = match parse_name(&object) {
-            Some((_, None)) => self.keep_info(cx, object, bytes),
-            Some((_, Some(shard))) => self.keep_shard(cx, object, shard, bytes),
+            Some((_, None)) => self.keep_info(cx, object, &parts.concat()),
+            Some((_, Some(shard))) => self.keep_shard(cx, object, shard, parts),
             None => Err(Outcome::Refused),
         };
         match stored {
@@ -435,7 +436,7 @@ impl Space {
         {
             return Err(Outcome::Refused);
         }
-        self.put_object(cx, &object, bytes)?;
+        self.put_object(cx, &object, &[bytes])?;
         let segment = object_name(&info.id(), Some(0));
         self.keepers.scrubbing.witness = Some(segment);
         if self.shards_here(cx, &segment).is_none() {
@@ -458,15 +459,16 @@ impl Space {
         cx: &mut Context,
         object: [u8; 32],
         shard: usize,
-        bytes: &[u8],
+        parts: &[&[u8]],
     ) -> Result<(), Outcome> {
         let segment = shard_name(&object, 0);
         let row = self.shards_here(cx, &segment).ok_or(Outcome::Refused)?;
         let info = self.info_here(&segment).ok_or(Outcome::Failed)?;
-        if bytes.len() != info.shard_length() as usize || !info.is_intact(shard, 0, bytes) {
+        let check = |at, part: &&[u8]| info.is_intact(shard, at, part).then(|| at + part.len() as u32);
+        if parts.iter().try_fold(0, check) != Some(info.shard_length()) {
             return Err(Outcome::Refused);
         }
-        self.put_object(cx, &object, bytes)?;
+        self.put_object(cx, &object, parts)?;
         self.note_shards(cx, &segment, Row { shards: row.shards | 1 << shard, ..row });
         Ok(())
     }
@@ -510,9 +512,9 @@ impl Space {
         }
     }
 
-    fn put_object(&mut self, cx: &Context, object: &[u8; 32], bytes: &[u8]) -> Result<(), Outcome> {
+    fn put_object(&mut self, cx: &Context, object: &[u8; 32], parts: &[&[u8]]) -> Result<(), Outcome> {
         let shelf = self.shelf.as_mut().ok_or(Outcome::Failed)?;
-        let stored = shelf.vault.put(object, bytes);
+        let stored = shelf.vault.put(object, parts);
         shelf.failure = stored.err().filter(|it| matches!(it, VaultError::DiskFull | VaultError::Failed(_)));
         if stored == Err(VaultError::DiskFull) {
             shelf.retry_at.get_or_insert(cx.now + RETRY_AFTER);
