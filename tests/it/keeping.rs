@@ -96,6 +96,19 @@ fn the_code_of_a_keeper_still_works_after_it_was_used_for_a_join() {
     assert!(matches!(world.ask(node, keep).unwrap(), Ok(Reply::Joined { .. })));
 }
 
+#[test]
+fn a_code_for_a_keeper_works_once_and_the_hint_names_the_command_for_the_next() {
+    let (mut world, _) = world_of(77, &[]);
+    let [first, second] = [(); 2].map(|()| world.add_machine());
+    world.run_for(3 * SECOND).unwrap();
+    let invite = Request::InviteKeeper { space: None, expires_s: 3_600 };
+    let Reply::Invited(invited) = world.ask(0, invite).unwrap().unwrap() else { panic!("no invitation") };
+    let keep = Request::Keep { ticket: invited.code, room: 1 << 30, dir: None, place: None, limit_s: None };
+    assert!(matches!(world.ask(first, keep.clone()).unwrap(), Ok(Reply::Joined { .. })));
+    let problem = world.ask(second, keep).unwrap().unwrap_err();
+    assert!(problem.hint.contains("`cosync invite --keeper`"), "{problem:?}");
+}
+
 /// NODE-6, NODE-7.
 #[test]
 fn a_keeper_that_shows_the_code_of_a_device_gets_no_rights_and_does_not_use_it_up() {
@@ -364,6 +377,19 @@ fn a_folder_that_changes_all_the_time_stays_near_its_size_at_keepers() {
     assert!(left < all * 5 / 4, "{left} bytes for {all}");
     assert!(most < all * 3, "{most} bytes for {all}, with the versions of 30 days");
     (0..30).for_each(|n| _ = until_kept(&mut world, &name(n)));
+}
+
+/// NODE-20: the tag of a sealed chunk is longer than these files, and is in use too.
+#[test]
+fn segments_of_tiny_files_are_not_packed_again() {
+    let mut world = world_with(90, 1);
+    for name in ["on", "off"] {
+        put(&mut world, 0, name, name.as_bytes());
+        until_kept(&mut world, name);
+    }
+    let before = used(&world, 2);
+    world.run_for(HOUR).unwrap();
+    assert_eq!(used(&world, 2), before);
 }
 
 /// Returns one device with a file that one keeper has confirmed.

@@ -325,7 +325,10 @@ impl Joining {
 
     /// Returns why the join failed, for the user.
     pub(crate) fn failure(&self) -> Problem {
-        let again = "Ask for a new one: `cosync invite` on the other device.";
+        let again = match self.keeps {
+            Some(_) => "Ask for a new one: `cosync invite --keeper` on the other device.",
+            None => "Ask for a new one: `cosync invite` on the other device.",
+        };
         match (self.last, &self.means) {
             (Some(Refusal::Used), _) => {
                 Problem::new(ProblemCode::BadInvitation, "This invitation was used by another device.", again)

@@ -5,14 +5,19 @@
 //! redundancy than a policy asks for. A purge repacks all segments that have chunks of the purged
 //! path. To repack a segment, this module marks its chunks as missing. So `storing` sends the
 //! chunks in use in new segments, and the old segment is not renewed.
+//!
+//! A chunk may also be in another old segment, which is then used instead. That one may be half
+//! empty too, so a renewal repeats its search until it finds no further segment to repack.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cs_crypto::sealed::CHUNK_OVERHEAD;
 use cs_identity::{NodeId, OpId, Signed};
-use cs_store::segment::{MAX_SEGMENT, SegmentInfo};
+use cs_store::segment::{MAX_SEGMENT, SegmentInfo, object_name};
 
 use crate::core::context::Context;
 use crate::core::health::upkeep::Improved;
+use crate::core::keepers::shelf::SEGMENTS_OF_CHUNK;
 use crate::core::keepers::{Question, Segment};
 use crate::core::space::Space;
 use crate::folder::{ChunkId, ChunkRef};
@@ -28,11 +33,15 @@ pub(crate) struct Sweep {
     pub(crate) emptied: BTreeSet<Segment>,
     /// Segments in use whose code survives fewer losses than the policy of a file asks for.
     pub(crate) weak: BTreeSet<Segment>,
+    /// The segments whose sizes were asked for.
+    asked: BTreeSet<Segment>,
     /// The number of unanswered questions about the sizes of segments.
     unweighed: usize,
     /// The total and the used bytes of each half-empty segment.
     weights: BTreeMap<Segment, (u64, u64)>,
     step: Step,
+    /// How many times the search was repeated.
+    repeats: usize,
     /// For a purge: the ID of its order, and the chunks of the purged path. Chunks that other files
     /// also use are noted in `shared`.
     purge: Option<(OpId, BTreeSet<ChunkId>)>,
@@ -41,13 +50,12 @@ pub(crate) struct Sweep {
 
 #[derive(Debug, Default, PartialEq, Eq)]
 enum Step {
-    /// Finds the segments in use, and their used bytes.
+    /// Finds the segments in use, and their used bytes. Packs the chunks of emptied segments again.
     #[default]
     Finding,
-    /// Compares the used bytes with the sizes of the segments.
-    Weighing,
-    /// Goes through all files again, and packs segments.
-    Packing,
+    /// Compares the used bytes with the sizes of the segments. The search knew of this many emptied
+    /// segments.
+    Weighing { emptied: usize },
 }
 
 /// The result of a sweep.
@@ -61,7 +69,7 @@ pub(crate) enum Swept {
 impl Sweep {
     /// Begins to repack these segments, without the chunks that only a purged path had.
     pub(crate) fn purge(order: OpId, emptied: BTreeSet<Segment>, purged: BTreeSet<ChunkId>) -> Self {
-        Self { emptied, purge: Some((order, purged)), step: Step::Packing, ..Self::default() }
+        Self { emptied, purge: Some((order, purged)), ..Self::default() }
     }
 
     /// Notes a chunk of a file, and the segment that has it.
@@ -70,12 +78,27 @@ impl Sweep {
             self.shared.insert(chunk.id);
         }
         if let Some(segment) = segment {
-            *self.in_use.entry(segment).or_default() += u64::from(chunk.len);
+            *self.in_use.entry(segment).or_default() += u64::from(chunk.len) + CHUNK_OVERHEAD as u64;
         }
     }
 
     pub(crate) fn note_holder(&mut self, segment: Segment, keeper: NodeId) {
         self.holders.insert(segment, keeper);
+    }
+
+    /// Ends a search. Returns the segments whose sizes are needed, each with a keeper to ask.
+    fn begin_weighing(&mut self) -> Vec<(Segment, NodeId)> {
+        self.step = Step::Weighing { emptied: self.emptied.len() };
+        if self.repeats == 0 {
+            // Only once, since a new segment may be weak too.
+            self.emptied.append(&mut self.weak);
+        }
+        // A segment with more bytes than this cannot be half empty.
+        let small = self.in_use.iter().filter(|(_, bytes)| **bytes < MAX_SEGMENT as u64 / 2);
+        let held = small.filter_map(|(segment, _)| Some((*segment, *self.holders.get(segment)?)));
+        let questions: Vec<_> = held.filter(|(segment, _)| self.asked.insert(*segment)).collect();
+        self.unweighed = questions.len();
+        questions
     }
 }
 
@@ -91,45 +114,38 @@ impl Space {
             // the beginning.
             return None;
         }
+        if let Some((order, _)) = sweep.purge {
+            sweep.emptied.retain(|segment| !sweep.in_use.contains_key(segment));
+            return Some(Swept::Emptied(order, Box::new(sweep)));
+        }
         match sweep.step {
             Step::Finding => {
-                sweep.emptied.append(&mut sweep.weak);
-                // A segment with more bytes than this cannot be half empty.
-                let is_small = |(_, bytes): &(&Segment, &u64)| **bytes < MAX_SEGMENT as u64 / 2;
-                let small = sweep.in_use.iter().filter(is_small);
-                let asked: Vec<(Segment, NodeId)> =
-                    small.filter_map(|(segment, _)| Some((*segment, *sweep.holders.get(segment)?))).collect();
-                (sweep.unweighed, sweep.step) = (asked.len(), Step::Weighing);
-                let is_weighed = asked.is_empty();
+                let questions = sweep.begin_weighing();
                 self.keepers.storing.sweep = Some(sweep);
-                for (segment, keeper) in asked {
+                for (segment, keeper) in questions {
                     self.read_info(cx, keeper, &segment, Question::Weigh(segment));
                 }
-                if is_weighed { self.sweep_on(cx) } else { None }
+                self.sweep_on(cx)
             }
-            Step::Weighing if !sweep.emptied.is_empty() => {
+            Step::Weighing { emptied }
+                if emptied < sweep.emptied.len() && sweep.repeats < SEGMENTS_OF_CHUNK =>
+            {
                 sweep.in_use.clear();
-                sweep.step = Step::Packing;
+                (sweep.step, sweep.repeats) = (Step::Finding, sweep.repeats + 1);
                 self.keepers.storing.sweep = Some(sweep);
                 self.look_for_all(cx.now);
                 None
             }
-            Step::Weighing | Step::Packing => Some(match &sweep.purge {
-                Some((order, _)) => {
-                    sweep.emptied.retain(|segment| !sweep.in_use.contains_key(segment));
-                    Swept::Emptied(*order, Box::new(sweep))
-                }
-                None => {
-                    sweep.weights.retain(|segment, _| !sweep.in_use.contains_key(segment));
-                    let weights = || sweep.weights.values();
-                    cx.improved(
-                        Improved::Segments,
-                        weights().map(|it| it.0).sum(),
-                        weights().map(|it| it.1).sum(),
-                    );
-                    Swept::InUse(sweep.in_use.into_keys().collect())
-                }
-            }),
+            Step::Weighing { .. } => {
+                sweep.weights.retain(|segment, _| !sweep.in_use.contains_key(segment));
+                let weights = || sweep.weights.values();
+                cx.improved(
+                    Improved::Segments,
+                    weights().map(|it| it.0).sum(),
+                    weights().map(|it| it.1).sum(),
+                );
+                Some(Swept::InUse(sweep.in_use.into_keys().collect()))
+            }
         }
     }
 
@@ -139,7 +155,8 @@ impl Space {
             return;
         };
         sweep.unweighed -= 1;
-        if let Some(info) = info.and_then(|bytes| Signed::<SegmentInfo>::from_bytes(&bytes).ok()) {
+        let info = info.and_then(|bytes| Signed::<SegmentInfo>::from_bytes(&bytes).ok());
+        if let Some(info) = info.filter(|info| object_name(&info.id(), Some(0)) == segment) {
             let all: u64 = info.chunks.iter().map(|chunk| u64::from(chunk.length)).sum();
             if let Some(used) = sweep.in_use.get(&segment).filter(|used| **used * 2 < all) {
                 sweep.weights.insert(segment, (all, *used));
