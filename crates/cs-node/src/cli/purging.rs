@@ -7,8 +7,7 @@ use cs_node::api::{Problem, ProblemCode, Purge, PurgeMember, Reply, Request};
 
 use crate::cli::client::Client;
 use crate::cli::live::Live;
-use crate::cli::show::called;
-use crate::cli::words::{count, now_ms, safe, table, when};
+use crate::cli::words::{count, now_ms, safe, short, table, when};
 
 /// How long the command waits for the connected devices and keepers to confirm.
 const WAIT: Duration = Duration::from_secs(60);
@@ -104,7 +103,9 @@ fn purge(purge: &Purge) -> String {
             _ => "is away, and removes it when it is back",
         };
         let kind = if member.is_keeper { "keeper" } else { "device" };
-        vec![format!("  {}", called(member.name.as_deref(), &member.node)), kind.to_owned(), what.to_owned()]
+        // Devices may have equal names.
+        let name = safe(member.name.as_deref().unwrap_or_default());
+        vec![format!("  {}", short(&member.node)), name, kind.to_owned(), what.to_owned()]
     };
     text.push_str(&table(&purge.members.iter().map(row).collect::<Vec<_>>()));
     if !purge.also_at.is_empty() {

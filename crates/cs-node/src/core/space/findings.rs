@@ -81,10 +81,8 @@ impl Space {
             }
             let rebuilt = self.rebuilt_shards();
             if rebuilt > 0 {
-                let finding = format!(
-                    "It has rebuilt {} that other keepers lost.",
-                    counted(rebuilt, "piece", "pieces")
-                );
+                let finding =
+                    format!("It has rebuilt {} that keepers had lost.", counted(rebuilt, "piece", "pieces"));
                 findings.say(Level::Fine, finding, None);
             }
         } else if !mine.contains(Rights::WRITE) {
