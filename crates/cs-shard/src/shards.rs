@@ -86,14 +86,16 @@ impl PartitionMap {
         placed
     }
 
-    /// All members: the holders of the key in the order of the map, then the others, ascending by
-    /// `BLAKE3(key; ID)` (keyed hash).
+    /// All members: first the holders of the key, then the others. Both groups ascend by
+    /// `BLAKE3(key; ID)` (keyed hash). So no member always gets the same shard, which matters since
+    /// readers prefer the data shards.
     fn by_rank(&self, key: &[u8; 32]) -> Vec<&Member> {
-        let holders: Vec<&Member> = self.holders(key).collect();
-        let is_other = |member: &&Member| !holders.iter().any(|holder| holder.id == member.id);
-        let mut others: Vec<&Member> = self.members().iter().filter(is_other).collect();
-        others.sort_by_cached_key(|member| *blake3::keyed_hash(key, member.id.as_bytes()).as_bytes());
-        [holders, others].concat()
+        let holders: Vec<NodeId> = self.holders(key).map(|holder| holder.id).collect();
+        let mut members: Vec<&Member> = self.members().iter().collect();
+        members.sort_by_cached_key(|member| {
+            (!holders.contains(&member.id), *blake3::keyed_hash(key, member.id.as_bytes()).as_bytes())
+        });
+        members
     }
 
     fn member(&self, id: &NodeId) -> Option<&Member> {

@@ -1,6 +1,6 @@
 //! Which members get the shards of one object, and which objects are repaired first.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cs_identity::NodeId;
 use cs_shard::{Config, Member, PartitionMap, Subnet, Weight, Zone, hash_key, spare};
@@ -42,6 +42,18 @@ fn copies_are_in_two_zones_though_the_map_has_more_replicas() {
             .collect();
         assert_eq!(zones.len(), 2);
     }
+}
+
+/// SHARD-30: readers prefer the data shards, so these must not always be on the same members.
+#[test]
+fn each_member_gets_each_shard_about_equally_often() {
+    let members: Vec<Member> = (0..6).map(|number| member(number, number as u64)).collect();
+    let (map, mut counts) = (map(6, &members), BTreeMap::new());
+    for number in 0..600u32 {
+        let placed = map.place_shards(&hash_key(&number.to_le_bytes()), &vec![Vec::new(); 6], |_| true);
+        placed.into_iter().for_each(|pair| *counts.entry(pair).or_insert(0) += 1);
+    }
+    assert!(counts.len() == 36 && counts.values().all(|count| (60..140).contains(count)), "{counts:?}");
 }
 
 /// SHARD-30.
