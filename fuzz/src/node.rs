@@ -89,7 +89,10 @@ pub fn message_seeds() -> Vec<Vec<u8>> {
             names: Some(vec![DeviceName { node: space, name: "phone".into() }]),
         },
         Message::Reconcile { space, set: Set::Operations, session: 7, initiator: true, body: vec![8; 20] },
-        Message::Keeping { space, what: Keeping::Find { number: 9, names: vec![10; 64].into() } },
+        Message::Keeping {
+            space,
+            what: Keeping::Find { number: 9, names: vec![10; 64].into(), doubted: Some([10; 32].into()) },
+        },
         Message::Keeping {
             space,
             what: Keeping::Store { object: space, offset: 0, length: 90, data: vec![11; 30].into() },

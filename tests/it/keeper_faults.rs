@@ -20,7 +20,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(60 * 60);
 
 /// Returns a world in which only device 0 and the keepers have the file `film`, and its content.
-fn world_with_film(seed: u64, keepers: usize) -> (World, Vec<u8>) {
+pub(crate) fn world_with_film(seed: u64, keepers: usize) -> (World, Vec<u8>) {
     let mut world = world_with(seed, keepers);
     world.run_for(5 * SECOND).unwrap();
     world.kill(1);
@@ -31,14 +31,14 @@ fn world_with_film(seed: u64, keepers: usize) -> (World, Vec<u8>) {
 }
 
 /// Kills device 0. Returns whether device 1 gets the film from the keepers within this time.
-fn comes_back(world: &mut World, film: &[u8], within: Duration) -> bool {
+pub(crate) fn comes_back(world: &mut World, film: &[u8], within: Duration) -> bool {
     world.kill(0);
     world.start_after(1, SECOND);
     world.run_for(within).unwrap();
     file(world, 1, "film").as_deref() == Some(film)
 }
 
-fn add_machine(world: &mut World) -> usize {
+pub(crate) fn add_machine(world: &mut World) -> usize {
     let node = world.add_machine();
     world.run_for(3 * SECOND).unwrap();
     node

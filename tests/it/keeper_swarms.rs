@@ -1,5 +1,5 @@
 //! Random worlds with keepers: machines come and go, disks decay, and keepers lie. NODE-20,
-//! NODE-21.
+//! NODE-21, NODE-45.
 
 use std::time::Duration;
 
@@ -7,6 +7,7 @@ use cs_node::api::{Access, Reply, Request, Safety};
 use cs_store::{Disk, DiskFile, MemDisk};
 use cs_tests::sim::{Chance, World};
 
+use crate::keeper_audits::accused_by;
 use crate::keeping::keep;
 use crate::stories::{file, put, world_of};
 
@@ -20,6 +21,7 @@ struct Swarm {
     world: World,
     chance: Chance,
     members: usize,
+    liar: Option<usize>,
     /// Each file that was written.
     written: Vec<(String, Vec<u8>)>,
 }
@@ -32,13 +34,20 @@ impl Swarm {
             world.run_for(3 * Duration::from_secs(1)).unwrap();
             keep(&mut world, node);
         }
-        Self { world, chance: Chance::new(seed, "keepers"), members, written: Vec::new() }
+        Self { world, chance: Chance::new(seed, "keepers"), members, liar: None, written: Vec::new() }
     }
 
-    /// Returns a random running keeper, or a random running member.
+    /// Lets time pass, and shows the progress with `--nocapture`.
+    fn run_for(&mut self, span: Duration) {
+        self.world.run_for(span).unwrap();
+        eprintln!("{} minutes have passed", self.world.now().as_secs() / 60);
+    }
+
+    /// Returns a random running keeper that is honest, or a random running member.
     fn one_of(&mut self, is_keeper: bool) -> usize {
         let range = if is_keeper { self.members..self.world.len() } else { 0..self.members };
-        let running: Vec<usize> = range.filter(|node| self.world.is_up(*node)).collect();
+        let running: Vec<usize> =
+            range.filter(|node| self.world.is_up(*node) && Some(*node) != self.liar).collect();
         running[self.chance.index(running.len())]
     }
 
@@ -150,8 +159,9 @@ fn content_of((disk, name): (MemDisk, String)) -> Vec<u8> {
     bytes
 }
 
-/// Writes files while machines come and go, for this many rounds. Then all members are lost, and
-/// the disks of keepers fail one after the other. Everything must come back from the keepers alone.
+/// Writes files while machines come and go, for this many rounds. Then a keeper begins to lie, all
+/// members are lost, and the disks of keepers fail one after the other. Everything must come back
+/// from the keepers alone.
 fn keepers_lose_nothing(seed: u64, members: usize, keepers: usize, rounds: usize) {
     let mut swarm = Swarm::new(seed, members, keepers);
     let Ok(Reply::RecoveryKey { key, .. }) = swarm.world.ask(0, Request::RecoveryKey).unwrap() else {
@@ -162,12 +172,17 @@ fn keepers_lose_nothing(seed: u64, members: usize, keepers: usize, rounds: usize
             swarm.write();
             swarm.disturb();
             let pause = swarm.chance.span(10 * MINUTE);
-            swarm.world.run_for(pause).unwrap();
+            swarm.run_for(pause);
         }
         swarm.damage();
     }
     swarm.world.heal_everything();
-    swarm.world.run_for(2 * HOUR).unwrap();
+    swarm.run_for(HOUR);
+    let liar = swarm.one_of(true);
+    swarm.world.let_lie(liar, true);
+    swarm.liar = Some(liar);
+    swarm.run_for(2 * HOUR);
+    assert_eq!(accused_by(&mut swarm.world, 0), 1, "the liar, and no other keeper");
     swarm.until_safe();
     let space = swarm.world.spaces(0)[0].id.clone();
     (0..members).for_each(|node| swarm.world.kill(node));
@@ -175,11 +190,11 @@ fn keepers_lose_nothing(seed: u64, members: usize, keepers: usize, rounds: usize
     for _ in 0..rounds {
         let before = swarm.rebuilt();
         swarm.damage();
-        swarm.world.run_for(3 * HOUR).unwrap();
+        swarm.run_for(3 * HOUR);
         assert_ne!(swarm.rebuilt(), before, "the damage was never found");
     }
     let repaired = swarm.rebuilt();
-    swarm.world.run_for(2 * HOUR).unwrap();
+    swarm.run_for(2 * HOUR);
     assert_eq!(swarm.rebuilt(), repaired, "repair ends");
 
     assert!(has_canary(&swarm.written[0].1));

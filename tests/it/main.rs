@@ -17,6 +17,7 @@ mod holders;
 mod holdings;
 mod hubs;
 mod interests;
+mod keeper_audits;
 mod keeper_faults;
 mod keeper_swarms;
 mod keeping;

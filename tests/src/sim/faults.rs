@@ -203,6 +203,11 @@ impl World {
         self.machines[node].is_hung = true;
     }
 
+    /// Lets a keeper send wrong bytes for everything that it claims to have, or stop that.
+    pub fn let_lie(&mut self, node: usize, lies: bool) {
+        self.machines[node].lies = lies;
+    }
+
     /// Ends all cuts.
     pub fn heal(&mut self) {
         self.network.heal();

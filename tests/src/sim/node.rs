@@ -50,6 +50,8 @@ pub(crate) struct Machine {
     pub(crate) is_hidden: bool,
     /// Whether its core takes no messages, while its sessions stay open.
     pub(crate) is_hung: bool,
+    /// Whether it is a keeper that sends wrong bytes for the shards that it claims to have.
+    pub(crate) lies: bool,
     /// The bytes of all messages that it has received in sessions.
     pub(crate) received: u64,
 }
@@ -101,6 +103,7 @@ impl Machine {
             is_hub: false,
             is_hidden: false,
             is_hung: false,
+            lies: false,
             received: 0,
         }
     }

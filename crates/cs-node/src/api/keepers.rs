@@ -93,4 +93,7 @@ pub struct Keeper {
     /// When it was last connected, as Unix time in milliseconds.
     #[serde(default)]
     pub seen_unix_ms: Option<u64>,
+    /// Whether it could not show content that it claims to have. Its content then does not count.
+    #[serde(default)]
+    pub distrusted: bool,
 }

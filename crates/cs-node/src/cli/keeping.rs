@@ -121,7 +121,7 @@ pub(crate) fn text(safety: &Safety) -> String {
             ));
         }
         if let Some(spare) = safety.may_be_lost {
-            let away = safety.keepers.iter().filter(|keeper| !keeper.connected).count();
+            let away = safety.keepers.iter().filter(|keeper| !keeper.connected && !keeper.distrusted).count();
             text.push_str(&margin(spare, away as u64));
         }
         text.push('\n');
@@ -157,6 +157,7 @@ fn keepers_table(keepers: &[Keeper]) -> String {
         vec![
             show::called(keeper.name.as_deref(), &keeper.node),
             match keeper.seen_unix_ms {
+                _ if keeper.distrusted => "fails checks".to_owned(),
                 _ if keeper.connected => "connected".to_owned(),
                 Some(seen) => format!("seen {}", when(seen, words::now_ms())),
                 None => "away".to_owned(),

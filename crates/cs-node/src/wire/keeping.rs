@@ -10,6 +10,8 @@ use super::Key32;
 
 /// Most bytes of an object in one message.
 pub const MAX_PART: usize = 512 << 10;
+// A keeper checks each part against the hashes of whole blocks.
+const _: () = assert!(MAX_PART.is_multiple_of(cs_store::segment::BLOCK));
 
 /// Keepers remove segments after this many days without use. Until then, deleted files can be
 /// restored.
@@ -52,6 +54,10 @@ pub enum Keeping {
         /// Sealed names, 32 bytes each.
         #[n(1)]
         names: ByteVec,
+        /// A segment for which the keeper has failed an audit. It reads its shard again before it
+        /// answers (NODE-45).
+        #[n(2)]
+        doubted: Option<Key32>,
     },
     /// Answers [`Keeping::Find`] with the chunks that the sender has. The others are left out.
     #[n(2)]
@@ -160,6 +166,9 @@ pub struct FoundChunk {
     /// Number of shards of the complete segment.
     #[n(4)]
     pub total: Option<u8>,
+    /// The shards that the keeper has with some damage. They do not count, but may be read.
+    #[n(5)]
+    pub damaged: Option<u64>,
 }
 
 /// The result of storing an object.

@@ -13,13 +13,15 @@ fn keeping() -> impl Strategy<Value = Keeping> {
         shards,
         enough,
         total: enough.checked_add(2),
+        damaged: shards.checked_mul(2),
     });
     prop_oneof![
         any::<(u64, u64, u64, u64, Option<u64>)>().prop_map(|(room, free, place, losses, number)| {
             Keeping::Offer { number, room, free, place, losses }
         }),
-        (any::<u32>(), 0..4usize)
-            .prop_map(|(number, n)| Keeping::Find { number, names: vec![7; 32 * n].into() }),
+        (any::<u32>(), 0..4usize, proptest::option::of(key())).prop_map(|(number, n, doubted)| {
+            Keeping::Find { number, names: vec![7; 32 * n].into(), doubted }
+        }),
         (any::<u32>(), proptest::collection::vec(found, 0..4))
             .prop_map(|(number, chunks)| Keeping::Found { number, chunks }),
         (any::<u32>(), key(), any::<u32>(), 0..MAX_PART as u32)

@@ -161,7 +161,7 @@ static LIST: [Healing; 13] = [
     Healing {
         trouble: Trouble::Copies,
         found: "A keeper may have lost files",
-        detector: "it reports a loss, was restored from a backup, was revoked, or stays away",
+        detector: "it reports a loss, fails audits, was restored from a backup, was revoked, or stays away",
         remedy: "keepers are asked about every file, and get what they lack",
         check: "they confirm every file",
         limit: "every minute",

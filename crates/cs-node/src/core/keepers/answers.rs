@@ -58,7 +58,7 @@ impl Looked {
 }
 
 impl Space {
-    fn sound_key(&self, segment: &[u8]) -> Vec<u8> {
+    pub(crate) fn sound_key(&self, segment: &[u8]) -> Vec<u8> {
         [SOUND, self.id.as_bytes(), segment].concat()
     }
 

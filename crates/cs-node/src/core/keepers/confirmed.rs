@@ -4,7 +4,7 @@
 //! keepers' answers about every chunk of a version, and never from what this device has sent.
 //!
 //! - All records are **forgotten** when a keeper may have lost something: it reports a loss, was
-//!   restored from a backup, was revoked, or stays away.
+//!   restored from a backup, fails audits, was revoked, or stays away.
 //! - Records are **doubted** when keepers may have more shards than before, and for the weekly
 //!   `renewal`. The keepers are then asked again. A doubted record counts until they have answered.
 //!
@@ -161,7 +161,7 @@ impl Space {
     /// Forgets all records if they rely on a keeper that stays away. If no keeper is connected,
     /// this device may be the one that is away.
     pub(crate) fn heed_lost_keepers(&mut self, cx: &mut Context) {
-        let connected = self.connected_keepers();
+        let connected = self.trusted_keepers();
         if !connected.is_empty() {
             self.rely_only_on(cx, &[connected, self.expected_back(cx)].concat());
         }
@@ -176,7 +176,8 @@ impl Space {
         }
     }
 
-    fn forget_confirmed(&mut self, cx: &mut Context) {
+    /// Forgets all records, and asks the keepers again.
+    pub(crate) fn forget_confirmed(&mut self, cx: &mut Context) {
         if !self.all_keepers().is_empty() {
             cx.trouble(Trouble::Copies, Of::Space(self.id));
         }

@@ -1,14 +1,12 @@
 //! Finds and rebuilds lost shards. Keepers do this among themselves, and need no key for it
 //! (NODE-21).
 //!
-//! 1. **Compare**: every hour, and 30 s after a keeper connected or disconnected, each keeper asks
-//!    the others which shards of its segments they have.
-//! 2. **Audit**: it reads a few of its own segments, and all of them if something is damaged
-//!    (`scrubbing`). It asks others for a random block of their shards. The signed info of the
-//!    segment proves whether the block is right.
-//! 3. **Judge**: a keeper that is away for up to twice its usual absence is expected back. Its
+//! 1. **Compare**: each keeper asks the keepers that it trusts (`auditing`) which shards of its
+//!    segments they have. It does so every hour, and 30 s after a keeper connected, disconnected,
+//!    lost something or got more room.
+//! 2. **Judge**: a keeper that is away for up to twice its usual absence is expected back. Its
 //!    shards count as present.
-//! 4. **Rebuild**: if a shard is still missing, one keeper fetches enough others and computes it. A
+//! 3. **Rebuild**: if a shard is still missing, one keeper fetches enough others and computes it. A
 //!    keeper with room gets it. The segment that can lose the fewest further shards comes first.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,13 +19,16 @@ use cs_transport::wire::Lane;
 
 use crate::core::context::{Context, at_the_latest};
 use crate::core::health::healing::{Of, Trouble};
-use crate::core::keepers::shelf::{Row, Walk};
-use crate::core::keepers::{Question, Segment, code_of, info_name, shard_name, shards_in};
+use crate::core::keepers::inventory::{Row, Walk};
+use crate::core::keepers::{Question, Segment, code_of, info_name, shard_name};
 use crate::core::space::Space;
 use crate::wire::{FoundChunk, MAX_PART, Outcome};
 
 /// The time between two comparisons.
 const INTERVAL: Duration = Duration::from_secs(60 * 60);
+/// While no keeper is away, a large vault waits this long for each [`PAGE`] of its segments instead.
+/// So the traffic of comparisons does not grow with the vault.
+const INTERVAL_FOR_PAGE: Duration = Duration::from_secs(60);
 /// The time from a change among the keepers to the next comparison.
 const SETTLING: Duration = Duration::from_secs(30);
 
@@ -36,10 +37,6 @@ const PAGE: usize = 512;
 
 /// The most incomplete segments that a comparison notes. The next comparison finds the others.
 const MOST_LOST: usize = 8192;
-
-/// How many of its own segments, and how many shards of each other keeper, a keeper audits at a
-/// time.
-const AUDITS: usize = 8;
 
 /// The most bytes a second that repairs send.
 const RATE: u64 = 8_000_000;
@@ -54,11 +51,11 @@ pub(crate) struct Mending {
     at: Option<Duration>,
     /// The position of the comparison in the list of segments.
     walk: Walk,
+    /// How many pages the comparison has had.
+    pages: u32,
     unanswered: usize,
     /// Which keeper has which shards of the segments that are being compared, one bit each.
     held: BTreeMap<Segment, BTreeMap<NodeId, u64>>,
-    /// Shards for which a keeper failed an audit. They do not count until a later audit succeeds.
-    failed: BTreeSet<(NodeId, [u8; 32])>,
     /// Segments that nobody can rebuild, and that were reported to members.
     hopeless: BTreeSet<Segment>,
     /// Segments that lack shards, with the shards of each keeper. The segment that can lose the
@@ -84,12 +81,6 @@ struct Job {
 }
 
 impl Mending {
-    /// Returns those of a keeper's shards that failed an audit, one bit each.
-    fn unproven(&self, segment: &Segment, keeper: &NodeId, shards: u64) -> u64 {
-        let failed = |shard: &usize| self.failed.contains(&(*keeper, shard_name(segment, *shard)));
-        shards_in(shards).filter(failed).fold(0, |all, shard| all | 1 << shard)
-    }
-
     pub(crate) fn timeout(&self) -> Option<Duration> {
         match &self.job {
             Some(job) => Some(job.progress_at + PATIENCE),
@@ -120,7 +111,7 @@ impl Space {
             mending.unanswered = 0;
             mending.at = Some(cx.now + INTERVAL);
         } else if mending.lost.is_empty() {
-            mending.walk = Walk::default();
+            (mending.walk, mending.pages) = (Walk::default(), 0);
             self.compare_page(cx);
         } else {
             self.repair_next(cx);
@@ -128,7 +119,7 @@ impl Space {
     }
 
     fn compare_page(&mut self, cx: &mut Context) {
-        let keepers = self.connected_keepers();
+        let keepers = self.trusted_keepers();
         let mut walk = std::mem::take(&mut self.keepers.mending.walk);
         let page = self.next_segments(cx, &mut walk, PAGE);
         let mending = &mut self.keepers.mending;
@@ -137,6 +128,7 @@ impl Space {
             return self.repair_next(cx);
         }
         mending.held = page.iter().map(|segment| (*segment, BTreeMap::new())).collect();
+        mending.pages += 1;
         mending.unanswered = keepers.len();
         mending.at = Some(cx.now + PATIENCE);
         let names: Vec<u8> = page.into_iter().flatten().collect();
@@ -167,79 +159,16 @@ impl Space {
     }
 
     fn end_page(&mut self, cx: &mut Context) {
-        self.check_some(cx);
         self.look_for_losses(cx);
         self.compare_page(cx);
-    }
-
-    /// Reads some shards of this keeper, and asks others to prove that they have theirs.
-    fn check_some(&mut self, cx: &mut Context) {
-        let chance = cx.random();
-        let held = std::mem::take(&mut self.keepers.mending.held);
-        let mut left: BTreeMap<NodeId, usize> = BTreeMap::new();
-        // The first segment and the block are chosen at random, so that no keeper can prepare for
-        // them.
-        let start = usize::from(u16::from_le_bytes([chance[0], chance[1]])) % held.len().max(1);
-        let in_turn = || held.iter().skip(start).chain(held.iter().take(start));
-        let own: Vec<Segment> = in_turn().map(|(segment, _)| *segment).take(AUDITS).collect();
-        self.check_own_some(cx, &own);
-        let mut said = Vec::new();
-        for (segment, holders) in in_turn() {
-            for (keeper, shards) in holders.iter().filter(|(_, shards)| **shards != 0) {
-                let unproven = self.keepers.mending.unproven(segment, keeper, *shards);
-                said.push((unproven == 0, *segment, *keeper, if unproven == 0 { *shards } else { unproven }));
-            }
-        }
-        // Shards that failed before come first, since they may have been rebuilt.
-        said.sort_by_key(|(is_trusted, ..)| *is_trusted);
-        for (_, segment, keeper, shards) in said {
-            let count = left.entry(keeper).or_default();
-            if *count >= AUDITS {
-                continue;
-            }
-            *count += 1;
-            let Some(info) = self.info_here(&segment) else { continue };
-            let chance = u64::from_le_bytes(std::array::from_fn(|i| chance[8 + i])) ^ *count as u64;
-            let piece = info.audit(shards.trailing_zeros() as usize, chance);
-            self.read_shard(cx, keeper, &segment, piece, Question::Audit { segment, piece });
-        }
-        self.keepers.mending.held = held;
-    }
-
-    /// Checks the block that another keeper sent as a proof.
-    pub(crate) fn audited(
-        &mut self,
-        cx: &mut Context,
-        from: NodeId,
-        segment: Segment,
-        piece: Piece,
-        data: Option<Vec<u8>>,
-    ) {
-        if !self.links.contains_key(&from) {
-            return;
-        }
-        let Some(info) = self.info_here(&segment) else { return };
-        let is_proven = data.is_some_and(|data| {
-            data.len() == piece.length as usize && info.is_intact(piece.shard, piece.offset, &data)
-        });
-        let shard = (from, shard_name(&segment, piece.shard));
-        let failed = &mut self.keepers.mending.failed;
-        if is_proven {
-            failed.remove(&shard);
-        } else if failed.insert(shard) {
-            self.compare_soon(cx.now);
-        }
     }
 
     /// Notes the segments that would lack shards even if each keeper that is expected back had one.
     fn look_for_losses(&mut self, cx: &mut Context) {
         let expected = self.expected_back(cx).len();
         let held = std::mem::take(&mut self.keepers.mending.held);
-        for (segment, mut holders) in held {
-            for (keeper, shards) in &mut holders {
-                *shards &= !self.keepers.mending.unproven(&segment, keeper, *shards);
-            }
-            let Some(Row { shards: own, enough, total, .. }) = self.shards_here(cx, &segment) else {
+        for (segment, holders) in held {
+            let Some(row @ Row { shards: own, enough, total, .. }) = self.shards_here(cx, &segment) else {
                 continue;
             };
             let shards = holders.values().fold(own, |all, shards| all | shards);
@@ -251,6 +180,7 @@ impl Space {
             let hopeless = &mut self.keepers.mending.hopeless;
             if is_readable {
                 hopeless.remove(&segment);
+                self.remove_damaged(cx, &segment, row);
             } else if expected == 0 && hopeless.insert(segment) {
                 // Nobody can rebuild the segment. Devices that have the files send them again. The
                 // remaining shards stay, since a keeper that seems to have lost a shard may still
@@ -291,7 +221,8 @@ impl Space {
                 return;
             }
         }
-        self.keepers.mending.at = Some(cx.now + INTERVAL);
+        let pages = if self.expected_back(cx).is_empty() { self.keepers.mending.pages } else { 0 };
+        self.keepers.mending.at = Some(cx.now + INTERVAL.max(INTERVAL_FOR_PAGE * pages));
     }
 
     /// Begins to rebuild one shard. Returns `None` if no keeper has room for it, or if too few
@@ -315,7 +246,7 @@ impl Space {
         note(cx.me, own);
         holders
             .into_iter()
-            .filter(|(keeper, _)| self.links.contains_key(keeper))
+            .filter(|(keeper, _)| self.links.contains_key(keeper) && !self.distrusts(keeper))
             .for_each(|(keeper, shards)| note(keeper, shards));
         let (shard, to) = self.places(cx, &info, &segment, &held).into_iter().next()?;
         let available: Vec<usize> = (0..held.len()).filter(|shard| !held[*shard].is_empty()).collect();
@@ -356,21 +287,22 @@ impl Space {
         cx: &mut Context,
         from: NodeId,
         segment: Segment,
-        Piece { shard, offset, .. }: Piece,
+        piece: Piece,
         data: Option<Vec<u8>>,
     ) {
+        let Piece { shard, offset, .. } = piece;
         let mending = &mut self.keepers.mending;
         // A late answer may belong to a repair that was given up.
         let Some(job) = mending.job.as_mut().filter(|job| job.segment == segment) else { return };
         let Some(source) = job.repair.sources().iter().position(|source| *source == shard) else { return };
         let Some(data) = data.filter(|data| job.info.is_intact(shard, offset, data)) else {
-            // The keeper does not have the shard that it named. Everything is compared again.
+            // The keeper does not have the shard that it named. The repairs go on after its audit.
             mending.job = None;
-            mending.at = Some(cx.now + SETTLING);
+            mending.at = Some(cx.now + 2 * SETTLING);
             if from == cx.me {
                 self.check_own_some(cx, &[segment]);
             } else {
-                mending.failed.insert((from, shard_name(&segment, shard)));
+                self.suspect(cx.now, from, segment, Some(piece));
             }
             return;
         };
@@ -419,12 +351,8 @@ impl Space {
             job.progress_at += cx.time_to_send(bytes.len());
             return self.send_object(cx, from, Lane::Bulk, name, &bytes);
         }
-        let (name, length) = (shard_name(&job.segment, job.shard), job.info.shard_length() as usize);
-        let mending = &mut self.keepers.mending;
-        mending.job = None;
-        if outcome == Outcome::Kept {
-            mending.failed.remove(&(from, name));
-        }
+        let length = job.info.shard_length() as usize;
+        self.keepers.mending.job = None;
         self.end_repair(cx, outcome == Outcome::Kept, length);
     }
 

@@ -13,8 +13,9 @@
 //! | Module | Runs on | What it does |
 //! |---|---|---|
 //! | `shelf` | the keeper | checks and stores objects, and answers the questions of members |
-//! | `mending` | the keeper | audits the shards of other keepers, and rebuilds lost shards |
-//! | `scrubbing` | the keeper | reads all its objects, after one was damaged |
+//! | `inventory` | the keeper | lists its shards, and which segment has which chunk |
+//! | `mending` | the keeper | compares its shards with those of other keepers, and rebuilds lost ones |
+//! | `scrubbing` | the keeper | reads its objects: slowly all the time, and quickly after one was damaged |
 //! | `renewal` | a device | reports weekly what is in use, so that keepers can remove the rest |
 //! | `packing` | a device | finds what is in use, and packs half-empty segments again |
 //! | `clearing` | a device | removes the chunks of a purged path from keepers |
@@ -25,12 +26,15 @@
 //! | `reading` | a device | fetches chunks from keepers, and computes missing shards from others |
 //! | `report` | a device | finds what would be lost with this device |
 //! | `advice` | a device | warns if there are too few keepers, or too many in one place |
+//! | `auditing` | both | checks that keepers have what they claim, and distrusts those that do not |
 //! | `questions` | both | matches answers with questions, and disconnects silent keepers |
 
 mod advice;
 mod answers;
+mod auditing;
 mod clearing;
 mod confirmed;
+mod inventory;
 mod mending;
 mod packing;
 mod questions;
@@ -48,9 +52,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cs_erasure::AnyCode;
-use cs_identity::{NodeId, Rights, SpaceId};
+use cs_identity::{NodeId, Rights, Signed, SpaceId};
 use cs_shard::{Config, Member, PartitionMap, Subnet, Weight, Zone};
-use cs_store::segment::{Coding, SegmentInfo};
+use cs_store::segment::{Coding, SegmentInfo, object_name};
 use cs_store::vault::{Vault, VaultError};
 use cs_store::{Disk, vault};
 use cs_transport::wire::Lane;
@@ -62,6 +66,7 @@ pub(crate) use shelf::Shelf;
 use crate::core::context::Context;
 use crate::core::space::{Fault, Space};
 use crate::wire::{Keeping, MAX_PART, Message};
+use auditing::Auditing;
 use clearing::Clearing;
 use confirmed::Confirmed;
 use mending::Mending;
@@ -170,6 +175,26 @@ fn shard_name(segment: &Segment, shard: usize) -> [u8; 32] {
     name
 }
 
+/// Returns the segment that a key of a list in the store names.
+fn listed_segment(list: &[u8], key: &[u8]) -> Option<Segment> {
+    Segment::try_from([key.get(list.len()..)?.get(..31)?, &[0]].concat()).ok()
+}
+
+/// Returns up to `most` segments of a list in the store, from `start` on. After the end of the list
+/// comes its beginning.
+fn segments_from(cx: &Context, list: &[u8], start: &Segment, most: usize) -> Vec<Segment> {
+    let from = [list, start].concat();
+    let earlier = cx.store.local_page(list, list, most).into_iter().filter(|(key, _)| *key < from);
+    let rows = cx.store.local_page(list, &from, most).into_iter().chain(earlier).take(most);
+    rows.filter_map(|(key, _)| listed_segment(list, &key)).collect()
+}
+
+/// Returns the info that a keeper has sent, if it is the info of this segment.
+fn info_of(segment: &Segment, bytes: Option<Vec<u8>>) -> Option<SegmentInfo> {
+    let info = Signed::<SegmentInfo>::from_bytes(&bytes?).ok()?;
+    (object_name(&info.id(), None) == info_name(segment)).then(|| info.into_value())
+}
+
 /// A member's knowledge of the keepers of a space, and its work with them.
 #[derive(Default)]
 pub(crate) struct Keepers {
@@ -183,6 +208,7 @@ pub(crate) struct Keepers {
     renew_at: Option<Duration>,
     pub(crate) storing: Storing,
     reading: Reading,
+    auditing: Auditing,
     mending: Mending,
     scrubbing: Scrubbing,
     clearing: Clearing,
@@ -190,10 +216,17 @@ pub(crate) struct Keepers {
 
 impl Keepers {
     pub(crate) fn timeout(&self) -> Option<Duration> {
-        let Self { questions, storing, sending, mending, .. } = self;
-        let waits = [questions.timeout(), storing.timeout(), sending.timeout(), mending.timeout()];
+        let Self { questions, storing, sending, auditing, mending, scrubbing, .. } = self;
+        let waits = [
+            questions.timeout(),
+            storing.timeout(),
+            sending.timeout(),
+            auditing.timeout(),
+            mending.timeout(),
+            scrubbing.timeout(),
+        ];
         let Confirmed { doubt_at, quiet_at, .. } = self.confirmed;
-        let plans = [doubt_at, quiet_at, self.renew_at, self.scrubbing.at, self.clearing.at];
+        let plans = [doubt_at, quiet_at, self.renew_at, self.clearing.at];
         waits.into_iter().chain(plans).flatten().min()
     }
 }
@@ -206,19 +239,29 @@ impl Space {
         self.on_renewal_timeout(cx);
         self.store_more(cx);
         self.on_shelf_timeout(cx);
+        self.on_auditing_timeout(cx);
         self.on_mending_timeout(cx);
         self.check_witness(cx);
         self.on_scrubbing_timeout(cx);
     }
 
-    /// Returns the offers of the connected members that store the space.
-    fn offers(&self) -> impl Iterator<Item = (NodeId, Offer)> {
-        let offers = self.keepers.offers.iter().map(|(peer, offer)| (*peer, *offer));
-        offers.filter(|(peer, _)| self.links.get(peer).is_some_and(|link| is_keeper(link.rights)))
-    }
-
     /// Returns the connected members that store the space, and whose vault is open.
     pub(crate) fn connected_keepers(&self) -> Vec<NodeId> {
+        self.keepers.offers.keys().copied().filter(|peer| self.is_linked_keeper(peer)).collect()
+    }
+
+    fn is_linked_keeper(&self, peer: &NodeId) -> bool {
+        self.links.get(peer).is_some_and(|link| is_keeper(link.rights))
+    }
+
+    /// Returns the offers of the connected keepers that this member trusts.
+    fn offers(&self) -> impl Iterator<Item = (NodeId, Offer)> {
+        let offers = self.keepers.offers.iter().map(|(peer, offer)| (*peer, *offer));
+        offers.filter(|(peer, _)| self.is_linked_keeper(peer) && !self.distrusts(peer))
+    }
+
+    /// Returns the connected keepers whose shards count.
+    fn trusted_keepers(&self) -> Vec<NodeId> {
         self.offers().map(|(peer, _)| peer).collect()
     }
 
@@ -238,7 +281,7 @@ impl Space {
                 cx.unix_ms().saturating_sub(seen.unix_ms) < patience
             })
         };
-        away.filter(is_expected).collect()
+        away.filter(|id| is_expected(id) && !self.distrusts(id)).collect()
     }
 
     fn say_keeping(&self, cx: &mut Context, peer: NodeId, lane: Lane, what: Keeping) {
@@ -270,11 +313,17 @@ impl Space {
     }
 
     fn on_offer(&mut self, cx: &mut Context, peer: NodeId, offer: Offer, number: Option<u64>) {
-        if !self.links.get(&peer).is_some_and(|link| is_keeper(link.rights)) {
+        if !self.is_linked_keeper(&peer) {
             return;
         }
         let before = self.keepers.offers.insert(peer, offer);
-        self.compare_soon(cx.now);
+        if before.is_none() {
+            self.keepers.auditing.keeper_connected(cx.now, peer);
+        }
+        // A keeper also sends an offer after each new segment. That is no reason to compare them all.
+        if before.is_none_or(|before| offer.losses != before.losses || offer.free > before.free) {
+            self.compare_soon(cx.now);
+        }
         if self.keeps.is_some() {
             return;
         }
@@ -306,6 +355,7 @@ impl Space {
         }
         // Without this keeper, a sweep would miss segments.
         self.keepers.storing.sweep = None;
+        self.keepers.auditing.keeper_gone(&peer);
         self.forget_holder(&peer);
         self.end_questions(cx, peer);
         self.stop_sending_to(cx, &peer);
@@ -313,7 +363,7 @@ impl Space {
     }
 
     /// Returns which keeper should get which missing shard of a segment. It chooses among the
-    /// connected keepers, and this device if it is one. `held` lists the keepers that have each
+    /// trusted keepers, and this device if it is one. `held` lists the keepers that have each
     /// shard.
     fn places(
         &self,

@@ -12,13 +12,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cs_crypto::sealed::CHUNK_OVERHEAD;
-use cs_identity::{NodeId, OpId, Signed};
-use cs_store::segment::{MAX_SEGMENT, SegmentInfo, object_name};
+use cs_identity::{NodeId, OpId};
+use cs_store::segment::MAX_SEGMENT;
 
 use crate::core::context::Context;
 use crate::core::health::upkeep::Improved;
-use crate::core::keepers::shelf::SEGMENTS_OF_CHUNK;
-use crate::core::keepers::{Question, Segment};
+use crate::core::keepers::inventory::SEGMENTS_OF_CHUNK;
+use crate::core::keepers::{Question, Segment, info_of};
 use crate::core::space::Space;
 use crate::folder::{ChunkId, ChunkRef};
 
@@ -155,8 +155,7 @@ impl Space {
             return;
         };
         sweep.unweighed -= 1;
-        let info = info.and_then(|bytes| Signed::<SegmentInfo>::from_bytes(&bytes).ok());
-        if let Some(info) = info.filter(|info| object_name(&info.id(), Some(0)) == segment) {
+        if let Some(info) = info_of(&segment, info) {
             let all: u64 = info.chunks.iter().map(|chunk| u64::from(chunk.length)).sum();
             if let Some(used) = sweep.in_use.get(&segment).filter(|used| **used * 2 < all) {
                 sweep.weights.insert(segment, (all, *used));

@@ -13,6 +13,7 @@ use cs_transport::wire::Lane;
 
 use crate::core::Output;
 use crate::core::context::Context;
+use crate::core::keepers::auditing::Step;
 use crate::core::keepers::{Segment, info_name, shard_name};
 use crate::core::space::Space;
 use crate::folder::ChunkId;
@@ -37,8 +38,8 @@ pub(crate) enum Question {
     Weigh(Segment),
     /// Which shards of some segments the keeper has.
     Compare,
-    /// A block of a shard, as a proof that the keeper still has it.
-    Audit { segment: Segment, piece: Piece },
+    /// A step of an audit.
+    Audit(Step),
     /// A part of a shard, to rebuild another one.
     Rebuild { segment: Segment, piece: Piece },
 }
@@ -59,6 +60,11 @@ impl Questions {
 
     pub(crate) fn any(&self, is_it: impl FnMut(&Question) -> bool) -> bool {
         self.open.values().any(is_it)
+    }
+
+    /// Returns the open questions to a keeper, with their numbers.
+    pub(crate) fn open_to(&self, keeper: NodeId) -> impl Iterator<Item = (u32, &Question)> {
+        self.open.range((keeper, 0)..=(keeper, u32::MAX)).map(|((_, number), question)| (*number, question))
     }
 
     /// Ignores the answers to these questions.
@@ -84,9 +90,23 @@ impl Questions {
 impl Space {
     /// Asks a keeper which of these chunks or segments it has. Each name has 32 bytes.
     pub(crate) fn find_at(&mut self, cx: &mut Context, keeper: NodeId, names: &[u8], question: Question) {
+        self.find_doubting(cx, keeper, names, None, question);
+    }
+
+    /// Does the same as [`Space::find_at`]. The keeper checks the segment `doubted` before it
+    /// answers.
+    pub(crate) fn find_doubting(
+        &mut self,
+        cx: &mut Context,
+        keeper: NodeId,
+        names: &[u8],
+        doubted: Option<Segment>,
+        question: Question,
+    ) {
         let number = self.keepers.questions.add(keeper, question);
         self.keepers.questions.deadlines.insert(number, (keeper, cx.now + FIND_LIMIT));
-        self.say_keeping(cx, keeper, Lane::Normal, Keeping::Find { number, names: names.to_vec().into() });
+        let (names, doubted) = (names.to_vec().into(), doubted.map(Into::into));
+        self.say_keeping(cx, keeper, Lane::Normal, Keeping::Find { number, names, doubted });
     }
 
     /// Asks a keeper for the info of a segment.
@@ -135,17 +155,16 @@ impl Space {
             Question::Source { chunk, piece, source } => {
                 self.take_source(cx, from, chunk, (piece, source), data)
             }
-            Question::Audit { segment, piece } => self.audited(cx, from, segment, piece, data),
+            Question::Audit(step) => self.continue_audit(cx, from, step, found, data),
             Question::Rebuild { segment, piece } => self.take_range(cx, from, segment, piece, data),
         }
     }
 
-    /// Answers the questions to a keeper that has disconnected, as if it had nothing.
+    /// Answers the questions to a keeper that has disconnected or stays silent, as if it had nothing.
     pub(crate) fn end_questions(&mut self, cx: &mut Context, keeper: NodeId) {
         let questions = &mut self.keepers.questions;
         questions.deadlines.retain(|_, (asked, _)| *asked != keeper);
-        let open = questions.open.range((keeper, 0)..=(keeper, u32::MAX));
-        let numbers: Vec<u32> = open.map(|((_, number), _)| *number).collect();
+        let numbers: Vec<u32> = questions.open_to(keeper).map(|(number, _)| number).collect();
         numbers.into_iter().for_each(|number| self.on_keeper_answer(cx, keeper, number, &[], None));
     }
 

@@ -18,11 +18,11 @@ use std::time::Duration;
 
 use cs_crypto::sealed::StorageSecret;
 use cs_erasure::Repair;
-use cs_identity::{NodeId, OpId, SecretKey, Signed};
-use cs_store::segment::{BLOCK, Piece, SegmentInfo, object_name, parse_name};
+use cs_identity::{NodeId, OpId, SecretKey};
+use cs_store::segment::{BLOCK, Piece, SegmentInfo};
 
 use crate::core::context::Context;
-use crate::core::keepers::{Question, Segment, code_of, shards_in};
+use crate::core::keepers::{Question, Segment, code_of, info_of, shards_in};
 use crate::core::space::Space;
 use crate::core::space::holders::Need;
 use crate::folder::ChunkId;
@@ -145,7 +145,7 @@ impl Reading {
 impl Space {
     /// Returns [`KEEPERS`] if a keeper is connected.
     pub(crate) fn keepers_as_peer(&self) -> Option<NodeId> {
-        (self.offers().next().is_some() && self.keys.storage().is_some()).then_some(*KEEPERS)
+        (!self.connected_keepers().is_empty() && self.keys.storage().is_some()).then_some(*KEEPERS)
     }
 
     /// Fetches chunks. Each comes with a version that needs it.
@@ -203,7 +203,11 @@ impl Space {
             if sought.places.len() < PLACES && sought.sample_of.is_none_or(|only| only == segment) {
                 sought.places.insert(segment, (name, found.enough));
             }
-            reading.holders.entry(segment).or_default().insert(from, found.shards);
+            reading
+                .holders
+                .entry(segment)
+                .or_default()
+                .insert(from, found.shards | found.damaged.unwrap_or(0));
         }
         for chunk in chunks {
             let Some(sought) = self.keepers.reading.chunks.get_mut(&chunk) else { continue };
@@ -327,6 +331,8 @@ impl Space {
         let Some(data) = data.filter(is_right) else {
             reading.holders.entry(segment).or_default().remove(&from);
             self.files.fetch.holders.refused(cx.now, &need, &from);
+            let blocks = sought.checked_by.is_some().then_some(*asked);
+            self.suspect(cx.now, from, segment, blocks);
             return self.begin_again(cx, chunk);
         };
         self.files.fetch.holders.answered(cx.now, &need, &from);
@@ -344,17 +350,13 @@ impl Space {
         segment: [u8; 32],
         data: Option<Vec<u8>>,
     ) {
-        let info = data.and_then(|bytes| Signed::<SegmentInfo>::from_bytes(&bytes).ok());
-        let is_right = |info: &Signed<SegmentInfo>| {
-            parse_name(&object_name(&info.id(), Some(0))) == parse_name(&segment) && info.space == self.id
-        };
         let reading = &mut self.keepers.reading;
-        match info.filter(is_right) {
+        match info_of(&segment, data).filter(|info| info.space == self.id) {
             Some(info) => {
                 if reading.infos.len() >= INFOS {
                     reading.infos.clear();
                 }
-                reading.infos.insert(segment, Arc::new(info.into_value()));
+                reading.infos.insert(segment, Arc::new(info));
             }
             None => {
                 if let Some(holders) = reading.holders.get_mut(&segment) {

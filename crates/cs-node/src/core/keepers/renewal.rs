@@ -51,7 +51,7 @@ impl Space {
         // prevent renewals for ever.
         let is_due = cx.unix_ms().abs_diff(last) >= INTERVAL_MS;
         let is_free = self.keepers.storing.sweep.is_none();
-        if is_due && is_free && self.has_everything() && !self.connected_keepers().is_empty() {
+        if is_due && is_free && self.has_everything() && !self.trusted_keepers().is_empty() {
             self.keepers.storing.sweep = Some(Sweep::default());
             self.look_for_all(cx.now);
         }
@@ -86,7 +86,7 @@ impl Space {
         self.retain_sound(cx, in_use);
         cx.store.put_local(&[RENEWED, self.id.as_bytes()].concat(), &cx.unix_ms().to_le_bytes());
         let pages = in_use.len().div_ceil(MAX_NAMES).max(1);
-        for keeper in self.connected_keepers() {
+        for keeper in self.trusted_keepers() {
             for page in 0..pages {
                 let segments = in_use.iter().skip(page * MAX_NAMES).take(MAX_NAMES).flatten().copied();
                 let (segments, is_last) = (segments.collect::<Vec<u8>>().into(), page + 1 == pages);

@@ -219,6 +219,7 @@ impl Space {
         let (room, free) = self.keepers.offers.get(id).map(|offer| (offer.room, offer.free)).unzip();
         let (connected, seen_unix_ms) =
             (self.links.contains_key(id), self.seen.of(id).map(|seen| seen.unix_ms));
-        Keeper { node: id.to_string(), name: None, connected, room, free, seen_unix_ms }
+        let distrusted = self.distrusts(id);
+        Keeper { node: id.to_string(), name: None, connected, room, free, seen_unix_ms, distrusted }
     }
 }

@@ -1,18 +1,29 @@
-//! Reads everything that a keeper has, after one object was damaged or missing (NODE-21).
+//! Reads the objects of a keeper, to find damage on its own disk (NODE-21).
 //!
-//! If one object is damaged, others probably are too: a disk is failing, or somebody removed files.
-//! The checks in `mending` would need days to find them all, and other keepers may fail in the
-//! meantime.
+//! The *patrol* reads a few segments at a time, and all of them within a month. If one object is
+//! damaged, others probably are too: a disk is failing, or somebody removed files. A *scrub* then
+//! reads everything quickly, since other keepers may fail in the meantime.
+//!
+//! Neither removes anything. A disk that fails now may work later, and most blocks of a damaged
+//! shard are usually right. `mending` removes a damaged shard if the others can replace it.
 
 use std::time::Duration;
 
-use crate::core::context::Context;
-use crate::core::keepers::shelf::Walk;
-use crate::core::keepers::{Segment, info_name, shard_name};
+use crate::core::context::{Context, at_the_latest};
+use crate::core::keepers::inventory::{Row, Walk};
+use crate::core::keepers::{Segment, Shelf, info_name, segments_from};
 use crate::core::space::Space;
 
 /// The most bytes a second that are read, so that the disk stays free for other work.
 const RATE: u64 = 50_000_000;
+
+/// The patrol reads this many segments at a time.
+const PATROL: usize = 8;
+/// The time in which the patrol reads all segments.
+const ROUND: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+/// The shortest and the longest pause of the patrol.
+const LEAST_PAUSE: Duration = Duration::from_secs(5);
+const MOST_PAUSE: Duration = Duration::from_secs(60 * 60);
 
 /// The shortest time between two checks that the vault is still there.
 const WITNESS_AFTER: Duration = Duration::from_secs(20);
@@ -21,19 +32,40 @@ const WITNESS_AFTER: Duration = Duration::from_secs(20);
 #[derive(Debug, Default)]
 pub(crate) struct Scrubbing {
     walk: Walk,
-    pub(crate) at: Option<Duration>,
+    /// When the scrub reads its next segment.
+    at: Option<Duration>,
     has_lost: bool,
+    /// The last segment that the patrol has read. After a start, it begins at a random one.
+    patrolled: Option<Segment>,
+    patrol_at: Option<Duration>,
     /// A segment whose info was here when it was last read or written. If that info disappears, the
     /// vault is probably gone.
     pub(crate) witness: Option<Segment>,
     witness_at: Duration,
 }
 
+impl Scrubbing {
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        self.at.into_iter().chain(self.patrol_at).min()
+    }
+
+    pub(crate) fn patrol_soon(&mut self, now: Duration) {
+        at_the_latest(&mut self.patrol_at, now + LEAST_PAUSE);
+    }
+}
+
+/// Returns the pause of the patrol after it has read `bytes` of a vault that has `used` bytes.
+fn patrol_pause(bytes: usize, used: u64) -> Duration {
+    let share = (bytes as f64 + 1.0) / (used as f64 + 1.0);
+    ROUND.mul_f64(share.min(1.0)).clamp(LEAST_PAUSE, MOST_PAUSE)
+}
+
 impl Space {
     /// Begins to read all objects of this keeper, unless it does so already.
     pub(crate) fn scrub(&mut self, cx: &Context) {
-        if self.keepers.scrubbing.at.is_none() {
-            self.keepers.scrubbing = Scrubbing { at: Some(cx.now), ..Scrubbing::default() };
+        let scrubbing = &mut self.keepers.scrubbing;
+        if scrubbing.at.is_none() {
+            (scrubbing.at, scrubbing.walk, scrubbing.witness) = (Some(cx.now), Walk::default(), None);
         }
     }
 
@@ -48,15 +80,31 @@ impl Space {
         }
     }
 
+    pub(crate) fn on_scrubbing_timeout(&mut self, cx: &mut Context) {
+        if self.keepers.scrubbing.patrol_at.take_if(|at| *at <= cx.now).is_some() {
+            self.patrol(cx);
+        }
+        if self.keepers.scrubbing.at.take_if(|at| *at <= cx.now).is_some() {
+            self.scrub_next(cx);
+        }
+    }
+
+    fn patrol(&mut self, cx: &mut Context) {
+        let Some((used, _)) = self.shelf.as_ref().map(Shelf::use_of_room) else { return };
+        let start = self.keepers.scrubbing.patrolled.unwrap_or_else(|| cx.random());
+        let segments = segments_from(cx, &self.shelf_list(), &start, PATROL);
+        let bytes = self.check_own_some(cx, &segments);
+        let scrubbing = &mut self.keepers.scrubbing;
+        scrubbing.patrolled = segments.last().copied();
+        scrubbing.patrol_at = Some(cx.now + patrol_pause(bytes, used));
+    }
+
     /// Reads the objects of one segment. After the last segment, the keepers compare what they
     /// have, and rebuild what is missing here.
-    pub(crate) fn on_scrubbing_timeout(&mut self, cx: &mut Context) {
-        if self.keepers.scrubbing.at.take_if(|at| *at <= cx.now).is_none() {
-            return;
-        }
+    fn scrub_next(&mut self, cx: &mut Context) {
         let mut walk = std::mem::take(&mut self.keepers.scrubbing.walk);
         let Some(segment) = self.next_segments(cx, &mut walk, 1).pop() else {
-            if self.keepers.scrubbing.has_lost {
+            if std::mem::take(&mut self.keepers.scrubbing.has_lost) {
                 self.compare_soon(cx.now);
                 self.report_loss(cx);
             }
@@ -65,42 +113,53 @@ impl Space {
         let bytes = self.check_own(cx, &segment);
         let scrubbing = &mut self.keepers.scrubbing;
         scrubbing.walk = walk;
-        scrubbing.has_lost |= bytes.is_none();
-        let pause = Duration::from_millis(1 + bytes.unwrap_or(0) as u64 * 1000 / RATE);
+        let pause = Duration::from_millis(1 + bytes as u64 * 1000 / RATE);
         scrubbing.at = Some(cx.now + pause);
     }
 
-    /// Reads the info and the shards of a segment on this keeper. Returns their size. `None` if
-    /// something is damaged or missing: it then counts as lost, and is rebuilt from other keepers.
-    fn check_own(&mut self, cx: &mut Context, segment: &Segment) -> Option<usize> {
-        let row = self.shards_here(cx, segment)?;
-        let (mut bytes, mut intact) = (0, 0);
-        // Without the info, no shard can be checked or used. The keeper that rebuilds a shard sends
-        // the info first.
-        if let Some(info) = self.read_object(info_name(segment), 0, 0) {
-            bytes = info.len();
-            self.keepers.scrubbing.witness = Some(*segment);
-            // Shards that counted as lost are back if their disk was only missing for a while.
-            for shard in 0..usize::from(row.total) {
-                if let Some(data) = self.read_object(shard_name(segment, shard), 0, 0) {
-                    bytes += data.len();
-                    intact |= 1 << shard;
-                }
+    /// Reads the info and the shards of a segment on this keeper, and returns their size. What is
+    /// damaged or missing counts as lost, and is rebuilt from other keepers.
+    fn check_own(&mut self, cx: &mut Context, segment: &Segment) -> usize {
+        let Some(row) = self.shards_here(cx, segment) else { return 0 };
+        let (info, mut found) = (self.info_here(segment), Row { shards: 0, damaged: 0, ..row });
+        // Shards that counted as lost are back if their disk was only missing for a while.
+        for shard in 0..usize::from(row.total) {
+            match self.is_intact(segment, shard, info.as_deref()) {
+                Some(true) => found.shards |= 1 << shard,
+                Some(false) => found.damaged |= 1 << shard,
+                None => {}
             }
         }
-        if intact == row.shards {
-            return Some(bytes);
+        if found != row {
+            self.note_shards(cx, segment, found);
+            self.keepers.scrubbing.has_lost = true;
         }
-        self.lose_shards(cx, segment, row.shards & !intact);
-        self.regain_shards(cx, segment, intact);
-        None
+        let Some(info) = info else { return 0 };
+        self.keepers.scrubbing.witness = Some(*segment);
+        info.bytes().len()
+            + info.shard_length() as usize * (found.shards | found.damaged).count_ones() as usize
     }
 
-    /// Checks some segments of this keeper. If something is damaged, everything is read.
-    pub(crate) fn check_own_some(&mut self, cx: &mut Context, segments: &[Segment]) {
-        let damaged = segments.iter().filter(|segment| self.check_own(cx, segment).is_none()).count();
-        if damaged > 0 {
+    /// Checks some segments of this keeper, and returns their size. If something is damaged,
+    /// everything is read.
+    pub(crate) fn check_own_some(&mut self, cx: &mut Context, segments: &[Segment]) -> usize {
+        let bytes = segments.iter().map(|segment| self.check_own(cx, segment)).sum();
+        if self.keepers.scrubbing.has_lost {
             self.scrub(cx);
         }
+        bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_patrol_reads_a_terabyte_in_a_month_and_a_small_vault_every_hour() {
+        let (bytes, used) = (16_000_000, 1_000_000_000_000);
+        let all = patrol_pause(bytes, used) * (used / bytes as u64) as u32;
+        assert_eq!(all.as_secs() / (24 * 60 * 60), 30);
+        assert_eq!([patrol_pause(bytes, 20_000_000), patrol_pause(0, 0)], [MOST_PAUSE; 2]);
     }
 }

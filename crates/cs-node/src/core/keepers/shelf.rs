@@ -1,8 +1,7 @@
 //! Stores sealed contents on a keeper, and answers the questions of members.
 //!
 //! The keeper trusts nobody. A member that may write must have signed the info of a segment. Each
-//! shard must have the hash that the info names. The store holds an index of which segment has
-//! which chunk, so memory does not grow with the vault.
+//! shard must have the hash that the info names.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -17,18 +16,10 @@ use minicbor::bytes::ByteVec;
 
 use crate::api::{Problem, ProblemCode};
 use crate::core::context::Context;
+use crate::core::keepers::inventory::{Row, Walk};
 use crate::core::keepers::{AnyVault, Keeps, Offer, Segment, code_of, info_name, shard_name, shards_in};
 use crate::core::space::{Fault, Link, Space};
-use crate::wire::{ABILITY_KEEPING, FoundChunk, Keeping, MAX_NAMES, Outcome, RETENTION_DAYS, split_ids};
-
-/// The key prefix of the segments that hold a sealed chunk. The space's ID and the chunk's name
-/// follow.
-const CHUNK: &[u8] = b"shelf/chunk/";
-/// The most segments that are noted for one chunk.
-pub(crate) const SEGMENTS_OF_CHUNK: usize = 4;
-/// The key prefix of the shards of a segment that are here. The space's ID and the segment's name
-/// follow.
-const SHARDS: &[u8] = b"shelf/shards/";
+use crate::wire::{ABILITY_KEEPING, Keeping, MAX_NAMES, Outcome, RETENTION_DAYS, split_ids};
 
 /// The key prefix of segments that were purged. Another keeper may still have one, but it is not
 /// stored here again. The space's ID and the segment's name follow.
@@ -50,39 +41,9 @@ const TELL_AFTER: Duration = Duration::from_millis(200);
 /// The time after which members may try again if the disk was full.
 const RETRY_AFTER: Duration = Duration::from_secs(120);
 
-/// The part of a segment that this keeper has.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Row {
-    /// The shards that are here, one bit each.
-    pub(crate) shards: u64,
-    /// How many shards are always enough to read the segment.
-    pub(crate) enough: u8,
-    /// How many shards there are in all.
-    pub(crate) total: u8,
-    /// When a device last reported that the segment is in use, in days since 1970.
-    day: u32,
-}
-
-impl Row {
-    fn to_bytes(self) -> Vec<u8> {
-        [&self.shards.to_le_bytes()[..], &[self.enough, self.total], &self.day.to_le_bytes()].concat()
-    }
-
-    fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        let (shards, [enough, total, day @ ..]) = bytes.split_first_chunk::<8>()? else { return None };
-        let (shards, day) = (u64::from_le_bytes(*shards), u32::from_le_bytes(day.try_into().ok()?));
-        Some(Self { shards, enough: *enough, total: *total, day })
-    }
-}
-
 fn today(cx: &Context) -> u32 {
     u32::try_from(cx.unix_ms() / (24 * 60 * 60 * 1000)).unwrap_or(u32::MAX)
 }
-
-/// A position in the list of a keeper's segments. The default is the start of the list. A terabyte
-/// has up to a million segments, so the list is never in memory as a whole.
-#[derive(Debug, Default)]
-pub(crate) struct Walk(Vec<u8>);
 
 /// The contents that a keeper stores for the members of a space.
 pub(crate) struct Shelf {
@@ -170,7 +131,7 @@ impl Shelf {
             return Ok(None);
         }
         let parts = self.arriving.remove(&peer).map(|arriving| arriving.parts).unwrap_or_default();
-        // If parts overlap or leave a gap, the hash of the object is wrong, and it is refused.
+        // The offsets only give the order. The caller checks the bytes against their hashes.
         Ok(Some(parts.into_values().collect()))
     }
 }
@@ -213,6 +174,7 @@ impl Space {
                 }
                 self.shelf = Some(shelf);
                 self.compare_soon(cx.now);
+                self.keepers.scrubbing.patrol_soon(cx.now);
                 self.files.notice = None;
                 self.offer(cx);
             }
@@ -273,7 +235,8 @@ impl Space {
             return Ok(());
         }
         match what {
-            Keeping::Find { number, names } => {
+            Keeping::Find { number, names, doubted } => {
+                self.check_own_some(cx, doubted.map(|segment| segment.0).as_slice());
                 // Sends a pending offer first. The member needs an offer that is newer than
                 // everything in this answer, to detect a restored backup later.
                 if self.shelf.as_ref().is_some_and(|shelf| shelf.offer_at.is_some()) {
@@ -341,62 +304,15 @@ impl Space {
 
     fn remove_segment(&mut self, cx: &mut Context, segment: &Segment) {
         let row = self.shards_here(cx, segment).unwrap_or_default();
-        for chunk in self.info_here(segment).iter().flat_map(|info| &info.chunks) {
-            let key = [CHUNK, self.id.as_bytes(), &chunk.name].concat();
-            let mut segments = self.segments_of(cx, &chunk.name);
-            segments.retain(|known| known != segment);
-            if segments.is_empty() {
-                cx.store.remove_local(&key);
-            } else {
-                cx.store.put_local(&key, &segments.concat());
-            }
-        }
+        self.unlist_chunks(cx, segment);
         let Some(shelf) = &mut self.shelf else { return };
-        let shards = shards_in(row.shards).map(|shard| shard_name(segment, shard));
+        // A shard that could not be read is on the disk, and not in the row.
+        let shards = (0..row.total.into()).map(|shard| shard_name(segment, shard));
         let is_gone = shards.chain([info_name(segment)]).all(|object| shelf.vault.remove(&object).is_ok());
         if is_gone {
             // If the disk refuses, the next renewal tries again.
-            cx.store.remove_local(&[SHARDS, self.id.as_bytes(), &segment[..31]].concat());
+            self.unlist_segment(cx, segment);
         }
-    }
-
-    /// Returns the segments that hold a chunk, the newest first. Some of them may lack shards.
-    /// `name` is that of the sealed chunk.
-    fn segments_of(&self, cx: &Context, name: &[u8; 32]) -> Vec<Segment> {
-        let segments = cx.store.local(&[CHUNK, self.id.as_bytes(), name].concat()).unwrap_or_default();
-        split_ids(&segments).collect()
-    }
-
-    /// Returns where a sealed chunk is. If `name` is that of a segment, returns which of its shards
-    /// are here.
-    fn find(&self, cx: &Context, name: [u8; 32]) -> Vec<FoundChunk> {
-        let segments = Some(self.segments_of(cx, &name)).filter(|segments| !segments.is_empty());
-        let found = |segment: Segment| {
-            let Row { shards, enough, total, .. } = self.shards_here(cx, &segment)?;
-            Some(FoundChunk {
-                name: name.into(),
-                segment: segment.into(),
-                shards,
-                enough,
-                total: Some(total),
-            })
-        };
-        segments.unwrap_or_else(|| vec![name]).into_iter().filter_map(found).collect()
-    }
-
-    pub(crate) fn shards_here(&self, cx: &Context, segment: &Segment) -> Option<Row> {
-        Row::from_bytes(&cx.store.local(&[SHARDS, self.id.as_bytes(), &segment[..31]].concat())?)
-    }
-
-    /// Returns the next `most` segments of which anything is here, and moves the walk past them.
-    pub(crate) fn next_segments(&self, cx: &Context, walk: &mut Walk, most: usize) -> Vec<Segment> {
-        let prefix = [SHARDS, self.id.as_bytes()].concat();
-        let rows = cx.store.local_page(&prefix, &walk.0, most);
-        if let Some((last, _)) = rows.last() {
-            walk.0 = [last.as_slice(), &[0]].concat();
-        }
-        let segment = |key: Vec<u8>| Segment::try_from([key.get(prefix.len()..)?, &[0]].concat()).ok();
-        rows.into_iter().filter_map(|(key, _)| segment(key)).collect()
     }
 
     pub(crate) fn read_object(&self, object: [u8; 32], offset: u32, length: u32) -> Option<Vec<u8>> {
@@ -442,15 +358,9 @@ impl Space {
         if self.shards_here(cx, &segment).is_none() {
             let total = info.coding.total() as u8;
             let enough = total - code_of(info.coding).map_or(0, |code| code.losses_survived() as u8);
-            self.note_shards(cx, &segment, Row { shards: 0, enough, total, day: today(cx) });
+            self.note_shards(cx, &segment, Row { shards: 0, damaged: 0, enough, total, day: today(cx) });
         }
-        for chunk in &info.chunks {
-            let mut segments = self.segments_of(cx, &chunk.name);
-            segments.retain(|known| *known != segment);
-            segments.insert(0, segment);
-            segments.truncate(SEGMENTS_OF_CHUNK);
-            cx.store.put_local(&[CHUNK, self.id.as_bytes(), &chunk.name].concat(), &segments.concat());
-        }
+        self.list_chunks(cx, segment, &info);
         Ok(())
     }
 
@@ -469,7 +379,8 @@ impl Space {
             return Err(Outcome::Refused);
         }
         self.put_object(cx, &object, parts)?;
-        self.note_shards(cx, &segment, Row { shards: row.shards | 1 << shard, ..row });
+        let (shards, damaged) = (row.shards | 1 << shard, row.damaged & !(1 << shard));
+        self.note_shards(cx, &segment, Row { shards, damaged, ..row });
         Ok(())
     }
 
@@ -480,35 +391,28 @@ impl Space {
         Some(Unverified::<SegmentInfo>::from_bytes(&bytes).ok()?.assume_verified())
     }
 
-    /// Whether an object is in this keeper's lists of what it has.
-    fn is_listed(&self, cx: &Context, object: &[u8; 32]) -> bool {
-        let shards = self.shards_here(cx, &shard_name(object, 0)).map_or(0, |row| row.shards);
-        match parse_name(object) {
-            Some((_, Some(shard))) => shards & 1 << shard != 0,
-            Some((_, None)) => shards != 0,
-            None => false,
+    /// Reads a shard, and returns whether it is intact. `None` if it is missing, or if the disk
+    /// refuses to open it. Without its info, a shard counts as damaged.
+    pub(crate) fn is_intact(
+        &self,
+        segment: &Segment,
+        shard: usize,
+        info: Option<&SegmentInfo>,
+    ) -> Option<bool> {
+        let length = info.map_or(0, SegmentInfo::shard_length);
+        match self.shelf.as_ref()?.vault.read(&shard_name(segment, shard), 0, length) {
+            Ok(data) => data.map(|data| info.is_some_and(|info| info.is_intact(shard, 0, &data))),
+            Err(VaultError::Failed(_)) => None,
+            Err(_) => Some(false),
         }
     }
 
-    fn note_shards(&self, cx: &mut Context, segment: &Segment, row: Row) {
-        let key = [SHARDS, self.id.as_bytes(), &segment[..31]].concat();
-        cx.store.put_local(&key, &row.to_bytes());
-    }
-
-    /// Notes that shards of this keeper are damaged, one bit each.
-    pub(crate) fn lose_shards(&mut self, cx: &mut Context, segment: &Segment, damaged: u64) {
-        let (Some(row), Some(shelf)) = (self.shards_here(cx, segment), &mut self.shelf) else { return };
-        for shard in shards_in(damaged) {
-            // If the shard cannot be removed, it is overwritten later.
-            let _ = shelf.vault.remove(&shard_name(segment, shard));
-        }
-        self.note_shards(cx, segment, Row { shards: row.shards & !damaged, ..row });
-    }
-
-    /// Notes that shards were found intact on this keeper, one bit each.
-    pub(crate) fn regain_shards(&self, cx: &mut Context, segment: &Segment, intact: u64) {
-        if let Some(row) = self.shards_here(cx, segment) {
-            self.note_shards(cx, segment, Row { shards: row.shards | intact, ..row });
+    /// Removes the damaged shards of a segment, which the intact shards of keepers can replace.
+    pub(crate) fn remove_damaged(&mut self, cx: &mut Context, segment: &Segment, row: Row) {
+        let Some(shelf) = self.shelf.as_mut().filter(|_| row.damaged != 0) else { return };
+        if shards_in(row.damaged).all(|shard| shelf.vault.remove(&shard_name(segment, shard)).is_ok()) {
+            shelf.offer_at.get_or_insert(cx.now + TELL_AFTER);
+            self.note_shards(cx, segment, Row { damaged: 0, ..row });
         }
     }
 

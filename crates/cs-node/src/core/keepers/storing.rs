@@ -315,7 +315,7 @@ impl Space {
 
     /// Asks the keepers which of the next chunks they have.
     fn look_for_page(&mut self, cx: &mut Context) {
-        let keepers = self.connected_keepers();
+        let keepers = self.trusted_keepers();
         let Some(batch) = &mut self.keepers.storing.batch else { return };
         let (mut bytes, mut secrets) = (0, BTreeMap::new());
         while batch.names.len() < PAGE

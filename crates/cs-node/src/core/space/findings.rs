@@ -189,9 +189,22 @@ impl Space {
     }
 
     fn peer_findings(&self, cx: &Context, findings: &mut Findings) {
+        for keeper in self.all_keepers().iter().filter(|keeper| self.distrusts(keeper)) {
+            let finding = format!(
+                "{} is a keeper, and cannot show content that it claims to have. It does not count, and gets \
+                 nothing new.",
+                cx.called(keeper)
+            );
+            let advice = "Check its disk. If this lasts, `cosync revoke` it, and add another keeper: \
+                          `cosync invite --keeper`.";
+            findings.say(Level::Problem, finding, Some(advice));
+        }
         let summary = self.summary();
         for (peer, link) in &self.links {
             let is_keeper = is_keeper(link.rights);
+            if is_keeper && self.distrusts(peer) {
+                continue;
+            }
             if is_keeper && !self.connected_keepers().contains(peer) {
                 let finding = format!("{} is a keeper, and offers no storage.", cx.called(peer));
                 findings.say(Level::Waiting, finding, Some("`cosync doctor` on that machine says why."));

@@ -146,7 +146,7 @@ pub(crate) enum Fault {
 pub(crate) struct Space {
     pub(crate) id: SpaceId,
     /// The ID of this device.
-    me: NodeId,
+    pub(crate) me: NodeId,
     pub(crate) name: String,
     pub(crate) paused: bool,
     /// When the pause ends, as Unix time in milliseconds. `None` if it has no end.

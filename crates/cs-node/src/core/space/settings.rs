@@ -78,6 +78,7 @@ impl Node {
             space.load_joining(&self.cx);
             space.load_deletions(&self.cx);
             space.load_confirmed(&self.cx);
+            space.load_distrusted(&self.cx);
             space.load_promises(&mut self.cx);
             space.load_purging(&self.cx);
             space.seen.load(&id, &self.cx);

@@ -18,7 +18,7 @@ pub(crate) mod ignoring;
 pub(crate) mod made;
 pub(crate) mod reader;
 mod rollbacks;
-mod serving;
+pub(crate) mod serving;
 pub(crate) mod tree;
 mod troubles;
 
