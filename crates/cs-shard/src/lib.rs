@@ -33,7 +33,7 @@ pub use route::{
     Admission, AdmissionConfig, AttemptId, HolderLoad, Overloaded, RequestId, RouteRefused, Router,
     RouterConfig, RouterConfigError, RouterCounters, RouterInput, RouterOutput, UnknownAttempt,
 };
-pub use shards::spare;
+pub use shards::{counted_shards, spare};
 pub use summary::{CountMin, Excess, HyperLogLog, Limits, Metric, Quantiles, Summary, Top};
 pub use tree::{
     Aggregate, Coverage, Digest, Frequent, Spread, Tree, TreeConfig, TreeConfigError, TreeCounters,

@@ -117,3 +117,37 @@ impl PartitionMap {
 pub fn spare(held: &[Vec<NodeId>], survives: usize) -> Option<usize> {
     survives.checked_sub(held.iter().filter(|holders| holders.is_empty()).count())
 }
+
+/// Chooses for each member the one shard of an object that counts. `inventories` has the shards of
+/// each member, one bit each.
+///
+/// Two shards of one member are lost together, and a second copy of a shard replaces no other
+/// shard. So the chosen shards differ, and are as many as possible: a maximum matching, by
+/// augmenting paths. The loss of a member then costs at most one of them. If not all members can
+/// count, earlier ones are preferred. A member with `None` may take a missing shard.
+///
+/// ```
+/// let counted = cs_shard::counted_shards(&[0b011, 0b001, 0b001]);
+/// assert_eq!(counted, [Some(1), Some(0), None]);
+/// ```
+pub fn counted_shards(inventories: &[u64]) -> Vec<Option<usize>> {
+    let mut counted = vec![None; inventories.len()];
+    for member in 0..inventories.len() {
+        augment(inventories, member, &mut counted, &mut 0);
+    }
+    counted
+}
+
+/// Finds a shard for a member. Other members change to another of their shards if that helps.
+fn augment(inventories: &[u64], member: usize, counted: &mut [Option<usize>], tried: &mut u64) -> bool {
+    while let untried @ 1.. = inventories[member] & !*tried {
+        let shard = untried.trailing_zeros() as usize;
+        *tried |= 1 << shard;
+        let rival = counted.iter().position(|other| *other == Some(shard));
+        if rival.is_none_or(|rival| augment(inventories, rival, counted, tried)) {
+            counted[member] = Some(shard);
+            return true;
+        }
+    }
+    false
+}

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cs_identity::NodeId;
-use cs_shard::{Config, Member, PartitionMap, Subnet, Weight, Zone, hash_key, spare};
+use cs_shard::{Config, Member, PartitionMap, Subnet, Weight, Zone, counted_shards, hash_key, spare};
 use proptest::prelude::*;
 
 use crate::{id, member};
@@ -88,6 +88,25 @@ fn objects_that_survive_fewer_losses_are_repaired_first() {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
+
+    /// Hall's theorem gives the size of a maximum matching: it is the least sum of some lost members
+    /// and the shards that the others have.
+    #[test]
+    fn as_many_different_shards_count_as_any_loss_of_members_allows(
+        inventories in prop::collection::vec((0u64..64, 0u64..64).prop_map(|(a, b)| a & b), 0..8),
+    ) {
+        let counted = counted_shards(&inventories);
+        for (shard, has) in counted.iter().zip(&inventories) {
+            prop_assert!(shard.is_none_or(|shard| has & 1 << shard != 0));
+        }
+        let sum = |lost: u32| {
+            let others = inventories.iter().enumerate().filter(|(member, _)| lost & 1 << member == 0);
+            (lost.count_ones() + others.fold(0, |all, (_, has)| all | has).count_ones()) as usize
+        };
+        let most = (0..1 << inventories.len()).map(sum).min().unwrap();
+        prop_assert_eq!(counted.iter().flatten().count(), most);
+        prop_assert_eq!(counted.iter().flatten().collect::<BTreeSet<_>>().len(), most);
+    }
 
     /// SHARD-30: a separate check that shards are on as many members, and in as many zones, as
     /// possible.

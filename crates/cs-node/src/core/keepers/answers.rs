@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cs_identity::NodeId;
+use cs_shard::counted_shards;
 
 use crate::core::context::Context;
 use crate::core::keepers::Segment;
@@ -28,8 +29,7 @@ pub(crate) struct Looked {
 /// The shards of a segment that keepers have.
 #[derive(Default)]
 pub(crate) struct Held {
-    /// One shard of each keeper, as a bit. Further shards of a keeper do not count, since they
-    /// would be lost together.
+    /// The shards of each keeper, one bit each.
     shards: BTreeMap<NodeId, u64>,
     enough: u8,
     /// How many shards the complete segment can lose and still be read.
@@ -39,7 +39,7 @@ pub(crate) struct Held {
 impl Looked {
     pub(crate) fn note(&mut self, keeper: NodeId, found: &FoundChunk) {
         let held = self.segments.entry(found.segment.0).or_default();
-        held.shards.insert(keeper, found.shards & found.shards.wrapping_neg());
+        held.shards.insert(keeper, found.shards);
         held.enough = held.enough.max(found.enough);
         held.survives = held.survives.max(found.total.map(|total| total.saturating_sub(found.enough)));
     }
@@ -48,7 +48,8 @@ impl Looked {
     /// that have enough shards and pass `counts`.
     pub(crate) fn readable(&self, counts: impl Fn(&Segment) -> bool) -> Option<(u8, Segment)> {
         let spare = |(segment, held): (&Segment, &Held)| {
-            let shards = held.shards.values().fold(0, |all, shard| all | shard).count_ones() as u8;
+            let inventories: Vec<u64> = held.shards.values().copied().collect();
+            let shards = counted_shards(&inventories).into_iter().flatten().count() as u8;
             Some((shards.checked_sub(held.enough.max(1))?, *segment))
         };
         // Every device chooses the same segment. Other segments with the same chunks are then no

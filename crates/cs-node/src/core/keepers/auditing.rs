@@ -22,7 +22,7 @@ use cs_identity::NodeId;
 use cs_store::segment::{Piece, SegmentInfo};
 
 use crate::core::context::Context;
-use crate::core::keepers::{Question, Segment, info_of, segments_from, shards_in};
+use crate::core::keepers::{Question, Segment, info_of, proves, segments_from, shards_in};
 use crate::core::space::Space;
 use crate::wire::FoundChunk;
 
@@ -184,8 +184,7 @@ impl Space {
                 self.read_shard(cx, keeper, &segment, piece, Question::Audit(step));
             }
             Step::Proof { segment, piece, info } => {
-                let data = data.filter(|data| data.len() == piece.length as usize);
-                if data.is_some_and(|data| info.is_intact(piece.shard, piece.offset, &data)) {
+                if data.is_some_and(|data| proves(&info, piece, &data)) {
                     self.pass_audit(cx, keeper, INTERVAL);
                 } else {
                     self.fail_audit(cx, keeper, segment, Some(piece));

@@ -17,6 +17,8 @@ pub(crate) const SEGMENTS_OF_CHUNK: usize = 4;
 /// The key prefix of the shards of a segment that are here. The space's ID and the segment's name
 /// follow.
 const SHARDS: &[u8] = b"shelf/shards/";
+/// The key prefix of the last census of a segment. The space's ID and the segment's name follow.
+const CENSUS: &[u8] = b"shelf/census/";
 
 /// The part of a segment that this keeper has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -119,6 +121,11 @@ impl Space {
 
     pub(crate) fn unlist_segment(&self, cx: &mut Context, segment: &Segment) {
         cx.store.remove_local(&self.row_key(segment));
+        cx.store.remove_local(&self.census_key(segment));
+    }
+
+    pub(crate) fn census_key(&self, segment: &Segment) -> Vec<u8> {
+        [CENSUS, self.id.as_bytes(), &segment[..31]].concat()
     }
 
     fn row_key(&self, segment: &Segment) -> Vec<u8> {

@@ -14,7 +14,9 @@
 //! |---|---|---|
 //! | `shelf` | the keeper | checks and stores objects, and answers the questions of members |
 //! | `inventory` | the keeper | lists its shards, and which segment has which chunk |
-//! | `mending` | the keeper | compares its shards with those of other keepers, and rebuilds lost ones |
+//! | `mending` | the keeper | asks other keepers for their shards, and plans repairs |
+//! | `census` | the keeper | decides which keeper counts for which shard |
+//! | `rebuilding` | the keeper | computes one lost shard, and sends it to its new keeper |
 //! | `scrubbing` | the keeper | reads its objects: slowly all the time, and quickly after one was damaged |
 //! | `renewal` | a device | reports weekly what is in use, so that keepers can remove the rest |
 //! | `packing` | a device | finds what is in use, and packs half-empty segments again |
@@ -32,6 +34,7 @@
 mod advice;
 mod answers;
 mod auditing;
+mod census;
 mod clearing;
 mod confirmed;
 mod inventory;
@@ -39,6 +42,7 @@ mod mending;
 mod packing;
 mod questions;
 mod reading;
+mod rebuilding;
 mod renewal;
 mod report;
 mod scrubbing;
@@ -54,7 +58,7 @@ use std::time::Duration;
 use cs_erasure::AnyCode;
 use cs_identity::{NodeId, Rights, Signed, SpaceId};
 use cs_shard::{Config, Member, PartitionMap, Subnet, Weight, Zone};
-use cs_store::segment::{Coding, SegmentInfo, object_name};
+use cs_store::segment::{Coding, Piece, SegmentInfo, object_name};
 use cs_store::vault::{Vault, VaultError};
 use cs_store::{Disk, vault};
 use cs_transport::wire::Lane;
@@ -195,6 +199,11 @@ fn info_of(segment: &Segment, bytes: Option<Vec<u8>>) -> Option<SegmentInfo> {
     (object_name(&info.id(), None) == info_name(segment)).then(|| info.into_value())
 }
 
+/// Whether an info proves that these are the bytes of a piece, which consists of whole blocks.
+fn proves(info: &SegmentInfo, piece: Piece, bytes: &[u8]) -> bool {
+    bytes.len() == piece.length as usize && info.is_intact(piece.shard, piece.offset, bytes)
+}
+
 /// A member's knowledge of the keepers of a space, and its work with them.
 #[derive(Default)]
 pub(crate) struct Keepers {
@@ -260,6 +269,11 @@ impl Space {
         offers.filter(|(peer, _)| self.is_linked_keeper(peer) && !self.distrusts(peer))
     }
 
+    /// Returns the same, and the offer of this member if it is a keeper.
+    fn offers_with_own(&self) -> impl Iterator<Item = (NodeId, Offer)> {
+        self.offers().chain(self.shelf.as_ref().map(|shelf| (self.me, shelf.own_offer())))
+    }
+
     /// Returns the connected keepers whose shards count.
     fn trusted_keepers(&self) -> Vec<NodeId> {
         self.offers().map(|(peer, _)| peer).collect()
@@ -322,6 +336,7 @@ impl Space {
         }
         // A keeper also sends an offer after each new segment. That is no reason to compare them all.
         if before.is_none_or(|before| offer.losses != before.losses || offer.free > before.free) {
+            self.keepers.mending.avoided.remove(&peer);
             self.compare_soon(cx.now);
         }
         if self.keeps.is_some() {
@@ -359,6 +374,9 @@ impl Space {
         self.forget_holder(&peer);
         self.end_questions(cx, peer);
         self.stop_sending_to(cx, &peer);
+        if self.keepers.mending.job().is_some_and(|job| job.to == peer) {
+            self.fail_repair(cx, None);
+        }
         self.compare_soon(cx.now);
     }
 
@@ -367,13 +385,12 @@ impl Space {
     /// shard.
     fn places(
         &self,
-        cx: &Context,
         info: &SegmentInfo,
         segment: &Segment,
         held: &[Vec<NodeId>],
+        may_take: impl Fn(&NodeId) -> bool,
     ) -> Vec<(usize, NodeId)> {
-        let mut offers: BTreeMap<NodeId, Offer> = self.offers().collect();
-        offers.extend(self.shelf.as_ref().map(|shelf| (cx.me, shelf.own_offer())));
+        let offers: BTreeMap<NodeId, Offer> = self.offers_with_own().collect();
         let member = |(id, offer): (&NodeId, &Offer)| {
             // The weight is the room in GB, within the range of weights.
             let hundredths = (offer.room / 1_000_000_000).clamp(1, 10_000) as u16;
@@ -385,7 +402,7 @@ impl Space {
             Config { partitions: 256, replicas: info.coding.total().min(16) as u8, ..Config::default() };
         let Ok(map) = PartitionMap::new(config, &members) else { return Vec::new() };
         let needed = u64::from(info.shard_length());
-        map.place_shards(segment, held, |id| offers.get(id).is_some_and(|offer| offer.free > needed))
+        map.place_shards(segment, held, |id| may_take(id) && offers[id].free > needed)
     }
 
     /// Sends an object to a keeper, in parts of [`MAX_PART`] bytes.

@@ -41,7 +41,7 @@ pub(crate) enum Question {
     /// A step of an audit.
     Audit(Step),
     /// A part of a shard, to rebuild another one.
-    Rebuild { segment: Segment, piece: Piece },
+    Rebuild(Piece),
 }
 
 #[derive(Default)]
@@ -149,14 +149,14 @@ impl Space {
             Question::ToStore => self.found_to_store(cx, from, found),
             Question::ToPurge => self.found_to_purge(cx, from, found),
             Question::ToRead(chunks) => self.found_to_read(cx, from, chunks, found),
-            Question::Compare => self.hear_shards(cx, from, found),
+            Question::Compare => self.take_claims(cx, from, found),
             Question::Info(segment) => self.take_info(cx, from, segment, data),
             Question::Weigh(segment) => self.weighed(cx, segment, data),
             Question::Source { chunk, piece, source } => {
                 self.take_source(cx, from, chunk, (piece, source), data)
             }
             Question::Audit(step) => self.continue_audit(cx, from, step, found, data),
-            Question::Rebuild { segment, piece } => self.take_range(cx, from, segment, piece, data),
+            Question::Rebuild(piece) => self.take_range(cx, from, piece, data),
         }
     }
 

@@ -142,7 +142,8 @@ impl Space {
         let info = Signed::sign(&cx.secret, coded.info.clone());
         let id = info.id();
         self.note_sound(cx, &object_name(&id, Some(0)));
-        let placed = self.places(cx, &info, &object_name(&id, Some(0)), &vec![Vec::new(); coding.total()]);
+        let nowhere = vec![Vec::new(); coding.total()];
+        let placed = self.places(&info, &object_name(&id, Some(0)), &nowhere, |_| true);
         for (_, keeper) in &placed {
             self.send_object(cx, *keeper, Lane::Normal, object_name(&id, None), info.bytes());
         }
