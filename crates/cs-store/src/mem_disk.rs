@@ -41,6 +41,7 @@ struct State {
     capacity: Option<u64>,
     power_left: Option<u64>,
     sync_fails: bool,
+    open_fails: bool,
     traffic: Traffic,
 }
 
@@ -104,6 +105,11 @@ impl MemDisk {
         self.state().sync_fails = fails;
     }
 
+    /// Makes each opening of a file fail, as in a process with too many open files.
+    pub fn fail_open(&self, fails: bool) {
+        self.state().open_fails = fails;
+    }
+
     /// Inverts one bit of a file (`bit` counts from its start), in the visible and the durable
     /// content. Returns `false` if the file is missing or shorter.
     pub fn flip_bit(&self, name: &str, bit: u64) -> bool {
@@ -151,6 +157,9 @@ impl Disk for MemDisk {
 
     fn open(&self, name: &str) -> io::Result<MemFile> {
         let mut state = self.state();
+        if state.open_fails {
+            return Err(io::Error::other("planted: the file cannot be opened"));
+        }
         let node = match state.names.get(name) {
             Some(node) => *node,
             None => {

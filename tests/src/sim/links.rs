@@ -275,9 +275,9 @@ impl World {
 /// Changes the last byte of a part that a keeper sends.
 fn with_wrong_part(bytes: Vec<u8>) -> Vec<u8> {
     match Message::from_bytes(&bytes) {
-        Ok(Message::Keeping { space, what: Keeping::Part { number, data: Some(mut data) } }) => {
+        Ok(Message::Keeping { space, what: Keeping::Part { number, data: Some(mut data), is_busy } }) => {
             data.last_mut().into_iter().for_each(|byte| *byte ^= 1);
-            Message::Keeping { space, what: Keeping::Part { number, data: Some(data) } }.to_bytes()
+            Message::Keeping { space, what: Keeping::Part { number, data: Some(data), is_busy } }.to_bytes()
         }
         _ => bytes,
     }

@@ -85,6 +85,9 @@ pub enum Keeping {
         /// Length of the part in bytes, at most [`MAX_PART`]. 0 asks for a whole info.
         #[n(3)]
         length: u32,
+        /// Whether the sender can do without this keeper, if it is busy (NODE-35).
+        #[n(4)]
+        has_others: Option<bool>,
     },
     /// Answers [`Keeping::Read`]. The data is `None` if the object is missing or damaged.
     #[n(4)]
@@ -95,6 +98,9 @@ pub enum Keeping {
         /// The bytes of the part.
         #[n(1)]
         data: Option<ByteVec>,
+        /// Whether the keeper has refused the request because too many others wait.
+        #[n(2)]
+        is_busy: Option<bool>,
     },
     /// Stores a part of an object. A device sends the parts in order, and one object after the
     /// other. They may arrive in another order. The parts of a shard consist of whole blocks

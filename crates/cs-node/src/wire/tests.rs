@@ -24,10 +24,17 @@ fn keeping() -> impl Strategy<Value = Keeping> {
         }),
         (any::<u32>(), proptest::collection::vec(found, 0..4))
             .prop_map(|(number, chunks)| Keeping::Found { number, chunks }),
-        (any::<u32>(), key(), any::<u32>(), 0..MAX_PART as u32)
-            .prop_map(|(number, object, offset, length)| Keeping::Read { number, object, offset, length }),
-        (any::<u32>(), proptest::option::of(bytes()))
-            .prop_map(|(number, data)| Keeping::Part { number, data }),
+        (any::<u32>(), key(), any::<u32>(), 0..MAX_PART as u32, any::<Option<bool>>()).prop_map(
+            |(number, object, offset, length, has_others)| Keeping::Read {
+                number,
+                object,
+                offset,
+                length,
+                has_others
+            }
+        ),
+        (any::<u32>(), proptest::option::of(bytes()), any::<Option<bool>>())
+            .prop_map(|(number, data, is_busy)| Keeping::Part { number, data, is_busy }),
         (key(), 0..9u32, bytes()).prop_map(|(object, offset, data)| Keeping::Store {
             object,
             offset,

@@ -48,7 +48,7 @@ impl Census {
 
     /// Returns the shards that can be read now.
     pub(crate) fn present(&self) -> u64 {
-        self.claims.values().fold(0, |all, shards| all | shards)
+        union(&self.claims)
     }
 
     /// Returns the shards for which no keeper counts.
@@ -63,6 +63,11 @@ impl Census {
         able.sort_by_cached_key(|(id, _)| draw(segment, id));
         able.iter().position(|(id, _)| *id == keeper)
     }
+}
+
+/// Returns the shards that any keeper claims.
+pub(crate) fn union(claims: &Claims) -> u64 {
+    claims.values().fold(0, |all, shards| all | shards)
 }
 
 /// Returns a random number for a segment and a keeper. All keepers get the same one.

@@ -264,7 +264,9 @@ impl Space {
             self.keepers.mending.round.hopeless += usize::from(is_hopeless);
             return;
         }
-        self.remove_damaged(cx, &segment, row);
+        if row.damaged != 0 && self.are_enough(&segment, row, present & !missing) {
+            self.remove_damaged(cx, &segment, row);
+        }
         let takers = self.offers_with_own().filter(|(keeper, _)| !census.holders.contains(&Some(*keeper)));
         let free = takers.map(|(_, offer)| offer.free).max().filter(|_| missing != 0);
         let (Some(free), Some(rank)) = (free, census.rank(&segment, &cx.me)) else { return };

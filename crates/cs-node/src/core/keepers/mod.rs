@@ -14,6 +14,7 @@
 //! |---|---|---|
 //! | `shelf` | the keeper | checks and stores objects, and answers the questions of members |
 //! | `inventory` | the keeper | lists its shards, and which segment has which chunk |
+//! | `serving` | the keeper | reads objects for members in turn, and refuses them if it is busy |
 //! | `mending` | the keeper | asks other keepers for their shards, and plans repairs |
 //! | `census` | the keeper | decides which keeper counts for which shard |
 //! | `rebuilding` | the keeper | computes one lost shard, and sends it to its new keeper |
@@ -47,6 +48,7 @@ mod renewal;
 mod report;
 mod scrubbing;
 mod sending;
+mod serving;
 mod shelf;
 mod storing;
 
@@ -78,6 +80,7 @@ use questions::{Question, Questions};
 use reading::Reading;
 use scrubbing::Scrubbing;
 use sending::Sending;
+use serving::Serving;
 use storing::Storing;
 
 /// How long a device that has just reached a keeper waits for the other keepers, before it sends
@@ -218,6 +221,7 @@ pub(crate) struct Keepers {
     pub(crate) storing: Storing,
     reading: Reading,
     auditing: Auditing,
+    serving: Serving,
     mending: Mending,
     scrubbing: Scrubbing,
     clearing: Clearing,
@@ -225,17 +229,18 @@ pub(crate) struct Keepers {
 
 impl Keepers {
     pub(crate) fn timeout(&self) -> Option<Duration> {
-        let Self { questions, storing, sending, auditing, mending, scrubbing, .. } = self;
+        let Self { questions, storing, sending, reading, auditing, mending, scrubbing, .. } = self;
         let waits = [
             questions.timeout(),
             storing.timeout(),
             sending.timeout(),
+            reading.timeout(),
             auditing.timeout(),
             mending.timeout(),
             scrubbing.timeout(),
         ];
         let Confirmed { doubt_at, quiet_at, .. } = self.confirmed;
-        let plans = [doubt_at, quiet_at, self.renew_at, self.clearing.at];
+        let plans = [doubt_at, quiet_at, self.renew_at, self.clearing.at, self.serving.at];
         waits.into_iter().chain(plans).flatten().min()
     }
 }
@@ -247,7 +252,9 @@ impl Space {
         self.on_confirmed_timeout(cx);
         self.on_renewal_timeout(cx);
         self.store_more(cx);
+        self.on_reading_timeout(cx);
         self.on_shelf_timeout(cx);
+        self.on_serving_timeout(cx);
         self.on_auditing_timeout(cx);
         self.on_mending_timeout(cx);
         self.check_witness(cx);
@@ -308,7 +315,8 @@ impl Space {
                 self.on_offer(cx, peer, Offer { room, free, place, losses }, number);
             }
             Keeping::Found { number, chunks } => self.on_keeper_answer(cx, peer, number, &chunks, None),
-            Keeping::Part { number, data } => {
+            Keeping::Part { number, is_busy: Some(true), .. } => self.on_keeper_busy(cx, peer, number),
+            Keeping::Part { number, data, .. } => {
                 self.on_keeper_answer(cx, peer, number, &[], data.map(Vec::from))
             }
             Keeping::Stored { object, outcome } if self.shelf.is_some() => {
@@ -365,6 +373,7 @@ impl Space {
         if let Some(shelf) = &mut self.shelf {
             shelf.peer_gone(&peer);
         }
+        self.keepers.serving.peer_gone(&peer);
         if self.keepers.offers.remove(&peer).is_none() {
             return;
         }

@@ -30,8 +30,8 @@ pub(crate) enum Question {
     ToRead(Vec<ChunkId>),
     /// The info of a segment from which a chunk is fetched.
     Info(Segment),
-    /// A source of one piece of a chunk.
-    Source { chunk: ChunkId, piece: usize, source: usize },
+    /// A source of one piece of a chunk. If others have it too, the keeper may refuse as busy.
+    Source { chunk: ChunkId, piece: usize, source: usize, has_others: bool },
     /// Which chunks of a purged path the keeper has.
     ToPurge,
     /// The info of a segment, to compare its size with what is in use.
@@ -118,7 +118,8 @@ impl Space {
         question: Question,
     ) {
         let (number, object) = (self.keepers.questions.add(keeper, question), info_name(segment).into());
-        self.say_keeping(cx, keeper, Lane::Normal, Keeping::Read { number, object, offset: 0, length: 0 });
+        let read = Keeping::Read { number, object, offset: 0, length: 0, has_others: None };
+        self.say_keeping(cx, keeper, Lane::Normal, read);
     }
 
     /// Asks a keeper for a part of a shard.
@@ -130,9 +131,11 @@ impl Space {
         Piece { shard, offset, length }: Piece,
         question: Question,
     ) {
+        let has_others = matches!(question, Question::Source { has_others: true, .. }).then_some(true);
         let (number, object) =
             (self.keepers.questions.add(keeper, question), shard_name(segment, shard).into());
-        self.say_keeping(cx, keeper, Lane::Normal, Keeping::Read { number, object, offset, length });
+        let read = Keeping::Read { number, object, offset, length, has_others };
+        self.say_keeping(cx, keeper, Lane::Normal, read);
     }
 
     /// Takes an answer: the chunks that were found, or the data that was read.
@@ -152,11 +155,22 @@ impl Space {
             Question::Compare => self.take_claims(cx, from, found),
             Question::Info(segment) => self.take_info(cx, from, segment, data),
             Question::Weigh(segment) => self.weighed(cx, segment, data),
-            Question::Source { chunk, piece, source } => {
+            Question::Source { chunk, piece, source, .. } => {
                 self.take_source(cx, from, chunk, (piece, source), data)
             }
             Question::Audit(step) => self.continue_audit(cx, from, step, found, data),
             Question::Rebuild(piece) => self.take_range(cx, from, piece, data),
+        }
+    }
+
+    /// Takes the refusal of a busy keeper. If it had no right to refuse, it counts as having nothing.
+    pub(crate) fn on_keeper_busy(&mut self, cx: &mut Context, from: NodeId, number: u32) {
+        match self.keepers.questions.open.get(&(from, number)) {
+            Some(&Question::Source { chunk, piece, source, has_others: true }) => {
+                self.keepers.questions.take(from, number);
+                self.source_is_busy(cx, from, chunk, (piece, source));
+            }
+            _ => self.on_keeper_answer(cx, from, number, &[], None),
         }
     }
 

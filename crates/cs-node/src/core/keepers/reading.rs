@@ -2,16 +2,16 @@
 //!
 //! For [`Fetch`](crate::core::space::files::fetch::Fetch), all connected keepers together are one
 //! peer, [`KEEPERS`]. This module finds the segment that holds a chunk, and the keepers that have
-//! its shards. For that it waits for the answers of all connected keepers, so a slow one delays the
-//! first chunks. [`Holders`](crate::core::space::holders::Holders) chooses among the keepers that
-//! have a shard. A needed shard may be missing, or only a slow keeper may have it. Then its bytes
-//! are computed from the same range of other shards. The chunk is then checked and decrypted, and
-//! goes to the folder like any other.
+//! its shards. Once enough of them have answered, it waits only briefly for the others.
+//! [`Holders`](crate::core::space::holders::Holders) chooses among the keepers that have a shard. A
+//! needed shard may be missing, or only a slow or busy keeper may have it. Then its bytes are
+//! computed from the same range of other shards. The chunk is then checked and decrypted, and goes
+//! to the folder like any other.
 //!
 //! If a chunk does not decrypt, it is read again in whole blocks. Their signed hashes show which
 //! keeper sent wrong bytes, and the other keepers are read instead.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -22,6 +22,7 @@ use cs_identity::{NodeId, OpId, SecretKey};
 use cs_store::segment::{BLOCK, Piece, SegmentInfo};
 
 use crate::core::context::Context;
+use crate::core::keepers::census::{Claims, union};
 use crate::core::keepers::{Question, Segment, code_of, info_of, shards_in};
 use crate::core::space::Space;
 use crate::core::space::holders::Need;
@@ -54,7 +55,9 @@ pub(crate) struct Reading {
     names: BTreeMap<[u8; 32], ChunkId>,
     infos: BTreeMap<[u8; 32], Arc<SegmentInfo>>,
     /// Which keeper has which shards of a segment, one bit each.
-    holders: BTreeMap<[u8; 32], BTreeMap<NodeId, u64>>,
+    holders: BTreeMap<Segment, Claims>,
+    /// Chunks of which enough shards are known, and when the wait for further answers ends.
+    readable: VecDeque<(Duration, ChunkId)>,
 }
 
 #[derive(Default)]
@@ -70,6 +73,12 @@ struct Sought {
     pieces: Vec<Part>,
     /// The info of that segment, if the chunk is being read in whole blocks to check their hashes.
     checked_by: Option<Arc<SegmentInfo>>,
+    /// The keepers that could not send the right bytes from that segment. They may still have the
+    /// right bytes of other chunks.
+    failed: Vec<NodeId>,
+    /// The keepers that refused as busy. The first one is avoided. After a second refusal, all may
+    /// be busy: the chunk is then read in the cheapest way, and nobody may refuse.
+    busy: Vec<NodeId>,
     /// Whether a read has given wrong bytes.
     is_suspect: bool,
     /// Set if the chunk is read as a sample, to check this segment.
@@ -107,6 +116,10 @@ impl Part {
 }
 
 impl Reading {
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        self.readable.front().map(|(at, _)| *at)
+    }
+
     /// Ends the reading of a chunk, and returns its state.
     fn forget(&mut self, chunk: &ChunkId) -> Sought {
         let sought = self.chunks.remove(chunk).unwrap_or_default();
@@ -114,31 +127,33 @@ impl Reading {
         sought
     }
 
-    /// Chooses the segment that a chunk is read from: the one with the most shards to spare.
-    fn best_place(&mut self, chunk: &ChunkId) -> Option<([u8; 32], Segment)> {
-        let places = &self.chunks.get(chunk)?.places;
-        let spare = |(segment, (_, enough)): &(&Segment, &([u8; 32], u8))| {
-            self.shards(segment).len() as i64 - i64::from(*enough)
+    /// Returns the segment of a chunk that has the most shards to spare, and that number.
+    fn best_place(&self, sought: &Sought) -> Option<(i64, ([u8; 32], Segment))> {
+        let place = |(segment, (name, enough)): (&Segment, &([u8; 32], u8))| {
+            let shards = self.holders.get(segment).map_or(0, |holders| union(holders).count_ones());
+            (i64::from(shards) - i64::from(*enough), (*name, *segment))
         };
-        let place = places.iter().max_by_key(spare).map(|(segment, (name, _))| (*name, *segment));
-        self.chunks.get_mut(chunk)?.place = place;
-        place
+        sought.places.iter().map(place).max()
     }
 
+    /// Returns the shards of a segment that keepers other than these have.
+    fn holders_without(&self, segment: &Segment, left_out: &[&[NodeId]]) -> Claims {
+        let mut holders = self.holders.get(segment).cloned().unwrap_or_default();
+        holders.retain(|keeper, _| !left_out.iter().any(|some| some.contains(keeper)));
+        holders
+    }
+}
+
+impl Source {
     /// Returns the keepers that have one of these shards, each with the range of the piece in its
     /// shard.
-    fn source(&self, segment: &[u8; 32], shards: &[usize], piece: &Piece) -> Option<Source> {
+    fn among(holders: &Claims, shards: &[usize], piece: &Piece) -> Option<Self> {
         let place = |(keeper, held): (&NodeId, &u64)| {
             let shard = *shards.iter().find(|shard| held & 1 << **shard != 0)?;
             Some((*keeper, Piece { shard, ..*piece }))
         };
-        let places: Vec<_> = self.holders.get(segment)?.iter().filter_map(place).collect();
-        (!places.is_empty()).then_some(Source { places, bytes: None })
-    }
-
-    fn shards(&self, segment: &[u8; 32]) -> Vec<usize> {
-        let all = self.holders.get(segment).into_iter().flatten().fold(0, |all, (_, shards)| all | shards);
-        shards_in(all).collect()
+        let places: Vec<_> = holders.iter().filter_map(place).collect();
+        (!places.is_empty()).then_some(Self { places, bytes: None })
     }
 }
 
@@ -210,9 +225,24 @@ impl Space {
                 .insert(from, found.shards | found.damaged.unwrap_or(0));
         }
         for chunk in chunks {
-            let Some(sought) = self.keepers.reading.chunks.get_mut(&chunk) else { continue };
+            let reading = &mut self.keepers.reading;
+            let Some(sought) = reading.chunks.get_mut(&chunk) else { continue };
             sought.unanswered = sought.unanswered.saturating_sub(1);
-            if sought.unanswered == 0 && sought.pieces.is_empty() {
+            if sought.place.is_some() {
+                continue;
+            }
+            if sought.unanswered == 0 {
+                self.begin_chunk(cx, chunk);
+            } else if reading.best_place(&reading.chunks[&chunk]).is_some_and(|(spare, _)| spare >= 0) {
+                reading.readable.push_back((cx.now + FAST, chunk));
+            }
+        }
+    }
+
+    /// Begins to read the chunks that wait only for the answers of slow keepers.
+    pub(crate) fn on_reading_timeout(&mut self, cx: &mut Context) {
+        while let Some((_, chunk)) = self.keepers.reading.readable.pop_front_if(|(at, _)| *at <= cx.now) {
+            if self.keepers.reading.chunks.get(&chunk).is_some_and(|sought| sought.place.is_none()) {
                 self.begin_chunk(cx, chunk);
             }
         }
@@ -222,25 +252,32 @@ impl Space {
     /// first.
     fn begin_chunk(&mut self, cx: &mut Context, chunk: ChunkId) {
         let reading = &mut self.keepers.reading;
-        let Some((name, segment)) = reading.best_place(&chunk) else {
-            return self.end_chunk(cx, chunk, None);
+        let Some(sought) = reading.chunks.get(&chunk) else { return };
+        let Some((name, segment)) = sought.place.or_else(|| Some(reading.best_place(sought)?.1)) else {
+            if sought.unanswered == 0 {
+                self.end_chunk(cx, chunk, None);
+            }
+            return;
         };
+        let avoided = if sought.busy.len() == 1 { &sought.busy[..] } else { &[] };
+        let holders = reading.holders_without(&segment, &[&sought.failed, avoided]);
+        let is_suspect = sought.is_suspect;
+        reading.chunks.entry(chunk).and_modify(|sought| sought.place = Some((name, segment)));
         let Some(info) = reading.infos.get(&segment).cloned() else {
             if self.keepers.questions.any(|question| matches!(question, Question::Info(of) if *of == segment))
             {
                 return;
             }
-            let holder = reading.holders.get(&segment).and_then(|holders| holders.keys().next().copied());
+            let holder = holders.into_keys().min_by_key(|it| self.files.fetch.holders.expected(cx.now, it));
             let Some(holder) = holder else { return self.try_other_segment(cx, chunk) };
             return self.read_info(cx, holder, &segment, Question::Info(segment));
         };
-        let is_suspect = reading.chunks.get(&chunk).is_some_and(|sought| sought.is_suspect);
         let part = |piece: &Piece| {
             let read = if is_suspect { whole_blocks(&info, piece) } else { *piece };
             let start = (piece.offset - read.offset) as usize;
             Some(Part {
                 range: start..start + piece.length as usize,
-                ..self.part(cx.now, &info, &segment, &read)?
+                ..self.part(cx.now, &info, &holders, &read)?
             })
         };
         let parts = info.pieces(&name).and_then(|pieces| pieces.iter().map(part).collect::<Option<Vec<_>>>());
@@ -261,12 +298,12 @@ impl Space {
     }
 
     /// Returns where the bytes of a piece are. `None` if connected keepers have too few shards.
-    fn part(&self, now: Duration, info: &SegmentInfo, segment: &[u8; 32], piece: &Piece) -> Option<Part> {
-        let reading = &self.keepers.reading;
-        let available = reading.shards(segment);
+    fn part(&self, now: Duration, info: &SegmentInfo, holders: &Claims, piece: &Piece) -> Option<Part> {
+        let available: Vec<usize> =
+            shards_in(union(holders)).filter(|shard| *shard < info.coding.total()).collect();
         let length = piece.length as usize;
         let direct = if info.coding.is_copies() { &available[..] } else { &[piece.shard] };
-        let direct = reading.source(segment, direct, piece);
+        let direct = Source::among(holders, direct, piece);
         // How long the fastest keeper of a source is expected to take.
         let time = |source: &Source| {
             let times =
@@ -281,7 +318,7 @@ impl Space {
         let others: Vec<usize> = available.into_iter().filter(|shard| *shard != piece.shard).collect();
         let rebuild = || {
             let repair = code_of(info.coding)?.repair(&others, &[piece.shard]).ok()?;
-            let source = |shard: &usize| reading.source(segment, &[*shard], piece);
+            let source = |shard: &usize| Source::among(holders, &[*shard], piece);
             let sources: Vec<Source> = repair.sources().iter().map(source).collect::<Option<_>>()?;
             Some(Part { range: 0..length, repair: Some(repair), sources })
         };
@@ -306,7 +343,25 @@ impl Space {
         let places = sought.pieces.get(piece).and_then(|part| part.sources.get(source));
         let place = places.and_then(|source| source.places.iter().find(|(holder, _)| *holder == keeper));
         let (Some((_, asked)), Some((_, segment))) = (place.copied(), sought.place) else { return };
-        self.read_shard(cx, keeper, &segment, asked, Question::Source { chunk, piece, source });
+        let others = self.keepers.reading.holders_without(&segment, &[&sought.failed, &[keeper]]);
+        let are_enough = |(_, enough): &(_, u8)| union(&others).count_ones() >= u32::from(*enough);
+        let has_others = sought.busy.len() < 2 && sought.places.get(&segment).is_some_and(are_enough);
+        self.read_shard(cx, keeper, &segment, asked, Question::Source { chunk, piece, source, has_others });
+    }
+
+    /// Chooses other sources for a chunk, since a keeper is busy.
+    pub(crate) fn source_is_busy(
+        &mut self,
+        cx: &mut Context,
+        from: NodeId,
+        chunk: ChunkId,
+        (piece, source): (usize, usize),
+    ) {
+        let Some(sought) = self.keepers.reading.chunks.get_mut(&chunk) else { return };
+        if self.files.fetch.holders.refused(cx.now, &Need::Source { chunk, piece, source }, &from).is_none() {
+            sought.busy.push(from);
+            self.begin_again(cx, chunk);
+        }
     }
 
     /// Takes one source of a piece. `None` means that the keeper does not have it.
@@ -329,7 +384,9 @@ impl Space {
             data.len() == asked.length as usize && sought.checked_by.as_ref().is_none_or(is_signed)
         };
         let Some(data) = data.filter(is_right) else {
-            reading.holders.entry(segment).or_default().remove(&from);
+            sought.failed.push(from);
+            // A busy keeper may be needed now.
+            sought.busy.clear();
             self.files.fetch.holders.refused(cx.now, &need, &from);
             let blocks = sought.checked_by.is_some().then_some(*asked);
             self.suspect(cx.now, from, segment, blocks);
@@ -355,6 +412,9 @@ impl Space {
             Some(info) => {
                 if reading.infos.len() >= INFOS {
                     reading.infos.clear();
+                    let needed: BTreeSet<_> =
+                        reading.chunks.values().flat_map(|it| it.places.keys()).collect();
+                    reading.holders.retain(|segment, _| needed.contains(segment));
                 }
                 reading.infos.insert(segment, Arc::new(info));
             }
@@ -364,11 +424,8 @@ impl Space {
                 }
             }
         }
-        let waits = |sought: &Sought| {
-            sought.pieces.is_empty()
-                && sought.unanswered == 0
-                && sought.place.is_some_and(|(_, at)| at == segment)
-        };
+        let waits =
+            |sought: &Sought| sought.pieces.is_empty() && sought.place.is_some_and(|(_, at)| at == segment);
         let waiting: Vec<ChunkId> =
             reading.chunks.iter().filter(|(_, sought)| waits(sought)).map(|(chunk, _)| *chunk).collect();
         waiting.into_iter().for_each(|chunk| self.begin_chunk(cx, chunk));
@@ -397,6 +454,7 @@ impl Space {
             && let Some((_, segment)) = sought.place.take()
         {
             sought.places.remove(&segment);
+            (sought.failed, sought.busy) = Default::default();
         }
         self.begin_again(cx, chunk);
     }

@@ -12,11 +12,11 @@ use cs_shard::Zone;
 use cs_store::segment::{MAX_SEGMENT, SegmentInfo, object_name, parse_name};
 use cs_store::vault::VaultError;
 use cs_transport::wire::Lane;
-use minicbor::bytes::ByteVec;
 
 use crate::api::{Problem, ProblemCode};
 use crate::core::context::Context;
 use crate::core::keepers::inventory::{Row, Walk};
+use crate::core::keepers::serving::Read;
 use crate::core::keepers::{AnyVault, Keeps, Offer, Segment, code_of, info_name, shard_name, shards_in};
 use crate::core::space::{Fault, Link, Space};
 use crate::wire::{ABILITY_KEEPING, Keeping, MAX_NAMES, Outcome, RETENTION_DAYS, split_ids};
@@ -245,12 +245,9 @@ impl Space {
                 let chunks = split_ids(&names).flat_map(|name| self.find(cx, name)).take(MAX_NAMES).collect();
                 self.say_keeping(cx, peer, Lane::Normal, Keeping::Found { number, chunks });
             }
-            Keeping::Read { number, object, offset, length } => {
-                let data = self.read_object(object.0, offset, length).map(ByteVec::from);
-                if data.is_none() && self.is_listed(cx, &object.0) {
-                    self.scrub(cx);
-                }
-                self.say_keeping(cx, peer, Lane::Bulk, Keeping::Part { number, data });
+            Keeping::Read { number, object, offset, length, has_others } => {
+                let read = Read { number, object: object.0, offset, length };
+                self.admit_read(cx, peer, read, has_others == Some(true));
             }
             Keeping::Store { object, offset, length, data } => {
                 let shelf = self.shelf.as_mut().expect("looked at above");
@@ -409,7 +406,7 @@ impl Space {
 
     /// Removes the damaged shards of a segment, which the intact shards of keepers can replace.
     pub(crate) fn remove_damaged(&mut self, cx: &mut Context, segment: &Segment, row: Row) {
-        let Some(shelf) = self.shelf.as_mut().filter(|_| row.damaged != 0) else { return };
+        let Some(shelf) = &mut self.shelf else { return };
         if shards_in(row.damaged).all(|shard| shelf.vault.remove(&shard_name(segment, shard)).is_ok()) {
             shelf.offer_at.get_or_insert(cx.now + TELL_AFTER);
             self.note_shards(cx, segment, Row { damaged: 0, ..row });

@@ -16,11 +16,11 @@ use crate::wire::{MAX_IDS, Message, split_pairs};
 /// half of the time after which the peer treats this device as silent.
 const WAIT_LIMIT: Duration = Duration::from_secs(5);
 
-/// The chunks that the folder is reading for peers, one after the other (NODE-35).
+/// The reads that a folder or a vault does for peers, one after the other (NODE-35).
 #[derive(Debug)]
 pub(crate) struct Desk {
     admission: Admission,
-    /// When the folder began to read the present chunk.
+    /// When the present read began.
     since: Duration,
 }
 
@@ -35,7 +35,7 @@ impl Default for Desk {
 
 impl Desk {
     /// Takes a request for a chunk. Returns false if it is refused.
-    fn admit(&mut self, now: Duration, has_others: bool) -> bool {
+    pub(crate) fn admit(&mut self, now: Duration, has_others: bool) -> bool {
         if has_others && self.admission.expected_wait() > WAIT_LIMIT {
             return false;
         }
@@ -45,9 +45,9 @@ impl Desk {
         self.admission.admit().is_ok()
     }
 
-    /// Notes that a chunk was read.
-    fn finish(&mut self, now: Duration) {
-        self.admission.finish(now.saturating_sub(self.since));
+    /// Notes that this many reads are done.
+    pub(crate) fn finish(&mut self, now: Duration, reads: u32) {
+        (0..reads).for_each(|_| self.admission.finish(now.saturating_sub(self.since) / reads));
         self.since = now;
     }
 
@@ -135,7 +135,7 @@ impl Space {
     pub(crate) fn send_chunk(&mut self, cx: &mut Context, to: NodeId, id: [u8; 32], data: Option<Vec<u8>>) {
         let Some(link) = self.links.get_mut(&to) else { return };
         if link.serving.remove(&id).is_some() {
-            self.files.desk.finish(cx.now);
+            self.files.desk.finish(cx.now, 1);
         }
         let Some(data) = data else { return self.refuse_chunk(cx, to, id, false) };
         self.files.bytes_sent += data.len() as u64;
@@ -157,12 +157,12 @@ mod tests {
     fn a_slow_device_refuses_only_chunks_that_others_have() {
         let mut desk = Desk::default();
         assert!(desk.admit(SECOND, true));
-        desk.finish(2 * SECOND);
+        desk.finish(2 * SECOND, 1);
         // Each chunk takes a second, so the seventh would wait for six.
         (0..6).for_each(|_| assert!(desk.admit(3 * SECOND, true)));
         assert!(!desk.admit(3 * SECOND, true));
         assert!(desk.admit(3 * SECOND, false), "nobody else has it");
-        desk.finish(4 * SECOND);
+        desk.finish(4 * SECOND, 1);
         assert!(!desk.admit(4 * SECOND, true));
         desk.forget(2);
         assert!(desk.admit(4 * SECOND, true), "a peer that has gone needs nothing");
