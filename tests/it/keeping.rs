@@ -454,3 +454,33 @@ fn a_keeper_that_started_once_without_its_disk_finds_its_shards_again() {
     world.run_for(20 * SECOND).unwrap();
     assert!(file(&world, 1, "large") == Some(large));
 }
+
+/// NODE-38.
+#[test]
+fn the_report_of_each_file_names_its_devices_and_counts_its_keepers() {
+    let mut world = world_with(98, 4);
+    let (name, value, path) = ("redundancy".into(), "2+2".into(), Some("b/photo".into()));
+    world.ask(0, Request::SetPolicy { space: None, name, value, path }).unwrap().unwrap();
+    put(&mut world, 0, "b/photo", &content(1, 9_000));
+    world.run_for(60 * SECOND).unwrap();
+    world.kill(1);
+    world.run_for(60 * SECOND).unwrap();
+    put(&mut world, 0, "b/note", &content(2, 9_000));
+    put(&mut world, 0, "b/empty", b"");
+    world.run_for(60 * SECOND).unwrap();
+    (2..6).flat_map(|keeper| world.vaults(keeper)).for_each(|disk| disk.set_capacity(Some(0)));
+    put(&mut world, 0, "b/unsent", &content(3, 9_000));
+    world.run_for(60 * SECOND).unwrap();
+
+    let answer = world.ask_now(0, Request::SafeEach { space: None, path: Some("b".into()) });
+    let Some(Ok(Reply::Safe(Safety { each, .. }))) = answer else { panic!("{answer:?}") };
+    let other = [world.id(1).to_string()];
+    let rows = each.iter().map(|it| (it.path.as_str(), it.whole_on == other, it.keepers, it.may_be_lost));
+    let expected = [
+        ("b/empty", false, 4, Some(3)),
+        ("b/note", false, 3, Some(1)),
+        ("b/photo", true, 4, Some(2)),
+        ("b/unsent", false, 0, None),
+    ];
+    assert_eq!(rows.collect::<Vec<_>>(), expected);
+}

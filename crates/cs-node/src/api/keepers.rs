@@ -55,6 +55,29 @@ pub struct Safety {
     /// Names a file for which the keepers have no room, and says what to do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_room: Option<String>,
+    /// Each file and document, by path. Empty unless the request was
+    /// [`SafeEach`](crate::api::Request::SafeEach).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub each: Vec<FileSafety>,
+}
+
+/// Where the newest content of one file or document is, as far as this device knows.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FileSafety {
+    /// Its path in the space.
+    pub path: String,
+    /// Whether this device has it.
+    pub here: bool,
+    /// The IDs of other devices that had all files at some time after it last changed. Devices that
+    /// keep only some files do not report which ones, and are not listed.
+    pub whole_on: Vec<String>,
+    /// How many keepers store its least protected part. 0 until they have confirmed all parts.
+    pub keepers: u64,
+    /// How many keepers may be lost, in any combination, before it is lost.
+    pub may_be_lost: Option<u64>,
+    /// When the keepers confirmed it, in Unix milliseconds.
+    pub confirmed_unix_ms: Option<u64>,
 }
 
 impl Safety {

@@ -31,7 +31,7 @@ pub use events::Event;
 pub use finding::{Finding, Level};
 pub use health::{Health, HealthHour, Indicator, SpaceHealth};
 pub use joining::{Comparison, Ours};
-pub use keepers::{Keeper, Safety};
+pub use keepers::{FileSafety, Keeper, Safety};
 pub(crate) use limits::DAY;
 pub use limits::{Direction, Limit, NoTimes, Times};
 pub use logs::{LogLine, Logs};

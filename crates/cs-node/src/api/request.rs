@@ -189,6 +189,14 @@ pub enum Request {
         #[serde(default)]
         path: Option<String>,
     },
+    /// Does the same as [`Request::Safe`], and also lists where each file is.
+    SafeEach {
+        /// The space, by its name or ID.
+        space: Option<String>,
+        /// Only what is at or below this path.
+        #[serde(default)]
+        path: Option<String>,
+    },
     /// Lists files and documents below a path.
     List {
         /// The space, by its name or ID.

@@ -56,7 +56,10 @@ pub(crate) async fn invite(client: &Client, space: Option<String>, expires_s: u6
 
 pub(crate) async fn safe(client: &Client, command: Command) -> Result<(), Problem> {
     let request = request::of(command)?;
-    let Request::Safe { space, path: only } = request.clone() else { unreachable!("the request of `safe`") };
+    let (Request::Safe { space, path: only } | Request::SafeEach { space, path: only }) = request.clone()
+    else {
+        unreachable!("the request of `safe`")
+    };
     // The next request reports what is wrong with the space or its folder.
     let _ =
         live::patiently(client.out, "scanning the folder", client.line().ask(Request::Scan { space })).await;
@@ -91,7 +94,8 @@ pub(crate) async fn safe(client: &Client, command: Command) -> Result<(), Proble
 
 /// Returns the text that says what would be lost with this device.
 pub(crate) fn text(safety: &Safety) -> String {
-    let mut text = format!("{}, {}\n", count(safety.files, "file", "files"), size(safety.bytes));
+    let mut text = if safety.each.is_empty() { String::new() } else { files_table(safety) + "\n" };
+    text.push_str(&format!("{}, {}\n", count(safety.files, "file", "files"), size(safety.bytes)));
     if safety.ignores {
         text.push_str("Files that `.cosyncignore` names are not synced, and were not checked.\n");
     }
@@ -149,6 +153,28 @@ fn margin(spare: u64, away: u64) -> String {
             count(away, "keeper is", "keepers are")
         ),
     }
+}
+
+fn files_table(safety: &Safety) -> String {
+    let head = ["DEVICES", ">KEEPERS", ">MAY FAIL", "CONFIRMED", "PATH"].map(str::to_owned).to_vec();
+    let now_ms = words::now_ms();
+    let rows = safety.each.iter().map(|file| {
+        let others = safety.holdings.iter().filter(|device| file.whole_on.contains(&device.node));
+        let others = others.map(|device| show::called(device.name.as_deref(), &device.node));
+        let devices: Vec<String> = file.here.then(|| "here".to_owned()).into_iter().chain(others).collect();
+        vec![
+            if devices.is_empty() { "unknown".to_owned() } else { devices.join(", ") },
+            file.keepers.to_string(),
+            file.may_be_lost.map_or("-".to_owned(), |spare| spare.to_string()),
+            match file.confirmed_unix_ms {
+                Some(unix_ms) => when(unix_ms, now_ms),
+                None if safety.keepers.is_empty() => "-".to_owned(),
+                None => "not yet".to_owned(),
+            },
+            printable(&file.path),
+        ]
+    });
+    table(&std::iter::once(head).chain(rows).collect::<Vec<_>>())
 }
 
 fn keepers_table(keepers: &[Keeper]) -> String {

@@ -48,7 +48,10 @@ pub(crate) fn of(command: Command) -> Result<Request, Problem> {
         Command::Limit { command } => limits::request(command)?,
         Command::Resume { space } => Request::Resume { space: space.space },
         Command::Doctor { subject } => Request::Doctor { subject },
-        Command::Safe { space, path } => Request::Safe { space: space.space, path: below_top(path) },
+        Command::Safe { space, path, each: true } => {
+            Request::SafeEach { space: space.space, path: below_top(path) }
+        }
+        Command::Safe { space, path, .. } => Request::Safe { space: space.space, path: below_top(path) },
         Command::Health { all: true, .. } => Request::HealthOfAll,
         Command::Health { .. } => Request::Health,
         Command::Logs { all, since, level, device } => {

@@ -37,6 +37,7 @@ pub(crate) fn is_question(request: &Request) -> bool {
         | Request::Comparison { .. }
         | Request::Logs { .. }
         | Request::Safe { .. }
+        | Request::SafeEach { .. }
         | Request::Policies { .. }
         | Request::Arrival { .. }
         | Request::Limits

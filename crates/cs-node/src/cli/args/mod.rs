@@ -94,6 +94,9 @@ pub(crate) enum Command {
         /// Only this file or directory
         #[arg(add = complete::paths())]
         path: Option<String>,
+        /// List for each file which devices and how many keepers have it
+        #[arg(long)]
+        each: bool,
     },
     /// Run cosync until Ctrl-C, or in the background
     #[command(alias = "start")]

@@ -44,7 +44,7 @@ impl Command {
         );
         let (space, paths) = match self {
             Self::Ls { space, path, .. }
-            | Self::Safe { space, path }
+            | Self::Safe { space, path, .. }
             | Self::Log { space, path, .. }
             | Self::Purge { space, path, .. } => (space, path.iter_mut().collect()),
             Self::Get { space, path }

@@ -106,11 +106,14 @@ impl Node {
                 let id = self.find(space.as_deref())?;
                 self.invite(id, Terms { access: None, expires_s, history: None, until: None })
             }
-            Request::Safe { space, path } => {
-                let id = self.find(space.as_deref())?;
-                let path = path.map(rel_path).transpose()?;
-                let mut safety = self.space(id).safety(&self.cx, path.as_ref());
-                safety.holdings = self.space(id).devices(&self.cx);
+            Request::Safe { ref space, ref path } | Request::SafeEach { ref space, ref path } => {
+                let space = self.space(self.find(space.as_deref())?);
+                let path = path.clone().map(rel_path).transpose()?;
+                let mut safety = space.safety(&self.cx, path.as_ref());
+                if matches!(request, Request::SafeEach { .. }) {
+                    safety.each = space.safety_of_each(&self.cx, path.as_ref());
+                }
+                safety.holdings = space.devices(&self.cx);
                 self.name_devices(safety.holdings.iter_mut());
                 self.name_keepers(&mut safety.keepers);
                 Ok(Reply::Safe(safety))

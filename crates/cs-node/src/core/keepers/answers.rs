@@ -36,6 +36,19 @@ pub(crate) struct Held {
     pub(crate) survives: Option<u8>,
 }
 
+/// How well keepers protect a chunk. A file has the lowest margin of its chunks.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Margin {
+    /// How many keepers may fail without a loss.
+    pub(crate) spare: u8,
+    /// How many keepers have a shard that counts.
+    pub(crate) keepers: u8,
+}
+
+impl Margin {
+    pub(crate) const MAX: Self = Self { spare: u8::MAX, keepers: u8::MAX };
+}
+
 impl Looked {
     pub(crate) fn note(&mut self, keeper: NodeId, found: &FoundChunk) {
         let held = self.segments.entry(found.segment.0).or_default();
@@ -44,17 +57,17 @@ impl Looked {
         held.survives = held.survives.max(found.total.map(|total| total.saturating_sub(found.enough)));
     }
 
-    /// Returns the segment that can lose the most shards, and that number. Considers only segments
+    /// Returns the segment that can lose the most shards, and its margin. Considers only segments
     /// that have enough shards and pass `counts`.
-    pub(crate) fn readable(&self, counts: impl Fn(&Segment) -> bool) -> Option<(u8, Segment)> {
-        let spare = |(segment, held): (&Segment, &Held)| {
+    pub(crate) fn readable(&self, counts: impl Fn(&Segment) -> bool) -> Option<(Margin, Segment)> {
+        let margin = |(segment, held): (&Segment, &Held)| {
             let inventories: Vec<u64> = held.shards.values().copied().collect();
-            let shards = counted_shards(&inventories).into_iter().flatten().count() as u8;
-            Some((shards.checked_sub(held.enough.max(1))?, *segment))
+            let keepers = counted_shards(&inventories).into_iter().flatten().count() as u8;
+            Some((Margin { spare: keepers.checked_sub(held.enough.max(1))?, keepers }, *segment))
         };
         // Every device chooses the same segment. Other segments with the same chunks are then no
         // longer renewed, and keepers remove them in time.
-        self.segments.iter().filter(|(segment, _)| counts(segment)).filter_map(spare).max()
+        self.segments.iter().filter(|(segment, _)| counts(segment)).filter_map(margin).max()
     }
 }
 

@@ -19,6 +19,7 @@ use cs_identity::{NodeId, OpId};
 
 use crate::core::context::{Context, at_the_latest};
 use crate::core::health::healing::{Of, Trouble};
+use crate::core::keepers::answers::Margin;
 use crate::core::space::Space;
 use crate::core::space::files::tree::Node;
 use crate::wire::Listed;
@@ -62,8 +63,7 @@ pub(crate) struct Confirmed {
 /// The answer of the keepers about one version.
 #[derive(Clone, Copy)]
 pub(crate) struct Record {
-    /// How many keepers may fail without a loss of the version.
-    pub(crate) spare: u8,
+    pub(crate) margin: Margin,
     /// When they answered, in minutes since 1970.
     minute: u32,
     is_doubted: bool,
@@ -101,12 +101,13 @@ impl Space {
     /// Loads the records of earlier runs.
     pub(crate) fn load_confirmed(&mut self, cx: &Context) {
         let record = |(key, row): (Vec<u8>, Vec<u8>)| {
-            let (spare, minute) = row.split_first()?;
-            let minute = u32::from_le_bytes(*minute.first_chunk()?);
-            Some((
-                u64::from_le_bytes(*key.last_chunk()?),
-                Record { spare: *spare, minute, is_doubted: false },
-            ))
+            let (&spare, rest) = row.split_first()?;
+            let (minute, keepers) = rest.split_first_chunk()?;
+            // A short row does not have the number of keepers, so they are asked again.
+            let margin = Margin { spare, keepers: *keepers.first().unwrap_or(&spare.saturating_add(1)) };
+            let record =
+                Record { margin, minute: u32::from_le_bytes(*minute), is_doubted: keepers.is_empty() };
+            Some((u64::from_le_bytes(*key.last_chunk()?), record))
         };
         let rows = cx.store.local_prefix(&[RECORD, self.id.as_bytes()].concat());
         self.keepers.confirmed.records = rows.into_iter().filter_map(record).collect();
@@ -117,18 +118,20 @@ impl Space {
         self.keepers.confirmed.records.get(&Listed::short(&node.winner()?.id)).copied()
     }
 
-    /// Takes the answer of the keepers about a version. `spare` is `None` if they lack a chunk.
-    pub(crate) fn note_answer(&mut self, cx: &mut Context, version: &OpId, spare: Option<u8>) {
+    /// Takes the answer of the keepers about a version. `margin` is `None` if they lack a chunk.
+    pub(crate) fn note_answer(&mut self, cx: &mut Context, version: &OpId, margin: Option<Margin>) {
         let key = self.record_key(Listed::short(version));
         self.keepers.confirmed.changes += 1;
         let records = &mut self.keepers.confirmed.records;
-        if let Some(spare) = spare {
+        if let Some(margin) = margin {
             let minute = u32::try_from(cx.unix_ms() / MINUTE_MS).unwrap_or(u32::MAX);
-            if records.insert(Listed::short(version), Record { spare, minute, is_doubted: false }).is_none() {
+            if records.insert(Listed::short(version), Record { margin, minute, is_doubted: false }).is_none()
+            {
                 // A keeper that missed its shard gets it from the others later.
                 self.keepers.confirmed.doubt_at.get_or_insert(cx.now + DOUBT_AFTER);
             }
-            cx.store.put_local(&key, &[&[spare][..], &minute.to_le_bytes()].concat());
+            cx.store
+                .put_local(&key, &[&[margin.spare][..], &minute.to_le_bytes(), &[margin.keepers]].concat());
         } else if records.remove(&Listed::short(version)).is_some() {
             cx.store.remove_local(&key);
         }
@@ -209,7 +212,7 @@ impl Space {
         let Confirmed { records, doubt_at, doubts, .. } = &mut self.keepers.confirmed;
         *doubts += u32::from(is_due);
         let mut has_weak = false;
-        for record in records.values_mut().filter(|record| usize::from(record.spare) < possible) {
+        for record in records.values_mut().filter(|record| usize::from(record.margin.spare) < possible) {
             // Without the answer of a keeper, its shards would seem to be missing.
             record.is_doubted |= are_all_here;
             has_weak = true;

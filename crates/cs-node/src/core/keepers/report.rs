@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use cs_identity::NodeId;
 
-use crate::api::{Keeper, Safety};
+use crate::api::{FileSafety, Keeper, Safety};
 use crate::core::context::Context;
 use crate::core::keepers::MOST_PATIENCE_MS;
 use crate::core::keepers::confirmed::Record;
@@ -45,6 +45,8 @@ struct Item {
     path: RelPath,
     /// Whether this device does not keep it.
     is_elsewhere: bool,
+    /// Whether its newest content is on this device.
+    is_here: bool,
     /// The bytes in its chunks.
     size: u64,
     /// The hybrid clock of its last change.
@@ -62,18 +64,19 @@ impl Space {
         own.retain(|path, _| is_asked(path));
         (safety.files, safety.bytes) = (own.len() as u64, own.values().map(|size| size.bytes).sum());
         let keepers_count = self.has_recent_keeper(cx);
-        let (keepers_are_level, lacking) = (keepers_count && self.has_level_keeper(), self.least_lacking());
+        let (keepers_are_level, lacking) =
+            (keepers_count && !self.level_keepers().is_empty(), self.least_lacking());
         safety.examples = own.keys().take(Safety::EXAMPLES).map(|path| show(path)).collect();
         let (mut alone, mut unkept) = (own.len() as u64, 0);
         let (held_until, mut newest) = (self.held_by_any_until(), 0);
-        for Item { path, is_elsewhere, size, clock, record } in
+        for Item { path, is_elsewhere, size, clock, record, .. } in
             self.contents().filter(|item| is_asked(&item.path) && !own.contains_key(&item.path))
         {
             newest = newest.max(clock);
             safety.files += 1;
             safety.bytes += size;
             match record.filter(|_| keepers_count) {
-                Some(record) => safety.add_kept(size, record.spare.into(), record.unix_ms()),
+                Some(record) => safety.add_kept(size, record.margin.spare.into(), record.unix_ms()),
                 None if size == 0 && keepers_are_level => safety.files_kept += 1,
                 None if Some(clock) <= held_until => {}
                 None if lacking != Some(0) && is_elsewhere => {
@@ -100,6 +103,34 @@ impl Space {
         safety
     }
 
+    /// Returns where each file at and below a path is, or each of all files.
+    pub(crate) fn safety_of_each(&self, cx: &Context, only: Option<&RelPath>) -> Vec<FileSafety> {
+        let is_asked = |path: &RelPath| only.is_none_or(|only| only.holds(path));
+        let (own, devices) = (self.own_changes(), Vec::from_iter(self.held_until()));
+        let (keepers_count, level) = (self.has_recent_keeper(cx), self.level_keepers());
+        let as_operation = level.iter().min().map(|seen| (level.len() as u64, level.len() as u64 - 1, *seen));
+        let shared = self.contents().filter(|item| is_asked(&item.path) && !own.contains_key(&item.path));
+        let shared = shared.map(|item| {
+            let as_shards =
+                item.record.map(|it| (it.margin.keepers.into(), it.margin.spare.into(), it.unix_ms()));
+            let kept = if item.size == 0 { as_operation } else { as_shards }.filter(|_| keepers_count);
+            let whole_on = devices.iter().filter(|(_, until)| *until >= item.clock);
+            FileSafety {
+                path: show(&item.path),
+                here: item.is_here,
+                whole_on: whole_on.map(|(device, _)| device.to_string()).collect(),
+                keepers: kept.map_or(0, |(keepers, ..)| keepers),
+                may_be_lost: kept.map(|(_, spare, _)| spare),
+                confirmed_unix_ms: kept.map(|(.., unix_ms)| unix_ms),
+            }
+        });
+        let alone = own.keys().filter(|path| is_asked(path));
+        let alone = alone.map(|path| FileSafety { path: show(path), here: true, ..FileSafety::default() });
+        let mut each: Vec<FileSafety> = shared.chain(alone).collect();
+        each.sort_by(|a, b| a.path.cmp(&b.path));
+        each
+    }
+
     /// Whether a keeper was connected in the last week. Otherwise their confirmations do not count.
     pub(crate) fn has_recent_keeper(&self, cx: &Context) -> bool {
         let is_recent =
@@ -115,6 +146,7 @@ impl Space {
             Some(Item {
                 path,
                 is_elsewhere: node.is_elsewhere(),
+                is_here: node.is_settled() && !node.is_elsewhere(),
                 size,
                 clock,
                 record: self.confirmation(&node),
@@ -122,6 +154,7 @@ impl Space {
         });
         files.chain(self.documents.list.of_users().map(|(path, entry)| Item {
             is_elsewhere: self.tree.is_elsewhere(&path),
+            is_here: true,
             path,
             size: 0,
             clock: entry.clock,
@@ -138,11 +171,12 @@ impl Space {
         self.held_until().map(|(_, clock)| clock).max()
     }
 
-    /// Whether a keeper had all operations when it was last seen.
-    fn has_level_keeper(&self) -> bool {
+    /// Returns when each keeper was last seen, if it had all operations then and passes its audits.
+    fn level_keepers(&self) -> Vec<u64> {
         let mine = self.summary();
-        let is_level = |id: &NodeId| self.seen.of(id).is_some_and(|seen| seen.summary().is_level_with(&mine));
-        self.all_keepers().iter().any(is_level)
+        let trusted = self.all_keepers().into_iter().filter(|id| !self.distrusts(id));
+        let seen = trusted.filter_map(|id| self.seen.of(&id));
+        seen.filter(|seen| seen.summary().is_level_with(&mine)).map(|seen| seen.unix_ms).collect()
     }
 
     /// Returns how much is at risk. Goes through all files only if the result may have changed.
@@ -150,7 +184,7 @@ impl Space {
         let state = State {
             summary: self.summary(),
             has_recent_keeper: self.has_recent_keeper(cx),
-            others: (self.has_level_keeper(), self.least_lacking(), self.held_by_any_until()),
+            others: (!self.level_keepers().is_empty(), self.least_lacking(), self.held_by_any_until()),
             own_changes: self.own_changes().len(),
             answers: self.keepers.confirmed.changes,
             hour: cx.unix_ms() / HOUR_MS,
@@ -167,7 +201,7 @@ impl Space {
     fn bytes_to_repair(&self, cx: &Context) -> u64 {
         let Some(others) = self.all_keepers().len().checked_sub(1) else { return 0 };
         let is_weak =
-            |node: &Node| self.confirmation(node).is_none_or(|record| others > 0 && record.spare == 0);
+            |node: &Node| self.confirmation(node).is_none_or(|record| others > 0 && record.margin.spare == 0);
         let weak = self.tree.iter().map(|(_, node)| node).filter(is_weak).filter(|node| node.is_settled());
         let is_old = |head: &&Head| head.unix_ms() + HOUR_MS < cx.unix_ms();
         weak.filter_map(|node| Some(node.winner().filter(is_old)?.content.size())).sum()

@@ -15,7 +15,7 @@ use cs_identity::{NodeId, OpId, Rights};
 
 use crate::core::context::{Context, at_the_latest};
 use crate::core::health::healing::{Of, Trouble};
-use crate::core::keepers::answers::Looked;
+use crate::core::keepers::answers::{Looked, Margin};
 use crate::core::keepers::packing::Sweep;
 use crate::core::keepers::sending::{CHUNK_OVERHEAD, Wanted};
 use crate::core::keepers::{Question, Segment};
@@ -93,8 +93,8 @@ struct File {
     path: RelPath,
     version: OpId,
     epoch: u64,
-    /// How many keepers may fail without a loss of a chunk. `None` if the keepers lack a chunk.
-    spare: Option<u8>,
+    /// `None` if the keepers lack a chunk.
+    margin: Option<Margin>,
     /// Whether all missing chunks are being sent.
     is_sent: bool,
 }
@@ -115,7 +115,7 @@ impl Storing {
     }
 
     /// Returns the segment to rely on for a chunk, and how many of its shards may be lost.
-    fn choose(&self, looked: &Looked) -> Option<(u8, Segment)> {
+    fn choose(&self, looked: &Looked) -> Option<(Margin, Segment)> {
         let is_emptied =
             |segment: &Segment| self.sweep.as_ref().is_some_and(|it| it.emptied.contains(segment));
         looked.readable(|segment| !self.unsound.contains(segment) && !is_emptied(segment))
@@ -283,7 +283,13 @@ impl Space {
         let operation = self.keys.has_former_storage().then(|| self.stored_operation(cx, &head.id));
         let epoch = operation.flatten().map_or(u64::MAX, |operation| operation.epoch);
         let is_sent = !batch.is_check;
-        batch.files.push(File { path: path.clone(), version: head.id, epoch, spare: Some(u8::MAX), is_sent });
+        batch.files.push(File {
+            path: path.clone(),
+            version: head.id,
+            epoch,
+            margin: Some(Margin::MAX),
+            is_sent,
+        });
         true
     }
 
@@ -402,12 +408,12 @@ impl Space {
         batch.names.clear();
         let mut missing = Vec::new();
         for looked in std::mem::take(&mut batch.page).into_values() {
-            let (spare, segment) = storing.choose(&looked).unzip();
+            let (margin, segment) = storing.choose(&looked).unzip();
             let weak = segment.filter(|it| looked.segments[it].survives.is_some_and(|losses| losses < least));
             storing.sweep.iter_mut().for_each(|sweep| sweep.weak.extend(weak));
-            looked.files.iter().for_each(|at| batch.files[*at].spare = batch.files[*at].spare.min(spare));
+            looked.files.iter().for_each(|at| batch.files[*at].margin = batch.files[*at].margin.min(margin));
             storing.sweep.iter_mut().for_each(|sweep| sweep.note(&looked.chunk, segment));
-            missing.extend(spare.is_none().then_some(looked));
+            missing.extend(margin.is_none().then_some(looked));
         }
         if batch.is_check && !missing.is_empty() {
             storing.rest(cx.now + PATIENCE);
@@ -493,9 +499,9 @@ impl Space {
 
     fn end_batch(&mut self, cx: &mut Context) {
         let Some(batch) = self.keepers.storing.batch.take() else { return };
-        for File { path, version, spare, is_sent, .. } in batch.files {
-            self.note_answer(cx, &version, spare);
-            if spare.is_none() && is_sent {
+        for File { path, version, margin, is_sent, .. } in batch.files {
+            self.note_answer(cx, &version, margin);
+            if margin.is_none() && is_sent {
                 self.keepers.sending.end_file(batch.wanted, path, version);
             }
         }
