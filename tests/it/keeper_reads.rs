@@ -42,8 +42,8 @@ fn time_to_read(world: &mut World, film: &[u8], fault: impl FnOnce(&mut World)) 
     world.start_after(1, Duration::ZERO);
     world.run_for(19 * SECOND).unwrap();
     assert_eq!(file(world, 1, "film"), None);
-    fault(world);
     let opens_at = world.now() + SECOND;
+    fault(world);
     world
         .run_until(opens_at + 100 * SECOND, |world| file(world, 1, "film").as_deref() == Some(film))
         .unwrap();
@@ -72,6 +72,21 @@ fn a_read_does_not_wait_for_a_silent_keeper_if_the_others_suffice() {
     let (mut world, film) = world_with_film(42, 3);
     let took = time_to_read(&mut world, &film, |world| world.hang(4));
     assert!(took < 3 * SECOND, "{took:?}");
+}
+
+#[test]
+fn a_read_goes_on_if_a_keeper_falls_silent_in_the_middle() {
+    for (keepers, silent) in [(2, 2), (2, 3), (3, 2), (3, 3), (3, 4)] {
+        let (mut world, film) = world_with_film(45, keepers);
+        let took = time_to_read(&mut world, &film, |world| {
+            let before = world.received(1);
+            assert!(
+                world.run_until(world.now() + HOUR, |world| world.received(1) > before + 50_000).unwrap()
+            );
+            world.hang(silent);
+        });
+        assert!(took < 15 * SECOND, "{took:?} without keeper {silent} of {keepers}");
+    }
 }
 
 #[test]

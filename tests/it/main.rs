@@ -19,6 +19,7 @@ mod hubs;
 mod interests;
 mod keeper_audits;
 mod keeper_faults;
+mod keeper_links;
 mod keeper_reads;
 mod keeper_repairs;
 mod keeper_swarms;

@@ -193,7 +193,7 @@ impl World {
         self.reachability_changed();
     }
 
-    /// Makes everything that a machine sends take this many times longer.
+    /// Makes everything that a machine sends or receives take this many times longer.
     pub fn slow_down(&mut self, node: usize, times: u32) {
         self.network.set_slow(node, times);
     }

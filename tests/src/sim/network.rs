@@ -176,7 +176,7 @@ impl Network {
             let end = 1 - session.end_of(from);
             (end, session.ends[end])
         };
-        let times = self.slow.get(&from).copied().unwrap_or(1);
+        let times = self.slow.get(&from).max(self.slow.get(&to)).copied().unwrap_or(1);
         let repeated = if self.loses_one() { self.delay(from, to) * 2 } else { Duration::ZERO };
         let delay = (self.delay(from, to) + repeated) * times;
         let span = Duration::from_nanos(len as u64 * 1_000_000_000 / self.weather.bandwidth) * times;

@@ -26,7 +26,9 @@
 //! | `answers` | a device | chooses the segment that it relies on for a chunk |
 //! | `sending` | a device | packs chunks into segments, and sends their shards |
 //! | `confirmed` | a device | knows which versions the keepers have confirmed |
-//! | `reading` | a device | fetches chunks from keepers, and computes missing shards from others |
+//! | `reading` | a device | fetches chunks from keepers |
+//! | `sources` | a device | chooses the shards to read, and computes missing bytes from others |
+//! | `flow` | a device | measures how fast a keeper sends |
 //! | `report` | a device | finds what would be lost with this device |
 //! | `advice` | a device | warns if there are too few keepers, or too many in one place |
 //! | `auditing` | both | checks that keepers have what they claim, and distrusts those that do not |
@@ -38,6 +40,7 @@ mod auditing;
 mod census;
 mod clearing;
 mod confirmed;
+mod flow;
 mod inventory;
 mod mending;
 mod packing;
@@ -50,6 +53,7 @@ mod scrubbing;
 mod sending;
 mod serving;
 mod shelf;
+mod sources;
 mod storing;
 
 use std::cell::Cell;
@@ -57,7 +61,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cs_erasure::AnyCode;
+use cs_erasure::{AnyCode, Repair};
 use cs_identity::{NodeId, Rights, Signed, SpaceId};
 use cs_shard::{Config, Member, PartitionMap, Subnet, Weight, Zone};
 use cs_store::segment::{Coding, Piece, SegmentInfo, object_name};
@@ -315,9 +319,13 @@ impl Space {
                 self.on_offer(cx, peer, Offer { room, free, place, losses }, number);
             }
             Keeping::Found { number, chunks } => self.on_keeper_answer(cx, peer, number, &chunks, None),
-            Keeping::Part { number, is_busy: Some(true), .. } => self.on_keeper_busy(cx, peer, number),
-            Keeping::Part { number, data, .. } => {
-                self.on_keeper_answer(cx, peer, number, &[], data.map(Vec::from))
+            Keeping::Part { number, data, is_busy } => {
+                self.keepers.reading.note_part(cx.now, peer, number, data.as_ref().map_or(0, |it| it.len()));
+                match is_busy {
+                    Some(true) => self.on_keeper_busy(cx, peer, number),
+                    _ => self.on_keeper_answer(cx, peer, number, &[], data.map(Vec::from)),
+                }
+                self.read_more(cx);
             }
             Keeping::Stored { object, outcome } if self.shelf.is_some() => {
                 self.rebuilt_is_stored(cx, peer, object.0, outcome);
@@ -382,6 +390,7 @@ impl Space {
         self.keepers.auditing.keeper_gone(&peer);
         self.forget_holder(&peer);
         self.end_questions(cx, peer);
+        self.read_more(cx);
         self.stop_sending_to(cx, &peer);
         if self.keepers.mending.job().is_some_and(|job| job.to == peer) {
             self.fail_repair(cx, None);
@@ -428,9 +437,22 @@ impl Space {
     }
 }
 
+/// Returns the longest time that an upload may take. It assumes 64 kbit/s, which is a quarter of the
+/// lowest rate limit.
+fn time_to_send(bytes: usize) -> Duration {
+    Duration::from_secs(bytes as u64 / 8_000)
+}
+
 /// Returns the erasure code that an info names. `None` for a code that cs-erasure does not know.
 fn code_of(coding: Coding) -> Option<AnyCode> {
     AnyCode::new(coding.data(), coding.locals(), coding.globals()).ok()
+}
+
+/// Plans to compute a shard from some of `others`, the best first. Any k shards of a plain code will
+/// do. A local code finds the fewest by itself.
+fn repair_from(coding: Coding, others: &[usize], shard: usize) -> Option<Repair> {
+    let others = if coding.locals() == 0 { others.get(..coding.data())? } else { others };
+    code_of(coding)?.repair(others, &[shard]).ok()
 }
 
 pub(crate) fn is_keeper(rights: Rights) -> bool {

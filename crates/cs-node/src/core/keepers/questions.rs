@@ -122,7 +122,7 @@ impl Space {
         self.say_keeping(cx, keeper, Lane::Normal, read);
     }
 
-    /// Asks a keeper for a part of a shard.
+    /// Asks a keeper for a part of a shard. Returns the number of the question.
     pub(crate) fn read_shard(
         &mut self,
         cx: &mut Context,
@@ -130,12 +130,13 @@ impl Space {
         segment: &Segment,
         Piece { shard, offset, length }: Piece,
         question: Question,
-    ) {
+    ) -> u32 {
         let has_others = matches!(question, Question::Source { has_others: true, .. }).then_some(true);
         let (number, object) =
             (self.keepers.questions.add(keeper, question), shard_name(segment, shard).into());
         let read = Keeping::Read { number, object, offset, length, has_others };
         self.say_keeping(cx, keeper, Lane::Normal, read);
+        number
     }
 
     /// Takes an answer: the chunks that were found, or the data that was read.

@@ -3,28 +3,28 @@
 //! For [`Fetch`](crate::core::space::files::fetch::Fetch), all connected keepers together are one
 //! peer, [`KEEPERS`]. This module finds the segment that holds a chunk, and the keepers that have
 //! its shards. Once enough of them have answered, it waits only briefly for the others.
-//! [`Holders`](crate::core::space::holders::Holders) chooses among the keepers that have a shard. A
-//! needed shard may be missing, or only a slow or busy keeper may have it. Then its bytes are
-//! computed from the same range of other shards. The chunk is then checked and decrypted, and goes
-//! to the folder like any other.
+//! `sources` chooses the shards to read, and [`Holders`](crate::core::space::holders::Holders)
+//! chooses among the keepers that have a shard. A chunk waits here while they have enough to do
+//! (`flow`). It is then checked and decrypted, and goes to the folder like any other.
 //!
 //! If a chunk does not decrypt, it is read again in whole blocks. Their signed hashes show which
 //! keeper sent wrong bytes, and the other keepers are read instead.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::ops::Range;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use cs_crypto::sealed::StorageSecret;
-use cs_erasure::Repair;
 use cs_identity::{NodeId, OpId, SecretKey};
-use cs_store::segment::{BLOCK, Piece, SegmentInfo};
+use cs_store::segment::SegmentInfo;
 
 use crate::core::context::Context;
 use crate::core::keepers::census::{Claims, union};
-use crate::core::keepers::{Question, Segment, code_of, info_of, shards_in};
+use crate::core::keepers::flow::{Flow, Speed};
+use crate::core::keepers::sources::{Part, Source};
+use crate::core::keepers::{Question, Segment, info_of};
 use crate::core::space::Space;
+use crate::core::space::files::fetch::PATIENCE;
 use crate::core::space::holders::Need;
 use crate::folder::ChunkId;
 use crate::wire::{FoundChunk, MAX_NAMES};
@@ -36,14 +36,10 @@ const INFOS: usize = 64;
 /// Maximum number of segments that are tried for a chunk. A keeper could name thousands.
 const PLACES: usize = 64;
 
-/// If reading a shard directly takes this many times longer than reading other shards, its bytes
-/// are computed from the other shards.
-const SLOWER: u32 = 4;
+/// How long a chunk waits for the answers of further keepers, once enough shards are known.
+const GRACE: Duration = Duration::from_millis(200);
 
-/// A keeper that answers within this time never counts as slow.
-const FAST: Duration = Duration::from_millis(200);
-
-/// The ID of a peer that stands for all connected keepers together. Nobody has its key.
+/// The ID of a peer that stands for all connected keepers together.
 pub(crate) static KEEPERS: LazyLock<NodeId> =
     LazyLock::new(|| SecretKey::from_bytes(blake3::derive_key("cosync all keepers", &[])).node_id());
 
@@ -58,6 +54,9 @@ pub(crate) struct Reading {
     holders: BTreeMap<Segment, Claims>,
     /// Chunks of which enough shards are known, and when the wait for further answers ends.
     readable: VecDeque<(Duration, ChunkId)>,
+    flows: BTreeMap<NodeId, Flow>,
+    /// Chunks that wait until their keepers have less to do.
+    held_back: VecDeque<ChunkId>,
 }
 
 #[derive(Default)]
@@ -79,6 +78,7 @@ struct Sought {
     /// The keepers that refused as busy. The first one is avoided. After a second refusal, all may
     /// be busy: the chunk is then read in the cheapest way, and nobody may refuse.
     busy: Vec<NodeId>,
+    is_held_back: bool,
     /// Whether a read has given wrong bytes.
     is_suspect: bool,
     /// Set if the chunk is read as a sample, to check this segment.
@@ -87,37 +87,18 @@ struct Sought {
     is_fetched: bool,
 }
 
-/// One piece of a chunk. It is either read directly from one source, or computed from the same
-/// range of several other shards.
-struct Part {
-    /// Where the piece is among the bytes that are read.
-    range: Range<usize>,
-    repair: Option<Repair>,
-    sources: Vec<Source>,
-}
-
-/// A range of bytes to read. Any keeper in `places` can supply it.
-struct Source {
-    /// The keepers that have these bytes, each with the range in its shard.
-    places: Vec<(NodeId, Piece)>,
-    bytes: Option<Vec<u8>>,
-}
-
-impl Part {
-    fn bytes(&self) -> Option<Vec<u8>> {
-        let sources = self.sources.iter().map(|source| source.bytes.as_ref()?.get(self.range.clone()));
-        let sources: Vec<&[u8]> = sources.collect::<Option<_>>()?;
-        let Some(repair) = &self.repair else { return sources.first().map(|bytes| bytes.to_vec()) };
-        let mut rebuilt = [vec![0; self.range.len()]];
-        repair.run(&sources, &mut rebuilt).ok()?;
-        let [bytes] = rebuilt;
-        Some(bytes)
-    }
-}
-
 impl Reading {
     pub(crate) fn timeout(&self) -> Option<Duration> {
         self.readable.front().map(|(at, _)| *at)
+    }
+
+    fn speed(&self, now: Duration, keeper: &NodeId) -> Speed {
+        self.flows.get(keeper).unwrap_or(&Flow::default()).speed(now)
+    }
+
+    /// Notes that a keeper has answered a read with this many bytes.
+    pub(crate) fn note_part(&mut self, now: Duration, keeper: NodeId, number: u32, bytes: usize) {
+        self.flows.entry(keeper).and_modify(|flow| flow.answered(now, number, bytes));
     }
 
     /// Ends the reading of a chunk, and returns its state.
@@ -144,19 +125,6 @@ impl Reading {
     }
 }
 
-impl Source {
-    /// Returns the keepers that have one of these shards, each with the range of the piece in its
-    /// shard.
-    fn among(holders: &Claims, shards: &[usize], piece: &Piece) -> Option<Self> {
-        let place = |(keeper, held): (&NodeId, &u64)| {
-            let shard = *shards.iter().find(|shard| held & 1 << **shard != 0)?;
-            Some((*keeper, Piece { shard, ..*piece }))
-        };
-        let places: Vec<_> = holders.iter().filter_map(place).collect();
-        (!places.is_empty()).then_some(Self { places, bytes: None })
-    }
-}
-
 impl Space {
     /// Returns [`KEEPERS`] if a keeper is connected.
     pub(crate) fn keepers_as_peer(&self) -> Option<NodeId> {
@@ -165,18 +133,18 @@ impl Space {
 
     /// Fetches chunks. Each comes with a version that needs it.
     pub(crate) fn read_from_keepers(&mut self, cx: &mut Context, pairs: &[(OpId, ChunkId)]) {
+        self.pass_over_silent(cx);
         let mut wanted = Vec::new();
         for (version, chunk) in pairs {
             let epoch = self.stored_operation(cx, version).map(|operation| operation.epoch);
             let secrets = self.keys.storage_secrets(epoch);
-            let secrets = secrets.into_iter().map(|secret| (secret.name(chunk), secret)).collect();
             let reading = &mut self.keepers.reading;
-            // A second request for a chunk means that the first one was given up, so start again.
-            let sample_of = reading.forget(chunk).sample_of;
-            let sought = Sought { secrets, sample_of, is_fetched: true, ..Sought::default() };
+            // A late chunk is requested again. The reads that are under way for it still count.
+            let sought = reading.chunks.entry(*chunk).or_default();
+            sought.secrets.extend(secrets.into_iter().map(|secret| (secret.name(chunk), secret)));
+            sought.is_fetched = true;
             reading.names.extend(sought.secrets.keys().map(|name| (*name, *chunk)));
             wanted.extend(sought.secrets.keys().map(|name| (*name, *chunk)));
-            reading.chunks.insert(*chunk, sought);
         }
         for wanted in wanted.chunks(MAX_NAMES) {
             let chunks: BTreeSet<ChunkId> = wanted.iter().map(|(_, chunk)| *chunk).collect();
@@ -192,9 +160,38 @@ impl Space {
         }
     }
 
+    /// Treats keepers that have sent nothing for a long time as busy, where others can replace them.
+    fn pass_over_silent(&mut self, cx: &mut Context) {
+        let silent =
+            self.keepers.reading.flows.iter().filter(|(_, flow)| flow.silence(cx.now) >= PATIENCE / 2);
+        for keeper in silent.map(|(keeper, _)| *keeper).collect::<Vec<_>>() {
+            let open = self.keepers.questions.open_to(keeper);
+            let replaceable = open.filter(|(_, it)| matches!(it, Question::Source { has_others: true, .. }));
+            for number in replaceable.map(|(number, _)| number).collect::<Vec<_>>() {
+                self.on_keeper_busy(cx, keeper, number);
+            }
+        }
+        self.read_more(cx);
+    }
+
+    /// Asks for the chunks that were held back, as far as their keepers have room now.
+    pub(crate) fn read_more(&mut self, cx: &mut Context) {
+        while let Some(chunk) = self.keepers.reading.held_back.pop_front() {
+            let waits = |sought: &Sought| sought.is_held_back;
+            if self.keepers.reading.chunks.get(&chunk).is_some_and(waits) {
+                self.begin_chunk(cx, chunk);
+            }
+            let reading = &mut self.keepers.reading;
+            if reading.chunks.get(&chunk).is_some_and(waits) {
+                // It was queued again, and stays the first.
+                return reading.held_back.rotate_right(1);
+            }
+        }
+    }
+
     /// Reads a chunk from one segment, only to check that segment.
     pub(crate) fn read_sample(&mut self, cx: &mut Context, segment: Segment, pair: (OpId, ChunkId)) {
-        let is_fetched = self.keepers.reading.chunks.get(&pair.1).is_some_and(|sought| sought.is_fetched);
+        let is_fetched = self.keepers.reading.forget(&pair.1).is_fetched;
         self.read_from_keepers(cx, &[pair]);
         if let Some(sought) = self.keepers.reading.chunks.get_mut(&pair.1) {
             (sought.sample_of, sought.is_fetched) = (Some(segment), is_fetched);
@@ -234,7 +231,7 @@ impl Space {
             if sought.unanswered == 0 {
                 self.begin_chunk(cx, chunk);
             } else if reading.best_place(&reading.chunks[&chunk]).is_some_and(|(spare, _)| spare >= 0) {
-                reading.readable.push_back((cx.now + FAST, chunk));
+                reading.readable.push_back((cx.now + GRACE, chunk));
             }
         }
     }
@@ -252,6 +249,7 @@ impl Space {
     /// first.
     fn begin_chunk(&mut self, cx: &mut Context, chunk: ChunkId) {
         let reading = &mut self.keepers.reading;
+        reading.chunks.entry(chunk).and_modify(|sought| sought.is_held_back = false);
         let Some(sought) = reading.chunks.get(&chunk) else { return };
         let Some((name, segment)) = sought.place.or_else(|| Some(reading.best_place(sought)?.1)) else {
             if sought.unanswered == 0 {
@@ -268,67 +266,46 @@ impl Space {
             {
                 return;
             }
-            let holder = holders.into_keys().min_by_key(|it| self.files.fetch.holders.expected(cx.now, it));
+            let holder = holders.into_keys().min_by_key(|it| reading.speed(cx.now, it).pace);
             let Some(holder) = holder else { return self.try_other_segment(cx, chunk) };
             return self.read_info(cx, holder, &segment, Question::Info(segment));
         };
-        let part = |piece: &Piece| {
-            let read = if is_suspect { whole_blocks(&info, piece) } else { *piece };
-            let start = (piece.offset - read.offset) as usize;
-            Some(Part {
-                range: start..start + piece.length as usize,
-                ..self.part(cx.now, &info, &holders, &read)?
-            })
-        };
-        let parts = info.pieces(&name).and_then(|pieces| pieces.iter().map(part).collect::<Option<Vec<_>>>());
-        let Some(parts) = parts else { return self.try_other_segment(cx, chunk) };
+        let part =
+            |piece| Part::plan(&info, &holders, &piece, is_suspect, |keeper| reading.speed(cx.now, keeper));
+        match info.pieces(&name).and_then(|pieces| pieces.into_iter().map(part).collect()) {
+            Some(parts) => self.ask_for_parts(cx, chunk, parts, is_suspect.then_some(info)),
+            None => self.try_other_segment(cx, chunk),
+        }
+    }
+
+    /// Asks a keeper for each source. If those of one source have no room, the chunk is held back.
+    fn ask_for_parts(
+        &mut self,
+        cx: &mut Context,
+        chunk: ChunkId,
+        parts: Vec<Part>,
+        checked_by: Option<Arc<SegmentInfo>>,
+    ) {
+        let reading = &mut self.keepers.reading;
+        let has_room = |keeper: &NodeId| reading.speed(cx.now, keeper).has_room;
+        let is_ready = |source: &Source| source.keepers().any(|keeper| has_room(&keeper));
+        if !parts.iter().flat_map(|part| &part.sources).all(is_ready) {
+            reading.chunks.entry(chunk).and_modify(|sought| sought.is_held_back = true);
+            return reading.held_back.push_back(chunk);
+        }
         let mut asked = Vec::new();
         for (piece, part) in parts.iter().enumerate() {
-            for (source, Source { places, .. }) in part.sources.iter().enumerate() {
-                let keepers: Vec<NodeId> = places.iter().map(|(keeper, _)| *keeper).collect();
+            for (source, keepers) in part.sources.iter().map(Source::keepers).enumerate() {
+                let (ready, others): (Vec<NodeId>, Vec<NodeId>) = keepers.partition(has_room);
                 let need = Need::Source { chunk, piece, source };
-                let keeper = self.files.fetch.holders.choose(cx.now, need, &keepers, &[]);
+                let keeper = self.files.fetch.holders.choose(cx.now, need, &ready, &others);
                 asked.extend(keeper.map(|keeper| ((piece, source), keeper)));
             }
         }
         if let Some(sought) = self.keepers.reading.chunks.get_mut(&chunk) {
-            (sought.pieces, sought.checked_by) = (parts, is_suspect.then_some(info));
+            (sought.pieces, sought.checked_by) = (parts, checked_by);
         }
         asked.into_iter().for_each(|(source, keeper)| self.ask_source(cx, chunk, source, keeper));
-    }
-
-    /// Returns where the bytes of a piece are. `None` if connected keepers have too few shards.
-    fn part(&self, now: Duration, info: &SegmentInfo, holders: &Claims, piece: &Piece) -> Option<Part> {
-        let available: Vec<usize> =
-            shards_in(union(holders)).filter(|shard| *shard < info.coding.total()).collect();
-        let length = piece.length as usize;
-        let direct = if info.coding.is_copies() { &available[..] } else { &[piece.shard] };
-        let direct = Source::among(holders, direct, piece);
-        // How long the fastest keeper of a source is expected to take.
-        let time = |source: &Source| {
-            let times =
-                source.places.iter().map(|(keeper, _)| self.files.fetch.holders.expected(now, keeper));
-            times.min().unwrap_or_default()
-        };
-        let read = |source| Part { range: 0..length, repair: None, sources: vec![source] };
-        let is_fast = |source: &Source| info.coding.is_copies() || time(source) <= FAST;
-        if direct.as_ref().is_some_and(is_fast) {
-            return direct.map(read);
-        }
-        let others: Vec<usize> = available.into_iter().filter(|shard| *shard != piece.shard).collect();
-        let rebuild = || {
-            let repair = code_of(info.coding)?.repair(&others, &[piece.shard]).ok()?;
-            let source = |shard: &usize| Source::among(holders, &[*shard], piece);
-            let sources: Vec<Source> = repair.sources().iter().map(source).collect::<Option<_>>()?;
-            Some(Part { range: 0..length, repair: Some(repair), sources })
-        };
-        match (direct, rebuild()) {
-            (Some(direct), Some(rebuilt)) => {
-                let slowest = rebuilt.sources.iter().map(time).max().unwrap_or_default();
-                Some(if time(&direct) > slowest * SLOWER { rebuilt } else { read(direct) })
-            }
-            (direct, rebuilt) => direct.map(read).or(rebuilt),
-        }
     }
 
     /// Asks a keeper for one source of a piece.
@@ -343,10 +320,16 @@ impl Space {
         let places = sought.pieces.get(piece).and_then(|part| part.sources.get(source));
         let place = places.and_then(|source| source.places.iter().find(|(holder, _)| *holder == keeper));
         let (Some((_, asked)), Some((_, segment))) = (place.copied(), sought.place) else { return };
+        if !self.keepers.offers.contains_key(&keeper) {
+            // A second holder has disconnected since the sources were chosen.
+            return;
+        }
         let others = self.keepers.reading.holders_without(&segment, &[&sought.failed, &[keeper]]);
         let are_enough = |(_, enough): &(_, u8)| union(&others).count_ones() >= u32::from(*enough);
         let has_others = sought.busy.len() < 2 && sought.places.get(&segment).is_some_and(are_enough);
-        self.read_shard(cx, keeper, &segment, asked, Question::Source { chunk, piece, source, has_others });
+        let question = Question::Source { chunk, piece, source, has_others };
+        let number = self.read_shard(cx, keeper, &segment, asked, question);
+        self.keepers.reading.flows.entry(keeper).or_default().asked(cx.now, number, asked.length);
     }
 
     /// Chooses other sources for a chunk, since a keeper is busy.
@@ -358,10 +341,9 @@ impl Space {
         (piece, source): (usize, usize),
     ) {
         let Some(sought) = self.keepers.reading.chunks.get_mut(&chunk) else { return };
-        if self.files.fetch.holders.refused(cx.now, &Need::Source { chunk, piece, source }, &from).is_none() {
-            sought.busy.push(from);
-            self.begin_again(cx, chunk);
-        }
+        self.files.fetch.holders.refused(cx.now, &Need::Source { chunk, piece, source }, &from);
+        sought.busy.push(from);
+        self.begin_again(cx, chunk);
     }
 
     /// Takes one source of a piece. `None` means that the keeper does not have it.
@@ -424,8 +406,11 @@ impl Space {
                 }
             }
         }
-        let waits =
-            |sought: &Sought| sought.pieces.is_empty() && sought.place.is_some_and(|(_, at)| at == segment);
+        let waits = |sought: &Sought| {
+            sought.pieces.is_empty()
+                && !sought.is_held_back
+                && sought.place.is_some_and(|(_, at)| at == segment)
+        };
         let waiting: Vec<ChunkId> =
             reading.chunks.iter().filter(|(_, sought)| waits(sought)).map(|(chunk, _)| *chunk).collect();
         waiting.into_iter().for_each(|chunk| self.begin_chunk(cx, chunk));
@@ -485,15 +470,9 @@ impl Space {
 
     /// Forgets which shards a keeper has, after it disconnected.
     pub(crate) fn forget_holder(&mut self, keeper: &NodeId) {
+        self.keepers.reading.flows.remove(keeper);
         for holders in self.keepers.reading.holders.values_mut() {
             holders.remove(keeper);
         }
     }
-}
-
-/// Returns the smallest range of whole blocks that holds a piece.
-fn whole_blocks(info: &SegmentInfo, piece: &Piece) -> Piece {
-    let offset = piece.offset - piece.offset % BLOCK as u32;
-    let end = (piece.offset + piece.length).next_multiple_of(BLOCK as u32).min(info.shard_length());
-    Piece { offset, length: end - offset, ..*piece }
 }

@@ -12,7 +12,9 @@ use cs_transport::wire::Lane;
 
 use crate::core::context::Context;
 use crate::core::keepers::census::Census;
-use crate::core::keepers::{Question, Segment, code_of, info_name, proves, shard_name, shards_in};
+use crate::core::keepers::{
+    Question, Segment, info_name, proves, repair_from, shard_name, shards_in, time_to_send,
+};
 use crate::core::space::Space;
 use crate::wire::{MAX_PART, Outcome};
 
@@ -75,12 +77,8 @@ impl Space {
         let mut others: Vec<usize> = shards_in(census.present() & !(1 << shard)).collect();
         others.sort_by_key(|other| holder(*other).as_ref().map(cost));
         let is_good = |other: &usize| holder(*other).is_some_and(|keeper| cost(&keeper) != (true, true));
-        // Any k shards of a plain code will do. A local code finds the fewest by itself.
-        let best =
-            if info.coding.locals() == 0 { info.coding.data() } else { others.partition_point(is_good) };
-        let code = code_of(info.coding)?;
-        let repair =
-            [best, others.len()].into_iter().find_map(|n| code.repair(others.get(..n)?, &[shard]).ok());
+        let good = &others[..others.partition_point(is_good)];
+        let repair = [good, &others].into_iter().find_map(|some| repair_from(info.coding, some, shard));
 
         let lacking = info.shard_length();
         let source = |shard: &usize| {
@@ -157,7 +155,7 @@ impl Space {
         let Some(job) = self.keepers.mending.job().filter(is_it) else { return };
         match (outcome, job.rebuilt.take()) {
             (Outcome::Kept, Some(bytes)) => {
-                job.until = cx.now + PATIENCE + cx.time_to_send(bytes.len());
+                job.until = cx.now + PATIENCE + time_to_send(bytes.len());
                 let name = shard_name(&job.segment, job.shard);
                 self.send_object(cx, from, Lane::Bulk, name, &bytes);
             }

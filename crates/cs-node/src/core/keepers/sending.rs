@@ -3,8 +3,11 @@
 //! One segment is sent while the next is filled. Each keeper gets the info of the segment first,
 //! and its shard after it has stored the info. Nothing counts as kept because it was sent:
 //! `storing` asks the keepers afterwards.
+//!
+//! Once enough shards are stored to read the segment, the wait for the other keepers is short. They
+//! get no new shard until they have answered. The keepers rebuild the shards that are left out.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use cs_crypto::sealed::SealedChunk;
@@ -14,12 +17,16 @@ use cs_store::segment::{CodedSegment, Coding, Label, MAX_SEGMENT, Packer, Segmen
 use cs_transport::wire::Lane;
 
 use crate::core::context::Context;
+use crate::core::keepers::time_to_send;
 use crate::core::space::Space;
 use crate::folder::RelPath;
 use crate::wire::Outcome;
 
-/// A segment is given up if its keepers answer nothing for this time.
+/// A segment is given up if its keepers answer nothing for this time, after [`time_to_send`].
 const PATIENCE: Duration = Duration::from_secs(60);
+
+/// The last keepers of a segment may take twice as long as the others, and this time more.
+const GRACE: Duration = Duration::from_secs(10);
 
 /// The most bytes that a chunk takes at a keeper besides its content: its tag, and its entry in the
 /// info.
@@ -37,6 +44,8 @@ pub(crate) struct Sending {
     /// its files are in earlier segments.
     full: VecDeque<(Wanted, Option<Segment>, Load)>,
     flight: Option<Flight>,
+    /// The keepers that have not answered about an earlier segment.
+    late: BTreeSet<NodeId>,
     /// The files of which all chunks were sent.
     pub(crate) sent: VecDeque<(RelPath, OpId)>,
 }
@@ -55,9 +64,10 @@ struct Flight {
     coded: CodedSegment,
     /// The keepers that have not answered yet, with the shard for each of them.
     waiting: BTreeMap<NodeId, usize>,
-    /// The number of shards that are stored.
-    stored: usize,
+    /// How many more shards must be stored until the segment can be read.
+    lacking: usize,
     load: Load,
+    began_at: Duration,
     until: Duration,
 }
 
@@ -115,7 +125,14 @@ impl Space {
             let sending = &mut self.keepers.sending;
             if let Some(flight) = sending.flight.take_if(|it| it.waiting.is_empty() || it.until <= cx.now) {
                 sending.sent.extend(flight.load.files);
-                if flight.stored < flight.coded.info.coding.data() {
+                if let Some((packer, _)) = sending.filling.values_mut().next() {
+                    packer.reuse(flight.coded);
+                }
+                if flight.lacking == 0 {
+                    sending.late.extend(flight.waiting.into_keys());
+                } else {
+                    // The keepers that are not late do not suffice.
+                    sending.late.clear();
                     self.keepers.storing.rest(cx.now + PATIENCE);
                 }
             }
@@ -143,13 +160,15 @@ impl Space {
         let id = info.id();
         self.note_sound(cx, &object_name(&id, Some(0)));
         let nowhere = vec![Vec::new(); coding.total()];
-        let placed = self.places(&info, &object_name(&id, Some(0)), &nowhere, |_| true);
+        let is_ready = |keeper: &NodeId| !self.keepers.sending.late.contains(keeper);
+        let placed = self.places(&info, &object_name(&id, Some(0)), &nowhere, is_ready);
         for (_, keeper) in &placed {
             self.send_object(cx, *keeper, Lane::Normal, object_name(&id, None), info.bytes());
         }
         let waiting = placed.into_iter().map(|(shard, keeper)| (keeper, shard)).collect();
+        let lacking = code.total_shards() - code.losses_survived();
         self.keepers.sending.flight =
-            Some(Flight { id, coded, waiting, stored: 0, load, until: cx.now + PATIENCE });
+            Some(Flight { id, coded, waiting, lacking, load, began_at: cx.now, until: cx.now + PATIENCE });
     }
 
     /// Returns the code that a policy asks for. Without a policy, or with too few keepers for it,
@@ -182,6 +201,7 @@ impl Space {
 
     /// Takes a keeper's answer about an object: stored, or why not.
     pub(crate) fn on_stored(&mut self, cx: &mut Context, from: NodeId, object: [u8; 32], outcome: Outcome) {
+        self.keepers.sending.late.remove(&from);
         let Some(flight) = &mut self.keepers.sending.flight else { return };
         let Some(shard) = flight.waiting.get(&from).copied() else { return };
         let [info_name, shard_name] = [None, Some(shard)].map(|shard| object_name(&flight.id, shard));
@@ -189,12 +209,20 @@ impl Space {
             // The answer is about a segment that was given up.
             return;
         }
-        // The deadline is extended by the delay that rate limits cause.
-        let bytes = flight.coded.shard(shard).len() * flight.coded.info.coding.total();
-        flight.until = cx.now + PATIENCE + cx.time_to_send(bytes);
         match outcome {
-            Outcome::Kept if object == info_name => return self.send_shard(cx, from, shard),
-            Outcome::Kept => flight.stored += 1,
+            Outcome::Kept if object == info_name => {
+                if flight.lacking > 0 {
+                    let bytes = flight.coded.shard(shard).len() * flight.waiting.len();
+                    flight.until = flight.until.max(cx.now + PATIENCE + time_to_send(bytes));
+                }
+                return self.send_shard(cx, from, shard);
+            }
+            Outcome::Kept => {
+                if flight.lacking == 1 {
+                    flight.until = cx.now + (cx.now - flight.began_at) + GRACE;
+                }
+                flight.lacking = flight.lacking.saturating_sub(1);
+            }
             Outcome::Full => _ = self.keepers.offers.entry(from).and_modify(|offer| offer.free = 0),
             Outcome::Refused | Outcome::Failed => {}
         }
@@ -207,8 +235,9 @@ impl Space {
         }
     }
 
-    /// Expects no further answer of a keeper about the segment that is being sent.
+    /// Expects no further answer of a keeper about the segments that were sent.
     pub(crate) fn stop_sending_to(&mut self, cx: &mut Context, keeper: &NodeId) {
+        self.keepers.sending.late.remove(keeper);
         if let Some(flight) = &mut self.keepers.sending.flight {
             flight.waiting.remove(keeper);
             self.store_more(cx);

@@ -76,14 +76,6 @@ impl Context {
         let own = self.receiving.peers.get(peer).copied();
         share.into_iter().chain(own).map(|rate| rate / 2).min().unwrap_or(WINDOW).clamp(1, WINDOW)
     }
-
-    /// Returns how long these bytes may take because of limits.
-    pub(crate) fn time_to_send(&self, bytes: usize) -> Duration {
-        let rates = self.sending.all.iter().chain(self.sending.peers.values());
-        // A rate of 0 stops transfers, and gives no finite time. So it is ignored.
-        let slowest = rates.copied().filter(|rate| *rate > 0).min().unwrap_or(u64::MAX);
-        Duration::from_secs(bytes as u64 / slowest)
-    }
 }
 
 impl Node {

@@ -134,12 +134,6 @@ impl Holders {
         self.router.as_ref()?.load(now, holder)
     }
 
-    /// Returns how long a further request to this holder would take. A holder that was never asked
-    /// counts as fast.
-    pub(crate) fn expected(&self, now: Duration, holder: &NodeId) -> Duration {
-        self.load(now, holder).map_or(Duration::ZERO, |load| load.latency.saturating_mul(load.open + 1))
-    }
-
     fn tell(&mut self, now: Duration, input: RouterInput) {
         if let Some(router) = &mut self.router {
             // This fails only for an attempt that has ended.
