@@ -1,6 +1,7 @@
 //! Random worlds with keepers: machines come and go, disks decay, and keepers lie. NODE-20,
 //! NODE-21, NODE-45.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cs_node::api::{Access, Reply, Request, Safety};
@@ -8,6 +9,7 @@ use cs_store::{Disk, DiskFile, MemDisk};
 use cs_tests::sim::{Chance, World};
 
 use crate::keeper_audits::accused_by;
+use crate::keeper_repairs::shards;
 use crate::keeping::keep;
 use crate::stories::{file, put, world_of};
 
@@ -129,6 +131,16 @@ impl Swarm {
         }
     }
 
+    /// Returns a hash of each shard on the disks of honest keepers.
+    fn shards(&self) -> BTreeSet<[u8; 32]> {
+        let honest = (self.members..self.world.len()).filter(|node| Some(*node) != self.liar);
+        let all = honest.flat_map(|node| {
+            let disk = self.world.vaults(node).remove(0);
+            shards(&self.world, node).into_iter().map(move |name| content_of((disk.clone(), name)))
+        });
+        all.map(|bytes| *blake3::hash(&bytes).as_bytes()).collect()
+    }
+
     fn rebuilt(&mut self) -> Vec<String> {
         let mut said = Vec::new();
         for keeper in self.members..self.world.len() {
@@ -188,10 +200,12 @@ fn keepers_lose_nothing(seed: u64, members: usize, keepers: usize, rounds: usize
     (0..members).for_each(|node| swarm.world.kill(node));
 
     for _ in 0..rounds {
-        let before = swarm.rebuilt();
+        let (before, shards) = (swarm.rebuilt(), swarm.shards());
         swarm.damage();
-        swarm.run_for(3 * HOUR);
+        assert!(!swarm.shards().is_superset(&shards), "the damage has hit no shard");
+        swarm.run_for(HOUR + HOUR / 4);
         assert_ne!(swarm.rebuilt(), before, "the damage was never found");
+        assert!(swarm.shards().is_superset(&shards), "not every shard is back");
     }
     let repaired = swarm.rebuilt();
     swarm.run_for(2 * HOUR);
@@ -214,9 +228,11 @@ fn keepers_lose_nothing(seed: u64, members: usize, keepers: usize, rounds: usize
     }
 }
 
-/// With `COSYNC_KEEPERS=20 COSYNC_MEMBERS=30` and `--release`, the world is larger.
+/// With `COSYNC_KEEPERS=20 COSYNC_MEMBERS=30`, the world is larger.
 #[test]
 fn a_few_keepers_lose_nothing_while_their_disks_fail_one_after_the_other() {
     let number = |name, or| std::env::var(name).map_or(or, |number| number.parse().unwrap());
-    keepers_lose_nothing(1, number("COSYNC_MEMBERS", 4), number("COSYNC_KEEPERS", 5), 3);
+    for seed in 1..=number("COSYNC_SEEDS", 1) {
+        keepers_lose_nothing(seed as u64, number("COSYNC_MEMBERS", 4), number("COSYNC_KEEPERS", 5), 3);
+    }
 }
