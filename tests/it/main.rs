@@ -1,5 +1,6 @@
 //! Laws, scenarios and regressions that need more than one crate.
 
+mod absences;
 mod byzantine;
 mod catching_up;
 mod clocks;

@@ -178,6 +178,12 @@ impl World {
         self.machines[node].received
     }
 
+    /// Returns how many requests a machine has sent outside of sessions.
+    #[must_use]
+    pub fn requests(&self, node: usize) -> u64 {
+        self.machines[node].requests
+    }
+
     /// Delivers delayed messages at once and in order.
     pub(crate) fn flush(&mut self, node: usize, id: u64) {
         let Some(session) = self.network.sessions.get(&id) else { return };
@@ -229,6 +235,7 @@ impl World {
     }
 
     pub(crate) fn rpc(&mut self, node: usize, rpc: u64, to: NodeId, addr: SocketAddr, bytes: Vec<u8>) {
+        self.machines[node].requests += 1;
         let (now, life) = (self.now(), self.machines[node].life);
         self.plan(now + RPC_TIMEOUT, node, Happening::Unanswered { life, rpc });
         let Some(target) = self.addresses.get(&addr).copied() else { return };

@@ -54,6 +54,8 @@ pub(crate) struct Machine {
     pub(crate) lies: bool,
     /// The bytes of all messages that it has received in sessions.
     pub(crate) received: u64,
+    /// How many requests it has sent outside of sessions, mostly to the DHT.
+    pub(crate) requests: u64,
 }
 
 /// The disks of a keeper. The process opens them when it needs them.
@@ -105,6 +107,7 @@ impl Machine {
             is_hung: false,
             lies: false,
             received: 0,
+            requests: 0,
         }
     }
 

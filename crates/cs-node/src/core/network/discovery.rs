@@ -4,7 +4,7 @@
 //! All members of this device's spaces are wanted, and so are its hubs. A wanted peer is dialled
 //! until it is connected. The wait between attempts grows from 1 s to 60 s, and ends early when a
 //! new address is found. The DHT is searched at the same time, since a known address may be out of
-//! date.
+//! date. It is searched less often for a peer that stays away: that peer dials when it is back.
 //!
 //! This node also publishes its own addresses and hubs in the DHT, and the rendezvous keys of its
 //! open codes.
@@ -34,6 +34,9 @@ const FIRST_WAIT: Duration = Duration::from_secs(1);
 
 /// The longest wait between two dials of one peer.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
+
+/// After a peer was sought for this time, the DHT is searched less often, down to once in this time.
+const LONG_ABSENCE: Duration = Duration::from_secs(15 * 60);
 
 /// How many times a record of this node is signed again within its lifetime.
 const RENEWALS: u32 = 6;
@@ -69,6 +72,8 @@ struct Known {
     /// because the last answer may be from before the peer moved.
     look_at: Duration,
     look_wait: Duration,
+    /// The time of the first search without a connection, and the earliest time to repeat it.
+    absence: Option<(Duration, Duration)>,
     /// The time since which the peer has not answered, and the addresses at which it was dialled.
     lost: Option<(Duration, Vec<SocketAddr>)>,
 }
@@ -222,6 +227,7 @@ impl Discovery {
     pub(crate) fn network_changed(&mut self, cx: &mut Context, addrs: Vec<SocketAddr>) {
         self.addrs = self.mapped.into_iter().chain(addrs).collect();
         self.dht.rejoin(cx.now);
+        self.known.values_mut().for_each(|known| known.absence = None);
         self.announce_soon(cx.now);
         self.seek_hubs(cx);
     }
@@ -350,7 +356,8 @@ impl Discovery {
 
     pub(crate) fn disconnected(&mut self, cx: &mut Context, peer: NodeId) {
         self.connected.remove(&peer);
-        self.known.entry(peer).or_default().next_at = cx.now + FIRST_WAIT;
+        let known = self.known.entry(peer).or_default();
+        (known.next_at, known.absence) = (cx.now + FIRST_WAIT, None);
         self.home_changed(cx, &peer);
         self.served_by(cx, peer, Vec::new());
     }
@@ -364,7 +371,7 @@ impl Discovery {
         if !known.addrs.is_empty() {
             known.lost.get_or_insert_with(|| (cx.now, known.addrs.clone()));
         }
-        self.look_up(cx, peer);
+        self.look_again(cx, peer);
     }
 
     /// Dials a peer at these addresses. If it is already being dialled, they are tried too.
@@ -392,6 +399,18 @@ impl Discovery {
             .map(|(peer, _)| *peer)
             .chain(self.sought())
             .collect()
+    }
+
+    /// Searches the DHT for a peer that does not answer, unless it is too early for that.
+    fn look_again(&mut self, cx: &mut Context, peer: NodeId) {
+        let known = self.known.entry(peer).or_default();
+        let (since, next_at) = known.absence.get_or_insert((cx.now, cx.now));
+        if cx.now < *next_at {
+            known.look_at = *next_at;
+            return;
+        }
+        *next_at = cx.now + (cx.now - *since).saturating_sub(LONG_ABSENCE).min(LONG_ABSENCE);
+        self.look_up(cx, peer);
     }
 
     /// Searches the DHT for the addresses of a peer.
@@ -469,7 +488,7 @@ impl Discovery {
         let may_have_moved = |known: &Known| known.dialling && !known.lookup && known.look_at <= cx.now;
         let moved: Vec<NodeId> =
             self.sought().filter(|peer| self.known.get(peer).is_some_and(may_have_moved)).collect();
-        moved.into_iter().for_each(|peer| self.look_up(cx, peer));
+        moved.into_iter().for_each(|peer| self.look_again(cx, peer));
         let is_due = |known: &Known| !known.dialling && !known.lookup && known.next_at <= cx.now;
         let due: Vec<NodeId> = self.sought().filter(|peer| self.known.get(peer).is_none_or(is_due)).collect();
         for peer in due {
@@ -484,7 +503,7 @@ impl Discovery {
             }
             // The DHT is searched at the same time, since it takes a while to notice that a known
             // address is out of date.
-            self.look_up(cx, peer);
+            self.look_again(cx, peer);
         }
     }
 
@@ -511,6 +530,8 @@ impl Discovery {
             cs_dht::Event::Isolated => cx.trouble(Trouble::Table, Of::Me),
             cs_dht::Event::Bootstrapped { .. } => {
                 cx.healed(Trouble::Table, Of::Me);
+                // This node may have been the one that was away.
+                self.known.values_mut().for_each(|known| known.absence = None);
                 self.announce_soon(cx.now);
                 self.save(cx);
                 if self.codes_at.is_some() {

@@ -1,0 +1,27 @@
+//! What members cost while they are away, and how soon they are found again.
+
+use std::time::Duration;
+
+use cs_node::api::Access;
+
+use crate::stories::{file, put, world_of};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+#[test]
+fn members_that_stay_away_are_rarely_searched_for_and_sync_at_once_when_they_are_back() {
+    let (mut world, _) = world_of(1, &[Access::Write; 6]);
+    (3..7).for_each(|node| world.kill(node));
+    let [first, .., last] = [(); 8].map(|()| {
+        let before = world.requests(1);
+        world.run_for(15 * MINUTE).unwrap();
+        world.requests(1) - before
+    });
+    assert!(last * 5 < first, "{first} requests in the first quarter of an hour, {last} in the last");
+
+    put(&mut world, 1, "note", b"written meanwhile");
+    world.move_address(3);
+    world.start_after(3, Duration::ZERO);
+    world.run_for(MINUTE / 6).unwrap();
+    assert!(file(&world, 3, "note").is_some());
+}
