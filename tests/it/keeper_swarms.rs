@@ -1,10 +1,12 @@
 //! Random worlds with keepers: machines come and go, disks decay, and keepers lie. NODE-20,
 //! NODE-21, NODE-45.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use cs_identity::Signed;
 use cs_node::api::{Access, Reply, Request, Safety};
+use cs_store::segment::SegmentInfo;
 use cs_store::{Disk, DiskFile, MemDisk};
 use cs_tests::sim::{Chance, World};
 
@@ -131,14 +133,29 @@ impl Swarm {
         }
     }
 
-    /// Returns a hash of each shard on the disks of honest keepers.
-    fn shards(&self) -> BTreeSet<[u8; 32]> {
-        let honest = (self.members..self.world.len()).filter(|node| Some(*node) != self.liar);
-        let all = honest.flat_map(|node| {
-            let disk = self.world.vaults(node).remove(0);
-            shards(&self.world, node).into_iter().map(move |name| content_of((disk.clone(), name)))
-        });
-        all.map(|bytes| *blake3::hash(&bytes).as_bytes()).collect()
+    /// Returns the intact shards on the disks of honest keepers. Leaves out segments that can lose no
+    /// shard: earlier damage may have destroyed some, whose content was then sent again.
+    fn shards(&self) -> BTreeSet<String> {
+        let mut segments = BTreeMap::<(String, usize), BTreeSet<String>>::new();
+        for node in (self.members..self.world.len()).filter(|node| Some(*node) != self.liar) {
+            // A file ends with 32 bytes that check it.
+            let object = |name: &str| {
+                Some(self.world.vaults(node)[0].content(name)?.split_last_chunk::<32>()?.0.to_vec())
+            };
+            for name in shards(&self.world, node) {
+                let (segment, shard) =
+                    (name[..62].to_owned(), usize::from_str_radix(&name[62..], 16).unwrap());
+                let info = object(&format!("{segment}ff")).map(|it| Signed::<SegmentInfo>::from_bytes(&it));
+                if let (Some(Ok(info)), Some(bytes)) = (info, object(&name))
+                    && bytes.len() == info.shard_length() as usize
+                    && info.is_intact(shard, 0, &bytes)
+                {
+                    segments.entry((segment, info.coding.data())).or_default().insert(name);
+                }
+            }
+        }
+        segments.retain(|(_, needed), shards| shards.len() > *needed);
+        segments.into_values().flatten().collect()
     }
 
     fn rebuilt(&mut self) -> Vec<String> {
