@@ -90,6 +90,23 @@ fn a_read_goes_on_if_a_keeper_falls_silent_in_the_middle() {
 }
 
 #[test]
+fn a_read_goes_on_if_a_keeper_names_its_shards_and_then_sends_nothing() {
+    for silent in 2..5 {
+        let (mut world, film) = world_with_film(46, 3);
+        let took = time_to_read(&mut world, &film, |world| {
+            world.run_for(SECOND).unwrap();
+            let before = world.received(silent);
+            // The question names a dozen chunks, with 32 bytes each.
+            assert!(
+                world.run_until(world.now() + HOUR, |world| world.received(silent) > before + 350).unwrap()
+            );
+            world.hang(silent);
+        });
+        assert!(took < 25 * SECOND, "{took:?} without keeper {silent}");
+    }
+}
+
+#[test]
 fn a_flipped_bit_on_the_only_keeper_costs_one_file_and_not_its_whole_segment() {
     let mut world = world_with(43, 1);
     world.run_for(5 * SECOND).unwrap();

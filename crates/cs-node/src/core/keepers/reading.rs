@@ -87,6 +87,13 @@ struct Sought {
     is_fetched: bool,
 }
 
+impl Sought {
+    /// Returns the segment for whose info the chunk waits.
+    fn awaited_info(&self) -> Option<Segment> {
+        self.place.filter(|_| self.pieces.is_empty() && !self.is_held_back).map(|(_, segment)| segment)
+    }
+}
+
 impl Reading {
     pub(crate) fn timeout(&self) -> Option<Duration> {
         self.readable.front().map(|(at, _)| *at)
@@ -134,6 +141,7 @@ impl Space {
     /// Fetches chunks. Each comes with a version that needs it.
     pub(crate) fn read_from_keepers(&mut self, cx: &mut Context, pairs: &[(OpId, ChunkId)]) {
         self.pass_over_silent(cx);
+        self.ask_all_for_infos(cx, pairs);
         let mut wanted = Vec::new();
         for (version, chunk) in pairs {
             let epoch = self.stored_operation(cx, version).map(|operation| operation.epoch);
@@ -172,6 +180,19 @@ impl Space {
             }
         }
         self.read_more(cx);
+    }
+
+    /// Asks all holders for the infos for which late chunks still wait.
+    fn ask_all_for_infos(&mut self, cx: &mut Context, late: &[(OpId, ChunkId)]) {
+        let awaited = |(_, chunk): &(_, ChunkId)| self.keepers.reading.chunks.get(chunk)?.awaited_info();
+        for segment in late.iter().filter_map(awaited).collect::<BTreeSet<_>>() {
+            for keeper in self.keepers.reading.holders_without(&segment, &[]).into_keys() {
+                let is_it = |(_, it): (_, &Question)| matches!(it, Question::Info(of) if *of == segment);
+                if !self.keepers.questions.open_to(keeper).any(is_it) {
+                    self.read_info(cx, keeper, &segment, Question::Info(segment));
+                }
+            }
+        }
     }
 
     /// Asks for the chunks that were held back, as far as their keepers have room now.
@@ -406,11 +427,7 @@ impl Space {
                 }
             }
         }
-        let waits = |sought: &Sought| {
-            sought.pieces.is_empty()
-                && !sought.is_held_back
-                && sought.place.is_some_and(|(_, at)| at == segment)
-        };
+        let waits = |sought: &Sought| sought.awaited_info() == Some(segment);
         let waiting: Vec<ChunkId> =
             reading.chunks.iter().filter(|(_, sought)| waits(sought)).map(|(chunk, _)| *chunk).collect();
         waiting.into_iter().for_each(|chunk| self.begin_chunk(cx, chunk));
