@@ -8,6 +8,7 @@ mod events;
 mod guests;
 mod harness;
 mod help;
+mod keepers;
 mod limits;
 mod mistakes;
 #[cfg(feature = "mount")]
