@@ -5,6 +5,7 @@ use std::time::Duration;
 use cs_store::Disk;
 use cs_tests::sim::World;
 
+use crate::healing::finding;
 use crate::keeper_faults::{add_machine, comes_back, world_with_film};
 use crate::keeper_swarms::objects;
 use crate::keeping::{content, keep, keep_up_to, safety, until_kept};
@@ -49,6 +50,8 @@ fn a_keeper_gets_its_own_shards_back_while_another_one_is_away() {
     empty_disk(&world, 6);
     world.run_for(5 * MINUTE).unwrap();
     assert_eq!(shards(&world, 6), before);
+    let said = format!("Since the start, {} pieces were damaged or missing", before.len());
+    assert!(finding(&mut world, 6, &said).is_some());
 }
 
 #[test]

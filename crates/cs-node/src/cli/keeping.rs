@@ -86,7 +86,11 @@ pub(crate) async fn safe(client: &Client, command: Command) -> Result<(), Proble
         Reply::Safe(safety) if !safety.is_safe() => Err(Problem::new(
             ProblemCode::Failed,
             format!("{} may be only on this device.", count(safety.only_here, "file", "files")),
-            "Settle what `cosync status` reports. Connect another device, or add a keeper: `cosync invite --keeper`.",
+            if safety.no_room.is_none() && safety.keepers.iter().any(|it| it.connected && !it.distrusted) {
+                "Keepers may still be getting them, so try again soon. Settle what `cosync status` reports."
+            } else {
+                "Settle what `cosync status` reports. Connect another device, or add a keeper: `cosync invite --keeper`."
+            },
         )),
         _ => Ok(()),
     }

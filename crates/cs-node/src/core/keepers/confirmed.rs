@@ -43,8 +43,6 @@ const QUIET_FOR_RECORD: Duration = Duration::from_millis(2);
 /// the keepers again.
 const DOUBTS: u32 = 8;
 
-const MINUTE_MS: u64 = 60_000;
-
 /// The records of a space.
 #[derive(Default)]
 pub(crate) struct Confirmed {
@@ -64,14 +62,14 @@ pub(crate) struct Confirmed {
 #[derive(Clone, Copy)]
 pub(crate) struct Record {
     pub(crate) margin: Margin,
-    /// When they answered, in minutes since 1970.
-    minute: u32,
+    /// When they answered, in seconds since 1970. The store has whole minutes.
+    unix_s: u32,
     is_doubted: bool,
 }
 
 impl Record {
     pub(crate) fn unix_ms(&self) -> u64 {
-        u64::from(self.minute) * MINUTE_MS
+        u64::from(self.unix_s) * 1000
     }
 }
 
@@ -105,8 +103,11 @@ impl Space {
             let (minute, keepers) = rest.split_first_chunk()?;
             // A short row does not have the number of keepers, so they are asked again.
             let margin = Margin { spare, keepers: *keepers.first().unwrap_or(&spare.saturating_add(1)) };
-            let record =
-                Record { margin, minute: u32::from_le_bytes(*minute), is_doubted: keepers.is_empty() };
+            let record = Record {
+                margin,
+                unix_s: u32::from_le_bytes(*minute).saturating_mul(60),
+                is_doubted: keepers.is_empty(),
+            };
             Some((u64::from_le_bytes(*key.last_chunk()?), record))
         };
         let rows = cx.store.local_prefix(&[RECORD, self.id.as_bytes()].concat());
@@ -124,9 +125,9 @@ impl Space {
         self.keepers.confirmed.changes += 1;
         let records = &mut self.keepers.confirmed.records;
         if let Some(margin) = margin {
-            let minute = u32::try_from(cx.unix_ms() / MINUTE_MS).unwrap_or(u32::MAX);
-            if records.insert(Listed::short(version), Record { margin, minute, is_doubted: false }).is_none()
-            {
+            let unix_s = u32::try_from(cx.unix_ms() / 1000).unwrap_or(u32::MAX);
+            let (record, minute) = (Record { margin, unix_s, is_doubted: false }, unix_s / 60);
+            if records.insert(Listed::short(version), record).is_none() {
                 // A keeper that missed its shard gets it from the others later.
                 self.keepers.confirmed.doubt_at.get_or_insert(cx.now + DOUBT_AFTER);
             }

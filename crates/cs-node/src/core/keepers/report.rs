@@ -249,6 +249,11 @@ impl Space {
         self.keepers.mending.rebuilt
     }
 
+    /// Returns how many of its shards this keeper has found damaged or missing since it started.
+    pub(crate) fn spoiled_shards(&self) -> u64 {
+        self.keepers.scrubbing.spoiled
+    }
+
     fn keeper(&self, id: &NodeId) -> Keeper {
         let (room, free) = self.keepers.offers.get(id).map(|offer| (offer.room, offer.free)).unzip();
         let (connected, seen_unix_ms) =

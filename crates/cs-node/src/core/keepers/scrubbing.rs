@@ -35,6 +35,8 @@ pub(crate) struct Scrubbing {
     /// When the scrub reads its next segment.
     at: Option<Duration>,
     has_lost: bool,
+    /// The number of shards that were found damaged or missing since the start.
+    pub(crate) spoiled: u64,
     /// The last segment that the patrol has read. After a start, it begins at a random one.
     patrolled: Option<Segment>,
     patrol_at: Option<Duration>,
@@ -133,6 +135,7 @@ impl Space {
         if found != row {
             self.note_shards(cx, segment, found);
             self.keepers.scrubbing.has_lost = true;
+            self.keepers.scrubbing.spoiled += u64::from((row.shards & !found.shards).count_ones());
         }
         let Some(info) = info else { return 0 };
         self.keepers.scrubbing.witness = Some(*segment);

@@ -79,6 +79,12 @@ impl Space {
                               `cosync down` and `cosync up` make it again.";
                 findings.say(Level::Problem, failure, Some(advice));
             }
+            if let spoiled @ 1.. = self.spoiled_shards() {
+                let pieces = counted(spoiled, "piece was", "pieces were");
+                let finding = format!("Since the start, {pieces} damaged or missing on its disk.");
+                let advice = "Other keepers and devices replace them. Check that disk: it may be failing.";
+                findings.say(Level::Waiting, finding, Some(advice));
+            }
             let rebuilt = self.rebuilt_shards();
             if rebuilt > 0 {
                 let finding =
