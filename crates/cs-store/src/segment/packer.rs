@@ -14,8 +14,6 @@ const FULL: usize = 8 << 20;
 pub struct Packer {
     segment: Segment,
     names: BTreeSet<[u8; 32]>,
-    /// Empty memory for the next segment.
-    spare: Vec<u8>,
 }
 
 /// Sealed chunks, one after the other.
@@ -73,15 +71,7 @@ impl Packer {
     /// Returns the chunks since the last segment, even if they are few. `None` if there are none.
     pub fn finish(&mut self) -> Option<Segment> {
         self.names.clear();
-        let next = Segment { chunks: Vec::new(), body: core::mem::take(&mut self.spare) };
-        Some(core::mem::replace(&mut self.segment, next)).filter(|segment| !segment.chunks.is_empty())
-    }
-
-    /// Takes a segment that is no longer needed, and uses its memory for a later one. New memory
-    /// would cost a page fault for each 4 KiB.
-    pub fn reuse(&mut self, done: CodedSegment) {
-        self.spare = done.data;
-        self.spare.clear();
+        Some(core::mem::take(&mut self.segment)).filter(|segment| !segment.chunks.is_empty())
     }
 }
 

@@ -154,16 +154,6 @@ fn a_segment_ends_at_its_length_or_at_its_number_of_chunks() {
     assert_eq!(packer.finish(), None);
 }
 
-#[test]
-fn a_reused_segment_leaves_no_trace_in_later_ones() {
-    let mut packer = Packer::default();
-    packer.reuse(coded(&[500, 700], 2));
-    for _ in 0..2 {
-        packer.push(name(0), &content(0, 30)).unwrap();
-        assert_eq!(packer.finish(), Some(packed(&[30])));
-    }
-}
-
 /// STORE-30.
 #[test]
 fn chunks_that_come_twice_are_stored_once_and_bad_lengths_are_refused() {

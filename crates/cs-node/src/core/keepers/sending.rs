@@ -125,9 +125,6 @@ impl Space {
             let sending = &mut self.keepers.sending;
             if let Some(flight) = sending.flight.take_if(|it| it.waiting.is_empty() || it.until <= cx.now) {
                 sending.sent.extend(flight.load.files);
-                if let Some((packer, _)) = sending.filling.values_mut().next() {
-                    packer.reuse(flight.coded);
-                }
                 if flight.lacking == 0 {
                     sending.late.extend(flight.waiting.into_keys());
                 } else {
