@@ -67,18 +67,13 @@ struct Sought {
     /// The segments that hold the chunk, each with the sealed name of the chunk and the number of
     /// shards needed to rebuild the segment.
     places: BTreeMap<Segment, ([u8; 32], u8)>,
-    /// The sealed name and the segment that the chunk is read from.
-    place: Option<([u8; 32], Segment)>,
-    pieces: Vec<Part>,
-    /// The info of that segment, if the chunk is being read in whole blocks to check their hashes.
-    checked_by: Option<Arc<SegmentInfo>>,
-    /// The keepers that could not send the right bytes from that segment. They may still have the
+    step: Step,
+    /// The keepers that could not send the right bytes from the segment. They may still have the
     /// right bytes of other chunks.
     failed: Vec<NodeId>,
     /// The keepers that refused as busy. The first one is avoided. After a second refusal, all may
     /// be busy: the chunk is then read in the cheapest way, and nobody may refuse.
     busy: Vec<NodeId>,
-    is_held_back: bool,
     /// Whether a read has given wrong bytes.
     is_suspect: bool,
     /// Set if the chunk is read as a sample, to check this segment.
@@ -87,10 +82,34 @@ struct Sought {
     is_fetched: bool,
 }
 
+/// The sealed name of a chunk, and the segment that it is read from.
+type Place = ([u8; 32], Segment);
+
+/// What a chunk waits for.
+#[derive(Default)]
+enum Step {
+    /// Answers that name its segments.
+    #[default]
+    Finding,
+    /// The info of its segment.
+    Info(Place),
+    /// Keepers with less to do.
+    HeldBack(Place),
+    /// Its pieces. With `checked_by`, they are whole blocks, whose hashes are in that info.
+    Pieces { place: Place, parts: Vec<Part>, checked_by: Option<Arc<SegmentInfo>> },
+}
+
 impl Sought {
+    fn place(&self) -> Option<Place> {
+        match self.step {
+            Step::Finding => None,
+            Step::Info(place) | Step::HeldBack(place) | Step::Pieces { place, .. } => Some(place),
+        }
+    }
+
     /// Returns the segment for whose info the chunk waits.
     fn awaited_info(&self) -> Option<Segment> {
-        self.place.filter(|_| self.pieces.is_empty() && !self.is_held_back).map(|(_, segment)| segment)
+        if let Step::Info((_, segment)) = self.step { Some(segment) } else { None }
     }
 }
 
@@ -108,6 +127,10 @@ impl Reading {
         self.flows.entry(keeper).and_modify(|flow| flow.answered(now, number, bytes));
     }
 
+    fn set_step(&mut self, chunk: ChunkId, step: Step) {
+        self.chunks.entry(chunk).and_modify(|sought| sought.step = step);
+    }
+
     /// Ends the reading of a chunk, and returns its state.
     fn forget(&mut self, chunk: &ChunkId) -> Sought {
         let sought = self.chunks.remove(chunk).unwrap_or_default();
@@ -116,7 +139,7 @@ impl Reading {
     }
 
     /// Returns the segment of a chunk that has the most shards to spare, and that number.
-    fn best_place(&self, sought: &Sought) -> Option<(i64, ([u8; 32], Segment))> {
+    fn best_place(&self, sought: &Sought) -> Option<(i64, Place)> {
         let place = |(segment, (name, enough)): (&Segment, &([u8; 32], u8))| {
             let shards = self.holders.get(segment).map_or(0, |holders| union(holders).count_ones());
             (i64::from(shards) - i64::from(*enough), (*name, *segment))
@@ -198,7 +221,7 @@ impl Space {
     /// Asks for the chunks that were held back, as far as their keepers have room now.
     pub(crate) fn read_more(&mut self, cx: &mut Context) {
         while let Some(chunk) = self.keepers.reading.held_back.pop_front() {
-            let waits = |sought: &Sought| sought.is_held_back;
+            let waits = |sought: &Sought| matches!(sought.step, Step::HeldBack(_));
             if self.keepers.reading.chunks.get(&chunk).is_some_and(waits) {
                 self.begin_chunk(cx, chunk);
             }
@@ -246,7 +269,7 @@ impl Space {
             let reading = &mut self.keepers.reading;
             let Some(sought) = reading.chunks.get_mut(&chunk) else { continue };
             sought.unanswered = sought.unanswered.saturating_sub(1);
-            if sought.place.is_some() {
+            if sought.place().is_some() {
                 continue;
             }
             if sought.unanswered == 0 {
@@ -260,7 +283,7 @@ impl Space {
     /// Begins to read the chunks that wait only for the answers of slow keepers.
     pub(crate) fn on_reading_timeout(&mut self, cx: &mut Context) {
         while let Some((_, chunk)) = self.keepers.reading.readable.pop_front_if(|(at, _)| *at <= cx.now) {
-            if self.keepers.reading.chunks.get(&chunk).is_some_and(|sought| sought.place.is_none()) {
+            if self.keepers.reading.chunks.get(&chunk).is_some_and(|sought| sought.place().is_none()) {
                 self.begin_chunk(cx, chunk);
             }
         }
@@ -270,9 +293,9 @@ impl Space {
     /// first.
     fn begin_chunk(&mut self, cx: &mut Context, chunk: ChunkId) {
         let reading = &mut self.keepers.reading;
-        reading.chunks.entry(chunk).and_modify(|sought| sought.is_held_back = false);
         let Some(sought) = reading.chunks.get(&chunk) else { return };
-        let Some((name, segment)) = sought.place.or_else(|| Some(reading.best_place(sought)?.1)) else {
+        let Some(place @ (name, segment)) = sought.place().or_else(|| Some(reading.best_place(sought)?.1))
+        else {
             if sought.unanswered == 0 {
                 self.end_chunk(cx, chunk, None);
             }
@@ -281,7 +304,7 @@ impl Space {
         let avoided = if sought.busy.len() == 1 { &sought.busy[..] } else { &[] };
         let holders = reading.holders_without(&segment, &[&sought.failed, avoided]);
         let is_suspect = sought.is_suspect;
-        reading.chunks.entry(chunk).and_modify(|sought| sought.place = Some((name, segment)));
+        reading.set_step(chunk, Step::Info(place));
         let Some(info) = reading.infos.get(&segment).cloned() else {
             if self.keepers.questions.any(|question| matches!(question, Question::Info(of) if *of == segment))
             {
@@ -294,7 +317,7 @@ impl Space {
         let part =
             |piece| Part::plan(&info, &holders, &piece, is_suspect, |keeper| reading.speed(cx.now, keeper));
         match info.pieces(&name).and_then(|pieces| pieces.into_iter().map(part).collect()) {
-            Some(parts) => self.ask_for_parts(cx, chunk, parts, is_suspect.then_some(info)),
+            Some(parts) => self.ask_for_parts(cx, chunk, place, parts, is_suspect.then_some(info)),
             None => self.try_other_segment(cx, chunk),
         }
     }
@@ -304,6 +327,7 @@ impl Space {
         &mut self,
         cx: &mut Context,
         chunk: ChunkId,
+        place: Place,
         parts: Vec<Part>,
         checked_by: Option<Arc<SegmentInfo>>,
     ) {
@@ -311,7 +335,7 @@ impl Space {
         let has_room = |keeper: &NodeId| reading.speed(cx.now, keeper).has_room;
         let is_ready = |source: &Source| source.keepers().any(|keeper| has_room(&keeper));
         if !parts.iter().flat_map(|part| &part.sources).all(is_ready) {
-            reading.chunks.entry(chunk).and_modify(|sought| sought.is_held_back = true);
+            reading.set_step(chunk, Step::HeldBack(place));
             return reading.held_back.push_back(chunk);
         }
         let mut asked = Vec::new();
@@ -323,9 +347,7 @@ impl Space {
                 asked.extend(keeper.map(|keeper| ((piece, source), keeper)));
             }
         }
-        if let Some(sought) = self.keepers.reading.chunks.get_mut(&chunk) {
-            (sought.pieces, sought.checked_by) = (parts, checked_by);
-        }
+        reading.set_step(chunk, Step::Pieces { place, parts, checked_by });
         asked.into_iter().for_each(|(source, keeper)| self.ask_source(cx, chunk, source, keeper));
     }
 
@@ -338,9 +360,10 @@ impl Space {
         keeper: NodeId,
     ) {
         let Some(sought) = self.keepers.reading.chunks.get(&chunk) else { return };
-        let places = sought.pieces.get(piece).and_then(|part| part.sources.get(source));
+        let Step::Pieces { place: (_, segment), ref parts, .. } = sought.step else { return };
+        let places = parts.get(piece).and_then(|part| part.sources.get(source));
         let place = places.and_then(|source| source.places.iter().find(|(holder, _)| *holder == keeper));
-        let (Some((_, asked)), Some((_, segment))) = (place.copied(), sought.place) else { return };
+        let Some(&(_, asked)) = place else { return };
         if !self.keepers.offers.contains_key(&keeper) {
             // A second holder has disconnected since the sources were chosen.
             return;
@@ -379,25 +402,26 @@ impl Space {
         let reading = &mut self.keepers.reading;
         let Some(sought) = reading.chunks.get_mut(&chunk) else { return };
         let need = Need::Source { chunk, piece, source };
-        let source = sought.pieces.get_mut(piece).and_then(|part| part.sources.get_mut(source));
-        let (Some(source), Some((_, segment))) = (source, sought.place) else { return };
+        let Step::Pieces { place: (_, segment), ref mut parts, ref checked_by } = sought.step else { return };
+        let source = parts.get_mut(piece).and_then(|part| part.sources.get_mut(source));
+        let Some(source) = source else { return };
         let Some((_, asked)) = source.places.iter().find(|(keeper, _)| *keeper == from) else { return };
         let is_right = |data: &Vec<u8>| {
             let is_signed = |info: &Arc<SegmentInfo>| info.is_intact(asked.shard, asked.offset, data);
-            data.len() == asked.length as usize && sought.checked_by.as_ref().is_none_or(is_signed)
+            data.len() == asked.length as usize && checked_by.as_ref().is_none_or(is_signed)
         };
         let Some(data) = data.filter(is_right) else {
             sought.failed.push(from);
             // A busy keeper may be needed now.
             sought.busy.clear();
             self.files.fetch.holders.refused(cx.now, &need, &from);
-            let blocks = sought.checked_by.is_some().then_some(*asked);
+            let blocks = checked_by.is_some().then_some(*asked);
             self.suspect(cx.now, from, segment, blocks);
             return self.begin_again(cx, chunk);
         };
         self.files.fetch.holders.answered(cx.now, &need, &from);
         source.bytes = Some(data);
-        if sought.pieces.iter().all(|part| part.sources.iter().all(|source| source.bytes.is_some())) {
+        if parts.iter().all(|part| part.sources.iter().all(|source| source.bytes.is_some())) {
             self.open_chunk(cx, chunk);
         }
     }
@@ -437,9 +461,10 @@ impl Space {
     /// device.
     fn open_chunk(&mut self, cx: &mut Context, chunk: ChunkId) {
         let Some(sought) = self.keepers.reading.chunks.get_mut(&chunk) else { return };
+        let Step::Pieces { place: (name, _), parts, .. } = &sought.step else { return };
         let open = || {
-            let sealed = sought.pieces.iter().map(Part::bytes).collect::<Option<Vec<_>>>()?.concat();
-            sought.secrets.get(&sought.place?.0)?.open(&self.keys.storage()?.1, &chunk, &sealed).ok()
+            let sealed = parts.iter().map(Part::bytes).collect::<Option<Vec<_>>>()?.concat();
+            sought.secrets.get(name)?.open(&self.keys.storage()?.1, &chunk, &sealed).ok()
         };
         if let Some(data) = open() {
             self.end_chunk(cx, chunk, Some(data));
@@ -453,17 +478,16 @@ impl Space {
 
     fn try_other_segment(&mut self, cx: &mut Context, chunk: ChunkId) {
         if let Some(sought) = self.keepers.reading.chunks.get_mut(&chunk)
-            && let Some((_, segment)) = sought.place.take()
+            && let Some((_, segment)) = sought.place()
         {
             sought.places.remove(&segment);
-            (sought.failed, sought.busy) = Default::default();
+            (sought.step, sought.failed, sought.busy) = Default::default();
         }
         self.begin_again(cx, chunk);
     }
 
     /// Drops the received pieces and open requests of a chunk, and chooses its sources again.
     fn begin_again(&mut self, cx: &mut Context, chunk: ChunkId) {
-        self.keepers.reading.chunks.entry(chunk).and_modify(|sought| sought.pieces.clear());
         self.keepers
             .questions
             .withdraw(|it| matches!(it, Question::Source { chunk: of, .. } if *of == chunk));
