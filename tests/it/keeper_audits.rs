@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cs_node::api::{Level, Reply, Request};
+use cs_node::wire::{Keeping, Message};
 use cs_store::segment::BLOCK;
 use cs_store::{Disk, DiskFile};
 use cs_tests::sim::World;
@@ -92,6 +93,37 @@ fn a_keeper_that_is_away_during_its_audits_stays_trusted() {
         world.run_for(30 * SECOND + world.round_trip(0, 2) * step / 4).unwrap();
         assert_eq!(accused_by(&mut world, 0), 0);
     }
+}
+
+/// The keeper has lost half of its blocks. It would pass an audit of any other block.
+#[test]
+fn a_keeper_that_disconnects_instead_of_showing_a_block_does_not_count() {
+    let (mut world, _) = world_with_film(25, 1);
+    let limit = world.now() + 24 * HOUR;
+    world.tamper(2, |message| match &message {
+        Message::Keeping { what: Keeping::Part { data: Some(data), .. }, .. }
+            if data.len() == BLOCK && data[0] < 128 =>
+        {
+            None
+        }
+        _ => Some(message),
+    });
+    while accused_by(&mut world, 0) == 0 {
+        assert!(world.now() < limit);
+        world.run_for(10 * MINUTE).unwrap();
+    }
+    assert!(!safety(&mut world, Some("film")).is_safe());
+}
+
+#[test]
+fn short_connections_do_not_save_a_liar_from_audits() {
+    let (mut world, _) = world_with_film(26, 1);
+    world.let_lie(2, true);
+    for _ in 0..10 {
+        world.drop_session(0, 2);
+        world.run_for(20 * SECOND).unwrap();
+    }
+    assert_eq!(accused_by(&mut world, 0), 1);
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cs_node::wire::{Keeping, Message, Outcome};
 use cs_store::Disk;
 use cs_tests::sim::World;
 
@@ -92,6 +93,23 @@ fn shards_go_to_another_keeper_if_a_disk_refuses_them() {
     world.kill(0);
     empty_disk(&world, 4);
     world.vaults(4).iter().for_each(|disk| disk.set_capacity(Some(0)));
+    world.run_for(5 * MINUTE).unwrap();
+    assert_eq!(shards(&world, next), before);
+}
+
+#[test]
+fn shards_go_to_another_keeper_if_one_offers_room_and_refuses_them() {
+    let mut world = world_with_segments(35, 3);
+    let (before, next) = (shards(&world, 4), add_keeper(&mut world));
+    world.run_for(MINUTE).unwrap();
+    world.kill(0);
+    empty_disk(&world, 4);
+    world.tamper(4, |mut message| {
+        if let Message::Keeping { what: Keeping::Stored { outcome, .. }, .. } = &mut message {
+            *outcome = Outcome::Refused;
+        }
+        Some(message)
+    });
     world.run_for(5 * MINUTE).unwrap();
     assert_eq!(shards(&world, next), before);
 }

@@ -6,6 +6,7 @@ use crate::sim::node::address;
 use crate::sim::world::World;
 use cs_identity::SpaceId;
 use cs_node::core::Input;
+use cs_node::wire::{Keeping, Message};
 use cs_store::MemDisk;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -205,7 +206,17 @@ impl World {
 
     /// Lets a keeper send wrong bytes for everything that it claims to have, or stop that.
     pub fn let_lie(&mut self, node: usize, lies: bool) {
-        self.machines[node].lies = lies;
+        self.machines[node].tamper = lies.then_some(|mut message| {
+            if let Message::Keeping { what: Keeping::Part { data: Some(data), .. }, .. } = &mut message {
+                data.last_mut().into_iter().for_each(|byte| *byte ^= 1);
+            }
+            Some(message)
+        });
+    }
+
+    /// Changes each message that a machine sends. If `change` returns `None`, the session ends.
+    pub fn tamper(&mut self, node: usize, change: fn(Message) -> Option<Message>) {
+        self.machines[node].tamper = Some(change);
     }
 
     /// Ends all cuts.
@@ -250,6 +261,15 @@ impl World {
         self.machines[node].addr = new;
         self.addresses.insert(new, node);
         self.tell(|| format!("n{node} is at {new} now"));
+    }
+
+    /// Moves a machine behind the public address of another one, which its node notices.
+    pub fn move_next_to(&mut self, node: usize, other: usize) {
+        let mut new = self.machines[other].addr;
+        new.set_port(new.port() + 1 + node as u16);
+        self.addresses.remove(&std::mem::replace(&mut self.machines[node].addr, new));
+        self.addresses.insert(new, node);
+        self.input(node, Input::NetworkChanged { addrs: vec![new] });
     }
 
     /// Moves the machine to another network, which its node notices.

@@ -6,7 +6,7 @@ use crate::sim::network::{DIAL_TIMEOUT, IDLE_TIMEOUT, RPC_TIMEOUT};
 use crate::sim::world::World;
 use cs_identity::NodeId;
 use cs_node::core::{Input, Network};
-use cs_node::wire::{Keeping, Message};
+use cs_node::wire::Message;
 use cs_transport::net::{How, PathKind, PathReport};
 use cs_transport::wire::Lane;
 use std::net::SocketAddr;
@@ -139,7 +139,14 @@ impl World {
             // The real transport would refuse such a long message.
             return self.blame(Violation::Unbounded { node, bytes: bytes.len() });
         }
-        let bytes = if self.machines[node].lies { with_wrong_part(bytes) } else { bytes };
+        let bytes = match self.machines[node]
+            .tamper
+            .and_then(|change| Message::from_bytes(&bytes).ok().map(change))
+        {
+            Some(Some(changed)) => changed.to_bytes(),
+            Some(None) => return self.end_session(session),
+            None => bytes,
+        };
         let now = self.now();
         let Some((to, at)) = self.network.send(now, session, node, lane, bytes.len()) else { return };
         let queued = self.network.sessions[&session].queued.into_iter().max().unwrap_or(0);
@@ -276,17 +283,6 @@ impl World {
         let at = self.now() + self.network.delay(node, to);
         let from = self.machines[node].id;
         self.plan(at, to, Happening::Response { life, rpc, from, bytes });
-    }
-}
-
-/// Changes the last byte of a part that a keeper sends.
-fn with_wrong_part(bytes: Vec<u8>) -> Vec<u8> {
-    match Message::from_bytes(&bytes) {
-        Ok(Message::Keeping { space, what: Keeping::Part { number, data: Some(mut data), is_busy } }) => {
-            data.last_mut().into_iter().for_each(|byte| *byte ^= 1);
-            Message::Keeping { space, what: Keeping::Part { number, data: Some(data), is_busy } }.to_bytes()
-        }
-        _ => bytes,
     }
 }
 

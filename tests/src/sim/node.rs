@@ -5,6 +5,7 @@ use crate::sim::folders::{Open, Place};
 use cs_dht::Contact;
 use cs_identity::{NodeId, SecretKey, SpaceId};
 use cs_node::core::{Config, NodeCore};
+use cs_node::wire::Message;
 use cs_store::vault::Vault;
 use cs_store::{MemDisk, OpenError, OpenOptions, Store};
 use std::collections::BTreeMap;
@@ -50,8 +51,8 @@ pub(crate) struct Machine {
     pub(crate) is_hidden: bool,
     /// Whether its core takes no messages, while its sessions stay open.
     pub(crate) is_hung: bool,
-    /// Whether it is a keeper that sends wrong bytes for the shards that it claims to have.
-    pub(crate) lies: bool,
+    /// Changes the messages that it sends. See [`World::tamper`](crate::sim::World::tamper).
+    pub(crate) tamper: Option<fn(Message) -> Option<Message>>,
     /// The bytes of all messages that it has received in sessions.
     pub(crate) received: u64,
     /// How many requests it has sent outside of sessions, mostly to the DHT.
@@ -105,7 +106,7 @@ impl Machine {
             is_hub: false,
             is_hidden: false,
             is_hung: false,
-            lies: false,
+            tamper: None,
             received: 0,
             requests: 0,
         }

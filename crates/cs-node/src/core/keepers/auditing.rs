@@ -14,8 +14,11 @@
 //! After a failure, audits name the segment and ask for the same block. An honest keeper then finds
 //! the damage, and no longer claims that shard. A distrusted keeper gets no shards, and its shards
 //! do not count. Devices still read from it, since they check what they read.
+//!
+//! A disconnection during an audit proves nothing, so the next audit asks for the same block. A
+//! keeper that interrupts [`INTERRUPTIONS`] audits in a row, over an hour or more, is distrusted.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_identity::NodeId;
@@ -43,6 +46,9 @@ const PATIENCE: Duration = Duration::from_secs(24 * 60 * 60);
 /// How many audits in a row a distrusted keeper must pass.
 const PROBATION: u8 = 6;
 
+/// How many interrupted audits in a row make a keeper distrusted.
+const INTERRUPTIONS: u32 = 8;
+
 /// How many segments an audit names. Among many keepers, each has only some of the segments.
 const CANDIDATES: usize = 16;
 
@@ -53,6 +59,8 @@ pub(crate) struct Auditing {
     at: BTreeMap<NodeId, Duration>,
     /// The keepers that are suspect or distrusted.
     doubts: BTreeMap<NodeId, Doubt>,
+    /// The keepers that had no audit since they last connected.
+    unaudited: BTreeSet<NodeId>,
 }
 
 struct Doubt {
@@ -61,6 +69,8 @@ struct Doubt {
     piece: Option<Piece>,
     /// For a distrusted keeper: how many more audits it must pass.
     probation: Option<u8>,
+    /// How many audits in a row were interrupted, and when the first one was.
+    interrupted: Option<(u32, Duration)>,
 }
 
 /// What an audit has asked for.
@@ -76,7 +86,8 @@ impl Auditing {
     }
 
     pub(crate) fn keeper_connected(&mut self, now: Duration, keeper: NodeId) {
-        self.at.insert(keeper, now + SOON);
+        // A keeper must not escape all audits by short connections.
+        self.at.insert(keeper, if self.unaudited.insert(keeper) { now + SOON } else { now });
     }
 
     pub(crate) fn keeper_gone(&mut self, keeper: &NodeId) {
@@ -98,7 +109,7 @@ impl Space {
     pub(crate) fn load_distrusted(&mut self, cx: &Context) {
         let doubt = |keeper: NodeId| {
             let segment = cx.store.local(&self.distrusted_key(keeper.as_bytes()))?.try_into().ok()?;
-            Some((keeper, Doubt { segment, piece: None, probation: Some(PROBATION) }))
+            Some((keeper, Doubt { segment, piece: None, probation: Some(PROBATION), interrupted: None }))
         };
         self.keepers.auditing.doubts = self.all_keepers().into_iter().filter_map(doubt).collect();
     }
@@ -106,9 +117,9 @@ impl Space {
     /// Makes a connected keeper suspect, since it could not show these bytes of a segment.
     pub(crate) fn suspect(&mut self, now: Duration, keeper: NodeId, segment: Segment, piece: Option<Piece>) {
         let is_audited = self.is_audited(keeper);
-        let Auditing { at, doubts } = &mut self.keepers.auditing;
+        let Auditing { at, doubts, .. } = &mut self.keepers.auditing;
         if at.contains_key(&keeper) && !doubts.contains_key(&keeper) && !is_audited {
-            doubts.insert(keeper, Doubt { segment, piece, probation: None });
+            doubts.insert(keeper, Doubt { segment, piece, probation: None, interrupted: None });
             at.insert(keeper, now + SOON);
         }
     }
@@ -133,6 +144,7 @@ impl Space {
         let list = if self.keeps.is_some() { self.shelf_list() } else { self.sound_key(&[]) };
         let known = segments_from(cx, &list, &start, CANDIDATES);
         let auditing = &mut self.keepers.auditing;
+        auditing.unaudited.remove(&keeper);
         let doubted = auditing.doubts.get(&keeper).map(|doubt| doubt.segment);
         let candidates: Vec<Segment> = doubted.into_iter().chain(known).collect();
         if candidates.is_empty() {
@@ -154,8 +166,7 @@ impl Space {
         data: Option<Vec<u8>>,
     ) {
         if !self.keepers.auditing.at.contains_key(&keeper) {
-            // The keeper has disconnected, which proves nothing.
-            return;
+            return self.interrupt_audit(cx, keeper, &step);
         }
         let chance = u64::from_le_bytes(*cx.random().first_chunk().expect("32 bytes"));
         let doubt = self.keepers.auditing.doubts.get(&keeper);
@@ -195,9 +206,9 @@ impl Space {
 
     /// Ends an audit without a failure. If the keeper is trusted then, the next one is after `wait`.
     fn pass_audit(&mut self, cx: &mut Context, keeper: NodeId, wait: Duration) {
-        let Auditing { at, doubts } = &mut self.keepers.auditing;
-        if let Some(Doubt { probation: Some(left @ 2..), .. }) = doubts.get_mut(&keeper) {
-            *left -= 1;
+        let Auditing { at, doubts, .. } = &mut self.keepers.auditing;
+        if let Some(Doubt { probation: Some(left @ 2..), interrupted, .. }) = doubts.get_mut(&keeper) {
+            (*left, *interrupted) = (*left - 1, None);
             at.insert(keeper, cx.now + SHORT_INTERVAL);
             return;
         }
@@ -210,15 +221,40 @@ impl Space {
         }
     }
 
+    /// Ends an audit during which the keeper has disconnected.
+    fn interrupt_audit(&mut self, cx: &mut Context, keeper: NodeId, step: &Step) {
+        let (segment, piece) = match step {
+            Step::Claims { candidates } => (candidates[0], None),
+            Step::Info { segment, .. } => (*segment, None),
+            Step::Proof { segment, piece, .. } => (*segment, Some(*piece)),
+        };
+        let new = Doubt { segment, piece, probation: None, interrupted: None };
+        let doubt = self.keepers.auditing.doubts.entry(keeper).or_insert(new);
+        if doubt.segment != segment || piece.is_some() {
+            (doubt.segment, doubt.piece) = (segment, piece);
+        }
+        let (count, since) = doubt.interrupted.get_or_insert((0, cx.now));
+        *count += 1;
+        if *count >= INTERRUPTIONS && cx.now >= *since + INTERVAL {
+            self.begin_probation(cx, keeper, segment, piece);
+        }
+    }
+
     fn fail_audit(&mut self, cx: &mut Context, keeper: NodeId, segment: Segment, piece: Option<Piece>) {
         let auditing = &mut self.keepers.auditing;
-        let Some(doubt) = auditing.doubts.get_mut(&keeper) else {
-            return self.suspect(cx.now, keeper, segment, piece);
-        };
-        let before = std::mem::replace(doubt, Doubt { segment, piece, probation: Some(PROBATION) });
-        auditing.at.insert(keeper, cx.now + SHORT_INTERVAL);
+        if auditing.doubts.contains_key(&keeper) {
+            auditing.at.insert(keeper, cx.now + SHORT_INTERVAL);
+            self.begin_probation(cx, keeper, segment, piece);
+        } else {
+            self.suspect(cx.now, keeper, segment, piece);
+        }
+    }
+
+    fn begin_probation(&mut self, cx: &mut Context, keeper: NodeId, segment: Segment, piece: Option<Piece>) {
+        let doubt = Doubt { segment, piece, probation: Some(PROBATION), interrupted: None };
+        let before = self.keepers.auditing.doubts.insert(keeper, doubt);
         cx.store.put_local(&self.distrusted_key(keeper.as_bytes()), &segment);
-        if before.probation.is_some() {
+        if before.is_some_and(|before| before.probation.is_some()) {
             return;
         }
         self.compare_soon(cx.now);

@@ -61,6 +61,8 @@ pub(crate) struct Mending {
     rank: usize,
     /// Keepers through which a repair has failed. Others are used while they suffice.
     pub(crate) avoided: BTreeSet<NodeId>,
+    /// The keepers that have refused a segment. They may know that it was purged, and take others.
+    refused: BTreeMap<Segment, Vec<NodeId>>,
     /// How many segments nobody could rebuild in the last round.
     hopeless: usize,
     /// The number of shards that this keeper has rebuilt since it started.
@@ -136,6 +138,17 @@ impl Mending {
             Step::Pause { until: now + MOMENT + Duration::from_millis(u64::from(bytes) * 1000 / RATE) };
     }
 
+    /// Whether a keeper may be chosen for a rebuilt shard of this segment.
+    pub(crate) fn may_send(&self, segment: &Segment, keeper: &NodeId) -> bool {
+        !self.avoided.contains(keeper) && self.refused.get(segment).is_none_or(|by| !by.contains(keeper))
+    }
+
+    /// Notes a refusal. The next round chooses another keeper for the segment.
+    pub(crate) fn note_refusal(&mut self, segment: Segment, keeper: NodeId) {
+        self.refused.entry(segment).or_default().push(keeper);
+        self.round.is_unfinished = true;
+    }
+
     fn avoid(&mut self, keeper: NodeId) {
         self.round.is_unfinished |= self.avoided.insert(keeper);
     }
@@ -195,6 +208,7 @@ impl Space {
         (mending.step, mending.rank) = (Step::Idle, if has_incomplete { mending.rank + 1 } else { 0 });
         if !is_unfinished {
             mending.avoided.clear();
+            mending.refused.clear();
         }
         if !has_incomplete && hopeless == 0 {
             cx.healed(Trouble::Shards, Of::Space(self.id));
@@ -239,8 +253,9 @@ impl Space {
             let key = self.census_key(&segment);
             let last = cx.store.local(&key);
             let census = Census::new(row.total, claims, &away, last.as_deref());
-            if last != Some(census.to_bytes()) {
-                cx.store.put_local(&key, &census.to_bytes());
+            let stored = census.to_bytes();
+            if last.as_ref() != Some(&stored) {
+                cx.store.put_local(&key, &stored);
             }
             match why {
                 Why::Page => self.plan_repair(cx, segment, row, &census),
@@ -257,6 +272,7 @@ impl Space {
     fn plan_repair(&mut self, cx: &mut Context, segment: Segment, row: Row, census: &Census) {
         let (present, missing) = (census.present(), census.missing());
         if missing == 0 && row.damaged == 0 {
+            self.keepers.mending.refused.remove(&segment);
             return;
         }
         if !self.are_enough(&segment, row, present) {

@@ -67,7 +67,8 @@ impl Space {
         let shard = shards_in(census.missing()).next()?;
         let (info, avoided) = (self.info_here(&segment)?, &self.keepers.mending.avoided);
         let held: Vec<Vec<NodeId>> = census.holders.iter().map(|keeper| Vec::from_iter(*keeper)).collect();
-        let (_, to) = *self.places(&info, &segment, &held, |keeper| !avoided.contains(keeper)).first()?;
+        let may_take = |keeper: &NodeId| self.keepers.mending.may_send(&segment, keeper);
+        let (_, to) = *self.places(&info, &segment, &held, may_take).first()?;
 
         let cost = |keeper: &NodeId| (*keeper != self.me, avoided.contains(keeper));
         let holder = |shard: usize| {
@@ -160,8 +161,10 @@ impl Space {
                 self.send_object(cx, from, Lane::Bulk, name, &bytes);
             }
             (Outcome::Kept, None) => self.check_repair(cx),
-            // The keeper may know that this segment was purged. It still takes others.
-            (Outcome::Refused, _) => self.fail_repair(cx, None),
+            (Outcome::Refused, _) => {
+                self.keepers.mending.note_refusal(shard_name(&object, 0), from);
+                self.fail_repair(cx, None);
+            }
             (Outcome::Full | Outcome::Failed, _) => self.fail_repair(cx, Some(from)),
         }
     }
