@@ -36,6 +36,7 @@ mod old_data;
 mod parts;
 mod pausing;
 mod purging;
+mod recovering;
 mod regressions;
 mod rendering;
 mod revoking;

@@ -38,7 +38,9 @@ pub use logs::{LogLine, Logs};
 pub use net::{Net, NetCount, NetHolder, NetHub, NetPath, NetRelay, NetSession, PortMapping};
 pub use parts::{Arrival, Freed, Stays};
 pub use pausing::Pause;
-pub use people::{Access, Device, Invitation, InviteWith, Invited, Member, PathPolicy, RECOVERY_KEY, Trust};
+pub use people::{
+    Access, Device, Invitation, InviteWith, Invited, Member, PathPolicy, RECOVERY_KEY, Recoverable, Trust,
+};
 pub use problem::{Problem, ProblemCode};
 pub use purging::{Purge, PurgeMember};
 pub use reply::Reply;

@@ -7,6 +7,20 @@ use super::DeviceHolding;
 /// [`Member::called`] of a recovery key. The key counts as a member, but is not a device.
 pub const RECOVERY_KEY: &str = "recovery key";
 
+/// A space of a recovery key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Recoverable {
+    /// The ID of the space.
+    pub space: String,
+    /// Its name when the key was made. A later space is named after its ID.
+    pub name: String,
+    /// Whether a keeper of it has accepted the key.
+    pub found: bool,
+    /// Its folder, if this device has the space already.
+    pub folder: Option<String>,
+}
+
 /// A member of a space.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {

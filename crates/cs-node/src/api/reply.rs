@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     Absent, Arrival, Comparison, Conflict, Device, DhtFound, Difference, Entry, Event, FileContent, Finding,
     Freed, Health, HeldDeletion, Invitation, Invited, Layout, Limit, LogEntry, Logs, Member, Net, PathPolicy,
-    Pause, Purge, Safety, SpaceHealth, Status,
+    Pause, Purge, Recoverable, Safety, SpaceHealth, Status,
 };
 
 /// The answer to a [`Request`](super::Request).
@@ -122,6 +122,11 @@ pub enum Reply {
         spaces: u64,
         /// The key. It is shown once and not stored.
         key: String,
+    },
+    /// Answers [`Request::Recoverable`](super::Request::Recoverable).
+    Recoverable {
+        /// The spaces that the key names, and later ones that keepers have.
+        spaces: Vec<Recoverable>,
     },
     /// Answers `limit`.
     Limits {

@@ -542,11 +542,19 @@ pub enum Request {
     /// Lets a device that was restored from a backup invite and revoke, although it has met no
     /// other member since. This is for when all others are gone.
     TakeOver,
+    /// Looks for keepers, and lists the spaces of a recovery key.
+    Recoverable {
+        /// The key from `RecoveryKey`.
+        key: String,
+        /// The same as in `Recover`.
+        #[serde(default)]
+        limit_s: Option<u64>,
+    },
     /// Restores a space from keepers when all its devices are gone.
     Recover {
         /// The key from `RecoveryKey`.
         key: String,
-        /// The ID of one of the spaces that the key names.
+        /// The ID of one of the spaces that `Recoverable` lists.
         space: String,
         /// Absolute path of a directory, created if it is missing.
         folder: String,

@@ -73,7 +73,7 @@ pub(crate) fn run() -> ExitCode {
         eprint!("{}", overview::OVERVIEW);
         return ExitCode::from(ProblemCode::Usage.exit_code());
     }
-    let args = match Args::try_parse_from(with_units(std::env::args_os())) {
+    let args = match Args::try_parse_from(recovery::with_either_command(with_units(std::env::args_os()))) {
         Ok(args) => args,
         Err(error) => return refuse_arguments(error),
     };

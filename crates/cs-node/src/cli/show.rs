@@ -36,11 +36,12 @@ pub(crate) fn reply(reply: &Reply, now_ms: u64) -> String {
         Reply::Policies { policies } => self::policies(policies),
         Reply::RecoveryKey { spaces, key } => format!(
             "Write this key down, and do not store it on your devices. It is shown once.\n\
-             Anybody who has it can read and manage {}.\n\
+             Anybody who has it can read and manage {}, and those that this device creates later.\n\
              When all devices are gone, `cosync recover KEY DIR` gets everything back \
              from keepers:\n\n  {key}\n",
             count(*spaces, "space", "spaces")
         ),
+        Reply::Recoverable { spaces } => spaces.iter().map(|it| format!("{}\n", safe(&it.name))).collect(),
         Reply::Limits { limits, waits, .. } => limits::text(limits, *waits),
         Reply::Pauses { pauses } => pausing::pauses(pauses),
         Reply::Safe(safety) => keeping::text(safety),

@@ -25,6 +25,7 @@ use crate::core::health::Health;
 use crate::core::health::healing::{Of, Trouble};
 use crate::core::health::together::Together;
 use crate::core::joining::invitations::Invitations;
+use crate::core::joining::recovery::Recovery;
 use crate::core::joining::{Joining, Means};
 use crate::core::keepers::OpenVault;
 use crate::core::limits::Limits;
@@ -57,6 +58,7 @@ pub(crate) struct Node {
     pub(crate) spaces: BTreeMap<SpaceId, Space>,
     pub(crate) creating: BTreeMap<SpaceId, Creating>,
     pub(crate) joins: Vec<Joining>,
+    pub(crate) recoveries: Vec<Recovery>,
     /// Joined spaces whose folder is being opened, with the command that waits for it.
     pub(crate) opening: BTreeMap<SpaceId, CommandId>,
     pub(crate) invitations: Invitations,
@@ -113,6 +115,7 @@ impl Node {
             spaces: BTreeMap::new(),
             creating: BTreeMap::new(),
             joins: Vec::new(),
+            recoveries: Vec::new(),
             opening: BTreeMap::new(),
             discovery,
             network: Network::default(),
@@ -296,6 +299,7 @@ impl Node {
     pub(crate) fn handle_timeout(&mut self, now: Duration) {
         self.cx.now = self.cx.now.max(now);
         let now = self.cx.now;
+        self.on_recovery_timeout();
         for space in self.spaces.values_mut().filter(|s| s.timeout().is_some_and(|at| at <= now)) {
             space.on_sync_timeout(&mut self.cx);
             space.sign_drafts(&mut self.cx);
@@ -343,7 +347,9 @@ impl Node {
     fn on_discovery_timeout(&mut self) {
         let now = self.cx.now;
         let offered = self.invitations.open_codes(self.cx.unix_ms());
-        let sought: Vec<[u8; 32]> = self.joins.iter().filter_map(Joining::rendezvous).collect();
+        let codes = self.joins.iter().filter_map(Joining::rendezvous);
+        let sought: Vec<[u8; 32]> =
+            codes.chain(self.recoveries.iter().map(Recovery::meeting_point)).collect();
         self.discovery.handle_timeout(&mut self.cx, &offered, &sought);
         let late = |join: &Joining| join.deadline <= now && !join.is_admitted();
         while let Some(at) = self.joins.iter().position(late) {
@@ -393,6 +399,7 @@ impl Node {
         let joins = self.joins.iter().filter(|j| !j.is_admitted()).map(|j| j.deadline);
         spaces
             .chain(joins)
+            .chain(self.recoveries.iter().map(Recovery::timeout))
             .chain(self.discovery.timeout())
             .chain(self.commit_retry_at)
             .chain(self.leave_until)
@@ -425,7 +432,9 @@ impl Node {
         }
         self.stop_if_broken();
         self.run_deferred();
-        self.spaces.values_mut().for_each(Space::limit_memory);
+        for space in self.spaces.values_mut() {
+            space.limit_memory();
+        }
         // Continues `leave --delete-files`, which may wait for keepers or for files of documents.
         for space in self.spaces.values_mut().filter(|space| space.freeing.jobs.is_leaving()) {
             space.free_on(&mut self.cx);
@@ -448,6 +457,7 @@ impl Node {
                 wanted.extend(self.discovery.remembered(&self.cx));
             }
             self.discovery.want(&mut self.cx, wanted, circles);
+            self.publish_for_recovery();
             self.order_neighbours();
             self.mind_role();
         }
@@ -475,6 +485,7 @@ impl Node {
         addrs: Vec<SocketAddr>,
         offers: impl Fn(&Option<[u8; 32]>) -> bool,
     ) {
+        self.dial_for_recovery(peer, &addrs);
         for join in self.joins.iter_mut().filter(|join| offers(&join.rendezvous())) {
             if !join.considers(peer) {
                 continue;
@@ -499,7 +510,6 @@ impl Node {
         let ticket = match &join.means {
             Means::Invitation(ticket) => ticket,
             Means::Code(_) => return self.discovery.codes_changed(self.cx.now),
-            Means::Recovery(_) => return self.begin_recovery(command),
         };
         let (inviter, addrs) = (ticket.inviter, ticket.addrs.clone());
         let nodes =

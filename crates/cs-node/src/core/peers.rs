@@ -1,32 +1,30 @@
 //! Sessions with other devices, and the messages that arrive on them.
 //!
 //! Each session begins with a `Hello`, which names the sender's spaces by tags (NODE-2). A space
-//! that both sides named is opened (NODE-3), and gets a link to the peer in [`Space`]. Messages
+//! that both sides named is opened (NODE-3), and gets a link to the peer in `Space`. Messages
 //! about a space go to that space. This module handles the others: hellos, invitations, codes and
 //! joins.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
 
-use cs_identity::{NodeId, OpId, Rights, SpaceId};
+use cs_identity::{NodeId, OpId, SpaceId};
 use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
 
-use crate::api::{Ours, Problem, ProblemCode, Reply};
 use crate::core::PeerFault;
 use crate::core::clocks::TheirClock;
-use crate::core::commands::folder_problem;
+use crate::core::joining::Joining;
+use crate::core::joining::entering::Entry;
 use crate::core::joining::invitations::Invitation;
-use crate::core::joining::{FOR_A_DEVICE, Joining, Means};
 use crate::core::network::serving::places;
 use crate::core::network::sparing::Need;
 use crate::core::node::Node;
 use crate::core::ports::{Event, Output, SessionId};
-use crate::core::space::keys::Keyring;
-use crate::core::space::{Fault, Files, Space};
+use crate::core::space::Fault;
 use crate::wire::{
     ABILITY_FREEING, ABILITY_HEALTH, ABILITY_INTEREST, ABILITY_KEEPING, ABILITY_LOGS, ABILITY_PURGING,
-    ABILITY_SHORTENING, ABILITY_SPARE_KEYS, Key32, MAX_ADDRS, Message, Purpose, Refusal, VERSION,
+    ABILITY_RECOVERY, ABILITY_SHORTENING, ABILITY_SPARE_KEYS, Key32, MAX_ADDRS, Message, Purpose, Refusal,
+    VERSION,
 };
 
 /// A connected peer.
@@ -39,7 +37,7 @@ pub(crate) struct Peer {
     /// know the space's ID.
     tags: Vec<[u8; 16]>,
     /// The abilities that it named in its last hello, as `ABILITY_*` bits.
-    abilities: u64,
+    pub(crate) abilities: u64,
     /// The clock of a member. `None` for peers that share no space with this device.
     pub(crate) clock: Option<TheirClock>,
     /// The bytes that it has sent since they were last counted for `health`.
@@ -139,7 +137,8 @@ impl Node {
                 | ABILITY_PURGING
                 | ABILITY_HEALTH
                 | ABILITY_INTEREST
-                | ABILITY_SHORTENING,
+                | ABILITY_SHORTENING
+                | ABILITY_RECOVERY,
         );
         let name = self.cx.name.clone().filter(|_| is_member);
         let serves = (is_member && self.serves(&peer)).then_some(true);
@@ -262,13 +261,13 @@ impl Node {
             Message::CodeProof { proof, purpose } => self.on_code_proof(peer, &proof, purpose),
             Message::Welcome { space, name, statements, proof, has_more } => {
                 let Some(join) = self.joins.iter_mut().find(|join| join.concerns(&peer)) else {
-                    return Ok(());
+                    return self.take_recovered(peer, space_of(space), &statements);
                 };
                 if let Some(all) = join.collect(peer, statements, has_more == Some(true))? {
                     self.on_welcome(peer, space_of(space), name, &all, &proof);
                 }
             }
-            Message::Recover { space, proof } => self.on_recover(peer, space_of(space), &proof),
+            Message::Recover { space, proof } => self.on_recover(peer, space.map(space_of), &proof),
             Message::Refused { why, has_other_purpose } => {
                 self.on_refused(peer, why, has_other_purpose == Some(true))
             }
@@ -298,6 +297,7 @@ impl Node {
         }
         self.discovery.learn(&mut self.cx, peer, addrs);
         self.open_common(peer);
+        self.show_recovery_keys();
     }
 
     fn on_redeem(&mut self, peer: NodeId, id: &[u8; 16], proof: &[u8; 32], purpose: Option<Purpose>) {
@@ -397,7 +397,9 @@ impl Node {
     }
 
     fn on_refused(&mut self, peer: NodeId, why: Refusal, has_other_purpose: bool) {
-        let Some(at) = self.joins.iter().position(|j| j.concerns(&peer)) else { return };
+        let Some(at) = self.joins.iter().position(|j| j.concerns(&peer)) else {
+            return self.recovery_refused(&peer);
+        };
         let mut join = self.joins.remove(at);
         let problem = if has_other_purpose { join.wrong_purpose() } else { join.refused(why) };
         self.cx.push(Output::Answer { id: join.command, result: Err(problem) });
@@ -409,155 +411,8 @@ impl Node {
         if !self.joins[at].welcomed(peer, proof) {
             return;
         }
-        let join = self.joins.remove(at);
-        let command = join.command;
-        let result = match self.enter(id, name, statements, join) {
-            Ok(true) => {
-                self.opening.insert(id, command);
-                return;
-            }
-            Ok(false) => Ok(self.joined(id)),
-            Err(problem) => Err(problem),
-        };
-        self.cx.push(Output::Answer { id: command, result });
-    }
-
-    /// Creates a space that this device was admitted to. Returns `true` if its folder is being
-    /// opened.
-    fn enter(
-        &mut self,
-        id: SpaceId,
-        name: String,
-        statements: &[ByteVec],
-        Joining { folder, keeps, parts, only, means, .. }: Joining,
-    ) -> Result<bool, Problem> {
-        if self.spaces.get(&id).is_some_and(|space| space.ends_at.is_some()) {
-            self.end_space(id);
-        }
-        let known_name = match &means {
-            Means::Recovery(recovering) => recovering.name(),
-            _ => Some(name).filter(|name| !name.is_empty()),
-        };
-        let name = known_name.unwrap_or_else(|| format!("kept-{}", &id.to_string()[..6]));
-        let name = self.name_for(id, name);
-        let folder = self.folder_to_join(id, folder)?;
-        let known = self.spaces.remove(&id);
-        let is_new = known.is_none();
-        let mut space = known.unwrap_or_else(|| Space::new(&mut self.cx, id, name, None, Keyring::default()));
-        let is_keeper = match self.check_welcome(&mut space, statements, &means, keeps.is_some()) {
-            Ok(is_keeper) => is_keeper,
-            Err(problem) => {
-                if !is_new {
-                    self.spaces.insert(id, space);
-                }
-                return Err(problem);
-            }
-        };
-        // A keeper has no folder.
-        let stores =
-            keeps.filter(|_| is_keeper).map_or(Ok(()), |keeps| space.begin_keeping(&mut self.cx, keeps));
-        if is_new {
-            space.begin_scope(&mut self.cx, &only);
-        }
-        if folder.is_some() && space.files.has_failed() {
-            space.change_folder(&mut self.cx, None);
-        }
-        let joining = folder.filter(|_| !is_keeper && space.files.dir.is_none());
-        let opens = joining.is_some();
-        if let Some((dir, ours)) = joining {
-            space.files = Files::new(Some(dir));
-            space.tree.keep_parts(parts);
-            space.join_folder(&mut self.cx, ours);
-            space.open_folder(&mut self.cx, true);
-        }
-        self.spaces.insert(id, space);
-        self.keep_settings(id);
-        self.spaces_changed();
-        stores.map(|()| opens)
-    }
-
-    /// Returns the folder that a joined space begins to use. `None` if it keeps the one it has. A
-    /// folder that has failed is replaced.
-    fn folder_to_join(
-        &self,
-        id: SpaceId,
-        folder: Option<(PathBuf, Ours)>,
-    ) -> Result<Option<(PathBuf, Ours)>, Problem> {
-        let Some((dir, _)) = &folder else { return Ok(None) };
-        if self.spaces.values().any(|space| space.id != id && space.files.dir.as_ref() == Some(dir)) {
-            return Err(Problem::new(
-                ProblemCode::Folder,
-                format!("{} is the folder of another space.", dir.display()),
-                "Ask for a new invitation, and join with another folder.",
-            ));
-        }
-        match self.folder_of(&id).filter(|_| !self.spaces[&id].files.has_failed()) {
-            None => Ok(folder),
-            Some(own) if own == dir => Ok(None),
-            Some(own) => Err(Problem::new(
-                ProblemCode::Folder,
-                format!("This device has this space already, in {}.", own.display()),
-                "Use it there, or change its place with `cosync move DIR`.",
-            )),
-        }
-    }
-
-    /// Takes the statements that an inviter sent, and checks the rights that they give this device.
-    /// Returns `true` if it may store the space and not read it.
-    fn check_welcome(
-        &mut self,
-        space: &mut Space,
-        statements: &[ByteVec],
-        means: &Means,
-        wants_to_keep: bool,
-    ) -> Result<bool, Problem> {
-        let (_, mut taken) = space.take_statements(&mut self.cx, statements);
-        if let Means::Recovery(recovering) = means {
-            taken = taken.and_then(|()| space.let_in_by(&mut self.cx, recovering.secret()));
-        }
-        let rights = space.rights_of(&self.cx, &self.cx.me);
-        let is_keeper = taken.is_ok() && rights.contains(Rights::RELAY) && !rights.contains(Rights::READ);
-        let (what, hint) = match (is_keeper, wants_to_keep) {
-            (true, true) => return Ok(true),
-            (true, false) => (
-                "This code is for a machine that keeps the space and cannot read it.",
-                "Use it as `cosync keep CODE --room 100GB`, or ask for one made by `cosync invite`.",
-            ),
-            (false, true) => (
-                FOR_A_DEVICE,
-                "Ask for a code made by `cosync invite --keeper`, and have this device revoked.",
-            ),
-            _ if taken.is_err() || !rights.contains(Rights::READ) || space.keys.is_empty() => (
-                "The inviting device sent a space to which this device has no access.",
-                "Ask for a new invitation from somebody who manages the space.",
-            ),
-            _ => return Ok(false),
-        };
-        Err(Problem::new(ProblemCode::BadInvitation, what, hint))
-    }
-
-    /// Returns the inviter's name for the space, with a number appended if another space here has
-    /// that name.
-    fn name_for(&self, id: SpaceId, name: String) -> String {
-        let name: String = name.chars().filter(|c| !c.is_control()).take(64).collect();
-        let taken = |name: &str| self.spaces.values().any(|s| s.id != id && s.name == name);
-        let numbered = (2..).map(|n| format!("{name}-{n}"));
-        std::iter::once(name.clone()).chain(numbered).find(|n| !taken(n)).unwrap_or(name)
-    }
-
-    fn joined(&self, id: SpaceId) -> Reply {
-        let name = self.spaces.get(&id).map(|s| s.name.clone()).unwrap_or_default();
-        Reply::Joined { space: id.to_string(), name }
-    }
-
-    /// Answers a join once the folder of the space is open, or has failed to open.
-    pub(crate) fn answer_join(&mut self, id: SpaceId, failed: Option<String>) {
-        let Some(command) = self.opening.remove(&id) else { return };
-        let result = match failed {
-            None => Ok(self.joined(id)),
-            Some(why) => Err(folder_problem(why)),
-        };
-        self.cx.push(Output::Answer { id: command, result });
+        let Joining { command, folder, keeps, parts, only, .. } = self.joins.remove(at);
+        self.enter(command, id, statements, Entry { name, folder, keeps, parts, only, key: None });
     }
 
     /// Announces on the local network and in the DHT which codes can be redeemed here.

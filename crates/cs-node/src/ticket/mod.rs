@@ -10,8 +10,7 @@ use cs_identity::NodeId;
 use minicbor::{Decode, Encode};
 use zeroize::Zeroizing;
 
-pub use recovery::RecoveryKey;
-pub(crate) use recovery::RecoveryProof;
+pub use recovery::{RecoveryKey, RecoveryProof};
 
 const PREFIX: &str = "cosync:";
 const VERSION: u8 = 1;

@@ -6,15 +6,13 @@ use std::net::SocketAddr;
 use std::str::FromStr;
 
 use cs_identity::{Domain, NodeId, SecretKey, Signable, SpaceId, wire};
+use minicbor::bytes::ByteArray;
 use minicbor::{Decode, Encode};
 
 use super::{Known, MAX_ADDRS, TicketError, node, read_record, write_record};
 
 const PREFIX: &str = "cosync-recovery:";
 const VERSION: u8 = 1;
-
-/// Most spaces in one key.
-const MAX_SPACES: usize = 64;
 
 /// A key that opens spaces without any of their devices. Anybody who has it can read and manage
 /// them.
@@ -28,6 +26,13 @@ pub struct RecoveryKey {
     pub keepers: Vec<(NodeId, SocketAddr)>,
     /// Nodes of the DHT that can find the keepers if their addresses have changed.
     pub bootstrap: Vec<(NodeId, SocketAddr)>,
+    /// The device that made the key. The key also opens the spaces that it has created since.
+    pub maker: Option<NodeId>,
+}
+
+impl RecoveryKey {
+    /// Most spaces that a key names.
+    pub const MAX_SPACES: usize = 64;
 }
 
 impl fmt::Debug for RecoveryKey {
@@ -47,6 +52,8 @@ struct Body {
     keepers: Vec<Known>,
     #[n(3)]
     bootstrap: Vec<Known>,
+    #[n(4)]
+    maker: Option<ByteArray<32>>,
 }
 
 #[derive(Encode, Decode)]
@@ -68,12 +75,13 @@ fn nodes(known: &[Known]) -> Result<Vec<(NodeId, SocketAddr)>, TicketError> {
 
 impl fmt::Display for RecoveryKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let spaces = self.spaces.iter().take(MAX_SPACES);
+        let spaces = self.spaces.iter().take(Self::MAX_SPACES);
         let body = Body {
             secret: *self.secret.to_bytes(),
             spaces: spaces.map(|(id, name)| Named { id: *id.as_bytes(), name: name.clone() }).collect(),
             keepers: known(&self.keepers),
             bootstrap: known(&self.bootstrap),
+            maker: self.maker.map(|maker| (*maker.as_bytes()).into()),
         };
         write_record(f, PREFIX, VERSION, &body)
     }
@@ -85,7 +93,7 @@ impl FromStr for RecoveryKey {
     fn from_str(text: &str) -> Result<Self, TicketError> {
         let body = read_record(text, PREFIX, VERSION)?;
         let body: Body = minicbor::decode(&body).map_err(|_| TicketError::Damaged)?;
-        if body.spaces.len() > MAX_SPACES || body.keepers.len().max(body.bootstrap.len()) > MAX_ADDRS {
+        if body.spaces.len() > Self::MAX_SPACES || body.keepers.len().max(body.bootstrap.len()) > MAX_ADDRS {
             return Err(TicketError::Damaged);
         }
         let spaces = body.spaces.into_iter().map(|space| (SpaceId::from_bytes(space.id), space.name));
@@ -94,17 +102,20 @@ impl FromStr for RecoveryKey {
             spaces: spaces.collect(),
             keepers: nodes(&body.keepers)?,
             bootstrap: nodes(&body.bootstrap)?,
+            maker: body.maker.map(|maker| node(&maker)).transpose()?,
         })
     }
 }
 
 /// Proves to a keeper that a device has a recovery key. It is valid for one session and one device.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct RecoveryProof {
-    pub(crate) key: NodeId,
-    pub(crate) device: NodeId,
+pub struct RecoveryProof {
+    /// The ID of the recovery key, which signs the proof.
+    pub key: NodeId,
+    /// The device that sends the proof.
+    pub device: NodeId,
     /// A secret that only the two ends of the session know.
-    pub(crate) exporter: [u8; 32],
+    pub exporter: [u8; 32],
 }
 
 impl Signable for RecoveryProof {
@@ -141,6 +152,7 @@ mod tests {
             spaces: vec![(SpaceId::from_bytes([8; 32]), "photos".into())],
             keepers: vec![(id(1), "192.0.2.1:4040".parse().unwrap())],
             bootstrap: vec![(id(2), "[2001:db8::1]:4040".parse().unwrap())],
+            maker: Some(id(3)),
         }
     }
 

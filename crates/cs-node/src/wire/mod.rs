@@ -68,6 +68,9 @@ pub const ABILITY_PURGING: u64 = 32;
 /// Ability of the sender of a `Hello`: it syncs a history that was shortened (NODE-44).
 pub const ABILITY_SHORTENING: u64 = 256;
 
+/// Ability of the sender of a `Hello`: it understands a [`Message::Recover`] without a space.
+pub const ABILITY_RECOVERY: u64 = 512;
+
 /// Most lines in one `Logs`.
 pub const MAX_LINES: usize = 500;
 
@@ -355,12 +358,13 @@ pub enum Message {
         #[n(1)]
         what: Keeping,
     },
-    /// Redeems a recovery key at a keeper (NODE-22). The answer is the same as to an invitation.
+    /// Redeems a recovery key at a keeper (NODE-22). The answer is a welcome for each space, or a
+    /// refusal.
     #[n(17)]
     Recover {
-        /// The space to restore.
+        /// The space to restore. `None` asks a node with [`ABILITY_RECOVERY`] for all of them.
         #[n(0)]
-        space: Key32,
+        space: Option<Key32>,
         /// A signature by the key, for this session.
         #[n(1)]
         proof: ByteVec,

@@ -167,7 +167,8 @@ fn messages() -> impl Strategy<Value = Message> {
             Message::Logs { space, lines: vec![Noted { unix_ms, severity, text }] }
         }),
         (key(), freeing()).prop_map(|(space, what)| Message::Freeing { space, what }),
-        (key(), bytes()).prop_map(|(space, proof)| Message::Recover { space, proof: proof.into() }),
+        (proptest::option::of(key()), bytes())
+            .prop_map(|(space, proof)| Message::Recover { space, proof: proof.into() }),
         Just(Message::Refused { why: Refusal::Used, has_other_purpose: None }),
     ]
 }

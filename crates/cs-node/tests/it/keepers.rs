@@ -49,7 +49,7 @@ fn two_of_three_keepers_bring_back_a_folder_that_they_cannot_read() {
     device.json(&["down"]);
     keepers[0].json(&["down"]);
     let back = lab.path("back");
-    let recover = ["recover", key["key"].as_str().unwrap(), back.to_str().unwrap(), "--no-wait"];
-    lab.node("new").json(&[recover, LOCAL].concat());
+    let recover = ["device", "recover", key["key"].as_str().unwrap(), back.to_str().unwrap(), "--no-wait"];
+    lab.node("new").json(&[&recover[..], &LOCAL].concat());
     until_file(&back.join(CANARY), &text);
 }

@@ -95,6 +95,8 @@ pub(crate) enum DeviceCommand {
     /// lacks. If it does not wait and such a device comes back, it can lose the right to manage.
     TakeOver,
     /// Replace your lost or stolen first device with this device
+    ///
+    /// With a key of `device recovery-key`, `device recover KEY DIR` is the same as `recover`.
     Recover {
         /// Full ID of the device on which you first ran `device add`
         person: String,

@@ -26,6 +26,7 @@ use cs_crypto::invite::{Code, CodeError};
 use cs_identity::{Rights, SpaceId};
 
 use crate::api::{API_VERSION, Ours, Problem, ProblemCode, Reply, Request, Status};
+use crate::core::joining::recovery::Recovery;
 use crate::core::joining::{Joining, Means};
 use crate::core::keepers::Keeps;
 use crate::core::node::Node;
@@ -58,7 +59,10 @@ impl Node {
                 self.keep(id, &ticket, Keeps { room, dir, place }, limit_s)
             }
             Request::Recover { key, space, folder, limit_s } => {
-                self.recover_space(id, &key, &space, PathBuf::from(folder), limit_s)
+                self.recover_space(id, &key, &space, PathBuf::from(folder), limit_s).err().map(Err)
+            }
+            Request::Recoverable { key, limit_s } => {
+                self.begin_recovery(id, &key, None, limit_s).err().map(Err)
             }
             Request::Dht(ask) => self.ask_dht(id, &ask),
             Request::Logs { all, device, since_s, level } => {
@@ -313,7 +317,12 @@ impl Node {
             peers: peers.collect(),
             spaces,
             dht_contacts: self.discovery.dht.contacts().len(),
-            joining: self.joins.iter().map(Joining::waits_for).collect(),
+            joining: self
+                .joins
+                .iter()
+                .map(Joining::waits_for)
+                .chain(self.recoveries.iter().map(Recovery::waits_for))
+                .collect(),
         }
     }
 

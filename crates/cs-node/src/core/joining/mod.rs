@@ -7,10 +7,13 @@
 //! half of the code as the password. Each exchange lets the other side test only one guess of the
 //! code.
 //!
-//! `invitations` is the inviter's side, and `recovery` joins with a recovery key.
+//! `invitations` is the inviter's side, and `entering` creates the space. `recovery` joins without an
+//! inviter, by one of the `recovery_keys`.
 
+pub(crate) mod entering;
 pub(crate) mod invitations;
 pub(crate) mod recovery;
+pub(crate) mod recovery_keys;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -23,7 +26,6 @@ use minicbor::bytes::ByteVec;
 
 use crate::api::{Ours, Problem, ProblemCode};
 use crate::core::context::Context;
-use crate::core::joining::recovery::Recovering;
 use crate::core::keepers::Keeps;
 use crate::core::parts::Parts;
 use crate::core::ports::CommandId;
@@ -48,12 +50,13 @@ const PROOFS_PER_PEER: usize = 2;
 /// The most proofs of a code that one join sends. Each lets its receiver guess the code once.
 const PROOFS_MAX: usize = 8;
 
-/// The invitation, code or key with which this device joins.
+/// The most bytes of statements from one peer. This bounds the memory that a false inviter can take.
+const MAX_WELCOME: usize = 64 << 20;
+
+/// The invitation or code with which this device joins.
 pub(crate) enum Means {
     Invitation(Ticket),
     Code(Code),
-    /// A recovery key.
-    Recovery(Box<Recovering>),
 }
 
 /// The progress of a join.
@@ -104,7 +107,6 @@ impl Joining {
         now: Duration,
         limit_s: Option<u64>,
     ) -> Self {
-        let limit = limit_s.map_or(LIMIT, |s| Duration::from_secs(s).min(LIMIT_MAX));
         let stage = Stage::Seeking;
         Self {
             command,
@@ -114,7 +116,7 @@ impl Joining {
             parts: Parts::default(),
             only: Vec::new(),
             again: None,
-            deadline: now + limit,
+            deadline: now + time_limit(limit_s),
             stage,
             proofs: BTreeMap::new(),
             last: None,
@@ -127,14 +129,9 @@ impl Joining {
         let meant = match &self.means {
             Means::Invitation(ticket) => ticket.inviter == peer,
             Means::Code(_) => self.may_prove_to(&peer),
-            Means::Recovery(recovering) => recovering.may_ask(&peer),
         };
         if !meant || !matches!(self.stage, Stage::Seeking) {
             return false;
-        }
-        if matches!(self.means, Means::Recovery(_)) {
-            // Several keepers are dialled at once, and the first one that is connected is asked.
-            return true;
         }
         self.stage = Stage::Dialling(peer);
         true
@@ -161,16 +158,10 @@ impl Joining {
         peer: NodeId,
         exporter: &[u8; 32],
     ) -> Option<Message> {
-        if let (Means::Recovery(recovering), Stage::Seeking) = (&self.means, &self.stage) {
-            let claim = recovering.may_ask(&peer).then(|| recovering.claim(cx, exporter))?;
-            self.stage = Stage::Shown(peer);
-            return Some(claim);
-        }
         if !self.concerns(&peer) {
             return None;
         }
         match &self.means {
-            Means::Recovery(_) => None,
             Means::Invitation(ticket) => {
                 self.stage = Stage::Shown(peer);
                 let (invitation, proof) = (ticket.id(), ticket.proof(exporter, &cx.me));
@@ -215,7 +206,7 @@ impl Joining {
     pub(crate) fn rendezvous(&self) -> Option<[u8; 32]> {
         match &self.means {
             Means::Code(code) => Some(code.rendezvous()),
-            Means::Invitation(_) | Means::Recovery(_) => None,
+            Means::Invitation(_) => None,
         }
     }
 
@@ -224,25 +215,17 @@ impl Joining {
         match &self.stage {
             Stage::Seeking if self.proofs.is_empty() => match &self.means {
                 Means::Code(_) => "looking for the device that offers the code".to_owned(),
-                Means::Recovery(_) => "looking for a machine that keeps the space".to_owned(),
                 Means::Invitation(ticket) => {
                     format!("looking for the inviting device {}", ticket.inviter.short())
                 }
             },
             Stage::Seeking => "looking for another way to the inviting device".to_owned(),
             // This device learns the name of the other one only after it has joined.
-            Stage::Dialling(_) => format!("connecting to {}", self.inviter()),
+            Stage::Dialling(_) => "connecting to the inviting device".to_owned(),
             Stage::Shown(_) | Stage::Exchanging(..) | Stage::Proven(..) => {
-                format!("waiting for {} to admit this one", self.inviter())
+                "waiting for the inviting device to admit this one".to_owned()
             }
             Stage::Admitted => "admitted; opening the folder".to_owned(),
-        }
-    }
-
-    fn inviter(&self) -> &'static str {
-        match self.means {
-            Means::Recovery(_) => "a machine that keeps the space",
-            Means::Code(_) | Means::Invitation(_) => "the inviting device",
         }
     }
 
@@ -282,11 +265,9 @@ impl Joining {
         part: Vec<ByteVec>,
         has_more: bool,
     ) -> Result<Option<Vec<ByteVec>>, Fault> {
-        /// Bounds the memory that a false inviter can take.
-        const MAX_BYTES: usize = 64 << 20;
         let mut all = self.welcome.take().filter(|(from, _)| *from == peer).map_or_else(Vec::new, |it| it.1);
         all.extend(part);
-        if all.iter().map(|bytes| size_of::<ByteVec>() + bytes.len()).sum::<usize>() > MAX_BYTES {
+        if all.iter().map(|bytes| size_of::<ByteVec>() + bytes.len()).sum::<usize>() > MAX_WELCOME {
             return Err(Fault::Flood);
         }
         if !has_more {
@@ -348,16 +329,6 @@ impl Joining {
                 "The inviting device does not know this invitation.",
                 again,
             ),
-            (Some(Refusal::Unknown), Means::Recovery(_)) => Problem::new(
-                ProblemCode::BadInvitation,
-                "This key does not open the space any more: it was revoked, or the space is kept elsewhere.",
-                "Use the newest key. A device that still has the space can also invite this one.",
-            ),
-            (None, Means::Recovery(_)) => Problem::new(
-                ProblemCode::Unreachable,
-                "None of the machines that keep the space can be reached.",
-                "Start one of them, or check the network, and try again: the key remains valid.",
-            ),
             (None, Means::Code(_)) if !self.proofs.is_empty() => Problem::new(
                 ProblemCode::Unreachable,
                 "The device that offers this code disconnected before it admitted this one.",
@@ -381,6 +352,10 @@ impl Joining {
             ),
         }
     }
+}
+
+fn time_limit(limit_s: Option<u64>) -> Duration {
+    limit_s.map_or(LIMIT, |s| Duration::from_secs(s).min(LIMIT_MAX))
 }
 
 fn list(addrs: &[SocketAddr]) -> String {

@@ -1,112 +1,181 @@
-//! Recovery keys: they bring a space back from its keepers when all devices are lost (NODE-22).
+//! Brings spaces back from their keepers with a recovery key, when all devices are lost (NODE-22).
 //!
-//! A recovery key is the secret key of a member that manages the space and never connects. All
-//! nodes give it the keys of new epochs, as they do for every reader. A new device shows the key to
-//! a keeper, and gets the control statements. It then signs a grant for itself with the recovery
-//! key, and takes the keys of all epochs.
+//! 1. This device dials the keepers that the key or the DHT names, and nodes in the local network.
+//! 2. It shows the key to each connected peer, and merges the control statements that they send.
+//!    These name further keepers, which it dials too.
+//! 3. When nothing new arrives any more, it admits itself with the key.
+//!
+//! No single answer decides. A keeper may have other spaces, lie, or lack the latest epochs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
-use cs_identity::control::Action;
-use cs_identity::{BlindPath, NodeId, Rights, SecretKey, Signed, SpaceId};
+use cs_dht::Contact;
+use cs_identity::control::{ControlGraph, Statement};
+use cs_identity::{BlindPath, NodeId, Rights, Signed, SpaceId, Unverified};
 use cs_transport::wire::Lane;
+use minicbor::bytes::ByteVec;
 
-use crate::api::{Access, Ours, Problem, ProblemCode, Reply};
-use crate::core::commands::Answer;
+use crate::api::{Ours, Problem, ProblemCode, Recoverable, Reply};
 use crate::core::context::Context;
-use crate::core::joining::{Joining, Means};
+use crate::core::joining::entering::Entry;
+use crate::core::joining::recovery_keys::meeting_point;
+use crate::core::joining::{MAX_WELCOME, time_limit};
+use crate::core::keepers::is_keeper;
 use crate::core::node::Node;
 use crate::core::peers::Peer;
-use crate::core::ports::CommandId;
-use crate::core::space::keys::Keyring;
-use crate::core::space::{Fault, Space};
+use crate::core::ports::{CommandId, Output, SessionId};
+use crate::core::space::Fault;
 use crate::ticket::{RecoveryKey, RecoveryProof};
-use crate::wire::{Message, Refusal};
+use crate::wire::{ABILITY_KEEPING, ABILITY_RECOVERY, Message};
 
-/// The kind of extension statement that marks a member as a recovery key. The body is the member's
-/// ID.
-const RECOVERY_KEY: u8 = 130;
+/// How long a recovery waits for further keepers after the last new statement. If it still lacks a
+/// space then, it dials again at this interval.
+const QUIET: Duration = Duration::from_secs(5);
 
-/// The store key for the ID of the newest recovery key. That recovery key is also admitted to
-/// spaces that this device creates later.
-const KEPT: &[u8] = b"recovery-key";
-
-/// The key prefix of the keepers that the newest recovery key names. The ID of a space follows. A
-/// space that was created after the key has an empty list.
-const NAMED: &[u8] = b"recovery-keepers/";
-
-/// A recovery key, and the space that it recovers.
-pub(crate) struct Recovering {
+/// A search for the spaces of a recovery key.
+pub(crate) struct Recovery {
+    command: CommandId,
     key: RecoveryKey,
-    pub(crate) space: SpaceId,
+    /// The space to restore, and its folder. `None` to list all spaces.
+    wanted: Option<(SpaceId, PathBuf)>,
+    /// The sessions in which the key was shown, with the bytes of statements received in each.
+    asked: BTreeMap<SessionId, usize>,
+    spaces: BTreeMap<SpaceId, Merged>,
+    /// Whether a keeper that the key names has refused it.
+    is_refused: bool,
+    quiet_at: Duration,
+    deadline: Duration,
 }
 
-impl Recovering {
-    /// Returns the name that the space had when the key was made. Keepers do not know the name.
-    pub(crate) fn name(&self) -> Option<String> {
-        let named = self.key.spaces.iter().find(|(id, _)| *id == self.space);
-        named.map(|(_, name)| name.clone()).filter(|name| !name.is_empty())
+/// The statements of a space that all peers together have sent.
+struct Merged {
+    graph: ControlGraph,
+    senders: BTreeSet<NodeId>,
+}
+
+impl Recovery {
+    pub(crate) fn timeout(&self) -> Duration {
+        self.quiet_at.min(self.deadline)
     }
 
-    pub(crate) fn may_ask(&self, peer: &NodeId) -> bool {
+    pub(crate) fn meeting_point(&self) -> [u8; 32] {
+        meeting_point(&self.key.secret.node_id())
+    }
+
+    /// Returns what the recovery is waiting for, for `status`.
+    pub(crate) fn waits_for(&self) -> String {
+        let senders: BTreeSet<_> = self.spaces.values().flat_map(|space| &space.senders).collect();
+        format!("looking for keepers ({} found)", senders.len())
+    }
+
+    fn names_keeper(&self, peer: &NodeId) -> bool {
         self.key.keepers.iter().any(|(keeper, _)| keeper == peer)
     }
 
-    /// Returns the message that proves to a keeper that this device has the key.
-    pub(crate) fn claim(&self, cx: &Context, exporter: &[u8; 32]) -> Message {
-        let key = &self.key.secret;
-        let proof = RecoveryProof { key: key.node_id(), device: cx.me, exporter: *exporter };
-        Message::Recover { space: self.space.into(), proof: Signed::sign(key, proof).bytes().to_vec().into() }
+    fn named_spaces(&self) -> impl Iterator<Item = SpaceId> {
+        self.key.spaces.iter().map(|(id, _)| *id)
     }
 
-    pub(crate) fn secret(&self) -> &SecretKey {
-        &self.key.secret
+    /// Returns the name that a space had when the key was made. Keepers do not know names.
+    fn name_of(&self, id: &SpaceId) -> String {
+        let named = self.key.spaces.iter().find(|(space, name)| space == id && !name.is_empty());
+        named.map_or_else(|| format!("space-{}", &id.to_string()[..6]), |(_, name)| name.clone())
+    }
+
+    /// Proves to a peer that this device has the key, once in each session.
+    fn show_key(&mut self, cx: &mut Context, id: &NodeId, peer: &Peer) {
+        let spaces: Vec<_> = if self.asked.contains_key(&peer.session) {
+            return;
+        } else if peer.abilities & ABILITY_RECOVERY != 0 {
+            vec![None]
+        } else if peer.abilities & ABILITY_KEEPING != 0 && self.names_keeper(id) {
+            self.named_spaces().map(|space| Some(space.into())).collect()
+        } else {
+            return;
+        };
+        self.asked.insert(peer.session, 0);
+        let key = &self.key.secret;
+        let proof =
+            Signed::sign(key, RecoveryProof { key: key.node_id(), device: cx.me, exporter: peer.exporter });
+        for space in spaces {
+            cx.send(
+                peer.session,
+                Lane::Control,
+                &Message::Recover { space, proof: proof.bytes().to_vec().into() },
+            );
+        }
+    }
+
+    /// Merges the statements that a peer has sent. Returns whether any of them was new.
+    fn merge(&mut self, from: NodeId, id: SpaceId, statements: &[ByteVec]) -> bool {
+        let empty = || Merged { graph: ControlGraph::new(id), senders: BTreeSet::new() };
+        let Merged { mut graph, mut senders } = self.spaces.remove(&id).unwrap_or_else(empty);
+        let before = graph.len();
+        for statement in statements.iter().filter_map(|bytes| Unverified::<Statement>::from_bytes(bytes).ok())
+        {
+            if graph.get(&statement.id()).is_none()
+                && let Ok(signed) = statement.verify()
+            {
+                // A wrong statement does not spoil those of other peers.
+                let _ = graph.insert(signed);
+            }
+        }
+        // A stranger can admit the key to a space of its own, to read what the user then puts there.
+        let is_by_maker = graph.root().is_some_and(|root| Some(root) == self.key.maker);
+        if !is_by_maker && self.named_spaces().all(|named| named != id) {
+            return false;
+        }
+        let is_new = graph.len() > before;
+        senders.insert(from);
+        self.spaces.insert(id, Merged { graph, senders });
+        is_new
+    }
+
+    /// Returns the keepers that the key or the statements name.
+    fn keepers(&self) -> BTreeSet<NodeId> {
+        let members = self.spaces.values().flat_map(|space| space.graph.members());
+        let found = members.filter(|(_, rights)| is_keeper(*rights)).map(|(keeper, _)| keeper);
+        found.chain(self.key.keepers.iter().map(|(keeper, _)| *keeper)).collect()
+    }
+
+    /// Whether the key manages a space, and one of its present members has answered.
+    fn has_found(&self, cx: &Context, id: &SpaceId) -> bool {
+        self.spaces.get(id).is_some_and(|Merged { graph, senders }| {
+            let has =
+                |who: &NodeId, right| graph.rights(who, &BlindPath::root(), cx.unix_ms()).contains(right);
+            has(&self.key.secret.node_id(), Rights::MANAGE)
+                && senders.iter().any(|who| has(who, Rights::RELAY))
+        })
+    }
+
+    fn is_complete(&self, cx: &Context) -> bool {
+        match &self.wanted {
+            Some((id, _)) => self.has_found(cx, id),
+            None => self.named_spaces().all(|id| self.has_found(cx, &id)),
+        }
+    }
+
+    fn failure(&self) -> Problem {
+        if self.is_refused {
+            return Problem::new(
+                ProblemCode::BadInvitation,
+                "This key does not open the space any more: it was revoked, or the space is kept elsewhere.",
+                "Use the newest key. A device that still has the space can also invite this one.",
+            );
+        }
+        Problem::new(
+            ProblemCode::Unreachable,
+            "None of the machines that keep the space can be reached.",
+            "Start one of them, or name it with `--bootstrap ID@HOST:PORT`, and try again: the key remains valid.",
+        )
     }
 }
 
 impl Node {
-    /// Makes a key that brings back all spaces that this device manages.
-    pub(crate) fn make_recovery_key(&mut self) -> Answer {
-        let secret = SecretKey::from_bytes(self.cx.random());
-        let id = secret.node_id();
-        let managed = self.spaces.values().filter(|space| space.may_invite(&self.cx).is_ok());
-        let managed: Vec<SpaceId> = managed.map(|space| space.id).collect();
-        let keepers: BTreeSet<NodeId> = managed.iter().flat_map(|id| self.spaces[id].all_keepers()).collect();
-        let addr = |keeper: NodeId| Some((keeper, self.peers.get(&keeper)?.addr));
-        let keepers: Vec<_> = keepers.into_iter().filter_map(addr).collect();
-        if keepers.is_empty() {
-            return Err(Problem::new(
-                ProblemCode::NotFound,
-                "No connected machine keeps a space that this device manages, so there is nothing to recover from.",
-                "Have one keep it first: `cosync invite --keeper`.",
-            ));
-        }
-        let named: Vec<u8> = keepers.iter().flat_map(|(keeper, _)| *keeper.as_bytes()).collect();
-        let mut spaces = Vec::new();
-        for space in managed {
-            let space = self.spaces.get_mut(&space).expect("it was listed");
-            space.add_recovery_key(&mut self.cx, id)?;
-            self.cx.store.put_local(&[NAMED, space.id.as_bytes()].concat(), &named);
-            spaces.push((space.id, space.name.clone()));
-        }
-        self.cx.store.put_local(KEPT, id.as_bytes());
-        let count = spaces.len() as u64;
-        let key = RecoveryKey { secret, spaces, keepers, bootstrap: self.discovery.bootstrap_nodes() };
-        Ok(Reply::RecoveryKey { spaces: count, key: key.to_string() })
-    }
-
-    /// Admits the newest recovery key to a new space.
-    pub(crate) fn entrust_to_recovery_key(&mut self, id: SpaceId) {
-        let key = self.cx.store.local(KEPT).and_then(|id| NodeId::from_bytes(&id.try_into().ok()?).ok());
-        if let (Some(key), Some(space)) = (key, self.spaces.get_mut(&id)) {
-            // If this fails, the space gets no recovery key until the user makes a new one.
-            let _ = space.add_recovery_key(&mut self.cx, key);
-            self.cx.store.put_local(&[NAMED, id.as_bytes()].concat(), &[]);
-        }
-    }
-
-    /// Begins to bring a space back from its keepers.
+    /// Begins to restore a space into a folder.
     pub(crate) fn recover_space(
         &mut self,
         command: CommandId,
@@ -114,117 +183,140 @@ impl Node {
         space: &str,
         folder: PathBuf,
         limit_s: Option<u64>,
-    ) -> Option<Answer> {
-        let hint = "Copy it again in full, as `cosync device recovery-key` printed it.";
-        let key = match key.parse::<RecoveryKey>() {
-            Ok(key) => key,
-            Err(error) => {
-                let what = format!("This is not a recovery key: {error}.");
-                return Some(Err(Problem::new(ProblemCode::BadInvitation, what, hint)));
-            }
-        };
-        let Some((id, _)) = key.spaces.iter().find(|(id, _)| id.to_string() == space) else {
-            let what = "The key was not made for this space.";
-            return Some(Err(Problem::new(
-                ProblemCode::NotFound,
-                what,
-                "Leave the space out to bring back all.",
-            )));
-        };
-        if let Some(problem) = self.overlap(&folder) {
-            return Some(Err(problem));
-        }
-        let means = Means::Recovery(Box::new(Recovering { space: *id, key }));
-        self.joins.push(Joining::new(command, means, Some((folder, Ours::default())), self.cx.now, limit_s));
-        self.begin_join(command);
-        None
-    }
-
-    /// Dials the keepers that a recovery key names.
-    pub(crate) fn begin_recovery(&mut self, command: CommandId) {
-        let Some(join) = self.joins.iter().find(|join| join.command == command) else { return };
-        let Means::Recovery(recovering) = &join.means else { return };
-        let (keepers, bootstrap) = (recovering.key.keepers.clone(), recovering.key.bootstrap.clone());
-        let node = |(id, addr): (NodeId, std::net::SocketAddr)| cs_dht::Contact { id, addrs: vec![addr] };
-        let nodes = keepers.iter().copied().chain(bootstrap).map(node).collect();
-        self.discovery.bootstrap_from(&mut self.cx, nodes);
-        for (keeper, addr) in keepers {
-            self.candidate(keeper, vec![addr], Option::is_none);
+    ) -> Result<(), Problem> {
+        let id: SpaceId = space.parse().map_err(|_| {
+            let hint = "The request `recoverable` lists the spaces of a key.";
+            Problem::new(ProblemCode::NotFound, "This is not the full ID of a space.", hint)
+        })?;
+        match self.overlap(&folder).filter(|_| self.folder_of(&id) != Some(&folder)) {
+            Some(problem) => Err(problem),
+            None => self.begin_recovery(command, key, Some((id, folder)), limit_s),
         }
     }
 
-    /// Handles a device that shows a recovery key. If the key manages the space, the device gets
-    /// the control statements.
-    pub(crate) fn on_recover(&mut self, peer: NodeId, id: SpaceId, proof: &[u8]) {
-        let Some(Peer { exporter, session, .. }) = self.peers.get(&peer) else { return };
-        let proof = Signed::<RecoveryProof>::from_bytes(proof).ok();
-        let proof = proof.filter(|proof| proof.device == peer && proof.exporter == *exporter);
-        let manages = |space: &&Space, key: &NodeId| {
-            space.graph.rights(key, &BlindPath::root(), self.cx.unix_ms()).contains(Rights::MANAGE)
-        };
-        let space =
-            self.spaces.get(&id).filter(|space| proof.is_some_and(|proof| manages(space, &proof.key)));
-        let refusal = || vec![Message::Refused { why: Refusal::Unknown, has_other_purpose: None }];
-        for message in space.map_or_else(refusal, |space| space.welcome("", &[])) {
-            self.cx.send(*session, Lane::Control, &message);
-        }
-    }
-}
-
-impl Space {
-    /// Returns the members that managers name as recovery keys.
-    pub(crate) fn recovery_keys(&self) -> Vec<NodeId> {
-        let named = self.graph.statements().filter_map(|statement| match &statement.action {
-            Action::Extension { kind: RECOVERY_KEY, body }
-                if self.managing_grant_of(&statement.author).is_ok() =>
-            {
-                NodeId::from_bytes(&body.as_slice().try_into().ok()?).ok()
-            }
-            _ => None,
+    /// Begins to look for the keepers of a key.
+    pub(crate) fn begin_recovery(
+        &mut self,
+        command: CommandId,
+        key: &str,
+        wanted: Option<(SpaceId, PathBuf)>,
+        limit_s: Option<u64>,
+    ) -> Result<(), Problem> {
+        let key: RecoveryKey = key.parse().map_err(|error| {
+            let hint = "Copy it again in full, as `cosync device recovery-key` printed it.";
+            Problem::new(ProblemCode::BadInvitation, format!("This is not a recovery key: {error}."), hint)
+        })?;
+        let node = |(id, addr): &(NodeId, SocketAddr)| Contact { id: *id, addrs: vec![*addr] };
+        self.discovery
+            .bootstrap_from(&mut self.cx, key.keepers.iter().chain(&key.bootstrap).map(node).collect());
+        key.keepers.iter().for_each(|(keeper, addr)| self.discovery.learn(&mut self.cx, *keeper, &[*addr]));
+        self.discovery.codes_changed(self.cx.now);
+        self.recoveries.push(Recovery {
+            command,
+            key,
+            wanted,
+            asked: BTreeMap::new(),
+            spaces: BTreeMap::new(),
+            is_refused: false,
+            quiet_at: self.cx.now,
+            deadline: self.cx.now + time_limit(limit_s),
         });
-        named.collect()
+        Ok(())
     }
 
-    /// Returns why nobody could read what keepers store if this device were lost.
-    pub(crate) fn recovery_warning(&self, cx: &Context) -> Option<String> {
-        let keepers = self.all_keepers();
-        if keepers.is_empty() || self.keeps.is_some() || self.other_devices().next().is_some() {
-            return None;
+    /// Shows the keys to all peers, except those whose answer a join would take for its own.
+    pub(crate) fn show_recovery_keys(&mut self) {
+        for recovery in &mut self.recoveries {
+            let free = self.peers.iter().filter(|(id, _)| !self.joins.iter().any(|join| join.concerns(id)));
+            free.for_each(|(id, peer)| recovery.show_key(&mut self.cx, id, peer));
         }
-        let names_one =
-            |named: &[u8]| named.chunks(32).any(|id| keepers.iter().any(|it| it.as_bytes() == id));
-        let why = match cx.store.local(&[NAMED, self.id.as_bytes()].concat()) {
-            _ if self.recovery_keys().is_empty() => "there is no recovery key",
-            Some(named) if named.is_empty() => "the recovery key is older than this space",
-            Some(named) if !names_one(&named) => "the recovery key names none of them",
-            _ => return None,
-        };
-        Some(format!(
-            "Only this device can read what the keepers store: {why}. Run `cosync device recovery-key`, and \
-             keep its output in another place."
-        ))
     }
 
-    fn add_recovery_key(&mut self, cx: &mut Context, key: NodeId) -> Result<(), Fault> {
-        self.state(cx, Action::Extension { kind: RECOVERY_KEY, body: key.as_bytes().to_vec() })?;
-        self.admit(cx, key, Access::Manage, Some(true), None)
-    }
-
-    /// Admits this device with a grant that a recovery key signs. The device gets all epoch keys
-    /// that the recovery key has.
-    ///
-    /// # Errors
-    /// [`Fault::Forbidden`] if the key no longer manages the space.
-    pub(crate) fn let_in_by(&mut self, cx: &mut Context, key: &SecretKey) -> Result<(), Fault> {
-        let mut keys = Keyring::default();
-        for statement in self.graph.statements() {
-            keys.take(key, self.id, &statement.action);
+    fn dial_keepers(&mut self) {
+        let keepers: BTreeSet<NodeId> = self.recoveries.iter().flat_map(Recovery::keepers).collect();
+        for keeper in keepers {
+            if keeper != self.cx.me && !self.peers.contains_key(&keeper) {
+                self.dial_for_recovery(keeper, &self.discovery.addrs_of(&keeper));
+                self.discovery.look_up(&mut self.cx, keeper);
+            }
         }
-        let grant = self.grant_of_manager(&key.node_id(), cx.me)?;
-        self.state_by(cx, key, grant)?;
-        for epoch in keys.boxes_for(cx, self.id, &[cx.me]) {
-            self.state_by(cx, key, epoch)?;
+    }
+
+    /// Dials a peer that may be a keeper, if a recovery is running.
+    pub(crate) fn dial_for_recovery(&mut self, peer: NodeId, addrs: &[SocketAddr]) {
+        if !self.recoveries.is_empty() && !self.peers.contains_key(&peer) && !addrs.is_empty() {
+            self.discovery.dial(&mut self.cx, peer, addrs.to_vec());
+        }
+    }
+
+    /// Takes a part of a welcome that answers a recovery key.
+    pub(crate) fn take_recovered(
+        &mut self,
+        from: NodeId,
+        id: SpaceId,
+        statements: &[ByteVec],
+    ) -> Result<(), Fault> {
+        let Some(peer) = self.peers.get(&from) else { return Ok(()) };
+        let mut has_news = false;
+        for recovery in &mut self.recoveries {
+            let Some(bytes) = recovery.asked.get_mut(&peer.session) else { continue };
+            *bytes += statements.iter().map(|statement| statement.len()).sum::<usize>();
+            if *bytes > MAX_WELCOME {
+                return Err(Fault::Flood);
+            }
+            let is_wanted = recovery.wanted.as_ref().is_none_or(|(wanted, _)| *wanted == id);
+            if is_wanted && recovery.merge(from, id, statements) {
+                (recovery.quiet_at, has_news) = (self.cx.now + QUIET, true);
+            }
+        }
+        if has_news {
+            self.dial_keepers();
         }
         Ok(())
+    }
+
+    pub(crate) fn recovery_refused(&mut self, by: &NodeId) {
+        self.recoveries.iter_mut().for_each(|recovery| recovery.is_refused |= recovery.names_keeper(by));
+    }
+
+    pub(crate) fn on_recovery_timeout(&mut self) {
+        let now = self.cx.now;
+        while let Some(at) = self.recoveries.iter().position(|recovery| recovery.timeout() <= now) {
+            let recovery = &mut self.recoveries[at];
+            if recovery.deadline <= now || recovery.is_complete(&self.cx) {
+                let recovery = self.recoveries.remove(at);
+                self.end_recovery(&recovery);
+            } else {
+                recovery.quiet_at = now + QUIET;
+                self.dial_keepers();
+                self.show_recovery_keys();
+            }
+        }
+    }
+
+    fn end_recovery(&mut self, recovery: &Recovery) {
+        let found = recovery.spaces.keys().filter(|id| recovery.has_found(&self.cx, id));
+        let found: BTreeSet<SpaceId> = found.copied().collect();
+        let result = match &recovery.wanted {
+            _ if found.is_empty() => Err(recovery.failure()),
+            Some((id, dir)) => {
+                let statements = recovery.spaces[id].graph.statements();
+                let statements: Vec<ByteVec> = statements.map(|it| it.bytes().to_vec().into()).collect();
+                let (folder, key) = (Some((dir.clone(), Ours::default())), Some(recovery.key.secret.clone()));
+                let entry = Entry { name: recovery.name_of(id), folder, key, ..Entry::default() };
+                return self.enter(recovery.command, *id, &statements, entry);
+            }
+            None => {
+                let all: BTreeSet<SpaceId> = recovery.named_spaces().chain(found.clone()).collect();
+                let row = |id: &SpaceId| Recoverable {
+                    space: id.to_string(),
+                    name: recovery.name_of(id),
+                    found: found.contains(id),
+                    folder: self.folder_of(id).map(|dir| dir.display().to_string()),
+                };
+                Ok(Reply::Recoverable { spaces: all.iter().map(row).collect() })
+            }
+        };
+        self.cx.push(Output::Answer { id: recovery.command, result });
     }
 }

@@ -1,7 +1,9 @@
 //! Publishes the records of this node in the DHT: where it is, which codes can be redeemed here,
-//! and that it is a public hub.
+//! which recovery keys it has spaces for, and that it is a public hub.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use cs_dht::wire::Extensions;
 use cs_dht::{PeerRecord, ProviderRecord};
@@ -28,10 +30,18 @@ impl Discovery {
             expires_unix_ms,
             extensions: self.extensions(),
         };
-        if self.serves {
-            self.provide(cx, meeting_point(), &self.addrs.clone());
+        for point in self.points.clone().into_iter().chain(self.serves.then(meeting_point)) {
+            self.provide(cx, point, &self.addrs.clone());
         }
         self.dht.announce(cx.now, Signed::sign(&cx.secret, record)).is_ok()
+    }
+
+    /// Sets further keys under which this node publishes its addresses. Former records expire.
+    pub(crate) fn publish_at(&mut self, now: Duration, points: BTreeSet<[u8; 32]>) {
+        if !points.is_subset(&self.points) {
+            self.announce_soon(now);
+        }
+        self.points = points;
     }
 
     /// Returns when a record that is signed now expires. In networks that change quickly, this is

@@ -122,6 +122,8 @@ pub(crate) struct Discovery {
     /// The addresses of this node: those that it listens on, and those that peers see.
     pub(crate) addrs: Vec<SocketAddr>,
     pub(crate) roles: u8,
+    /// Further DHT keys under which this node publishes its addresses.
+    pub(crate) points: BTreeSet<[u8; 32]>,
     announce_at: Duration,
     pub(crate) codes_at: Option<Duration>,
     save_at: Duration,
@@ -178,6 +180,7 @@ impl Discovery {
             lookups: BTreeMap::new(),
             addrs: listen,
             roles: roles.iter().filter(|(has, _)| *has).map(|(_, role)| role).sum(),
+            points: BTreeSet::new(),
             announce_at: cx.now,
             codes_at: None,
             save_at: cx.now + SAVE_INTERVAL,

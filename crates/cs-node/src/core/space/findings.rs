@@ -136,6 +136,9 @@ impl Space {
                 ),
             );
         }
+        if let Some(notice) = self.partial_recovery_notice() {
+            findings.say(Level::Problem, notice, None);
+        }
         let notices =
             [self.nowhere_notice(), self.fork_notice(), self.rollback_notice(cx), self.recovery_warning(cx)];
         let of_keepers = [self.too_few_keepers_notice(), self.crowded_place_notice(), self.no_room_notice()];

@@ -126,6 +126,13 @@ impl Keyring {
         true
     }
 
+    /// Whether a statement gives a reader the key of an epoch that this device lacks.
+    pub(crate) fn lacks_epoch_of(&self, reader: &NodeId, action: &Action) -> bool {
+        let Action::Epoch { number, root_commitment, boxes } = action else { return false };
+        let id = EpochId { number: *number, commitment: *root_commitment };
+        !self.roots.contains_key(&id) && boxes.iter().any(|(who, _)| who == reader)
+    }
+
     /// Whether this device has no key at all.
     pub(crate) fn is_empty(&self) -> bool {
         self.roots.is_empty()
@@ -211,6 +218,11 @@ impl Keyring {
     pub(crate) fn boxes_for(&self, cx: &mut Context, space: SpaceId, readers: &[NodeId]) -> Vec<Action> {
         let roots: Vec<_> = self.roots.iter().map(|(id, root)| (id.number, root.clone())).collect();
         roots.into_iter().map(|(number, root)| self.seal(cx, space, number, root, readers)).collect()
+    }
+
+    /// Forgets the epochs that another keyring has.
+    pub(crate) fn remove_epochs_of(&mut self, other: &Self) {
+        self.roots.retain(|epoch, _| !other.roots.contains_key(epoch));
     }
 
     /// Returns the statement that begins the next epoch, with its key for `readers`.

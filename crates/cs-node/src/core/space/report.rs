@@ -260,6 +260,7 @@ impl Space {
             self.nowhere_notice(),
             self.fork_notice(),
             self.no_manager_notice(),
+            self.partial_recovery_notice(),
             self.restored_notice(cx).map(|notice| format!("{notice} {}", restored::ADVICE)),
             self.rollback_notice(cx),
         ];
