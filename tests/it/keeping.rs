@@ -484,3 +484,29 @@ fn the_report_of_each_file_names_its_devices_and_counts_its_keepers() {
     ];
     assert_eq!(rows.collect::<Vec<_>>(), expected);
 }
+
+/// Turns a device and its keeper off for some days. The device renews its segments soon after that.
+fn days_later(world: &mut World, days: u32) {
+    world.run_for(2 * HOUR).unwrap();
+    (0..2).for_each(|node| world.sleep(node));
+    world.run_for(days * 24 * HOUR).unwrap();
+    (0..2).for_each(|node| world.wake(node));
+    world.run_for(2 * HOUR).unwrap();
+}
+
+/// NODE-20.
+#[test]
+fn the_retention_begins_when_a_keeper_learns_that_content_is_unused() {
+    let mut world = alone_with_keeper(98);
+    let stays_after = |world: &mut World, days| {
+        world.edit(0, "/d", &["large"], |vfs| vfs.remove_all(&crate::stories::path("large")));
+        days_later(world, days);
+        used(world, 1) > 500_000
+    };
+    days_later(&mut world, 1);
+    assert!(stays_after(&mut world, 40));
+    // Content that is used again gets the whole time again.
+    put(&mut world, 0, "large", &content(7, 500_000));
+    days_later(&mut world, 20);
+    assert_eq!([40, 29, 8].map(|days| stays_after(&mut world, days)), [true, true, false]);
+}

@@ -121,7 +121,7 @@ pub enum Keeping {
         data: ByteVec,
     },
     /// Lists segments in use. A device sends it only if it has all content, and has searched the
-    /// keepers for all of it. The keeper removes segments that were in no such list for
+    /// keepers for all of it. The keeper removes segments that all such lists have left out for
     /// [`RETENTION_DAYS`].
     #[n(7)]
     Renew {

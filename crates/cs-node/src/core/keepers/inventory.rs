@@ -31,26 +31,33 @@ pub(crate) struct Row {
     pub(crate) enough: u8,
     /// How many shards there are in all.
     pub(crate) total: u8,
-    /// When a device last reported that the segment is in use, in days since 1970.
+    /// Whether the last list of segments in use has left it out.
+    pub(crate) is_unused: bool,
+    /// When it was last known to be in use, or first found unused, in days since 1970.
     pub(crate) day: u32,
 }
 
 impl Row {
+    /// The bit of the stored day that marks an unused segment.
+    const UNUSED: u32 = 1 << 31;
+
     fn to_bytes(self) -> Vec<u8> {
         let damaged = &self.damaged.to_le_bytes()[..if self.damaged == 0 { 0 } else { 8 }];
-        [&self.shards.to_le_bytes()[..], &[self.enough, self.total], &self.day.to_le_bytes(), damaged]
-            .concat()
+        let day = if self.is_unused { self.day | Self::UNUSED } else { self.day };
+        [&self.shards.to_le_bytes()[..], &[self.enough, self.total], &day.to_le_bytes(), damaged].concat()
     }
 
     fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (shards, [enough, total, rest @ ..]) = bytes.split_first_chunk()? else { return None };
         let (day, damaged) = rest.split_first_chunk()?;
+        let day = u32::from_le_bytes(*day);
         Some(Self {
             shards: u64::from_le_bytes(*shards),
             damaged: damaged.try_into().map_or(0, u64::from_le_bytes),
             enough: *enough,
             total: *total,
-            day: u32::from_le_bytes(*day),
+            is_unused: day & Self::UNUSED != 0,
+            day: day & !Self::UNUSED,
         })
     }
 }
@@ -162,9 +169,9 @@ mod tests {
 
     #[test]
     fn a_row_without_damage_has_the_short_form() {
-        let row = Row { shards: 4, damaged: 0, enough: 2, total: 3, day: 258 };
+        let row = Row { shards: 4, damaged: 0, enough: 2, total: 3, is_unused: false, day: 258 };
         assert_eq!(row.to_bytes(), [4, 0, 0, 0, 0, 0, 0, 0, 2, 3, 2, 1, 0, 0]);
-        for row in [row, Row { damaged: 2, ..row }] {
+        for row in [row, Row { damaged: 2, ..row }, Row { is_unused: true, ..row }] {
             assert_eq!(Row::from_bytes(&row.to_bytes()), Some(row));
         }
     }

@@ -278,13 +278,15 @@ impl Space {
         Ok(())
     }
 
-    /// Takes the list of segments in use. After its last part, segments that were in no list for 30
-    /// days are removed.
+    /// Takes the list of segments in use. After its last part, the others are marked as unused, and
+    /// removed if they were marked 30 days ago. The time since the last list does not count: a
+    /// conflict stops the lists for months, and a file may have been deleted only yesterday.
     fn renew(&mut self, cx: &mut Context, segments: &[u8], is_last: bool) {
         let today = today(cx);
         for segment in split_ids(segments) {
-            if let Some(row) = self.shards_here(cx, &segment).filter(|row| row.day < today) {
-                self.note_shards(cx, &segment, Row { day: today, ..row });
+            if let Some(row) = self.shards_here(cx, &segment).filter(|row| row.is_unused || row.day != today)
+            {
+                self.note_shards(cx, &segment, Row { is_unused: false, day: today, ..row });
             }
         }
         if !is_last {
@@ -292,7 +294,10 @@ impl Space {
         }
         let mut walk = Walk::default();
         while let Some(segment) = self.next_segments(cx, &mut walk, 1).pop() {
-            if self.shards_here(cx, &segment).is_some_and(|row| row.day + RETENTION_DAYS < today) {
+            let Some(row) = self.shards_here(cx, &segment).filter(|row| row.day != today) else { continue };
+            if !row.is_unused || row.day > today {
+                self.note_shards(cx, &segment, Row { is_unused: true, day: today, ..row });
+            } else if row.day + RETENTION_DAYS < today {
                 self.remove_segment(cx, &segment);
             }
         }
@@ -355,7 +360,7 @@ impl Space {
         if self.shards_here(cx, &segment).is_none() {
             let total = info.coding.total() as u8;
             let enough = total - code_of(info.coding).map_or(0, |code| code.losses_survived() as u8);
-            self.note_shards(cx, &segment, Row { shards: 0, damaged: 0, enough, total, day: today(cx) });
+            self.note_shards(cx, &segment, Row { enough, total, day: today(cx), ..Row::default() });
         }
         self.list_chunks(cx, segment, &info);
         Ok(())
