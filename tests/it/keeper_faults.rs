@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cs_identity::{Signed, SpaceId};
 use cs_node::api::{Level, Request};
+use cs_node::core::Event;
 use cs_node::wire::{Keeping, Message};
 use cs_store::segment::{BLOCK, Coding, Label, Packer, object_name};
 use cs_store::{Disk, DiskFile};
@@ -334,5 +335,38 @@ fn keepers_that_may_be_lost_together_are_reported() {
         world.ask(0, Request::SetPolicy { space: None, name, value, path }).unwrap().unwrap();
         world.run_for(10 * SECOND).unwrap();
         assert_eq!(finding(&mut world, 0, found).is_some(), is_crowded);
+    }
+}
+
+#[test]
+fn keepers_in_one_network_are_one_place_unless_the_user_names_their_places() {
+    let (mut world, found) = (world_with(18, 0), "2 of the 2 keepers are in one place");
+    let keepers = [(); 2].map(|()| add_machine(&mut world));
+    keepers.into_iter().for_each(|keeper| keep_at(&mut world, keeper, 1 << 30, String::new()));
+    let is_crowded = |world: &mut World| {
+        world.run_for(120 * SECOND).unwrap();
+        finding(world, 0, found).is_some()
+    };
+    assert!(!is_crowded(&mut world));
+    world.move_next_to(keepers[1], keepers[0]);
+    assert!(is_crowded(&mut world));
+    keep_at(&mut world, keepers[1], 1 << 30, "garage".to_owned());
+    assert!(!is_crowded(&mut world));
+}
+
+#[test]
+fn a_keeper_disconnects_a_member_that_sends_an_object_in_tiny_parts() {
+    let (mut world, keeper) = world_with_room(1 << 30);
+    let space: SpaceId = world.spaces(0)[0].id.parse().unwrap();
+    world.forgive(0);
+    world.run_for(5 * SECOND).unwrap();
+    for offset in 0..3 {
+        let what =
+            Keeping::Store { object: [0; 32].into(), offset, length: 2 * BLOCK as u32, data: vec![0].into() };
+        assert!(world.inject(0, keeper, Message::Keeping { space: space.into(), what }.to_bytes()));
+        world.take_events();
+        world.run_for(SECOND).unwrap();
+        let is_down = world.take_events().iter().any(|(.., event)| matches!(event, Event::PeerDown(_)));
+        assert_eq!(is_down, offset == 2);
     }
 }

@@ -434,6 +434,7 @@ impl Node {
         self.run_deferred();
         for space in self.spaces.values_mut() {
             space.limit_memory();
+            space.keep_in_network(self.cx.now, || self.discovery.public_network());
         }
         // Continues `leave --delete-files`, which may wait for keepers or for files of documents.
         for space in self.spaces.values_mut().filter(|space| space.freeing.jobs.is_leaving()) {

@@ -93,6 +93,7 @@ pub(crate) struct Keep {
     #[arg(long, value_name = "DIR", value_parser = path())]
     pub(crate) dir: Option<PathBuf>,
     /// Location of this machine, such as `office`. Data is spread over keepers in different places
+    /// [default: the network of its public address]
     #[arg(long, value_name = "NAME")]
     pub(crate) place: Option<String>,
     #[command(flatten)]

@@ -8,8 +8,8 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use cs_identity::{NodeId, Rights, Signed, SpaceId, Unverified};
-use cs_shard::Zone;
-use cs_store::segment::{MAX_SEGMENT, SegmentInfo, object_name, parse_name};
+use cs_shard::{Subnet, Zone};
+use cs_store::segment::{BLOCK, MAX_SEGMENT, SegmentInfo, object_name, parse_name};
 use cs_store::vault::VaultError;
 use cs_transport::wire::Lane;
 
@@ -70,7 +70,7 @@ struct Arriving {
 
 impl Shelf {
     pub(crate) fn new(vault: Box<dyn AnyVault>, keeps: &Keeps, me: &NodeId) -> Self {
-        // A device without a place name counts as a place of its own.
+        // Without a name, a keeper is a place of its own until it knows its network.
         let place = Some(keeps.place.trim().to_lowercase()).filter(|place| !place.is_empty());
         let Zone(place) = Zone::named(&place.unwrap_or_else(|| me.to_string()));
         Self {
@@ -126,6 +126,10 @@ impl Shelf {
             *arriving = Arriving { object, length, parts: BTreeMap::new() };
         }
         arriving.parts.insert(offset, data);
+        // Millions of tiny parts would take gigabytes of memory, and hours to add up.
+        if arriving.parts.len() > length.div_ceil(BLOCK) {
+            return Err(Fault::Flood);
+        }
         let arrived: usize = arriving.parts.values().map(Vec::len).sum();
         if arrived < length {
             return Ok(None);
@@ -181,6 +185,17 @@ impl Space {
             Err(error) => {
                 self.files.notice = Some(format!("The storage for others cannot be opened: {error}."));
             }
+        }
+    }
+
+    /// Takes the public network of this machine as its place, unless the user has named one.
+    pub(crate) fn keep_in_network(&mut self, now: Duration, network: impl FnOnce() -> Option<Subnet>) {
+        if let (Some(shelf), Some(keeps)) = (&mut self.shelf, &self.keeps)
+            && keeps.place.trim().is_empty()
+            && let Some(Subnet(place)) = network()
+            && std::mem::replace(&mut shelf.place, place) != place
+        {
+            shelf.offer_at.get_or_insert(now + TELL_AFTER);
         }
     }
 

@@ -254,10 +254,16 @@ impl Discovery {
         self.pump_hubs(cx, None);
     }
 
+    /// Returns the network of this node's public address. It prefers IPv4, which most neighbours have.
+    pub(crate) fn public_network(&self) -> Option<Subnet> {
+        let public = self.addrs.iter().map(|addr| addr.ip()).filter(|ip| is_global(*ip));
+        public.min_by_key(|ip| ip.to_canonical().is_ipv6()).map(Subnet::of)
+    }
+
     /// Starts or stops the search for hubs, after the network changed or more hubs became known.
     pub(crate) fn seek_hubs(&mut self, cx: &mut Context) {
-        let outside = self.addrs.iter().find(|addr| is_global(addr.ip()));
-        self.public.roles.set_zone(outside.map_or(Zone(0), |addr| Zone(Subnet::of(addr.ip()).0)));
+        let zone = self.public_network().map_or(Zone(0), |network| Zone(network.0));
+        self.public.roles.set_zone(zone);
         if self.hubs.hidden || self.serves {
             (self.public.rests_until, self.public.next_rest) = (None, RESTS[0]);
             self.public.roles.resume(cx.now);
