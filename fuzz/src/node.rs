@@ -1,11 +1,12 @@
-//! Decoders of cs-node: messages between nodes, versions of files, invitations.
+//! Decoders of cs-node: messages between nodes, versions of files, invitations, recovery keys.
 
 use std::net::SocketAddr;
 
 use cs_identity::{OpId, Signed, SpaceId};
 use cs_node::folder::{ChunkList, ChunkRef, Content, FileVersion, RelPath};
-use cs_node::ticket::Ticket;
+use cs_node::ticket::{RecoveryKey, RecoveryProof, Ticket};
 use cs_node::wire::{DeviceName, Fate, Freeing, Keeping, Key32, Listed, Message, PurgeNote, PurgeSays, Set};
+use data_encoding::BASE32_NOPAD;
 
 use crate::identity::{key, node, place};
 use crate::laws::{bytes_of, encoded, one_encoding, same_value, unverified};
@@ -55,6 +56,50 @@ pub fn ticket(bytes: &[u8]) -> bool {
     let Ok(ticket) = text.parse::<Ticket>() else { return false };
     assert_eq!(ticket.to_string().parse::<Ticket>().as_ref(), Ok(&ticket), "a printed invitation differs");
     true
+}
+
+/// The bytes of the checksum after the record of an invitation or a recovery key.
+const CHECKSUM: usize = 4;
+
+/// Reads the record of an invitation or a recovery key. It gets the right checksum, which the fuzzer
+/// would never find.
+pub fn ticket_record(bytes: &[u8]) -> bool {
+    let sum = blake3::derive_key("cosync 2026 invitation checksum", bytes);
+    let text = BASE32_NOPAD.encode(&[bytes, &sum[..CHECKSUM]].concat());
+    let reprint = |text: &str| text.parse::<RecoveryKey>().map(|key| key.to_string());
+    let Ok(printed) = reprint(&format!("cosync-recovery:{text}")) else {
+        return ticket(format!("cosync:{text}").as_bytes());
+    };
+    assert_eq!(reprint(&printed), Ok(printed), "a printed key differs");
+    true
+}
+
+/// The records of a recovery key and of invitations.
+pub fn ticket_record_seeds() -> Vec<Vec<u8>> {
+    let recovery = RecoveryKey {
+        secret: key(1),
+        spaces: vec![(SpaceId::from_bytes([2; 32]), "photos".into())],
+        keepers: vec![(node(3), addr())],
+        bootstrap: vec![(node(4), addr())],
+        maker: Some(node(5)),
+    };
+    let record = |text: Vec<u8>| {
+        let body = text.rsplit(|byte| *byte == b':').next().expect("a text has a last part");
+        let bytes = BASE32_NOPAD.decode(&body.to_ascii_uppercase()).expect("it is base32");
+        bytes[..bytes.len() - CHECKSUM].to_vec()
+    };
+    ticket_seeds().into_iter().chain([recovery.to_string().into_bytes()]).map(record).collect()
+}
+
+/// Decodes the proof that a device has a recovery key.
+pub fn recovery_proof(bytes: &[u8]) -> bool {
+    one_encoding(bytes, unverified::<RecoveryProof>, encoded)
+}
+
+/// A signed proof.
+pub fn recovery_proof_seeds() -> Vec<Vec<u8>> {
+    let proof = RecoveryProof { key: node(1), device: node(2), exporter: [3; 32] };
+    vec![Signed::sign(&key(1), proof).bytes().to_vec()]
 }
 
 fn addr() -> SocketAddr {
