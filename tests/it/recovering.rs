@@ -244,3 +244,40 @@ fn a_device_makes_no_key_that_could_not_admit_the_next_one() {
         setup.world.kill(node);
     }
 }
+
+/// Returns a setup whose key is that of manager 1. Machine 2 is the keeper.
+fn with_key_of_second_manager(seed: u64) -> Setup {
+    let (mut world, space) = world_of(seed, &[Access::Manage]);
+    let keeper = add_machine(&mut world);
+    keep(&mut world, keeper);
+    world.run_for(MINUTE).unwrap();
+    let key = make_key(&mut world, 1).unwrap();
+    world.kill(1);
+    Setup { world, space, key }
+}
+
+#[test]
+fn a_revoked_manager_cannot_come_back_with_its_key() {
+    let mut setup = with_key_of_second_manager(10);
+    let own = make_key(&mut setup.world, 0).unwrap();
+    setup.revoke(setup.world.id(1).to_string());
+    setup.write();
+    let node = setup.replace_device();
+    assert_eq!(setup.recover(node), Err(ProblemCode::BadInvitation));
+    setup.key = own;
+    assert_eq!(setup.recover(node), Ok(true));
+}
+
+#[test]
+fn a_recovered_device_revokes_the_lost_one_and_keeps_its_key() {
+    let mut setup = with_key_of_second_manager(11);
+    setup.write();
+    let node = setup.replace_device();
+    assert_eq!(setup.recover(node), Ok(true));
+    let revoke = Request::Revoke { space: None, node: setup.world.id(1).to_string() };
+    setup.world.ask(node, revoke).unwrap().unwrap();
+    setup.world.run_for(MINUTE).unwrap();
+    setup.world.kill(node);
+    let next = setup.replace_device();
+    assert_eq!(setup.recover(next), Ok(true));
+}

@@ -443,8 +443,15 @@ impl Node {
             ));
         }
         space.revoke(&mut self.cx, who)?;
+        let of_keys = if space.revoke_recovery_keys_of(&mut self.cx, &who)? {
+            " Its recovery key no longer opens the space. If that was yours, make a new one: `cosync device \
+             recovery-key`."
+        } else {
+            ""
+        };
         done(format!(
-            "{name} ({}) no longer has access. It keeps the files that it has, and gets no changes from now on.",
+            "{name} ({}) no longer has access. It keeps the files that it has, and gets no changes from now \
+             on.{of_keys}",
             who.short()
         ))
     }

@@ -144,8 +144,7 @@ impl Space {
         by_managers.map(|(_, key)| key).collect()
     }
 
-    /// Returns the recovery keys that can admit a device, the oldest first. A key stays valid if the
-    /// device that made it is revoked.
+    /// Returns the recovery keys that can admit a device, the oldest first.
     fn valid_recovery_keys(&self) -> Vec<NodeId> {
         self.marked_keys().map(|(_, key)| key).filter(|key| self.managing_grant_of(key).is_ok()).collect()
     }
@@ -166,24 +165,44 @@ impl Space {
         }
         let names_one =
             |named: &[u8]| named.chunks(32).any(|id| keepers.iter().any(|it| it.as_bytes() == id));
-        let why = match cx.store.local(&[NAMED, self.id.as_bytes()].concat()) {
-            _ if self.valid_recovery_keys().is_empty() => "there is no recovery key",
-            Some(named) if named.is_empty() => "the recovery key is older than this space",
-            Some(named) if !names_one(&named) => "the recovery key names none of them",
+        let alone = "Only this device can read what the keepers store";
+        let (what, why) = match cx.store.local(&[NAMED, self.id.as_bytes()].concat()) {
+            _ if self.valid_recovery_keys().is_empty() => (alone, "there is no recovery key"),
+            Some(named) if named.is_empty() => (alone, "the recovery key is older than this space"),
+            Some(named) if !names_one(&named) => {
+                ("A recovery may not find the keepers", "the recovery key names none of them")
+            }
             _ => return None,
         };
         Some(format!(
-            "Only this device can read what the keepers store: {why}. Run `cosync device recovery-key`, and \
-             keep its output in another place."
+            "{what}: {why}. Run `cosync device recovery-key`, and keep its output in another place."
         ))
+    }
+
+    /// Revokes the recovery keys that a device has made, so that its owner cannot come back with one.
+    /// The key that admitted this device stays. Returns whether there were any.
+    pub(crate) fn revoke_recovery_keys_of(
+        &mut self,
+        cx: &mut Context,
+        maker: &NodeId,
+    ) -> Result<bool, Fault> {
+        let mut keys = self.valid_recovery_keys();
+        let own = self.granters_of(&self.me);
+        keys.retain(|key| *key != self.me && !own.contains(key) && self.granters_of(key).contains(maker));
+        keys.iter().try_for_each(|key| self.revoke(cx, *key))?;
+        Ok(!keys.is_empty())
+    }
+
+    /// Returns the authors of a member's grants.
+    fn granters_of(&self, member: &NodeId) -> Vec<NodeId> {
+        let grants = self.graph.grants_of(member).into_iter();
+        grants.filter_map(|(grant, _)| Some(self.graph.get(&grant)?.author)).collect()
     }
 
     /// Returns a notice if the recovery key that admitted this device opens more than the device.
     pub(crate) fn partial_recovery_notice(&self) -> Option<String> {
-        let grants =
-            self.graph.grants_of(&self.me).into_iter().filter_map(|(grant, _)| self.graph.get(&grant));
         let key =
-            grants.map(|grant| grant.author).find(|author| self.valid_recovery_keys().contains(author))?;
+            self.valid_recovery_keys().into_iter().find(|key| self.granters_of(&self.me).contains(key))?;
         self.graph.statements().any(|statement| self.keys.lacks_epoch_of(&key, &statement.action)).then(|| {
             "The recovery is not complete: a keeper that was away has newer changes. Run `cosync recover` \
              again to read them.".to_owned()
