@@ -218,18 +218,18 @@ fn one_file(bench: &Bench) -> Result<PathBuf, Failure> {
 
 /// Ten thousand files of 4 KiB, in a hundred directories.
 fn small(bench: &Bench) -> Result<(), Failure> {
-    let (from, files) = many_files(bench)?;
+    let (from, files) = many_files(bench, 4096)?;
     let row = if bench.is_quick { "1,000 x 4 KiB" } else { "10,000 x 4 KiB" };
     bench.compare(row, &from, files, |_| Some(10.0))
 }
 
-fn many_files(bench: &Bench) -> Result<(PathBuf, u64), Failure> {
+fn many_files(bench: &Bench, bytes: u64) -> Result<(PathBuf, u64), Failure> {
     let from = bench.fresh("from")?;
     let files = bench.pick(10_000, 1_000);
     for number in 0..files {
         let dir = from.join(format!("{:02}", number % 100));
         fs::create_dir_all(&dir)?;
-        fill(&dir.join(format!("{number}.bin")), 4096, number)?;
+        fill(&dir.join(format!("{number}.bin")), bytes, number)?;
     }
     Ok((from, files))
 }
@@ -237,7 +237,13 @@ fn many_files(bench: &Bench) -> Result<(PathBuf, u64), Failure> {
 /// The first upload of the same folders to one and to six keepers.
 fn keepers(bench: &Bench) -> Result<(), Failure> {
     bench.store(|| Ok((one_file(bench)?, 1)), ["one large file, 1 keeper", "one large file, 6 keepers"])?;
-    bench.store(|| many_files(bench), ["small files, 1 keeper", "small files, 6 keepers"])
+    bench.store(|| many_files(bench, 4096), ["small files, 1 keeper", "small files, 6 keepers"])?;
+    // Empty files show what the signed operations cost by themselves.
+    let (from, files) = many_files(bench, 0)?;
+    let upload = Group::start(bench.fresh("work")?, 6)?.upload(&from, files)?;
+    Metric { row: "empty files, 6 keepers", metric: "CPU of all", unit: "s", goal: None }
+        .print(upload.cpu, None);
+    Ok(())
 }
 
 /// Six keepers hold 10 GiB, and one of them is replaced.

@@ -74,7 +74,7 @@ impl Group {
     /// Moves `from` into the folder, and measures until the keepers have confirmed all of its
     /// files.
     pub(crate) fn upload(&self, from: &Path, files: u64) -> Result<Upload, Failure> {
-        let bytes = size(from)? as f64;
+        let bytes = size(from)?.max(1) as f64;
         let all = || self.keepers.iter().chain([&self.owner]);
         let (begun, cpu_before, sent_before) = (Instant::now(), cpu(all())?, loopback_bytes()?);
         fs::rename(from, self.work.join("folder/content"))?;
