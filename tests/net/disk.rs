@@ -4,6 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use cs_node::api::{Access, Reply, Request};
+use cs_store::vault::{Vault, VaultError};
 use cs_tests::real::{SmallDisk, fill, skipped, until};
 
 use crate::lab::{LIMIT, Lab, become_equal};
@@ -103,4 +104,14 @@ fn a_node_whose_state_is_on_a_full_disk_can_be_stopped() {
     };
     assert!((0..2000).any(|number| node.ask(&put(number)).is_err()), "the disk is full");
     assert!(node.stop().unwrap().success());
+}
+
+#[test]
+fn a_vault_with_more_room_than_its_disk_leaves_some_for_the_state() {
+    let lab = Lab::new();
+    let Some(disk) = small_disk(lab.path("small"), 20) else { return };
+    let mut vault = Vault::open(disk.path().join("vault"), 1 << 30).unwrap();
+    let filled = (0..=u8::MAX).try_for_each(|name| vault.put(&[name; 32], &vec![1; 100_000]));
+    assert_eq!((filled, vault.used() >> 20), (Err(VaultError::DiskFull), 18));
+    fill(&disk.path().join("state"), 1 << 20, 1).unwrap();
 }

@@ -38,6 +38,10 @@ pub trait Disk: Clone + Debug + Send + Sync + 'static {
     fn remove(&self, name: &str) -> io::Result<()>;
     /// Makes all files that were created, renamed or removed so far durable.
     fn sync_names(&self) -> io::Result<()>;
+    /// Returns the free bytes and all bytes of the file system, if they are known.
+    fn free_and_total(&self) -> Option<(u64, u64)> {
+        None
+    }
 }
 
 /// One file of a [`Disk`].
@@ -124,6 +128,13 @@ impl Disk for DirDisk {
 
     fn remove(&self, name: &str) -> io::Result<()> {
         std::fs::remove_file(self.path.join(name))
+    }
+
+    #[cfg(target_os = "linux")]
+    fn free_and_total(&self) -> Option<(u64, u64)> {
+        // Some file systems in user space report no blocks at all.
+        let stat = rustix::fs::statvfs(&self.path).ok().filter(|stat| stat.f_blocks > 0)?;
+        Some((stat.f_bavail.saturating_mul(stat.f_frsize), stat.f_blocks.saturating_mul(stat.f_frsize)))
     }
 
     #[cfg(unix)]

@@ -80,7 +80,7 @@ pub enum VaultError {
     /// The object is longer than [`MAX_OBJECT`].
     #[error("an object has at most {MAX_OBJECT} bytes: cut it into several")]
     TooLong,
-    /// The disk is full, although the vault has room.
+    /// The disk is full, although the vault has room. A vault leaves 5 % of it free, at most 1 GB.
     #[error("the disk is full: free some room on it, and try again")]
     DiskFull,
     /// The object was damaged, or the disk cannot read it. Store it again, or remove it.
@@ -177,6 +177,10 @@ impl<D: Disk> Vault<D> {
         if after > before && others + after > self.room {
             let free = self.room.saturating_sub(self.used);
             return Err(VaultError::Full { needed: after - before, free });
+        }
+        if after > before && shelf.free_and_total().is_some_and(|(free, total)| free < after + reserve(total))
+        {
+            return Err(VaultError::DiskFull);
         }
         if let Err(error) = write(shelf, &[parts, &[&check(name, parts)]].concat()) {
             // If this fails, the next `put` or the next start removes the file.
@@ -312,6 +316,12 @@ fn check(name: &[u8; 32], parts: &[&[u8]]) -> [u8; 32] {
     hasher.update(name);
     parts.iter().for_each(|part| _ = hasher.update(part));
     *hasher.finalize().as_bytes()
+}
+
+/// Returns the bytes that stay free on a disk of this size. A node whose store is on the same disk
+/// could otherwise commit nothing, and so would serve nothing.
+fn reserve(total: u64) -> u64 {
+    (total / 20).min(1_000_000_000)
 }
 
 /// Returns the bytes that an object of this length uses on the disk.
