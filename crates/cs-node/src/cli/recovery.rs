@@ -15,7 +15,12 @@ use crate::input;
 
 /// Restores all spaces of a key. A space that fails does not stop the others.
 pub(crate) async fn recover(client: &Client, Recover { key, dir, search }: Recover) -> Result<(), Problem> {
-    let (key, limit_s) = (read_key(key)?, search.limit_s());
+    let key = read_key(key)?;
+    // Refuses a wrong directory before the search.
+    let first =
+        if let [(_, name), _, ..] = &key.spaces[..] { dir.join(folder_name(name)) } else { dir.clone() };
+    place::to_join(&client.home, &first)?;
+    let (key, limit_s) = (key.to_string(), search.limit_s());
     let stays = !search.wait.no_wait && !client.is_running().await;
     start::with_node(client, &search.node, search.wait.no_wait, async |line: &Line, live: &mut Live| {
         let reply = live::join(live, line, Request::Recoverable { key: key.clone(), limit_s }).await?;
@@ -59,12 +64,12 @@ pub(crate) fn with_either_command(mut arguments: Vec<OsString>) -> Vec<OsString>
     arguments
 }
 
-fn read_key(typed: String) -> Result<String, Problem> {
+fn read_key(typed: String) -> Result<RecoveryKey, Problem> {
     let text =
         if typed == "-" { std::io::read_to_string(std::io::stdin()).unwrap_or_default() } else { typed };
     let text = input::ticket::tidy_recovery_key(&text);
     let why = match text.parse::<RecoveryKey>() {
-        Ok(_) => return Ok(text),
+        Ok(key) => return Ok(key),
         Err(TicketError::NotATicket) => "it does not begin with `cosync-recovery:`".to_owned(),
         Err(other) => other.to_string(),
     };
