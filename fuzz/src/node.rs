@@ -61,8 +61,8 @@ pub fn ticket(bytes: &[u8]) -> bool {
 /// The bytes of the checksum after the record of an invitation or a recovery key.
 const CHECKSUM: usize = 4;
 
-/// Reads the record of an invitation or a recovery key. It gets the right checksum, which the fuzzer
-/// would never find.
+/// Reads the record of an invitation or a recovery key. It gets the right checksum, which the
+/// fuzzer would never find.
 pub fn ticket_record(bytes: &[u8]) -> bool {
     let sum = blake3::derive_key("cosync 2026 invitation checksum", bytes);
     let text = BASE32_NOPAD.encode(&[bytes, &sum[..CHECKSUM]].concat());

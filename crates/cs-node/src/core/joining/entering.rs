@@ -16,7 +16,8 @@ use crate::core::space::keys::Keyring;
 use crate::core::space::{Files, Space};
 use crate::folder::RelPath;
 
-/// How this device enters a space. [`Joining`](super::Joining) describes the fields that it has too.
+/// How this device enters a space. [`Joining`](super::Joining) describes the fields that it has
+/// too.
 #[derive(Default)]
 pub(crate) struct Entry {
     /// Empty for a keeper, which does not learn the name.
@@ -43,7 +44,8 @@ impl Node {
         self.cx.push(Output::Answer { id: command, result });
     }
 
-    /// Creates the space, or updates it if it is here. Returns `true` if its folder is being opened.
+    /// Creates the space, or updates it if it is here. Returns `true` if its folder is being
+    /// opened.
     fn add_space(&mut self, id: SpaceId, statements: &[ByteVec], entry: Entry) -> Result<bool, Problem> {
         let Entry { name, folder, keeps, parts, only, key } = entry;
         if self.spaces.get(&id).is_some_and(|space| space.ends_at.is_some()) {

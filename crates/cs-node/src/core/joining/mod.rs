@@ -7,8 +7,8 @@
 //! half of the code as the password. Each exchange lets the other side test only one guess of the
 //! code.
 //!
-//! `invitations` is the inviter's side, and `entering` creates the space. `recovery` joins without an
-//! inviter, by one of the `recovery_keys`.
+//! `invitations` is the inviter's side, and `entering` creates the space. `recovery` joins without
+//! an inviter, by one of the `recovery_keys`.
 
 pub(crate) mod entering;
 pub(crate) mod invitations;
@@ -50,7 +50,8 @@ const PROOFS_PER_PEER: usize = 2;
 /// The most proofs of a code that one join sends. Each lets its receiver guess the code once.
 const PROOFS_MAX: usize = 8;
 
-/// The most bytes of statements from one peer. This bounds the memory that a false inviter can take.
+/// The most bytes of statements from one peer. This bounds the memory that a false inviter can
+/// take.
 const MAX_WELCOME: usize = 64 << 20;
 
 /// The invitation or code with which this device joins.

@@ -123,7 +123,8 @@ impl Recovery {
                 let _ = graph.insert(signed);
             }
         }
-        // A stranger can admit the key to a space of its own, to read what the user then puts there.
+        // A stranger can admit the key to a space of its own, to read what the user then puts
+        // there.
         let is_by_maker = graph.root().is_some_and(|root| Some(root) == self.key.maker);
         if !is_by_maker && self.named_spaces().all(|named| named != id) {
             return false;

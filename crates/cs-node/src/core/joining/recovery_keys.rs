@@ -121,8 +121,8 @@ impl Node {
         self.discovery.publish_at(self.cx.now, keys.map(|key| meeting_point(&key)).collect());
     }
 
-    /// Handles a device that shows a recovery key. It gets the control statements of each space that
-    /// the key manages, or only those of one.
+    /// Handles a device that shows a recovery key. It gets the control statements of each space
+    /// that the key manages, or only those of one.
     pub(crate) fn on_recover(&mut self, peer: NodeId, only: Option<SpaceId>, proof: &[u8]) {
         let Some(Peer { exporter, session, .. }) = self.peers.get(&peer) else { return };
         let proof = Signed::<RecoveryProof>::from_bytes(proof).ok();
@@ -179,8 +179,8 @@ impl Space {
         ))
     }
 
-    /// Revokes the recovery keys that a device has made, so that its owner cannot come back with one.
-    /// The key that admitted this device stays. Returns whether there were any.
+    /// Revokes the recovery keys that a device has made, so that its owner cannot come back with
+    /// one. The key that admitted this device stays. Returns whether there were any.
     pub(crate) fn revoke_recovery_keys_of(
         &mut self,
         cx: &mut Context,

@@ -254,7 +254,8 @@ impl Discovery {
         self.pump_hubs(cx, None);
     }
 
-    /// Returns the network of this node's public address. It prefers IPv4, which most neighbours have.
+    /// Returns the network of this node's public address. It prefers IPv4, which most neighbours
+    /// have.
     pub(crate) fn public_network(&self) -> Option<Subnet> {
         let public = self.addrs.iter().map(|addr| addr.ip()).filter(|ip| is_global(*ip));
         public.min_by_key(|ip| ip.to_canonical().is_ipv6()).map(Subnet::of)
