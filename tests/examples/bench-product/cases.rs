@@ -238,7 +238,7 @@ fn many_files(bench: &Bench, bytes: u64) -> Result<(PathBuf, u64), Failure> {
 fn keepers(bench: &Bench) -> Result<(), Failure> {
     bench.store(|| Ok((one_file(bench)?, 1)), ["one large file, 1 keeper", "one large file, 6 keepers"])?;
     bench.store(|| many_files(bench, 4096), ["small files, 1 keeper", "small files, 6 keepers"])?;
-    // Empty files show what the signed operations cost by themselves.
+    // Empty files show the cost without content: the scan, and the signed operations.
     let (from, files) = many_files(bench, 0)?;
     let upload = Group::start(bench.fresh("work")?, 6)?.upload(&from, files)?;
     Metric { row: "empty files, 6 keepers", metric: "CPU of all", unit: "s", goal: None }

@@ -36,7 +36,8 @@ pub(crate) fn reply(reply: &Reply, now_ms: u64) -> String {
         Reply::Policies { policies } => self::policies(policies),
         Reply::RecoveryKey { spaces, key } => format!(
             "Write this key down, and do not store it on your devices. It is shown once.\n\
-             Anybody who has it can read and manage {}, and those that this device creates later.\n\
+             The key lets anybody read and manage {}.\n\
+             It also opens each space that this device creates later.\n\
              When all devices are gone, `cosync recover KEY DIR` gets everything back \
              from keepers:\n\n  {key}\n",
             count(*spaces, "space", "spaces")

@@ -1,8 +1,8 @@
 //! Brings spaces back from their keepers with a recovery key, when all devices are lost (NODE-22).
 //!
 //! 1. This device dials the keepers that the key or the DHT names, and nodes in the local network.
-//! 2. It shows the key to each connected peer, and merges the control statements that they send.
-//!    These name further keepers, which it dials too.
+//! 2. It proves to each connected peer that it has the key, and merges the control statements that
+//!    they send. These name further keepers, which it dials too.
 //! 3. When nothing new arrives any more, it admits itself with the key.
 //!
 //! No single answer decides. A keeper may have other spaces, lie, or lack the latest epochs.
