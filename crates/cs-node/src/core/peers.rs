@@ -411,8 +411,8 @@ impl Node {
         if !self.joins[at].welcomed(peer, proof) {
             return;
         }
-        let Joining { command, folder, keeps, parts, only, .. } = self.joins.remove(at);
-        self.enter(command, id, statements, Entry { name, folder, keeps, parts, only, key: None });
+        let Joining { command, entry, .. } = self.joins.remove(at);
+        self.enter(command, id, statements, Entry { name, ..entry });
     }
 
     /// Announces on the local network and in the DHT which codes can be redeemed here.

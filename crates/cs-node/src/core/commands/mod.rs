@@ -26,6 +26,7 @@ use cs_crypto::invite::{Code, CodeError};
 use cs_identity::{Rights, SpaceId};
 
 use crate::api::{API_VERSION, Ours, Problem, ProblemCode, Reply, Request, Status};
+use crate::core::joining::entering::Entry;
 use crate::core::joining::recovery::Recovery;
 use crate::core::joining::{Joining, Means};
 use crate::core::keepers::Keeps;
@@ -350,13 +351,14 @@ impl Node {
         {
             return Some(Err(problem));
         }
-        let mut joining = Joining::new(command, means, folder, self.cx.now, limit_s);
+        let entry = Entry { folder, ..Entry::default() };
+        let mut joining = Joining::new(command, means, entry, self.cx.now, limit_s);
         joining.again = again;
         if is_listed || !only.is_empty() {
-            joining.parts = Parts::only(&only);
+            joining.entry.parts = Parts::only(&only);
         }
         if !is_listed {
-            joining.only = only;
+            joining.entry.only = only;
         }
         self.joins.push(joining);
         self.begin_join(command);
@@ -395,9 +397,8 @@ impl Node {
         if let Some(problem) = self.own_invitation(&means) {
             return Some(Err(problem));
         }
-        let mut join = Joining::new(command, means, None, self.cx.now, limit_s);
-        join.keeps = Some(keeps);
-        self.joins.push(join);
+        let entry = Entry { keeps: Some(keeps), ..Entry::default() };
+        self.joins.push(Joining::new(command, means, entry, self.cx.now, limit_s));
         self.begin_join(command);
         None
     }

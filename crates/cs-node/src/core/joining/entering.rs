@@ -8,7 +8,7 @@ use minicbor::bytes::ByteVec;
 use crate::api::{Ours, Problem, ProblemCode, Reply};
 use crate::core::commands::folder_problem;
 use crate::core::joining::FOR_A_DEVICE;
-use crate::core::keepers::Keeps;
+use crate::core::keepers::{Keeps, is_keeper};
 use crate::core::node::Node;
 use crate::core::parts::Parts;
 use crate::core::ports::{CommandId, Output};
@@ -16,15 +16,18 @@ use crate::core::space::keys::Keyring;
 use crate::core::space::{Files, Space};
 use crate::folder::RelPath;
 
-/// How this device enters a space. [`Joining`](super::Joining) describes the fields that it has
-/// too.
+/// How this device enters a space.
 #[derive(Default)]
 pub(crate) struct Entry {
-    /// Empty for a keeper, which does not learn the name.
+    /// The name of the space. Empty until the inviter sends it, and for a keeper.
     pub(crate) name: String,
+    /// The folder for the files, and what to do with files that are already there.
     pub(crate) folder: Option<(PathBuf, Ours)>,
+    /// The storage that this device offers, if it stores the space for others.
     pub(crate) keeps: Option<Keeps>,
+    /// The parts of the space that this device keeps.
     pub(crate) parts: Parts,
+    /// The only paths whose operations this device wants (NODE-40). Empty for all paths.
     pub(crate) only: Vec<RelPath>,
     /// The recovery key with which this device admits itself.
     pub(crate) key: Option<SecretKey>,
@@ -129,7 +132,7 @@ impl Node {
             taken = taken.and_then(|()| space.let_in_by(&mut self.cx, key));
         }
         let rights = space.rights_of(&self.cx, &self.cx.me);
-        let is_keeper = taken.is_ok() && rights.contains(Rights::RELAY) && !rights.contains(Rights::READ);
+        let is_keeper = taken.is_ok() && is_keeper(rights);
         let (what, hint) = match (is_keeper, wants_to_keep) {
             (true, true) => return Ok(true),
             (true, false) => (

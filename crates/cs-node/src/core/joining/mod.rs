@@ -17,20 +17,17 @@ pub(crate) mod recovery_keys;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use cs_crypto::invite::{AwaitingProof, Code, Joiner, Meeting};
 use cs_identity::{NodeId, SpaceId};
 use minicbor::bytes::ByteVec;
 
-use crate::api::{Ours, Problem, ProblemCode};
+use crate::api::{Problem, ProblemCode};
 use crate::core::context::Context;
-use crate::core::keepers::Keeps;
-use crate::core::parts::Parts;
+use crate::core::joining::entering::Entry;
 use crate::core::ports::CommandId;
 use crate::core::space::{Fault, tag_of};
-use crate::folder::RelPath;
 use crate::ticket::Ticket;
 use crate::wire::{Message, Purpose, Refusal};
 
@@ -80,14 +77,7 @@ enum Stage {
 pub(crate) struct Joining {
     pub(crate) command: CommandId,
     pub(crate) means: Means,
-    /// The folder for the files, and what to do with files that are already there.
-    pub(crate) folder: Option<(PathBuf, Ours)>,
-    /// The storage that this device offers, if it stores the space for others.
-    pub(crate) keeps: Option<Keeps>,
-    /// The parts of the space that this device keeps.
-    pub(crate) parts: Parts,
-    /// The only paths whose operations this device wants (NODE-40). Empty for all paths.
-    pub(crate) only: Vec<RelPath>,
+    pub(crate) entry: Entry,
     /// The space that has the folder already, and that the invitation must be for.
     pub(crate) again: Option<SpaceId>,
     pub(crate) deadline: Duration,
@@ -104,7 +94,7 @@ impl Joining {
     pub(crate) fn new(
         command: CommandId,
         means: Means,
-        folder: Option<(PathBuf, Ours)>,
+        entry: Entry,
         now: Duration,
         limit_s: Option<u64>,
     ) -> Self {
@@ -112,10 +102,7 @@ impl Joining {
         Self {
             command,
             means,
-            folder,
-            keeps: None,
-            parts: Parts::default(),
-            only: Vec::new(),
+            entry,
             again: None,
             deadline: now + time_limit(limit_s),
             stage,
@@ -184,12 +171,12 @@ impl Joining {
 
     fn purpose(&self, exporter: &[u8; 32]) -> Option<Purpose> {
         let again = self.again.map(|space| Purpose::Space(tag_of(&space, exporter)));
-        again.or(self.keeps.as_ref().map(|_| Purpose::Keeper))
+        again.or(self.entry.keeps.as_ref().map(|_| Purpose::Keeper))
     }
 
     /// Returns why the join failed, if the invitation has another purpose.
     pub(crate) fn wrong_purpose(&self) -> Problem {
-        match &self.folder {
+        match &self.entry.folder {
             Some((dir, _)) => Problem::new(
                 ProblemCode::Folder,
                 format!("{} is the folder of another space.", dir.display()),
@@ -307,7 +294,7 @@ impl Joining {
 
     /// Returns why the join failed, for the user.
     pub(crate) fn failure(&self) -> Problem {
-        let again = match self.keeps {
+        let again = match self.entry.keeps {
             Some(_) => "Ask for a new one: `cosync invite --keeper` on the other device.",
             None => "Ask for a new one: `cosync invite` on the other device.",
         };

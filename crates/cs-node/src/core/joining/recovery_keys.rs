@@ -201,8 +201,8 @@ impl Space {
 
     /// Returns a notice if the recovery key that admitted this device opens more than the device.
     pub(crate) fn partial_recovery_notice(&self) -> Option<String> {
-        let key =
-            self.valid_recovery_keys().into_iter().find(|key| self.granters_of(&self.me).contains(key))?;
+        let granters = self.granters_of(&self.me);
+        let key = self.valid_recovery_keys().into_iter().find(|key| granters.contains(key))?;
         self.graph.statements().any(|statement| self.keys.lacks_epoch_of(&key, &statement.action)).then(|| {
             "The recovery is not complete: a keeper that was away has newer changes. Run `cosync recover` \
              again to read them.".to_owned()
@@ -220,15 +220,14 @@ impl Space {
     /// # Errors
     /// [`Fault::Forbidden`] if the key no longer manages the space.
     pub(crate) fn let_in_by(&mut self, cx: &mut Context, key: &SecretKey) -> Result<(), Fault> {
-        let mut keys = Keyring::default();
-        for statement in self.graph.statements() {
+        let (mut keys, id) = (Keyring::default(), key.node_id());
+        for statement in self.graph.statements().filter(|it| self.keys.lacks_epoch_of(&id, &it.action)) {
             keys.take(key, self.id, &statement.action);
         }
-        let grant = self.grant_of_manager(&key.node_id(), cx.me)?;
+        let grant = self.grant_of_manager(&id, cx.me)?;
         if !self.rights_of(cx, &cx.me).contains(Rights::MANAGE) {
             self.state_by(cx, key, grant)?;
         }
-        keys.remove_epochs_of(&self.keys);
         for epoch in keys.boxes_for(cx, self.id, &[cx.me]) {
             self.state_by(cx, key, epoch)?;
         }

@@ -220,11 +220,6 @@ impl Keyring {
         roots.into_iter().map(|(number, root)| self.seal(cx, space, number, root, readers)).collect()
     }
 
-    /// Forgets the epochs that another keyring has.
-    pub(crate) fn remove_epochs_of(&mut self, other: &Self) {
-        self.roots.retain(|epoch, _| !other.roots.contains_key(epoch));
-    }
-
     /// Returns the statement that begins the next epoch, with its key for `readers`.
     pub(crate) fn next_epoch(&self, cx: &mut Context, space: SpaceId, readers: &[NodeId]) -> Action {
         let root = EpochRoot::generate(cx.random());
