@@ -2,10 +2,10 @@
 
 use std::net::SocketAddr;
 
+use cs_folder::{ChunkList, ChunkRef, Content, FileVersion, RelPath};
 use cs_identity::{OpId, Signed, SpaceId};
-use cs_node::folder::{ChunkList, ChunkRef, Content, FileVersion, RelPath};
-use cs_node::ticket::{RecoveryKey, RecoveryProof, Ticket};
-use cs_node::wire::{DeviceName, Fate, Freeing, Keeping, Key32, Listed, Message, PurgeNote, PurgeSays, Set};
+use cs_proto::ticket::{RecoveryKey, RecoveryProof, Ticket};
+use cs_proto::wire::{DeviceName, Fate, Freeing, Keeping, Key32, Listed, Message, PurgeNote, PurgeSays, Set};
 use data_encoding::BASE32_NOPAD;
 
 use crate::identity::{key, node, place};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_node::api::Access;
+use cs_proto::api::Access;
 
 use crate::stories::{file, put, world_of};
 

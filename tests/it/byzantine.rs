@@ -3,13 +3,13 @@
 
 use crate::stories::{file, put, world_of};
 use cs_crypto::epoch::{self, EpochSecrets};
+use cs_engine::Event;
+use cs_folder::{Content, FileVersion, RelPath};
 use cs_gossip::wire as gossip;
 use cs_identity::control::{Action, ControlGraph, Statement};
 use cs_identity::{BlindPath, OpId, SpaceId, StateClaim, Tag, Unverified};
-use cs_node::api::{Access, Reply, Request};
-use cs_node::core::Event;
-use cs_node::folder::{Content, FileVersion, RelPath};
-use cs_node::wire::{Message, Set};
+use cs_proto::api::{Access, Reply, Request};
+use cs_proto::wire::{Message, Set};
 use cs_store::{OpenOptions, Operation, Store};
 use cs_tests::sim::World;
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! The messages of two nodes that each have something that the other lacks (NODE-8).
 
 use cs_identity::Signed;
-use cs_node::wire::{Message, Set};
+use cs_proto::wire::{Message, Set};
 use cs_store::{DocumentId, Operation};
 use cs_tests::laws::{Machine, Packet};
 use std::collections::{BTreeMap, BTreeSet};

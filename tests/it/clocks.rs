@@ -2,7 +2,7 @@
 //! (NODE-18).
 
 use crate::stories::{conflicts, file, put, world_of};
-use cs_node::api::{Access, Finding, Level, Reply, Request};
+use cs_proto::api::{Access, Finding, Level, Reply, Request};
 use cs_tests::sim::World;
 use std::time::Duration;
 

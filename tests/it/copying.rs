@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cs_node::api::{Access, Reply, Request, Space};
-use cs_node::folder::{Vfs, VfsFile};
+use cs_folder::{Vfs, VfsFile};
+use cs_proto::api::{Access, Reply, Request, Space};
 use cs_tests::sim::World;
 
 use crate::stories::{path, put, world_of};

@@ -2,10 +2,10 @@
 //! decide, unless the content is elsewhere.
 
 use crate::stories::{file, path, put, world_of};
-use cs_node::api::{Access, HeldDeletion, Reply, Request};
+use cs_proto::api::{Access, HeldDeletion, Reply, Request};
 use cs_tests::sim::World;
 
-use cs_node::folder::{Vfs, VfsFile};
+use cs_folder::{Vfs, VfsFile};
 use std::time::Duration;
 
 const SECOND: Duration = Duration::from_secs(1);

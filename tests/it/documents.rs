@@ -1,7 +1,7 @@
 //! Documents that a program reads, edits and writes back.
 
 use crate::stories::world_of;
-use cs_node::api::{Access, ProblemCode, Reply, Request};
+use cs_proto::api::{Access, ProblemCode, Reply, Request};
 use cs_tests::sim::World;
 use serde_json::{Value, json};
 use std::time::Duration;

@@ -4,7 +4,7 @@ use crate::byzantine::opened_by;
 use crate::stories::{file, put, world_of};
 use cs_identity::control::{Action, Statement};
 use cs_identity::{SpaceId, Unverified};
-use cs_node::api::{Access, Invited, Reply, Request};
+use cs_proto::api::{Access, Invited, Reply, Request};
 use cs_store::{OpenOptions, Store};
 use cs_tests::sim::{Weather, World};
 use std::collections::BTreeSet;

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use cs_node::api::{Access, Reply, Request};
-use cs_node::folder::Vfs;
+use cs_folder::Vfs;
+use cs_proto::api::{Access, Reply, Request};
 use cs_tests::sim::{Chance, World};
 
 use crate::set_back::settled;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use cs_folder::{MemVfs, Rename, Vfs};
 use cs_identity::{OpId, SpaceId};
-use cs_node::api::{Access, Freed, Reply, Request};
-use cs_node::folder::{MemVfs, Rename, Vfs};
-use cs_node::wire::{Freeing, Key32, Message};
+use cs_proto::api::{Access, Freed, Reply, Request};
+use cs_proto::wire::{Freeing, Key32, Message};
 use cs_tests::sim::{Weather, World};
 
 use crate::stories::{file, join_all, path, put, world_of};

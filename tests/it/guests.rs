@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use cs_node::api::{Access, InviteWith, Invited, ProblemCode, Reply, Request, SpaceState};
+use cs_proto::api::{Access, InviteWith, Invited, ProblemCode, Reply, Request, SpaceState};
 use cs_tests::sim::{Chance, World};
 
 use crate::stories::{file, path, put, world_of};

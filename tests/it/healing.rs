@@ -4,7 +4,7 @@
 use crate::keeper_swarms::objects;
 use crate::keeping::{content, until_kept, world_with};
 use crate::stories::{file, join_all, put, world_of};
-use cs_node::api::{Access, Finding, Level, Reply, Request};
+use cs_proto::api::{Access, Finding, Level, Reply, Request};
 use cs_store::Disk;
 use cs_tests::sim::{Weather, World};
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Numbers of all devices of a space, for `health --all` (NODE-33).
 
 use crate::stories::{put, world_of};
-use cs_node::api::{Access, Reply, Request, SpaceHealth};
+use cs_proto::api::{Access, Reply, Request, SpaceHealth};
 use cs_tests::sim::World;
 use std::time::Duration;
 

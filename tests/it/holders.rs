@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_node::api::{Access, Reply, Request};
+use cs_proto::api::{Access, Reply, Request};
 use cs_tests::sim::{Chance, Weather, World};
 
 use crate::stories::{file, join_all, put};

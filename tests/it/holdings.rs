@@ -2,8 +2,8 @@
 
 use crate::keeping::safety;
 use crate::stories::{file, path, put, world_of};
-use cs_node::api::{Access, Member, Reply, Request};
-use cs_node::folder::Fault;
+use cs_folder::Fault;
+use cs_proto::api::{Access, Member, Reply, Request};
 use cs_tests::sim::World;
 use std::time::Duration;
 
@@ -132,7 +132,7 @@ fn files_behind_a_link_out_of_the_folder_are_no_copy() {
     assert!(safety(&mut world, None).is_safe());
     world.edit(1, "/d", &["photos"], |vfs| {
         vfs.remove_all(&path("photos"));
-        cs_node::folder::Vfs::make_link(vfs, &path("photos"), b"/another/disk").unwrap();
+        cs_folder::Vfs::make_link(vfs, &path("photos"), b"/another/disk").unwrap();
     });
     world.run_for(60 * SECOND).unwrap();
     assert!(!safety(&mut world, None).is_safe() && !other(&mut world).in_sync);

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_node::api::{Net, Reply, Request};
+use cs_proto::api::{Net, Reply, Request};
 use cs_tests::sim::{Weather, World};
 
 const SECOND: Duration = Duration::from_secs(1);

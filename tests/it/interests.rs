@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_node::api::{Access, Ours, ProblemCode, Request, SpaceState};
+use cs_proto::api::{Access, Ours, ProblemCode, Request, SpaceState};
 use cs_tests::sim::World;
 use serde_json::{Value, json};
 

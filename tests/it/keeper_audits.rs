@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cs_node::api::{Level, Reply, Request};
-use cs_node::wire::{Keeping, Message};
+use cs_proto::api::{Level, Reply, Request};
+use cs_proto::wire::{Keeping, Message};
 use cs_store::segment::BLOCK;
 use cs_store::{Disk, DiskFile};
 use cs_tests::sim::World;

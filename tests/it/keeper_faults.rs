@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
+use cs_engine::Event;
 use cs_identity::{Signed, SpaceId};
-use cs_node::api::{Level, Request};
-use cs_node::core::Event;
-use cs_node::wire::{Keeping, Message};
+use cs_proto::api::{Level, Request};
+use cs_proto::wire::{Keeping, Message};
 use cs_store::segment::{BLOCK, Coding, Label, Packer, object_name};
 use cs_store::{Disk, DiskFile};
 use cs_tests::sim::World;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_node::api::Access;
+use cs_proto::api::Access;
 use cs_tests::sim::{Weather, World};
 
 use crate::keeper_faults::add_machine;

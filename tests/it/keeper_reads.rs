@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use cs_identity::SpaceId;
-use cs_node::api::{Direction, Request};
-use cs_node::wire::{Keeping, Message};
+use cs_proto::api::{Direction, Request};
+use cs_proto::wire::{Keeping, Message};
 use cs_tests::sim::World;
 
 use crate::keeper_faults::{comes_back, world_with_film};

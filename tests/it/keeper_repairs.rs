@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_node::wire::{Keeping, Message, Outcome};
+use cs_proto::wire::{Keeping, Message, Outcome};
 use cs_store::Disk;
 use cs_tests::sim::World;
 

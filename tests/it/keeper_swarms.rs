@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_identity::Signed;
-use cs_node::api::{Access, Reply, Request, Safety};
+use cs_proto::api::{Access, Reply, Request, Safety};
 use cs_store::segment::SegmentInfo;
 use cs_store::{Disk, DiskFile, MemDisk};
 use cs_tests::sim::{Chance, World};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_node::api::{Access, Reply, Request, Safety};
+use cs_proto::api::{Access, Reply, Request, Safety};
 use cs_store::DiskFile;
 use cs_tests::sim::World;
 

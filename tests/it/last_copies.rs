@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use cs_node::api::{Access, Ours, Reply, Request};
+use cs_proto::api::{Access, Ours, Reply, Request};
 use cs_store::Disk;
 use cs_tests::sim::World;
 

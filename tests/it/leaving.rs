@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_node::api::{Access, ProblemCode, Reply, Request, SpaceState};
+use cs_proto::api::{Access, ProblemCode, Reply, Request, SpaceState};
 
 use crate::stories::{file, invite, put, world_of};
 

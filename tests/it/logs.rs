@@ -1,7 +1,7 @@
 //! Rights to read the logs of devices (NODE-29).
 
 use crate::stories::{path, put, world_of};
-use cs_node::api::{Access, Logs, Reply, Request};
+use cs_proto::api::{Access, Logs, Reply, Request};
 use cs_tests::sim::World;
 use std::time::Duration;
 

@@ -1,11 +1,11 @@
 //! Every machine of the workspace, adapted to the trait that the laws check.
 
 use cs_dht::{Config as DhtConfig, Contact, Dht, Key, Mode, RpcId};
+use cs_engine::{Config, FolderCommand, FolderEvent, Input, NodeCore, Output};
 use cs_gossip::reconcile::{self, Index};
 use cs_gossip::{Gossip, Lane};
 use cs_identity::{NodeId, SecretKey};
-use cs_node::api::{Access, Reply, Request};
-use cs_node::core::{Config, FolderCommand, FolderEvent, Input, NodeCore, Output};
+use cs_proto::api::{Access, Reply, Request};
 use cs_store::{MemDisk, OpenOptions, Store};
 use cs_tests::laws::{Machine, Packet};
 use cs_tests::sim::Chance;

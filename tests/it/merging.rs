@@ -1,7 +1,7 @@
 //! Files that two devices changed are merged if possible (NODE-25).
 
 use crate::stories::{conflicts, file, join_all, path, put, world_of};
-use cs_node::api::{Access, ProblemCode, Reply, Request, Version};
+use cs_proto::api::{Access, ProblemCode, Reply, Request, Version};
 use cs_tests::sim::{Chance, LINES, Weather, World, blank_text};
 use std::time::Duration;
 

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use cs_node::api::{Access, Reply, Request};
-use cs_node::folder::{Vfs, VfsFile};
+use cs_folder::{Vfs, VfsFile};
+use cs_proto::api::{Access, Reply, Request};
 use cs_tests::sim::World;
 
 use crate::set_back::settled;

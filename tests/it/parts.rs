@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cs_node::api::{Access, Ours, Reply, Request, SpaceState};
-use cs_node::folder::{Rename, Vfs};
+use cs_folder::{Rename, Vfs};
+use cs_proto::api::{Access, Ours, Reply, Request, SpaceState};
 use cs_tests::sim::World;
 
 use crate::stories::{conflicts, file, path, put, world_of};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_node::api::{Access, Reply, Request, SpaceState};
+use cs_proto::api::{Access, Reply, Request, SpaceState};
 use cs_tests::sim::World;
 
 use crate::stories::{file, put, world_of};

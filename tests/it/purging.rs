@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_node::api::{Access, ProblemCode, Purge, Reply, Request};
+use cs_proto::api::{Access, ProblemCode, Purge, Reply, Request};
 use cs_store::DiskFile;
 use cs_tests::sim::World;
 
@@ -11,7 +11,7 @@ use crate::stories::{file, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn purges(answer: Result<Reply, cs_node::api::Problem>) -> Vec<Purge> {
+fn purges(answer: Result<Reply, cs_proto::api::Problem>) -> Vec<Purge> {
     match answer {
         Ok(Reply::Purges { purges }) => purges,
         answer => panic!("{answer:?}"),

@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
-use cs_node::api::{Access, Problem, ProblemCode, Recoverable, Reply, Request};
-use cs_node::ticket::RecoveryKey;
-use cs_node::wire::{ABILITY_RECOVERY, Message, Refusal};
+use cs_proto::api::{Access, Problem, ProblemCode, Recoverable, Reply, Request};
+use cs_proto::ticket::RecoveryKey;
+use cs_proto::wire::{ABILITY_RECOVERY, Message, Refusal};
 use cs_tests::sim::World;
 
 use crate::healing::finding;

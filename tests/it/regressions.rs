@@ -2,8 +2,8 @@
 
 use crate::machines::GossipMachine;
 use crate::stories::{file, path, put, world_of};
-use cs_node::api::{Access, ProblemCode, Request};
-use cs_node::folder::Vfs;
+use cs_folder::Vfs;
+use cs_proto::api::{Access, ProblemCode, Request};
 use cs_tests::laws::broken_laws;
 use cs_tests::sim::{Action, Means, Script, Step, Weather, World, run};
 use std::collections::BTreeSet;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cs_node::api::{Access, Conflict, MAX_DOCUMENT, ProblemCode, Reply, Request, SpaceState};
-use cs_node::folder::RelPath;
+use cs_folder::RelPath;
+use cs_proto::api::{Access, Conflict, MAX_DOCUMENT, ProblemCode, Reply, Request, SpaceState};
 use cs_tests::sim::World;
 use serde_json::{Value, json};
 
@@ -48,9 +48,9 @@ fn delete(world: &mut World, node: usize, name: &str) {
 }
 
 fn rename(world: &mut World, node: usize, from: &str, to: &str) {
-    let no_replace = cs_node::folder::Rename::NoReplace;
+    let no_replace = cs_folder::Rename::NoReplace;
     world.edit(node, "/d", &[from, to], |vfs| {
-        cs_node::folder::Vfs::rename(vfs, &path(from), &path(to), no_replace).unwrap();
+        cs_folder::Vfs::rename(vfs, &path(from), &path(to), no_replace).unwrap();
     });
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cs_identity::control::MAX_FRONTIER_DOCUMENTS;
-use cs_node::api::{Access, Request, SpaceState};
+use cs_proto::api::{Access, Request, SpaceState};
 use cs_tests::sim::World;
 
 use crate::keeping::content;

@@ -3,8 +3,8 @@
 
 use crate::byzantine::warned;
 use crate::stories::{conflicts, file, path, put, world_of};
-use cs_node::api::{Access, Ours, Reply, Request};
-use cs_node::folder::{RelPath, Vfs};
+use cs_folder::{RelPath, Vfs};
+use cs_proto::api::{Access, Ours, Reply, Request};
 use cs_store::MemDisk;
 use cs_tests::sim::{Action, Backup, Means, Script, Step, World, run};
 use std::time::Duration;

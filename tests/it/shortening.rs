@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use cs_crypto::epoch::seal_operation;
+use cs_engine::Event;
+use cs_folder::{Content, FileVersion, Vfs, VfsFile};
 use cs_identity::{Signed, SpaceId};
-use cs_node::api::{Access, Reply, Request};
-use cs_node::core::Event;
-use cs_node::folder::{Content, FileVersion, Vfs, VfsFile};
-use cs_node::wire::{Message, Set};
+use cs_proto::api::{Access, Reply, Request};
+use cs_proto::wire::{Message, Set};
 use cs_store::{OpenOptions, Operation, Store};
 use cs_tests::sim::{Chance, Weather, World};
 

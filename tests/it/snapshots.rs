@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cs_crdt::Document;
-use cs_node::api::{Access, Request};
+use cs_proto::api::{Access, Request};
 use cs_store::{OpenOptions, Store};
 use cs_tests::sim::World;
 use serde_json::{Value, json};

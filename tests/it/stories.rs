@@ -1,8 +1,8 @@
 //! Fixed scenarios with a few nodes.
 
-use cs_node::api::{Access, DhtAsk, Invited, PathProblem, ProblemCode, Reply, Request};
-use cs_node::core::Event;
-use cs_node::folder::RelPath;
+use cs_engine::Event;
+use cs_folder::RelPath;
+use cs_proto::api::{Access, DhtAsk, Invited, PathProblem, ProblemCode, Reply, Request};
 use cs_tests::sim::{Weather, World};
 use std::time::Duration;
 
@@ -66,7 +66,7 @@ pub(crate) fn join_all(world: &mut World, accesses: &[Access]) -> String {
     shared.space
 }
 
-pub(crate) fn conflicts(world: &mut World, node: usize) -> Vec<cs_node::api::Conflict> {
+pub(crate) fn conflicts(world: &mut World, node: usize) -> Vec<cs_proto::api::Conflict> {
     let request = Request::Conflicts { space: None, path: None };
     let Some(Ok(Reply::Conflicts { conflicts })) = world.ask_now(node, request) else { panic!("no answer") };
     conflicts

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use cs_node::api::Request;
+use cs_proto::api::Request;
 use cs_tests::real::{Setup, until};
 use serde_json::{Value, json};
 

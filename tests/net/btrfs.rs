@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::os::unix::fs::{FileExt, symlink};
 use std::process::Command;
 
-use cs_node::api::{Access, Request};
+use cs_proto::api::{Access, Request};
 use cs_tests::real::{SmallDisk, fill, skipped};
 
 use crate::lab::{Lab, arrives, become_equal};

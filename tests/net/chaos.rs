@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use cs_node::api::{Reply, Request};
+use cs_proto::api::{Reply, Request};
 use cs_tests::real::{Setup, until};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;

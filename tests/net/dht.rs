@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_node::api::{DhtAsk, DhtFound, Net, Reply, Request};
+use cs_proto::api::{DhtAsk, DhtFound, Net, Reply, Request};
 use cs_tests::real::{Node, Setup, until_every};
 
 use crate::lab::{LIMIT, Lab};

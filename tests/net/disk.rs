@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use cs_node::api::{Access, Reply, Request};
+use cs_proto::api::{Access, Reply, Request};
 use cs_store::vault::{Vault, VaultError};
 use cs_tests::real::{SmallDisk, fill, skipped, until};
 

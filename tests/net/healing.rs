@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use cs_node::api::{Access, Level, Reply, Request};
+use cs_proto::api::{Access, Level, Reply, Request};
 use cs_tests::internet::{Internet, Kind};
 use cs_tests::real::{Node, Setup, until_every};
 

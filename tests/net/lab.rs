@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cs_node::api::{Access, SpaceState};
+use cs_proto::api::{Access, SpaceState};
 use cs_tests::real::{Difference, Node, Setup, compare, until, until_every};
 use tempfile::TempDir;
 

@@ -4,7 +4,7 @@
 use std::net::{Ipv4Addr, UdpSocket};
 use std::process::Command;
 
-use cs_node::api::Access;
+use cs_proto::api::Access;
 use cs_tests::internet::{Internet, Kind};
 use cs_tests::real::{Setup, skipped, until};
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use cs_node::api::Access;
+use cs_proto::api::Access;
 use cs_tests::internet::{Internet, Line, Quality};
 use cs_tests::real::Setup;
 

@@ -6,7 +6,7 @@ use std::fmt::Write;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use cs_node::api::{Access, Net, NetPath, Reply, Request};
+use cs_proto::api::{Access, Net, NetPath, Reply, Request};
 use cs_tests::internet::{Home, Host, Internet, Kind};
 use cs_tests::real::{Node, Setup, until_every};
 

@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::process::Command;
 use std::time::Duration;
 
-use cs_node::api::{Access, Reply, Request};
+use cs_proto::api::{Access, Reply, Request};
 use cs_tests::internet::{Home, Host, Internet, Kind};
 use cs_tests::real::{Node, Setup, until, until_every};
 

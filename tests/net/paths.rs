@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use cs_node::api::{Access, NetPath};
+use cs_proto::api::{Access, NetPath};
 use cs_tests::internet::{Home, Internet, Kind};
 use cs_tests::real::{Node, until};
 

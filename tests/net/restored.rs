@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use cs_node::api::{Access, Problem, Reply, Request};
+use cs_proto::api::{Access, Problem, Reply, Request};
 use cs_tests::real::{Node, until};
 
 use crate::lab::{LIMIT, Lab, Pair};

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use cs_node::api::{Access, Request};
-use cs_node::ticket::Ticket;
+use cs_proto::api::{Access, Request};
+use cs_proto::ticket::Ticket;
 use cs_tests::real::{fill, until};
 
 use crate::lab::{LIMIT, Lab, arrives, become_equal};

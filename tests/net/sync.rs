@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use cs_node::api::Access;
+use cs_proto::api::Access;
 use cs_tests::real::{fill, until};
 
 use crate::lab::{LIMIT, Lab, Pair, arrives, become_equal, rests};

@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use cs_node::api::Access;
+use cs_proto::api::Access;
 use cs_tests::internet::{Host, Internet, Kind};
 use cs_tests::real::{Setup, skipped, until};
 

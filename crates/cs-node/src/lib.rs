@@ -1,25 +1,10 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
-pub mod api;
-mod commented;
-pub mod core;
-mod driver;
-pub mod events;
-pub mod folder;
-mod home;
-pub mod http;
-mod json;
-mod metrics;
-mod names;
-mod system;
-pub mod text;
-pub mod ticket;
-pub mod wire;
-
-pub use driver::{Driver, Handle, Options, StartError, Starting};
-pub use folder::worker::Agent;
-pub use home::Home;
-pub use names::{Named, NamedKind};
+pub use cs_daemon::{Driver, Handle, Home, Named, NamedKind, Options, StartError, Starting, events, http};
+pub use cs_engine as core;
+pub use cs_folder as folder;
 #[doc(hidden)]
-pub use system::is_hangup_ignored;
+pub use cs_folder::system::is_hangup_ignored;
+pub use cs_folder::{Agent, text};
+pub use cs_proto::{api, ticket, wire};

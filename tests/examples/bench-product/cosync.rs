@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use cs_node::api::SpaceState;
+use cs_proto::api::SpaceState;
 use cs_tests::real::{Node, Setup, Usage};
 
 use crate::pair::{Pair, System};

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use cs_node::api::{Access, Request};
+use cs_proto::api::{Access, Request};
 use cs_tests::real::Setup;
 use serde_json::{Map, Value, json};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_node::api::{Reply, Request};
+use cs_proto::api::{Reply, Request};
 use cs_tests::internet::{Internet, Kind};
 use cs_tests::real::{Node, Setup, until_every};
 

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use cs_node::api::{Access, Reply, Request};
+use cs_proto::api::{Access, Reply, Request};
 use cs_tests::real::{Node, Setup, until_every};
 
 use crate::rows::Failure;

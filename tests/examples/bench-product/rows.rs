@@ -26,8 +26,8 @@ impl From<std::io::Error> for Failure {
     }
 }
 
-impl From<cs_node::api::Problem> for Failure {
-    fn from(problem: cs_node::api::Problem) -> Self {
+impl From<cs_proto::api::Problem> for Failure {
+    fn from(problem: cs_proto::api::Problem) -> Self {
         Self(format!("{} {}", problem.message, problem.hint))
     }
 }

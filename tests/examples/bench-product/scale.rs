@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use cs_node::api::{Access, Request, SpaceState};
+use cs_proto::api::{Access, Request, SpaceState};
 use cs_tests::real::{Node, Setup, Usage, until_every};
 
 use crate::cases::Bench;

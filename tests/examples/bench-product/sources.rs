@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use cs_node::api::{Access, Request};
+use cs_proto::api::{Access, Request};
 use cs_tests::real::{Node, Setup, fill, until_every};
 
 use crate::cases::Bench;

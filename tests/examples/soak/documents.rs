@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cs_node::api::{Reply, Request};
+use cs_proto::api::{Reply, Request};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Map, Value, json};

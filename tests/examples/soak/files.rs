@@ -9,7 +9,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cs_node::api::{ProblemCode, Reply, Request};
+use cs_proto::api::{ProblemCode, Reply, Request};
 use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
 use rustix::fs::{CWD, RenameFlags, renameat_with};

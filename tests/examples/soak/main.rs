@@ -21,7 +21,7 @@ use std::process::{Command, ExitCode, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use cs_node::api::{Access, Reply, Request};
+use cs_proto::api::{Access, Reply, Request};
 use cs_tests::real::{Node, Setup, cosync};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;

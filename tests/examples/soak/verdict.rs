@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use cs_node::api::{Reply, Request, SpaceState, Status};
+use cs_proto::api::{Reply, Request, SpaceState, Status};
 use cs_tests::real::{compare, until_every};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
-use cs_node::api::{Access, Invited, Problem, ProblemCode, Reply, Request, Space, Status};
+use cs_proto::api::{Access, Invited, Problem, ProblemCode, Reply, Request, Space, Status};
 
 use crate::real::{Usage, call, cosync, until, usage};
 

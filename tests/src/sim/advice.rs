@@ -1,7 +1,7 @@
 //! Follows the advice that nodes give when only a person can end a wait.
 
-use cs_node::api::{Request, Space};
-use cs_node::folder::{RelPath, Rename, Vfs};
+use cs_folder::{RelPath, Rename, Vfs};
+use cs_proto::api::{Request, Space};
 
 use crate::sim::world::World;
 

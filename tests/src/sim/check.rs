@@ -2,9 +2,9 @@
 
 use crate::sim::eviction::Stamps;
 use crate::sim::world::World;
+use cs_engine::FolderCommand;
 use cs_identity::SpaceId;
-use cs_node::api::{self, Reply, Request, SpaceState};
-use cs_node::core::FolderCommand;
+use cs_proto::api::{self, Reply, Request, SpaceState};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -435,9 +435,8 @@ impl World {
     pub fn check_authorised(&self) -> Result<(), Violation> {
         for (author, content) in &self.ledger.forbidden {
             for (node, machine) in self.machines.iter().enumerate().filter(|(node, _)| node != author) {
-                let holds = |vfs: &cs_node::folder::MemVfs| {
-                    vfs.contents().values().any(|(_, _, data)| data == content)
-                };
+                let holds =
+                    |vfs: &cs_folder::MemVfs| vfs.contents().values().any(|(_, _, data)| data == content);
                 if machine.places.values().any(|place| holds(&place.vfs)) {
                     return Err(Violation::Unauthorised { node, author: *author });
                 }

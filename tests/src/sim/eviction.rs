@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cs_folder::{MemVfs, RelPath, Vfs};
 use cs_identity::SpaceId;
-use cs_node::folder::{MemVfs, RelPath, Vfs};
 
 use crate::sim::check::Violation;
 use crate::sim::world::World;

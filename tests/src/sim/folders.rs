@@ -3,13 +3,13 @@
 
 use crate::sim::happening::Happening;
 use crate::sim::world::{World, cut};
-use cs_identity::SpaceId;
-use cs_node::Agent;
-use cs_node::core::{FolderCommand, FolderEvent, Input};
-use cs_node::folder::{
+use cs_engine::{FolderCommand, FolderEvent, Input};
+use cs_folder::Agent;
+use cs_folder::{
     ChunkKey, Folder, FolderError, IGNORE_FILE, Index, KeptLimit, MemIndexFile, MemVfs, Options, RelPath,
     Retention,
 };
+use cs_identity::SpaceId;
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;

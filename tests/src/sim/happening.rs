@@ -1,8 +1,8 @@
 //! The events of a simulation, in the order of virtual time.
 
+use cs_engine::FolderEvent;
+use cs_folder::RelPath;
 use cs_identity::{NodeId, SpaceId};
-use cs_node::core::FolderEvent;
-use cs_node::folder::RelPath;
 use cs_transport::wire::Lane;
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;

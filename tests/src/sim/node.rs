@@ -3,9 +3,9 @@
 use crate::sim::Chance;
 use crate::sim::folders::{Open, Place};
 use cs_dht::Contact;
+use cs_engine::{Config, NodeCore};
 use cs_identity::{NodeId, SecretKey, SpaceId};
-use cs_node::core::{Config, NodeCore};
-use cs_node::wire::Message;
+use cs_proto::wire::Message;
 use cs_store::vault::Vault;
 use cs_store::{MemDisk, OpenError, OpenOptions, Store};
 use std::collections::BTreeMap;

@@ -1,0 +1,245 @@
+//! Arguments of the commands that can start cosync, and the options for that.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args as ClapArgs;
+
+use super::InSpace;
+use super::people::Invitation;
+use crate::comparison::Choice;
+use crate::config::{Bootstrap, Listen, RelayPlace, Role, Size};
+use crate::input::values::{path, time};
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Share {
+    /// The folder to share
+    #[arg(value_parser = path())]
+    pub(crate) dir: PathBuf,
+    /// Name of the space [default: the folder's name]
+    #[arg(long)]
+    pub(crate) name: Option<String>,
+    #[command(flatten)]
+    pub(crate) access: Invitation,
+    /// Print the QR code even if standard output is not a terminal
+    #[arg(long)]
+    pub(crate) qr: bool,
+    #[command(flatten)]
+    pub(crate) wait: Wait,
+    #[command(flatten)]
+    pub(crate) node: Node,
+}
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Mount {
+    #[command(flatten)]
+    pub(crate) space: InSpace,
+    /// An empty directory, in which the files will appear
+    #[arg(value_parser = path())]
+    pub(crate) dir: PathBuf,
+    /// Disk space for caching content that is not in the folder
+    #[arg(long, value_name = "SIZE", default_value = "1 GB")]
+    pub(crate) cache: Size,
+    /// Run in the background, and return once the directory is mounted
+    #[arg(short, long)]
+    pub(crate) detach: bool,
+    /// Used by `--detach` itself: keeps running when the terminal closes
+    #[arg(long, hide = true, conflicts_with = "detach")]
+    pub(crate) detached: bool,
+    /// Used by `mount` itself: unmounts the directory if the other process is killed
+    #[arg(long, hide = true)]
+    pub(crate) guard: bool,
+}
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Join {
+    /// A code (XXXXX-XXXXX) or an invitation (cosync:…)
+    pub(crate) invitation: String,
+    /// The folder, which is created if it is missing. If you name none, cosync asks. Without a
+    /// terminal, it then syncs only documents
+    #[arg(value_parser = path())]
+    pub(crate) dir: Option<PathBuf>,
+    /// The rest of a code that was typed with blanks
+    #[arg(hide = true)]
+    pub(crate) more: Vec<String>,
+    /// Sync only this file or directory; `cosync want` adds others later. May be repeated
+    #[arg(long, value_name = "PATH", requires = "dir")]
+    pub(crate) only: Vec<String>,
+    /// List all files, but fetch only those of `--only`. `cosync fetch` fetches others later
+    #[arg(long, requires = "dir")]
+    pub(crate) listed: bool,
+    /// What to do with files here that differ from the space's [default: keep both, as a conflict]
+    #[arg(long, value_name = "WHICH")]
+    pub(crate) ours: Option<Choice>,
+    /// Ask nothing; keep both versions of files that differ
+    #[arg(short, long, conflicts_with = "ours")]
+    pub(crate) yes: bool,
+    #[command(flatten)]
+    pub(crate) search: Search,
+}
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Keep {
+    /// A code (XXXXX-XXXXX) or an invitation (cosync:…) from `cosync invite --keeper`
+    pub(crate) invitation: String,
+    /// The rest of a code that was typed with blanks
+    #[arg(hide = true)]
+    pub(crate) more: Vec<String>,
+    /// How much of this disk the space may use, such as 200GB
+    #[arg(long, value_name = "SIZE")]
+    pub(crate) room: Size,
+    /// Where to store the space [default: in the state directory]
+    #[arg(long, value_name = "DIR", value_parser = path())]
+    pub(crate) dir: Option<PathBuf>,
+    /// Location of this machine, such as `office`. Data is spread over keepers in different places
+    /// [default: the network of its public address]
+    #[arg(long, value_name = "NAME")]
+    pub(crate) place: Option<String>,
+    #[command(flatten)]
+    pub(crate) search: Search,
+}
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Recover {
+    /// The key that `cosync device recovery-key` printed, or `-` to read it from standard input
+    pub(crate) key: String,
+    /// Where the files go. If there are several spaces, each gets a subdirectory
+    #[arg(value_parser = path())]
+    pub(crate) dir: PathBuf,
+    #[command(flatten)]
+    pub(crate) search: Search,
+}
+
+/// Options of the commands that first look for another device.
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Search {
+    /// End the search for the other device after this time: 10s, 5m [default: 45s]
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    pub(crate) timeout: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) wait: Wait,
+    #[command(flatten)]
+    pub(crate) node: Node,
+}
+
+impl Search {
+    /// Returns the time limit of the search in seconds, for a request.
+    pub(crate) fn limit_s(&self) -> Option<u64> {
+        self.timeout.map(|time| time.as_secs())
+    }
+}
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Up {
+    /// Run in the background, and return once cosync answers
+    #[arg(short, long)]
+    pub(crate) detach: bool,
+    /// Used by `--detach` itself: prints whether the start succeeded, and logs to standard error
+    #[arg(long, hide = true, conflicts_with = "detach")]
+    pub(crate) detached: bool,
+    #[command(flatten)]
+    pub(crate) node: Node,
+}
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Wait {
+    /// Return at once; cosync continues in the background
+    #[arg(long, visible_alias = "detach")]
+    pub(crate) no_wait: bool,
+}
+
+/// Options for the start of cosync. Each overrides the same setting of the configuration file.
+#[derive(Debug, Default, ClapArgs)]
+#[command(next_help_heading = "Options for starting cosync")]
+pub(crate) struct Node {
+    /// Address to listen on, such as `0.0.0.0:4040` or `[::]:4040`; may be repeated [default: every
+    /// interface, with a port that stays the same]
+    #[arg(long, value_name = "ADDR")]
+    pub(crate) listen: Vec<Listen>,
+    /// A device that helps to find other devices; may be repeated
+    #[arg(long, value_name = "ID@HOST:PORT")]
+    pub(crate) bootstrap: Vec<Bootstrap>,
+    /// A relay to try first: a hub or a TURN server. Append `/tcp` or `/tls` to use that transport.
+    /// May be repeated
+    #[arg(long, value_name = "ID@HOST:PORT|USER:PASSWORD@HOST:PORT")]
+    pub(crate) relay: Vec<RelayPlace>,
+    /// Public address of this machine if no network interface has it, as in most clouds; may be
+    /// repeated [default: the address that other devices see]
+    #[arg(long, value_name = "IP")]
+    pub(crate) external: Vec<IpAddr>,
+    /// Do not ask the router for a port
+    #[arg(long)]
+    pub(crate) no_port_mapping: bool,
+    /// Do not look for devices on the local network, and do not announce this device there
+    #[arg(long, overrides_with = "lan")]
+    pub(crate) no_lan: bool,
+    /// Look for devices on the local network, even if the configuration file forbids it
+    #[arg(long, overrides_with = "no_lan")]
+    pub(crate) lan: bool,
+    /// How this device helps others to connect
+    #[arg(long, ignore_case = true)]
+    pub(crate) role: Option<Role>,
+    /// Start even if the store (the history in the state directory) is damaged. This sets the
+    /// damaged part aside. Missing changes come back from other devices
+    #[arg(long)]
+    pub(crate) salvage: bool,
+}
+
+impl Node {
+    /// Returns whether any of these options was given.
+    pub(crate) fn is_given(&self) -> bool {
+        let Self { listen, bootstrap, relay, external, no_port_mapping, no_lan, lan, role, salvage } = self;
+        let lists = [listen.is_empty(), bootstrap.is_empty(), relay.is_empty(), external.is_empty()];
+        let flags = [*no_port_mapping, *no_lan, *lan, role.is_some(), *salvage];
+        lists.contains(&false) || flags.contains(&true)
+    }
+
+    /// Returns the same options as arguments for another process.
+    pub(crate) fn to_args(&self) -> Vec<String> {
+        let listen = self.listen.iter().flat_map(|a| ["--listen".to_owned(), a.to_string()]);
+        let bootstrap = self.bootstrap.iter().flat_map(|b| ["--bootstrap".to_owned(), b.to_string()]);
+        let relays = self.relay.iter().flat_map(|r| ["--relay".to_owned(), r.to_string()]);
+        let external = self.external.iter().flat_map(|ip| ["--external".to_owned(), ip.to_string()]);
+        let role = self.role.iter().flat_map(|r| ["--role".to_owned(), r.to_string()]);
+        let flags = [
+            ("--no-port-mapping", self.no_port_mapping),
+            ("--no-lan", self.no_lan),
+            ("--lan", self.lan),
+            ("--salvage", self.salvage),
+        ];
+        let flags = flags.into_iter().filter(|(_, set)| *set).map(|(name, _)| name.to_owned());
+        listen.chain(bootstrap).chain(relays).chain(external).chain(role).chain(flags).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use crate::args::{Args, Command};
+
+    #[test]
+    fn options_of_a_node_are_passed_unchanged_to_a_background_process() {
+        let given = [
+            "cosync",
+            "up",
+            "--listen",
+            "127.0.0.1:0",
+            "--listen",
+            "[::1]:9",
+            "--no-lan",
+            "--external",
+            "62.0.0.1",
+            "--role",
+            "bootstrap",
+            "--salvage",
+        ];
+        let Command::Up(up) = Args::try_parse_from(given).unwrap().command else { panic!("another command") };
+        let again = ["cosync".to_owned(), "up".to_owned()].into_iter().chain(up.node.to_args());
+        let Command::Up(again) = Args::try_parse_from(again).unwrap().command else {
+            panic!("another command")
+        };
+        assert_eq!(format!("{:?}", again.node), format!("{:?}", up.node));
+    }
+}

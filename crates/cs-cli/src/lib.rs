@@ -1,0 +1,51 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+
+mod args;
+mod background;
+mod client;
+mod comparison;
+mod complete;
+mod config;
+mod demo;
+mod dht;
+mod dispatch;
+mod each;
+mod foreground;
+mod habits;
+mod ignoring;
+mod input;
+mod invited;
+mod keeping;
+mod limits;
+mod live;
+mod locate;
+#[cfg(all(feature = "mount", target_os = "linux"))]
+mod mount;
+mod moved;
+mod moving;
+mod net;
+mod overview;
+mod parts;
+mod pausing;
+mod place;
+mod proposal;
+mod purging;
+mod recovery;
+mod relays;
+mod request;
+mod resolving;
+mod restore;
+mod service;
+mod settings;
+mod show;
+mod sides;
+mod start;
+mod text;
+mod trace;
+mod versions;
+mod watch;
+mod web;
+mod words;
+
+pub use dispatch::run;

@@ -1,0 +1,186 @@
+//! The page with everything that needs a decision: conflicts, deletions that were held back, and
+//! paths that cannot be synced.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cs_proto::api::{Conflict, Difference, HeldDeletion, Problem, Reply, Request, Space, Version};
+use maud::{Markup, html};
+use serde_json::json;
+use tokio::time::timeout;
+
+use crate::show;
+use crate::sides::author;
+use crate::versions::other_version;
+use crate::web::pages::{button, careful, status};
+use crate::web::{Shared, lock, merging};
+use crate::words::{brief, count, now_ms, safe, size, when};
+
+/// Most conflicts whose contents are compared. The others only have a list of their versions.
+pub(crate) const COMPARED: usize = 20;
+
+/// How long the page waits for the contents of the conflicts of a space.
+const PATIENCE: Duration = Duration::from_millis(500);
+
+/// Most lines that are shown of a version.
+pub(crate) const LINES: usize = 200;
+
+/// Differences between two versions, by their IDs. They never change, so each is requested only
+/// once.
+pub(crate) type Differences = BTreeMap<(String, String), Arc<Difference>>;
+
+pub(crate) async fn page(node: &Arc<Shared>) -> Result<Markup, Problem> {
+    let status = status(node).await?;
+    let mut parts = Vec::new();
+    for space in &status.spaces {
+        let named = || Some(space.id.clone());
+        if let Ok(Reply::Conflicts { conflicts }) =
+            node.ask(Request::Conflicts { space: named(), path: None }).await
+        {
+            let first = conflicts.iter().take(COMPARED).cloned().collect();
+            // The task goes on after this time, and a later view shows its results.
+            let _ = timeout(PATIENCE, tokio::spawn(compare(Arc::clone(node), space.id.clone(), first))).await;
+            parts.extend(conflicts.iter().map(|one| conflict(node, space, one)));
+        }
+        if let Ok(Reply::Deletions { deletions }) = node.ask(Request::HeldDeletions { space: named() }).await
+            && !deletions.is_empty()
+        {
+            parts.push(held(space, &deletions));
+        }
+        parts.extend(space.problems.iter().map(|problem| {
+            html! { section.card { h2 { (safe(&space.name)) ": " (safe(&problem.path)) } p.bad { (safe(&problem.why)) } } }
+        }));
+    }
+    Ok(html! {
+        h1 { @if parts.is_empty() { "Nothing needs you" } @else { "What needs you" } }
+        @for part in parts { (part) }
+    })
+}
+
+/// Reads the contents of conflicts, and remembers how they differ. A content may come slowly or not
+/// at all, so the page does not wait for it.
+async fn compare(node: Arc<Shared>, space: String, conflicts: Vec<Conflict>) {
+    if !lock(&node.comparing).insert(space.clone()) {
+        return;
+    }
+    for conflict in &conflicts {
+        let mut is_read = true;
+        for ids in pairs(conflict) {
+            is_read &= difference(&node, &space, &conflict.path, ids).await.is_ok();
+        }
+        if is_read {
+            merging::prepare(&node, &space, conflict).await;
+        }
+    }
+    lock(&node.comparing).remove(&space);
+}
+
+/// Returns pairs of IDs: the first version of a conflict with each of the others.
+fn pairs(conflict: &Conflict) -> Vec<(String, String)> {
+    let Some((here, others)) = conflict.versions.split_first() else { return Vec::new() };
+    others.iter().map(|other| (here.id.clone(), other.id.clone())).collect()
+}
+
+/// Returns the difference of two versions, given by their IDs.
+pub(crate) async fn difference(
+    node: &Shared,
+    space: &str,
+    path: &str,
+    ids: (String, String),
+) -> Result<Arc<Difference>, Problem> {
+    if let Some(known) = lock(&node.differences).get(&ids) {
+        return Ok(Arc::clone(known));
+    }
+    let (from, to) = (Some(ids.0.clone()), Some(ids.1.clone()));
+    let request = Request::Difference { space: Some(space.to_owned()), path: path.to_owned(), from, to };
+    let Reply::Difference(difference) = node.ask(request).await? else { return Err(other_version()) };
+    let (difference, mut known) = (Arc::new(*difference), lock(&node.differences));
+    if known.len() >= 10 * COMPARED {
+        known.clear();
+    }
+    known.insert(ids, Arc::clone(&difference));
+    Ok(difference)
+}
+
+fn conflict(node: &Shared, space: &Space, conflict: &Conflict) -> Markup {
+    let differences: Vec<_> =
+        pairs(conflict).iter().map(|ids| lock(&node.differences).get(ids).cloned()).collect();
+    let seen: Vec<&str> = conflict.versions.iter().map(|version| version.id.as_str()).collect();
+    let keep = |keep: &str| json!({ "request": "decide", "space": space.id, "path": conflict.path, "keep": keep, "seen": seen });
+
+    // The first version is shown with its differences from the second one.
+    let sides = differences.first().map(|first| (first, '-')).into_iter();
+    let mut sides = sides.chain(differences.iter().map(|difference| (difference, '+')));
+    html! {
+        section.card data-key=(seen.join(" ")) {
+            h2 { (safe(&space.name)) ": " (safe(&conflict.path)) }
+            p { "Changed on two devices at the same time. The first version is in the folder; the others are kept." }
+            div.versions { @for version in &conflict.versions {
+                div {
+                    (caption(version))
+                    @if let Some((Some(difference), own)) = sides.next() { (side(difference, own)) }
+                    (button("Keep this one", &keep(&version.id)))
+                }
+            } }
+            (button("Keep both", &keep("both")))
+            @if let Some(form) = merging::form(node, conflict) { (form) }
+        }
+    }
+}
+
+/// Shows who wrote a version, when, and what it is.
+pub(crate) fn caption(version: &Version) -> Markup {
+    html! { p { (author(version)) ", " (when(version.unix_ms, now_ms())) br; span.faint { (brief(&version.what)) } } }
+}
+
+/// Shows one side of a difference. `own` is the sign of its lines in the unified diff: `-` or `+`.
+pub(crate) fn side(difference: &Difference, own: char) -> Markup {
+    let text = difference.text.as_deref().filter(|_| difference.places.is_empty()).unwrap_or_default();
+    let lines = text.lines().filter_map(|line| {
+        let kind = line.chars().next()?;
+        let rest = line.get(1..).unwrap_or_default();
+        match kind {
+            ' ' => Some(html! { (plain(rest)) "\n" }),
+            '@' if line.starts_with("@@ -1,") || line.starts_with("@@ -1 ") => None,
+            '@' => Some(html! { span.faint { "…\n" } }),
+            _ if kind == own => Some(html! { mark { (plain(rest)) } "\n" }),
+            _ => None,
+        }
+    });
+    let value = |from: &str, to: &str| safe(if own == '-' { from } else { to });
+    html! {
+        @if !difference.places.is_empty() || !text.is_empty() {
+            pre tabindex="0" {
+                @for place in difference.places.iter().take(LINES) {
+                    (safe(&place.place)) " " mark { (value(&place.from, &place.to)) } "\n"
+                }
+                @for line in lines.take(LINES) { (line) }
+            }
+        }
+    }
+}
+
+/// Escapes control characters except tabs.
+pub(crate) fn plain(line: &str) -> String {
+    line.split('\t').map(safe).collect::<Vec<_>>().join("\t")
+}
+
+fn held(space: &Space, deletions: &[HeldDeletion]) -> Markup {
+    let decide = |accept: bool| json!({ "request": "deletions", "space": space.id, "accept": accept });
+    html! {
+        section.card {
+            h2 { (safe(&space.name)) ": " (count(deletions.len() as u64, "deletion", "deletions")) " by others" }
+            p { "They are held back because they may be a mistake, and no other copy of these files exists." }
+            ul { @for one in deletions.iter().take(20) {
+                li {
+                    (safe(&one.path)) " "
+                    span.faint { (size(one.size)) ", by " (show::called(one.by.as_deref(), &one.author)) }
+                }
+            } }
+            @if deletions.len() > 20 { p.faint { "and " (deletions.len() - 20) " more" } }
+            (button("Bring them back everywhere", &decide(false))) " "
+            (careful("Delete them here too", "Delete these files on this device?", &decide(true)))
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! The form with a choice for each part of a conflict, and the request that follows from it.
+
+use std::collections::BTreeMap;
+
+use cs_crdt::three_way::{Keep, Merged, Place};
+use cs_proto::api::{Conflict, Problem, ProblemCode, Request};
+use maud::{Markup, html};
+use serde_json::json;
+
+use crate::sides::{Sides, author};
+use crate::web::decisions::{COMPARED, LINES, plain};
+use crate::web::{Shared, lock};
+use crate::words::safe;
+
+/// The name of the form's request, which the server handles itself.
+const REQUEST: &str = "merge-parts";
+
+/// A conflict with more parts gets no form.
+const PARTS: usize = 100;
+
+/// The conflicts that have a form, by the IDs of their versions. `None` if they are not text.
+pub(crate) type Merges = BTreeMap<String, Option<(Sides, Merged)>>;
+
+/// Reads the sides of a conflict for its form.
+pub(crate) async fn prepare(node: &Shared, space: &str, conflict: &Conflict) {
+    let [here, other] = conflict.versions.as_slice() else { return };
+    if lock(&node.merges).contains_key(&ids(conflict)) {
+        return;
+    }
+    if let Ok(sides) = Sides::read(&node.socket, Some(space.to_owned()), &conflict.path, [here, other]).await
+    {
+        let mut merges = lock(&node.merges);
+        if merges.len() >= 2 * COMPARED {
+            merges.clear();
+        }
+        merges.insert(ids(conflict), sides.merged().map(|merged| (sides, merged)));
+    }
+}
+
+fn ids(conflict: &Conflict) -> String {
+    conflict.versions.iter().map(|version| version.id.as_str()).collect::<Vec<_>>().join(" ")
+}
+
+/// Returns the form for a conflict of two texts. `None` for other conflicts, and before
+/// [`prepare`] has read them.
+pub(crate) fn form(node: &Shared, conflict: &Conflict) -> Option<Markup> {
+    let [here, other] = conflict.versions.as_slice() else { return None };
+    let ids = ids(conflict);
+    let merges = lock(&node.merges);
+    let (_, merged) = merges.get(&ids)?.as_ref().filter(|(_, merged)| merged.conflicts().count() <= PARTS)?;
+    Some(html! {
+        details {
+            summary { "Choose for each part" }
+            form data-request=(json!({ "request": REQUEST, "ids": ids })) {
+                p.faint { "Everything that only one device changed is taken as it is." }
+                @for (number, part) in merged.conflicts().enumerate() {
+                    fieldset {
+                        legend.sentence { (safe(&part.place.to_string())) }
+                        div.versions {
+                            div { (choice(number, "left", &author(here))) (text(&part.left)) }
+                            div { (choice(number, "right", &author(other))) (text(&part.right)) }
+                        }
+                        @if matches!(part.place, Place::Lines { .. }) { (choice(number, "both", "Both")) }
+                    }
+                }
+                button { "Merge" }
+            }
+        }
+    })
+}
+
+fn choice(part: usize, value: &str, label: &str) -> Markup {
+    html! { label.choice { input type="radio" name=(part) value=(value) required; " " (label) } }
+}
+
+fn text(text: &str) -> Markup {
+    html! {
+        @if text.is_empty() { p.faint { "Nothing" } }
+        @else { pre { @for line in text.lines().take(LINES) { (plain(line)) "\n" } } }
+    }
+}
+
+/// Returns the request that ends a conflict with the choices of a form. `None` if the body comes
+/// from another kind of form.
+pub(crate) fn request(node: &Shared, body: &str) -> Option<Result<Request, Problem>> {
+    let fields: BTreeMap<String, String> = serde_json::from_str(body).ok()?;
+    fields.get("request").filter(|request| *request == REQUEST)?;
+    let keep = |part: usize| match fields.get(&part.to_string())?.as_str() {
+        "left" => Some(Keep::Left),
+        "right" => Some(Keep::Right),
+        "both" => Some(Keep::Both),
+        _ => None,
+    };
+    let settle = || {
+        let (sides, merged) = lock(&node.merges).remove(fields.get("ids")?)??;
+        let mut kept: Vec<Keep> = (0..merged.conflicts().count()).rev().map(keep).collect::<Option<_>>()?;
+        Some(sides.settle(&merged.settle(|_| kept.pop().unwrap_or(Keep::Left)).ok()?))
+    };
+    Some(
+        settle().ok_or_else(|| Problem::new(ProblemCode::Usage, "The form is out of date.", "Choose again.")),
+    )
+}

@@ -1,0 +1,491 @@
+//! Runs a [`NodeCore`] on this machine, with sockets, folders, clocks and a queue of requests. It
+//! makes no decisions.
+//!
+//! [`Driver::run`] waits until something happens or a deadline comes. It gives the core everything
+//! that has happened as inputs, and then carries out the outputs of the core.
+//!
+//! | Module | What it does |
+//! |---|---|
+//! | `sockets` | binds the sockets, and configures the relay |
+//! | `folders`, `detector` | run each folder on a thread of its own, and detect changes in it |
+//! | `news` | carries the reports of folders to the core |
+//! | `turns` | lets folders that share files work one after the other |
+//! | `serving` | keeps to the limits for content, and reads chunks as fast as peers receive them |
+//! | `lan`, `router`, `metered` | ask the local network, the router and the system |
+//! | `start`, `store` | start the node, and open its store |
+//! | `clock`, `options` | provide the time, and the options of a node |
+
+mod clock;
+mod folders;
+mod lan;
+mod metered;
+mod news;
+mod options;
+mod requests;
+mod router;
+mod serving;
+mod sockets;
+mod start;
+mod store;
+mod turns;
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use bytes::Bytes;
+use cs_identity::{NodeId, SpaceId};
+use cs_store::{DirDisk, StoreError};
+use cs_transport::net::{self, DialFault, Endpoint, Events, Rates, RpcToken};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::{Instant, sleep_until, timeout};
+
+pub use options::Options;
+pub use start::{StartError, Starting};
+
+use crate::home::Home;
+use crate::names::{Followed, Named};
+pub(crate) use clock::unix_ms;
+use clock::{Monotonic, utc_offset_s};
+use cs_engine::{CommandId, Event, FolderCommand, FolderEvent, Input, Network, NodeCore, Output, SessionId};
+use cs_folder::KeptLimit;
+use cs_proto::api::{Problem, ProblemCode, Reply, Request};
+use folders::{Folders, Opening};
+use news::News;
+use router::Router;
+use serving::Reads;
+
+/// A request, and the sender for its answer.
+pub(crate) type Asked = (Request, Answer);
+pub(crate) type Answer = oneshot::Sender<Result<Reply, Problem>>;
+
+/// The most inputs that are taken before the outputs are handled. One commit serves all of them.
+const TURN: usize = 64;
+
+/// How often the core gets the time of the wall clock, which may jump.
+const WALL_CLOCK_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Time limit for the answer to a sealed request. The DHT has a shorter one of its own.
+const RPC_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Time limit for ending sessions and for the last writes to disk together. The next start
+/// completes what was not finished.
+const END_LIMIT: Duration = Duration::from_secs(3);
+
+/// The part of [`END_LIMIT`] for sending queued messages. Peers ask again for what they do not get.
+const FLUSH_LIMIT: Duration = Duration::from_millis(1500);
+
+/// Sends requests to a running node. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Handle {
+    asked: mpsc::Sender<Asked>,
+    is_stop_asked: watch::Sender<bool>,
+    id: NodeId,
+}
+
+impl Handle {
+    /// Returns the public key of this device, which `cosync id` prints.
+    #[must_use]
+    pub fn id(&self) -> NodeId {
+        self.id
+    }
+
+    /// Sends a request to the node and waits for its answer.
+    ///
+    /// # Errors
+    /// The [`Problem`] that the node returns, or [`ProblemCode::NotRunning`] if it has ended.
+    pub async fn ask(&self, request: Request) -> Result<Reply, Problem> {
+        let (sender, answer) = oneshot::channel();
+        let gone =
+            || Problem::new(ProblemCode::NotRunning, "cosync has ended.", "Start it again: `cosync up`.");
+        if matches!(request, Request::Stop) {
+            self.is_stop_asked.send_replace(true);
+        }
+        self.asked.send((request, sender)).await.map_err(|_| gone())?;
+        answer.await.unwrap_or_else(|_| Err(gone()))
+    }
+
+    /// Waits until any client has asked the node to stop, even if the node has not handled that
+    /// request yet.
+    pub async fn stop_asked(&self) {
+        // This handle has a sender, so the channel is open.
+        let _ = self.is_stop_asked.subscribe().wait_for(|is_asked| *is_asked).await;
+    }
+}
+
+/// A node that is open and does not run yet.
+///
+/// ```no_run
+/// # use cs_daemon::{Driver, Home, Options, api::Request};
+/// # async fn example(home: Home) -> Result<(), cs_daemon::StartError> {
+/// let (driver, node, _) = Driver::open(&home, Options::default(), Box::new(|_| {})).await?;
+/// tokio::spawn(driver.run());
+/// println!("{:?}", node.ask(Request::Status).await);
+/// # Ok(()) }
+/// ```
+pub struct Driver {
+    core: NodeCore<DirDisk>,
+    home: Home,
+    clock: Monotonic,
+    endpoint: Endpoint,
+    events: Events,
+    /// Requests that came while the node started.
+    early: Vec<Asked>,
+    asked: mpsc::Receiver<Asked>,
+    folders: Folders,
+    news: news::Received,
+    inbox: mpsc::UnboundedReceiver<Arrived>,
+    inbox_sender: mpsc::UnboundedSender<Arrived>,
+    sessions: BTreeMap<SessionId, (net::SessionId, NodeId)>,
+    numbers: BTreeMap<net::SessionId, SessionId>,
+    tokens: BTreeMap<u64, RpcToken>,
+    answers: BTreeMap<CommandId, oneshot::Sender<Result<Reply, Problem>>>,
+    waiting_reads: BTreeMap<NodeId, Reads<(SpaceId, FolderCommand)>>,
+    /// The limits for content that this node sends.
+    sending: Rates,
+    lan: Option<lan::Link>,
+    router: Router,
+    names: Followed,
+    next: u64,
+    stopping: bool,
+    log: Box<dyn FnMut(&Event) + Send>,
+}
+
+/// A result of a task of the driver.
+enum Arrived {
+    Rpc {
+        rpc: u64,
+        from: NodeId,
+        answer: Option<Bytes>,
+    },
+    Lan(lan::Heard),
+    /// Whether the network is metered.
+    Metered(bool),
+}
+
+impl std::fmt::Debug for Driver {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Driver").field("core", &self.core).finish_non_exhaustive()
+    }
+}
+
+impl Driver {
+    /// Sets the room for old versions in each folder. The default is a share of the free space.
+    /// Call this before [`Driver::run`].
+    pub fn set_kept_limit(&mut self, limit: KeptLimit) {
+        self.folders.set_kept_limit(limit);
+    }
+
+    /// Looks these host names up again while the node runs, and uses their new addresses.
+    pub fn follow(&mut self, names: Vec<Named>) {
+        self.names = Followed::new(names);
+    }
+
+    /// Sets the public addresses of this host, for when its interfaces do not have them. Peers use
+    /// them to reach its relay. By default, the node uses the addresses that peers see.
+    pub fn set_external(&mut self, external: Vec<IpAddr>) {
+        self.endpoint.set_external(external);
+    }
+
+    /// Sets whether this node acts as a hub for the members of its spaces. It does so only while it
+    /// is publicly reachable. The default is false.
+    pub fn serve_members(&mut self, is_willing: bool) {
+        self.core.serve_members(is_willing);
+    }
+
+    /// Runs the node until it is asked to stop. Then ends its sessions and folders in an orderly
+    /// way, within a few seconds.
+    ///
+    /// # Errors
+    /// [`StoreError`] if the store could not be read any more, which ended the node.
+    pub async fn run(mut self) -> Result<(), StoreError> {
+        let mut wall_clock_at = Instant::now() + WALL_CLOCK_INTERVAL;
+        self.ask_if_metered();
+        std::mem::take(&mut self.early).into_iter().for_each(|asked| self.on_asked(asked));
+        self.carry_out();
+        while !self.stopping {
+            let due = self.core.poll_timeout().and_then(|at| self.clock.instant(at)).map(Instant::from_std);
+            let mut wake = due.map_or(wall_clock_at, |due| due.min(wall_clock_at));
+            if let Some(interval) = self.backlog_interval() {
+                wake = wake.min(Instant::now() + interval);
+            }
+            tokio::select! {
+                biased;
+                Some(asked) = self.asked.recv() => self.on_asked(asked),
+                Some(event) = self.events.recv() => self.on_event(event),
+                Some((space, news)) = self.news.recv() => self.on_news(space, news),
+                Some(arrived) = self.inbox.recv() => self.on_arrived(arrived),
+                () = self.router.changed() => self.on_router(),
+                moved = self.names.moved() => self.core.handle_moved(self.clock.now(), moved),
+                () = sleep_until(wake) => {}
+            }
+            self.give_up_abandoned();
+            self.take_what_waits();
+            if wall_clock_at <= Instant::now() {
+                wall_clock_at = Instant::now() + WALL_CLOCK_INTERVAL;
+                self.core.set_utc_offset(utc_offset_s());
+                self.ask_if_metered();
+                self.look_at_network();
+                self.input(Input::WallClock { unix_ms: unix_ms() });
+            }
+            self.tell_time();
+            self.core.handle_timeout(self.clock.now());
+            self.read_for_those_who_caught_up();
+            self.carry_out();
+        }
+        self.end().await
+    }
+
+    /// Ends sessions, folders and store at the same time. Requests that still wait get the answer
+    /// that the node has ended.
+    async fn end(self) -> Result<(), StoreError> {
+        let Self { mut core, home, endpoint, events, mut router, folders, news, asked, answers, lan, .. } =
+            self;
+        // Drops the receivers. Otherwise the transport could wait for ever for room in its queue of
+        // events.
+        drop((asked, answers, events));
+        let broken = core.broken();
+        let farewell = async {
+            if timeout(FLUSH_LIMIT, endpoint.shutdown()).await.is_err() {
+                // The first call has dropped the queues, so this one only closes the sessions.
+                endpoint.shutdown().await;
+            }
+        };
+        let neighbours = async {
+            if let Some(lan) = lan {
+                lan.close().await;
+            }
+        };
+        let network = async { tokio::join!(router.close(), neighbours, farewell) };
+        let disk = tokio::task::spawn_blocking(move || {
+            core.keep_stamp(|| home.renew_stamp());
+            core.close();
+            folders.close_all(news);
+        });
+        // Does not wait longer for a slow disk or router: all confirmed changes are in the log.
+        let _ = timeout(END_LIMIT, async { tokio::join!(network, disk) }).await;
+        broken.map_or(Ok(()), Err)
+    }
+
+    /// Takes the other inputs that are ready, so that one commit serves all of them.
+    fn take_what_waits(&mut self) {
+        for _ in 0..TURN {
+            if let Ok(asked) = self.asked.try_recv() {
+                self.on_asked(asked);
+            } else if let Some(event) = self.events.try_recv() {
+                self.on_event(event);
+            } else if let Ok((space, news)) = self.news.try_recv() {
+                self.on_news(space, news);
+            } else if let Ok(arrived) = self.inbox.try_recv() {
+                self.on_arrived(arrived);
+            } else {
+                return;
+            }
+        }
+    }
+
+    /// Reports a jump of the wall clock to the core, before any other input. Otherwise edits after
+    /// the machine has slept would be dated too early.
+    fn tell_time(&mut self) {
+        if let Some(unix_ms) = self.clock.jumped() {
+            // An error would blame a peer, and this input comes from no peer.
+            let _ = self.core.handle_input(self.clock.now(), Input::WallClock { unix_ms });
+        }
+    }
+
+    fn input(&mut self, input: Input<'_>) {
+        self.tell_time();
+        // If a person should know of the fault, the core has reported it as an event.
+        let _ = self.core.handle_input(self.clock.now(), input);
+    }
+
+    fn on_news(&mut self, space: cs_identity::SpaceId, news: News) {
+        match news {
+            News::Event(event, chosen) => {
+                self.core.note_access(&space, chosen);
+                self.input(Input::Folder { space, event });
+            }
+            News::KeptTold => {
+                self.folders.protect(&space, self.core.open_sides(&space));
+                self.folders.end_hold(&space);
+            }
+            News::Scanned(answer) => {
+                drop(answer.send(Ok(Reply::Done { message: "The folder was scanned.".into() })))
+            }
+            News::Receipt(taken) => drop(taken),
+            News::Purged(paths) => self.core.note_purged(self.clock.now(), &space, &paths),
+            News::Notice { text, is_watched } => self.core.set_folder_notice(&space, text, is_watched),
+        }
+    }
+
+    fn number(&mut self) -> u64 {
+        self.next += 1;
+        self.next
+    }
+
+    fn on_arrived(&mut self, arrived: Arrived) {
+        match arrived {
+            Arrived::Rpc { rpc, from, answer: Some(bytes) } => {
+                self.input(Input::RpcResponse { rpc, from, bytes: &bytes });
+            }
+            Arrived::Rpc { rpc, answer: None, .. } => self.input(Input::RpcFailed { rpc }),
+            Arrived::Lan(lan::Heard { peer, addrs, codes }) => {
+                self.input(Input::LanPeer { peer, addrs, codes })
+            }
+            Arrived::Metered(is_metered) => self.core.set_metered(is_metered),
+        }
+    }
+
+    fn on_event(&mut self, event: net::Event) {
+        match event {
+            net::Event::Up { session, peer, addr, exporter, .. } => {
+                let number = self.number();
+                self.sessions.insert(number, (session, peer));
+                self.numbers.insert(session, number);
+                self.input(Input::SessionUp { session: number, peer, addr, exporter });
+            }
+            net::Event::Message { session, bytes, .. } => {
+                let Some(number) = self.numbers.get(&session).copied() else { return };
+                let Some((_, peer)) = self.sessions.get(&number).copied() else { return };
+                self.input(Input::Message { session: number, peer, bytes: &bytes });
+            }
+            net::Event::Down { session, peer, .. } => {
+                let Some(number) = self.numbers.remove(&session) else { return };
+                self.sessions.remove(&number);
+                self.input(Input::SessionDown { session: number, peer });
+            }
+            // The peer has connected first. `Up` reports its session.
+            net::Event::DialFailed { why: DialFault::AlreadyUp(_), .. } => {}
+            net::Event::DialFailed { peer, .. } => {
+                self.names.not_reached(&peer);
+                self.input(Input::DialFailed { peer });
+            }
+            net::Event::Request { from, addr, bytes, token } => {
+                let number = self.number();
+                self.tokens.insert(number, token);
+                self.input(Input::RpcRequest { from, addr, bytes: &bytes, token: number });
+                // The core answers such a request within this call, or not at all.
+                self.carry_out();
+                self.tokens.remove(&number);
+            }
+            net::Event::AddressObserved { addr } => {
+                if self.endpoint.is_outside(addr.ip()) {
+                    self.router.observed(addr.ip());
+                }
+                self.input(Input::AddressObserved { addr });
+            }
+            net::Event::NatChanged(report) => {
+                self.names.relays_are(&report);
+                self.look_at_network();
+            }
+            net::Event::NetworkChanged => {
+                self.names.look_again();
+                self.router.network_changed();
+                self.ask_if_metered();
+                let addrs = self.endpoint.reachable_addrs();
+                self.input(Input::NetworkChanged { addrs });
+            }
+            _ => {}
+        }
+    }
+
+    fn on_router(&mut self) {
+        self.endpoint.set_mapped(self.router.mapped());
+        self.look_at_network();
+    }
+
+    /// Gives the core what the transport knows about the network.
+    fn look_at_network(&mut self) {
+        let paths =
+            self.sessions.iter().map(|(number, (session, _))| (*number, self.endpoint.paths(*session)));
+        let tried = self.core.peers_of_interest().into_iter().map(|peer| (peer, self.endpoint.tried(peer)));
+        let network = Network {
+            nat: self.endpoint.nat(),
+            mapping: self.router.mapping(),
+            paths: paths.collect(),
+            tried: tried.collect(),
+        };
+        self.core
+            .set_parked(self.numbers.keys().filter(|session| self.endpoint.is_parked(**session)).count());
+        self.input(Input::Network(Box::new(network)));
+    }
+
+    fn carry_out(&mut self) {
+        while let Some(output) = self.core.poll_output() {
+            self.carry_out_one(output);
+        }
+        if let Some(members) = self.core.take_served() {
+            self.endpoint.relay_for(members);
+        }
+        self.obey_limits();
+    }
+
+    fn carry_out_one(&mut self, output: Output) {
+        match output {
+            Output::Dial { peer, addrs, via } => {
+                self.endpoint.dial(peer, addrs, via);
+            }
+            Output::Relays { relays } => self.endpoint.set_relays(relays),
+            Output::Send { session, lane, bytes } => {
+                if let Some((session, _)) = self.sessions.get(&session) {
+                    // Sending fails if the session has ended. The event `Down` reports that.
+                    let _ = self.endpoint.send(*session, lane, bytes.into());
+                }
+            }
+            Output::Close { session } => {
+                if let Some((session, _)) = self.sessions.get(&session) {
+                    self.endpoint.close(*session, 1);
+                }
+            }
+            Output::Rpc { rpc, to, addr, bytes } => self.send_rpc(rpc, to, addr, bytes.into()),
+            Output::RpcReply { token, bytes } => {
+                if let Some(token) = self.tokens.remove(&token) {
+                    self.endpoint.reply(token, bytes.into());
+                }
+            }
+            Output::Announce { codes } => {
+                if let Some(lan) = &self.lan {
+                    lan.announce(codes);
+                }
+            }
+            Output::SearchLan => {
+                if let Some(lan) = &self.lan {
+                    lan.search();
+                }
+            }
+            Output::OpenFolder { space, dir, chunk_key, create } => {
+                let opening = Opening { device: self.core.id(), space, dir, chunk_key, create };
+                if let Err(error) = self.folders.open(opening) {
+                    let event =
+                        FolderEvent::Failed { why: format!("cannot start a thread for the folder: {error}") };
+                    self.input(Input::Folder { space, event });
+                }
+                self.folders.protect(&space, self.core.open_sides(&space));
+            }
+            Output::Folder { space, command } => self.tell_folder(space, command),
+            Output::CloseFolder { space } => self.folders.close(&space),
+            Output::Answer { id, result } => {
+                if let Some(answer) = self.answers.remove(&id) {
+                    // The client may have gone.
+                    let _ = answer.send(result);
+                }
+            }
+            Output::Event(event) => (self.log)(&event),
+            Output::Stop => self.stopping = true,
+        }
+    }
+
+    fn send_rpc(&self, rpc: u64, to: NodeId, addr: SocketAddr, request: Bytes) {
+        let (endpoint, inbox) = (self.endpoint.clone(), self.inbox_sender.clone());
+        tokio::spawn(async move {
+            let answer = endpoint.rpc(to, addr, request, RPC_TIMEOUT).await.ok();
+            let _ = inbox.send(Arrived::Rpc { rpc, from: to, answer });
+        });
+    }
+}
+
+pub(crate) fn random() -> [u8; 32] {
+    let mut bytes = [0; 32];
+    getrandom::fill(&mut bytes).expect("the operating system has random bytes");
+    bytes
+}

@@ -1,0 +1,206 @@
+//! Finds out what happened on this device, by comparing its present state with the state at the
+//! last poll.
+//!
+//! `cosync watch` prints these events, and `GET /events` on the socket of the node sends them to
+//! programs. The kinds are:
+//!
+//! | Kind | Meaning |
+//! |---|---|
+//! | `changed` | a file or document was written or deleted, here or on another device |
+//! | `up-to-date` | this device has everything that it knows of |
+//! | `device-connected`, `device-gone` | another device is connected, or is not any more |
+//! | `device-away` | a device has not been seen for a week |
+//! | `device-trouble` | another device stopped syncing: its disk is full, or its folder is gone |
+//! | `conflict`, `held-deletions` | more conflicts or deletions wait for a decision |
+//! | `problem`, `stopped` | a path cannot be synced, or a whole folder |
+//! | `missed` | there were more events than these: ask for the present state |
+//! | `node-ended`, `node-started` | the node has ended, or runs again (only in `cosync watch`) |
+
+mod reader;
+pub(crate) mod stream;
+
+use std::ops::Range;
+
+use crate::driver::unix_ms;
+use cs_proto::api::{Event, PathProblem, Problem, Reply, Request, Space, SpaceState};
+use cs_proto::build;
+
+pub use reader::Reader;
+
+/// A device that was not seen for this long is reported once.
+const AWAY_MS: u64 = 7 * 24 * 60 * 60 * 1000;
+
+/// Compares the state of a node with the state at the last poll.
+#[derive(Debug, Default)]
+pub(crate) struct Watcher {
+    /// `None` before the first poll, which reports only events on which the user has to act.
+    spaces: Option<Vec<Space>>,
+    /// The number of the last change of a file or document.
+    last_change: Option<u64>,
+    /// Unix time of the last poll in milliseconds; 0 before the first.
+    unix_ms: u64,
+}
+
+impl Watcher {
+    /// Polls the node, and returns the events since the last poll. `ask` sends a request to the
+    /// node.
+    ///
+    /// # Errors
+    /// The [`Problem`] of the node. No event is lost: the next poll reports it.
+    pub(crate) async fn look<A>(&mut self, ask: impl Fn(Request) -> A) -> Result<Vec<Event>, Problem>
+    where
+        A: Future<Output = Result<Reply, Problem>>,
+    {
+        let changes = ask(Request::Changes { after: self.last_change }).await?;
+        let status = ask(Request::Status).await?;
+        let (Reply::Changes { last, mut events }, Reply::Status(status)) = (changes, status) else {
+            return Ok(Vec::new());
+        };
+        self.last_change = Some(last);
+        events.extend(self.compare_all(status.spaces, unix_ms()));
+        Ok(events)
+    }
+
+    /// Returns the events on which the user still has to act, as the first poll does.
+    fn standing(&self) -> Vec<Event> {
+        let all = self.spaces.iter().flatten().flat_map(|space| compare(None, space, 0..self.unix_ms));
+        all.filter(|event| event.needs_you).collect()
+    }
+
+    /// Stores the present state of all spaces, and returns the events since the last poll.
+    fn compare_all(&mut self, spaces: Vec<Space>, unix_ms: u64) -> Vec<Event> {
+        let before = |id: &str| self.spaces.iter().flatten().find(|before| before.id == id);
+        let new = spaces.iter().flat_map(|space| compare(before(&space.id), space, self.unix_ms..unix_ms));
+        let events = new.filter(|event| self.spaces.is_some() || event.needs_you).collect();
+        (self.spaces, self.unix_ms) = (Some(spaces), unix_ms);
+        events
+    }
+}
+
+/// Returns what is new in a space since the last poll, except changes of files.
+fn compare(before: Option<&Space>, now: &Space, time: Range<u64>) -> Vec<Event> {
+    let grown = |read: fn(&Space) -> u64| read(now) > before.map_or(0, read);
+    let mut events = Vec::new();
+    let mut report = |event, needs_you, text| {
+        let event = Event::new(time.end, event, needs_you, text);
+        events.push(build!(Event { space: Some(now.name.clone()), ..event }));
+    };
+    if grown(|space| space.conflicts) {
+        let waiting = count(now.conflicts, "conflict waits", "conflicts wait");
+        report("conflict", true, format!("{waiting} for you: see `cosync conflicts`."));
+    }
+    if grown(|space| space.held_deletions) {
+        let waiting = count(now.held_deletions, "deletion waits", "deletions wait");
+        report("held-deletions", true, format!("{waiting} for you: see `cosync deletions`."));
+    }
+    let is_new = |problem: &&PathProblem| before.is_none_or(|before| !before.problems.contains(problem));
+    for problem in now.problems.iter().filter(is_new) {
+        // A problem without a path concerns the whole folder.
+        match problem.path.as_str() {
+            "" if now.state != SpaceState::Stopped => report("problem", true, problem.why.clone()),
+            "" if before.is_some_and(|before| before.state == SpaceState::Stopped) => {}
+            "" => report("stopped", true, problem.why.clone()),
+            path => report("problem", true, format!("{path}: {}", problem.why)),
+        }
+    }
+    for device in &now.devices {
+        let name = device.name.as_deref().unwrap_or_else(|| short(&device.node));
+        let was = before.and_then(|before| before.devices.iter().find(|one| one.node == device.node));
+        match (was.is_some_and(|was| was.connected), device.connected) {
+            (false, true) => report("device-connected", false, format!("{name} is connected.")),
+            (true, false) => report("device-gone", false, format!("{name} is not connected any more.")),
+            _ => {}
+        }
+        if let Some(trouble) = &device.trouble
+            && device.needs_help
+            && !was.is_some_and(|was| was.needs_help)
+        {
+            report("device-trouble", true, format!("{name} does not sync: {trouble}."));
+        }
+        let is_missed_now = |seen| !device.connected && time.contains(&(seen + AWAY_MS));
+        if device.seen_unix_ms.is_some_and(is_missed_now) {
+            report("device-away", true, format!("{name} has not been seen for a week."));
+        }
+    }
+    let is_complete = |space: &Space| space.state == SpaceState::UpToDate;
+    if is_complete(now) && !before.is_some_and(is_complete) {
+        report("up-to-date", false, "Everything is here.".to_owned());
+    }
+    events
+}
+
+/// Formats a number with what it counts: `1 conflict waits`.
+fn count(number: u64, one: &str, many: &str) -> String {
+    format!("{number} {}", if number == 1 { one } else { many })
+}
+
+/// Returns the beginning of an ID, which is enough to recognise it.
+fn short(id: &str) -> &str {
+    id.get(..10).unwrap_or(id)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn space(conflicts: u64, seen: Option<u64>) -> Space {
+        let devices = serde_json::json!([{
+            "node": "abcdefghijklmnop", "connected": seen.is_none(), "complete": true, "seen_unix_ms": seen
+        }]);
+        let space = serde_json::json!({
+            "id": "x", "name": "notes", "folder": null, "access": "write", "state": "up-to-date", "files": 1,
+            "bytes": 1, "documents": 0, "conflicts": conflicts, "held_deletions": 0, "files_wanted": 0,
+            "bytes_wanted": 0, "bytes_received": 0, "bytes_sent": 0, "operations": 1, "connected": 0,
+            "in_sync_with": 0, "problems": [], "devices": devices
+        });
+        serde_json::from_value(space).expect("a space as the node reports it")
+    }
+
+    fn kinds(before: Option<&Space>, now: &Space, time: Range<u64>) -> Vec<String> {
+        compare(before, now, time).into_iter().map(|event| event.event).collect()
+    }
+
+    #[test]
+    fn a_conflict_is_reported_when_it_comes_and_not_again() {
+        let [none, one, two] = [0, 1, 2].map(|conflicts| space(conflicts, None));
+        assert_eq!(kinds(Some(&none), &one, 5..6), ["conflict"]);
+        assert_eq!(kinds(Some(&one), &two, 5..6), ["conflict"]);
+        assert!(kinds(Some(&two), &one, 5..6).is_empty() && kinds(Some(&one), &one, 5..6).is_empty());
+    }
+
+    #[test]
+    fn a_device_that_is_away_for_a_week_is_reported_once() {
+        let away = space(0, Some(1_000));
+        let over = 1_000 + AWAY_MS;
+        assert!(
+            kinds(None, &away, 0..over + 1).iter().any(|kind| kind == "device-away"),
+            "at the first look"
+        );
+        assert!(kinds(Some(&away), &away, over - 9..over).is_empty());
+        assert_eq!(kinds(Some(&away), &away, over..over + 9), ["device-away"]);
+        assert!(kinds(Some(&away), &away, over + 9..over + 20).is_empty());
+    }
+
+    #[test]
+    fn a_full_disk_of_another_device_is_reported_once() {
+        let (well, mut full) = (space(0, None), space(0, None));
+        (full.devices[0].trouble, full.devices[0].needs_help) = (Some("disk full".to_owned()), true);
+        assert_eq!(kinds(Some(&well), &full, 5..6), ["device-trouble"]);
+        assert!(kinds(Some(&full), &full, 6..7).is_empty());
+    }
+
+    #[test]
+    fn the_first_poll_reports_only_events_that_need_a_person() {
+        let mut watcher = Watcher::default();
+        let mut look = |conflicts| -> Vec<String> {
+            watcher
+                .compare_all(vec![space(conflicts, None)], 5)
+                .into_iter()
+                .map(|event| event.event)
+                .collect()
+        };
+        assert_eq!(look(1), ["conflict"]);
+        assert_eq!(look(1), [""; 0]);
+        assert_eq!(look(2), ["conflict"]);
+    }
+}

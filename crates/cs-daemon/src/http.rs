@@ -1,0 +1,331 @@
+//! The local API: HTTP/1.1 and JSON on a Unix socket that only its owner can open.
+//!
+//! `POST /v1` takes a [`Request`] and returns a [`Reply`], or a [`Problem`] as
+//! `application/problem+json`. `GET /metrics` returns metrics for Prometheus. `GET /events` sends
+//! [`events`](crate::events) as they happen.
+
+use std::io;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{self, Poll};
+use std::time::Duration;
+
+use axum::extract::rejection::BytesRejection;
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use axum::{Extension, Json, Router};
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
+use hyper::body::{Frame, Incoming};
+use hyper::service::{Service, service_fn};
+use hyper_util::rt::TokioIo;
+use hyper_util::service::TowerToHyperService;
+use tokio::net::{UnixListener, UnixStream};
+use tokio::sync::{Notify, Semaphore, mpsc};
+use tokio::task::AbortHandle;
+
+use crate::driver::Handle;
+use crate::events::stream::{MEDIA_TYPE, Stream};
+use crate::metrics;
+use cs_engine::rounded;
+use cs_proto::api::{Problem, ProblemCode, Reply, Request};
+
+/// Largest request body in bytes that nodes of every version accept.
+pub const MAX_BODY: usize = 1 << 20;
+
+/// Largest request body in bytes that this version accepts. It is a little more than the largest
+/// JSON document.
+pub const BODY_LIMIT: usize = 17 << 20;
+
+/// Listens on the socket. Replaces a socket that exists already: the node holds the lock of its
+/// state directory, so no other node uses it.
+///
+/// The socket gets its name only after its permissions are set, so that nobody else can open it.
+///
+/// # Errors
+/// Errors of the file system; `InvalidInput` for a path that is too long for a socket (about 100
+/// bytes).
+pub fn listen(path: &Path) -> io::Result<UnixListener> {
+    // Checks the length of the final path, since the temporary name is shorter. A path that is too
+    // long must fail here, not when a client connects.
+    std::os::unix::net::SocketAddr::from_pathname(path)?;
+    let fresh = path.with_extension("new");
+    match std::fs::remove_file(&fresh) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        _ => {}
+    }
+    let listener = UnixListener::bind(&fresh)?;
+    std::fs::set_permissions(&fresh, std::fs::Permissions::from_mode(0o600))?;
+    std::fs::rename(&fresh, path)?;
+    Ok(listener)
+}
+
+/// Serves the API until the task is dropped.
+pub async fn serve(listener: UnixListener, node: Handle) {
+    let events = Stream::start(node.clone());
+    let router = Router::new()
+        .route("/v1", post(answer))
+        .route("/metrics", get(metrics))
+        .route("/events", get(follow))
+        .layer(axum::extract::DefaultBodyLimit::max(BODY_LIMIT));
+    let router = TowerToHyperService::new(router.with_state(()));
+    let (mut open, large) = (Vec::new(), Arc::new(Semaphore::new(LARGE_AT_ONCE)));
+    loop {
+        make_room(&mut open);
+        let Ok((stream, _)) = listener.accept().await else {
+            // The process has no free file descriptor.
+            tokio::time::sleep(ACCEPT_RETRY).await;
+            continue;
+        };
+        let caller = Caller {
+            node: node.clone(),
+            events: events.clone(),
+            large: Arc::clone(&large),
+            is_asked: Arc::default(),
+            hang_up: Arc::default(),
+        };
+        let (is_asked, hang_up) = (Arc::clone(&caller.is_asked), Arc::clone(&caller.hang_up));
+        let router = router.clone();
+        let service = service_fn(move |mut request: hyper::Request<Incoming>| {
+            request.extensions_mut().insert(caller.clone());
+            router.call(request)
+        });
+        let connection =
+            hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service);
+        // The connection ends with its client, or when a new one needs its place.
+        let task = tokio::spawn(async move {
+            tokio::select! {
+                _ = connection => {}
+                () = hang_up.notified() => {}
+            }
+        });
+        open.push(Open { is_asked, task: task.abort_handle() });
+    }
+}
+
+/// The state that the requests on one connection share.
+#[derive(Clone)]
+struct Caller {
+    node: Handle,
+    events: Stream,
+    /// The turns for large requests, which all connections share.
+    large: Arc<Semaphore>,
+    /// Whether a request waits for its answer.
+    is_asked: Arc<AtomicBool>,
+    /// Closes the connection.
+    hang_up: Arc<Notify>,
+}
+
+/// Parsed JSON takes about ten times the memory of its text. So only a few requests with more than
+/// this many bytes are parsed and handled at a time. The others wait as text.
+const LARGE_BYTES: usize = 8 << 10;
+const LARGE_AT_ONCE: usize = 2;
+
+/// Most connections at a time. Each holds a file descriptor, and the folders need many.
+const MAX_CONNECTIONS: usize = 64;
+
+/// Delay after a connection that could not be accepted.
+const ACCEPT_RETRY: Duration = Duration::from_millis(50);
+
+struct Open {
+    is_asked: Arc<AtomicBool>,
+    task: AbortHandle,
+}
+
+/// If there are too many connections, closes the oldest one without a request. Connections that
+/// wait for an answer stay. Their number is bounded by the requests that clients send at the same
+/// time.
+fn make_room(open: &mut Vec<Open>) {
+    open.retain(|connection| !connection.task.is_finished());
+    let is_idle = |connection: &Open| !connection.is_asked.load(Ordering::Relaxed);
+    if open.len() >= MAX_CONNECTIONS
+        && let Some(oldest) = open.iter().position(is_idle)
+    {
+        open.remove(oldest).task.abort();
+    }
+}
+
+async fn answer(
+    Extension(Caller { node, large, is_asked, .. }): Extension<Caller>,
+    body: Result<Bytes, BytesRejection>,
+) -> Response {
+    is_asked.store(true, Ordering::Relaxed);
+    let is_large = body.as_ref().is_ok_and(|bytes| bytes.len() > LARGE_BYTES);
+    let _turn = if is_large { large.acquire().await.ok() } else { None };
+    let result = match body.as_ref().map(|bytes| (serde_json::from_slice::<Request>(bytes), rounded(bytes))) {
+        Ok((Ok(_), Some(number))) => Err(Problem::new(
+            ProblemCode::Usage,
+            format!("{number} is beyond 64 bits and would be rounded."),
+            "Send it as a string.",
+        )),
+        Ok((Ok(request), None)) => node.ask(request).await,
+        Ok((Err(error), _)) => Err(Problem::new(
+            ProblemCode::Usage,
+            format!("Not a request: {error}."),
+            "The requests are described in the documentation of `cs_proto::api`.",
+        )),
+        Err(_) => Err(too_large()),
+    };
+    is_asked.store(false, Ordering::Relaxed);
+    result.map_or_else(refusal, |reply| Json(reply).into_response())
+}
+
+/// Returns metrics in the format of
+/// [OpenMetrics](https://prometheus.io/docs/specs/om/open_metrics_spec/), version 1.
+async fn metrics(Extension(Caller { node, is_asked, .. }): Extension<Caller>) -> Response {
+    const KIND: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+    is_asked.store(true, Ordering::Relaxed);
+    let answers = (node.ask(Request::Status).await, node.ask(Request::Health).await);
+    is_asked.store(false, Ordering::Relaxed);
+    match answers {
+        (Ok(Reply::Status(status)), Ok(Reply::Health(health))) => {
+            ([(header::CONTENT_TYPE, KIND)], metrics::text(&status, &health)).into_response()
+        }
+        (Err(problem), _) | (_, Err(problem)) => refusal(problem),
+        _ => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
+    }
+}
+
+/// Sends events as they happen, until the client or the node ends.
+async fn follow(Extension(caller): Extension<Caller>, headers: HeaderMap) -> Response {
+    caller.is_asked.store(true, Ordering::Relaxed);
+    let last = headers.get("last-event-id").map(|id| String::from_utf8_lossy(id.as_bytes()).into_owned());
+    match caller.events.follow(last.filter(|id| !id.is_empty()), caller.hang_up).await {
+        Ok(messages) => {
+            let headers = [
+                (header::CONTENT_TYPE, MEDIA_TYPE),
+                (header::CACHE_CONTROL, "no-store"),
+                // `is_asked` stays set for this connection, so it must not be used for another
+                // request.
+                (header::CONNECTION, "close"),
+            ];
+            (headers, axum::body::Body::new(Messages(messages))).into_response()
+        }
+        Err(problem) => {
+            caller.is_asked.store(false, Ordering::Relaxed);
+            let mut response = refusal(problem);
+            *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+            response
+        }
+    }
+}
+
+/// The body of a stream of events.
+struct Messages(mpsc::Receiver<Bytes>);
+
+impl hyper::body::Body for Messages {
+    type Data = Bytes;
+    type Error = std::convert::Infallible;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut task::Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
+        self.0.poll_recv(cx).map(|bytes| bytes.map(|bytes| Ok(Frame::data(bytes))))
+    }
+}
+
+fn refusal(problem: Problem) -> Response {
+    let mut response = (status_of(problem.code), Json(problem)).into_response();
+    let kind = HeaderValue::from_static("application/problem+json");
+    response.headers_mut().insert(header::CONTENT_TYPE, kind);
+    response
+}
+
+fn status_of(code: ProblemCode) -> StatusCode {
+    match code {
+        ProblemCode::Usage | ProblemCode::BadInvitation => StatusCode::BAD_REQUEST,
+        ProblemCode::NotFound => StatusCode::NOT_FOUND,
+        ProblemCode::Forbidden => StatusCode::FORBIDDEN,
+        ProblemCode::NeedsDecision | ProblemCode::Folder => StatusCode::CONFLICT,
+        ProblemCode::Unreachable => StatusCode::BAD_GATEWAY,
+        ProblemCode::NotRunning => StatusCode::SERVICE_UNAVAILABLE,
+        ProblemCode::Disk => StatusCode::INSUFFICIENT_STORAGE,
+        _ => StatusCode::INTERNAL_SERVER_ERROR,
+    }
+}
+
+/// Sends a request to the node that listens on a socket.
+///
+/// # Errors
+/// The node's [`Problem`]; [`ProblemCode::NotRunning`] if no node listens.
+pub async fn ask(socket: &Path, request: &Request) -> Result<Reply, Problem> {
+    let stream = connect(socket).await?;
+    let body = serde_json::to_vec(request).map_err(|_| too_large())?;
+    if body.len() > BODY_LIMIT {
+        return Err(too_large());
+    }
+    let (good, body) = exchange(stream, body).await.map_err(|_| ended())?;
+    if good {
+        serde_json::from_slice(&body).map_err(|_| strange())
+    } else {
+        Err(serde_json::from_slice(&body).map_err(|_| strange())?)
+    }
+}
+
+pub(crate) async fn connect(socket: &Path) -> Result<UnixStream, Problem> {
+    UnixStream::connect(socket).await.map_err(|error| match error.kind() {
+        io::ErrorKind::PermissionDenied => Problem::new(
+            ProblemCode::Failed,
+            format!("The socket {} belongs to another user.", socket.display()),
+            "Run the command as the user who started cosync, or choose another state directory by `--home`.",
+        ),
+        _ => not_running(),
+    })
+}
+
+/// Returns whether a node listens on a socket.
+pub async fn is_running(socket: &Path) -> bool {
+    UnixStream::connect(socket).await.is_ok()
+}
+
+/// Sends a request body. Returns whether the answer is a reply (not a problem), and its body.
+async fn exchange(stream: UnixStream, body: Vec<u8>) -> Result<(bool, Bytes), hyper::Error> {
+    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+    let connection = tokio::spawn(connection);
+    let mut call = hyper::Request::new(Full::new(Bytes::from(body)));
+    *call.method_mut() = hyper::Method::POST;
+    *call.uri_mut() = hyper::Uri::from_static("/v1");
+    call.headers_mut().insert(header::HOST, HeaderValue::from_static("cosync"));
+    let response = sender.send_request(call).await?;
+    let good = response.status().is_success();
+    let body = response.into_body().collect().await?.to_bytes();
+    connection.abort();
+    Ok((good, body))
+}
+
+fn too_large() -> Problem {
+    Problem::new(
+        ProblemCode::Usage,
+        format!("The request is larger than {} MiB.", BODY_LIMIT >> 20),
+        "Split the document into several, or keep it as a file in the folder.",
+    )
+}
+
+pub(crate) fn ended() -> Problem {
+    Problem::new(
+        ProblemCode::NotRunning,
+        "cosync ended before it answered.",
+        "Start it again: `cosync up`. Its log says why it ended.",
+    )
+}
+
+pub(crate) fn strange() -> Problem {
+    Problem::new(
+        ProblemCode::Failed,
+        "This command does not understand the answer of the running cosync.",
+        "They have different versions. Restart cosync: `cosync down`, then `cosync up`.",
+    )
+}
+
+fn not_running() -> Problem {
+    Problem::new(
+        ProblemCode::NotRunning,
+        "cosync is not running on this device.",
+        "Start it: `cosync up`, or `cosync share DIR`. Another state directory is chosen by `--home`.",
+    )
+}

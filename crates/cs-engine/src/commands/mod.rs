@@ -1,0 +1,538 @@
+//! Answers the requests of people and programs, which come from the local API. Each gets exactly
+//! one answer.
+//!
+//! [`Node::command`] gives each request to the method that answers it. Some answers must wait for a
+//! folder, a file or another device. Such a method returns `None`, and the answer follows as an
+//! [`Output::Answer`] with the number of the command.
+
+mod absent;
+mod conflicts;
+mod doctor;
+mod documents;
+mod parts;
+mod places;
+mod policy;
+mod purging;
+mod sharing;
+mod widening;
+
+pub(crate) use documents::written;
+pub(crate) use sharing::{Creating, Terms};
+pub(crate) use widening::Deferred;
+
+use std::path::PathBuf;
+
+use cs_crypto::invite::{Code, CodeError};
+use cs_identity::{Rights, SpaceId};
+
+use crate::joining::entering::Entry;
+use crate::joining::recovery::Recovery;
+use crate::joining::{Joining, Means};
+use crate::keepers::Keeps;
+use crate::node::Node;
+use crate::parts::Parts;
+use crate::ports::{CommandId, Output};
+use crate::rendering::{Ask, Change};
+use crate::space::Space;
+use cs_folder::RelPath;
+use cs_proto::api::{API_VERSION, Ours, Problem, ProblemCode, Reply, Request, Status};
+use cs_proto::ticket::{Ticket, TicketError};
+
+pub(crate) type Answer = Result<Reply, Problem>;
+
+impl Node {
+    pub(crate) fn command(&mut self, id: CommandId, request: Request) {
+        let answer = match request {
+            Request::Share { folder, name, access, expires_s, history } => {
+                let terms = Terms { access: Some(access), expires_s, history, until: None };
+                self.share(id, PathBuf::from(folder), name, terms)
+            }
+            Request::InviteWith(invite) => self.invite_with(id, invite),
+            Request::Join { ticket, folder, limit_s } => {
+                let folder = folder.map(|folder| (folder, Ours::default()));
+                self.join(id, &ticket, folder, (Vec::new(), false), limit_s)
+            }
+            Request::JoinWith { ticket, folder, limit_s, ours, only, listed } => {
+                self.join(id, &ticket, Some((folder, ours)), (only, listed), limit_s)
+            }
+            Request::Keep { ticket, room, dir, place, limit_s } => {
+                let (dir, place) = (dir.unwrap_or_default().into_bytes(), place.unwrap_or_default());
+                self.keep(id, &ticket, Keeps { room, dir, place }, limit_s)
+            }
+            Request::Recover { key, space, folder, limit_s } => {
+                self.recover_space(id, &key, &space, PathBuf::from(folder), limit_s).err().map(Err)
+            }
+            Request::Recoverable { key, limit_s } => {
+                self.begin_recovery(id, &key, None, limit_s).err().map(Err)
+            }
+            Request::Dht(ask) => self.ask_dht(id, &ask),
+            Request::Logs { all, device, since_s, level } => {
+                self.logs(id, (since_s, level.as_deref()), (all, device))
+            }
+            Request::Settle { space, path, base64, seen } => {
+                self.settle_conflict(id, space.as_deref(), path, &base64, seen.as_deref())
+            }
+            Request::Content { space, path, version } => {
+                self.content(id, space.as_deref(), path, version.as_deref())
+            }
+            Request::Chunk { space, version, chunk } => self.chunk(id, space.as_deref(), &version, &chunk),
+            Request::Free { space, paths, copies } => self.free(id, space.as_deref(), &paths, copies),
+            Request::Leave { space } => self.leave_space(id, space.as_deref()),
+            Request::LeaveEmpty { space } => self.leave_empty(id, space.as_deref()),
+            Request::Difference { space, path, from, to } => {
+                self.difference(id, space.as_deref(), path, (from.as_deref(), to.as_deref()))
+            }
+            Request::Get { space, path } => self.value_of(id, space, path, Ask::Get),
+            Request::Read { space, path } => self.value_of(id, space, path, Ask::Read),
+            Request::Put { space, path, value } => self.change(id, space, path, Change::Put(value)),
+            Request::Merge { space, path, base, value } => {
+                self.change(id, space, path, Change::Merge(base, value))
+            }
+            Request::Set { space, path, key, value } => self.change(id, space, path, Change::Set(key, value)),
+            other => Some(self.answer(other)),
+        };
+        if let Some(mut result) = answer {
+            if let Ok(reply) = &mut result {
+                self.name_authors(reply);
+            }
+            self.cx.push(Output::Answer { id, result });
+        }
+    }
+
+    /// Answers requests about spaces, files and documents, and forwards the others.
+    fn answer(&mut self, request: Request) -> Answer {
+        match request {
+            Request::Status => Ok(Reply::Status(self.status())),
+            Request::Invite { space, access, expires_s, history } => {
+                let id = self.find(space.as_deref())?;
+                self.invite(id, Terms { access: Some(access), expires_s, history, until: None })
+            }
+            Request::InviteKeeper { space, expires_s } => {
+                let id = self.find(space.as_deref())?;
+                self.invite(id, Terms { access: None, expires_s, history: None, until: None })
+            }
+            Request::Safe { ref space, ref path } | Request::SafeEach { ref space, ref path } => {
+                let space = self.space(self.find(space.as_deref())?);
+                let path = path.clone().map(rel_path).transpose()?;
+                let mut safety = space.safety(&self.cx, path.as_ref());
+                if matches!(request, Request::SafeEach { .. }) {
+                    safety.each = space.safety_of_each(&self.cx, path.as_ref());
+                }
+                safety.holdings = space.devices(&self.cx);
+                self.name_devices(safety.holdings.iter_mut());
+                self.name_keepers(&mut safety.keepers);
+                Ok(Reply::Safe(safety))
+            }
+            Request::Comparison { space } => {
+                let id = self.find(space.as_deref())?;
+                Ok(Reply::Comparison(self.space(id).comparison(&self.cx)))
+            }
+            Request::SettleComparison { space, ours } => {
+                let id = self.find(space.as_deref())?;
+                let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
+                space.settle_comparison(&mut self.cx, ours)?;
+                done("The folder joins the space.".to_owned())
+            }
+            Request::List { space, prefix } => {
+                let id = self.find(space.as_deref())?;
+                Ok(Reply::Entries { entries: self.space(id).entries(&prefix) })
+            }
+            Request::Arriving { space } => {
+                let id = self.find(space.as_deref())?;
+                Ok(Reply::Entries { entries: self.space(id).arriving() })
+            }
+            Request::PutEach { space, path, values } => self.put_each(space.as_deref(), &path, &values),
+            Request::Absent { space, path } => self.absent(space.as_deref(), path),
+            Request::Layout { space, path } => self.layout(space.as_deref(), path),
+            Request::Log { space, path, limit } => {
+                let id = self.find(space.as_deref())?;
+                let path = path.map(rel_path).transpose()?;
+                Ok(Reply::Log { entries: self.spaces[&id].history(&self.cx, path.as_ref(), limit) })
+            }
+            Request::Changes { after } => Ok(self.changes(after)),
+            Request::Restore { space, path, version } => {
+                self.restore(space.as_deref(), path, version.as_deref())
+            }
+            Request::Revert { space, path } => self.revert(space.as_deref(), path),
+            Request::Arrival { space, path } => {
+                let id = self.find(space.as_deref())?;
+                Ok(Reply::Arrival(self.space(id).arrival(&rel_path(path)?)))
+            }
+            Request::Conflicts { space, path } => {
+                let id = self.find(space.as_deref())?;
+                let path = path.map(rel_path).transpose()?;
+                Ok(Reply::Conflicts { conflicts: self.spaces[&id].conflicts(&self.cx, path.as_ref()) })
+            }
+            Request::Resolve { space, path, keep } => self.resolve(space.as_deref(), path, &keep, None),
+            Request::Decide { space, path, keep, seen } => {
+                self.resolve(space.as_deref(), path, &keep, Some(&seen))
+            }
+            Request::Deletions { space, accept } => self.deletions(space.as_deref(), accept, None),
+            Request::DecideDeletions { space, accept, paths } => {
+                self.deletions(space.as_deref(), accept, Some(paths))
+            }
+            Request::HeldDeletions { space } => {
+                let id = self.find(space.as_deref())?;
+                Ok(Reply::Deletions { deletions: self.space(id).list_held() })
+            }
+            other => self.answer_about_devices(other),
+        }
+    }
+
+    /// Answers requests about devices, rights and the settings of spaces.
+    fn answer_about_devices(&mut self, request: Request) -> Answer {
+        // These sign statements in several spaces, and must not stop halfway.
+        if matches!(
+            request,
+            Request::DeviceAdd { .. }
+                | Request::DeviceRemove { .. }
+                | Request::DeviceRecover { .. }
+                | Request::RecoveryKey
+                | Request::Trust { space: None, .. }
+        ) {
+            self.check_none_restored()?;
+        }
+        match request {
+            Request::TakeOver => self.take_over(),
+            Request::Who { space } => self.who(space.as_deref()),
+            Request::Name { node, name } => self.set_petname(&node, name.as_deref()),
+            Request::Devices => self.devices(),
+            Request::DeviceConsent { person } => self.consent(&person),
+            Request::DeviceAdd { node, label, consent } => self.add_device(&node, label, &consent),
+            Request::DeviceRemove { node } => self.remove_device(&node),
+            Request::DeviceRecover { person, key } => self.recover(&person, &key),
+            Request::Policies { space } => self.policies(space.as_deref()),
+            Request::SetPolicy { space, name, value, path } => {
+                self.set_policy(space.as_deref(), &name, &value, path)
+            }
+            Request::Rename { space, name } => self.rename_space(space.as_deref(), &name),
+            Request::Move { space, folder } => self.move_folder(space.as_deref(), PathBuf::from(folder)),
+            Request::Invitations { space } => self.list_invitations(space.as_deref()),
+            Request::Withdraw { code } => self.withdraw_invitation(&code),
+            Request::RecoveryKey => self.make_recovery_key(),
+            Request::Trust { space, node, trust, name } => self.attest(space.as_deref(), &node, trust, name),
+            Request::Revoke { space, node } => self.revoke(space.as_deref(), &node),
+            Request::Pause { space } => self.pause(space.as_deref(), true),
+            Request::PauseFor { space, seconds } => self.pause_for(space.as_deref(), seconds),
+            Request::Pauses => Ok(self.pauses()),
+            Request::Limits => Ok(self.list_limits()),
+            Request::UseMetered { allowed } => self.use_metered(allowed),
+            Request::SetLimit { direction, rate, times, device } => {
+                self.set_limit(direction, rate, times, device.as_deref())
+            }
+            Request::Resume { space } => self.pause(space.as_deref(), false),
+            Request::Doctor { subject } => self.doctor(subject.as_deref()),
+            Request::Health => self.health(),
+            Request::HealthOfAll => self.health_of_all(),
+            Request::Want { space, paths } => self.choose_parts(space.as_deref(), &paths, true),
+            Request::Skip { space, paths } => self.choose_parts(space.as_deref(), &paths, false),
+            Request::Delete { space, paths } => self.delete(space.as_deref(), &paths),
+            Request::Relocate { space, from, to } => self.relocate(space.as_deref(), from, to),
+            Request::Purge { space, path } => self.purge(space.as_deref(), path),
+            Request::Purges { space } => self.purges(space.as_deref()),
+            Request::Scan { space } => self.scan(space.as_deref()),
+            Request::ThisDevice => Ok(self.this_device()),
+            Request::Net => Ok(Reply::Net(Box::new(self.net()))),
+            Request::Stop => Ok(self.leave()),
+            Request::Share { .. }
+            | Request::Join { .. }
+            | Request::JoinWith { .. }
+            | Request::Keep { .. }
+            | Request::Recover { .. }
+            | Request::Settle { .. }
+            | Request::Content { .. }
+            | Request::Difference { .. }
+            | Request::Logs { .. }
+            | Request::Free { .. }
+            | Request::Leave { .. }
+            | Request::LeaveEmpty { .. }
+            | Request::Dht(_) => unreachable!("`command` takes these"),
+            _ => unreachable!("`command` or `answer` takes these"),
+        }
+    }
+
+    fn space(&self, id: SpaceId) -> &Space {
+        &self.spaces[&id]
+    }
+
+    /// Returns the space with this name, or with this ID prefix. Without a name, returns the only
+    /// space.
+    pub(crate) fn find(&self, named: Option<&str>) -> Result<SpaceId, Problem> {
+        let is_name = self.spaces.values().any(|space| Some(space.name.as_str()) == named);
+        let fits = |space: &&Space| {
+            named.is_none_or(|n| if is_name { space.name == n } else { space.id.to_string().starts_with(n) })
+        };
+        let mut found = self.spaces.values().filter(fits);
+        match (found.next(), found.next(), named) {
+            (Some(space), None, _) => Ok(space.id),
+            (None, _, Some(name)) => Err(not_found(
+                format!("There is no space called `{name}`."),
+                "`cosync status` lists the spaces of this device.",
+            )),
+            (None, _, None) => Err(not_found(
+                "This device has no space yet.".to_owned(),
+                "`cosync share DIR` makes one, `cosync join CODE DIR` joins one.",
+            )),
+            (Some(_), Some(_), Some(name)) => Err(Problem::new(
+                ProblemCode::Usage,
+                format!("`{name}` means more than one space."),
+                "Name it by more characters of its ID: `cosync status --json` shows them.",
+            )),
+            (Some(_), Some(_), None) => {
+                let mut names: Vec<&str> = self.spaces.values().map(|space| space.name.as_str()).collect();
+                names.sort_unstable();
+                Err(Problem::new(
+                    ProblemCode::Usage,
+                    format!("This device has more than one space: {}.", names.join(", ")),
+                    "Say which: `--space NAME`, or go to its folder.",
+                ))
+            }
+        }
+    }
+
+    fn status(&self) -> Status {
+        let peers = self.peers.iter().map(|(node, peer)| cs_proto::api::Peer {
+            name: None,
+            node: node.to_string(),
+            address: peer.addr.to_string(),
+            spaces: self
+                .spaces
+                .values()
+                .filter(|s| s.links.contains_key(node))
+                .map(|s| s.name.clone())
+                .collect(),
+        });
+        let status = |space: &Space| {
+            let mut status = space.status(&self.cx);
+            status.problems.extend(self.clock_problems(space));
+            status.problems.extend(self.guest_problems(space));
+            status
+        };
+        let mut spaces: Vec<_> = self.spaces.values().map(status).collect();
+        spaces.sort_by(|a, b| a.name.cmp(&b.name));
+        self.name_devices(spaces.iter_mut().flat_map(|space| &mut space.devices));
+        Status {
+            version: API_VERSION,
+            node: self.cx.me.to_string(),
+            listen: self.discovery.addrs.iter().map(ToString::to_string).collect(),
+            peers: peers.collect(),
+            spaces,
+            dht_contacts: self.discovery.dht.contacts().len(),
+            joining: self
+                .joins
+                .iter()
+                .map(Joining::waits_for)
+                .chain(self.recoveries.iter().map(Recovery::waits_for))
+                .collect(),
+        }
+    }
+
+    fn join(
+        &mut self,
+        command: CommandId,
+        ticket: &str,
+        folder: Option<(String, Ours)>,
+        (only, is_listed): (Vec<String>, bool),
+        limit_s: Option<u64>,
+    ) -> Option<Answer> {
+        let folder = folder.map(|(dir, ours)| (PathBuf::from(dir), ours));
+        let only: Vec<RelPath> = match only.into_iter().map(rel_path).collect() {
+            Ok(only) => only,
+            Err(problem) => return Some(Err(problem)),
+        };
+        let means = match parse_means(ticket) {
+            Ok(means) => means,
+            Err(problem) => return Some(Err(problem)),
+        };
+        let again = folder.as_ref().and_then(|(dir, _)| self.space_in(dir));
+        let taken = folder.as_ref().filter(|_| !again.is_some_and(|id| self.may_be_for(id, &means)));
+        if let Some(problem) =
+            taken.and_then(|(dir, _)| self.overlap(dir)).or_else(|| self.own_invitation(&means))
+        {
+            return Some(Err(problem));
+        }
+        let entry = Entry { folder, ..Entry::default() };
+        let mut joining = Joining::new(command, means, entry, self.cx.now, limit_s);
+        joining.again = again;
+        if is_listed || !only.is_empty() {
+            joining.entry.parts = Parts::only(&only);
+        }
+        if !is_listed {
+            joining.entry.only = only;
+        }
+        self.joins.push(joining);
+        self.begin_join(command);
+        None
+    }
+
+    /// Whether an invitation may be for a space. A code does not show who made it.
+    fn may_be_for(&self, id: SpaceId, means: &Means) -> bool {
+        let Means::Invitation(ticket) = means else { return true };
+        self.spaces[&id].is_member(&ticket.inviter)
+    }
+
+    fn own_invitation(&self, means: &Means) -> Option<Problem> {
+        let is_own = matches!(means, Means::Invitation(ticket) if ticket.inviter == self.cx.me);
+        is_own.then(|| {
+            Problem::new(
+                ProblemCode::BadInvitation,
+                "This invitation was made on this very device.",
+                "Join on the other device, or with another `--home`.",
+            )
+        })
+    }
+
+    /// Joins a space to store it for its members.
+    fn keep(
+        &mut self,
+        command: CommandId,
+        ticket: &str,
+        keeps: Keeps,
+        limit_s: Option<u64>,
+    ) -> Option<Answer> {
+        let means = match parse_means(ticket) {
+            Ok(means) => means,
+            Err(problem) => return Some(Err(problem)),
+        };
+        if let Some(problem) = self.own_invitation(&means) {
+            return Some(Err(problem));
+        }
+        let entry = Entry { keeps: Some(keeps), ..Entry::default() };
+        self.joins.push(Joining::new(command, means, entry, self.cx.now, limit_s));
+        self.begin_join(command);
+        None
+    }
+
+    /// Carries out the user's decision about deletions that are held back: all of them, or those at
+    /// and below some paths.
+    fn deletions(&mut self, named: Option<&str>, accept: bool, paths: Option<Vec<String>>) -> Answer {
+        let id = self.find(named)?;
+        let only: Option<Vec<RelPath>> =
+            paths.map(|paths| paths.into_iter().map(rel_path).collect::<Result<_, _>>()).transpose()?;
+        let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
+        let count = space.decide_held(&mut self.cx, accept, only.as_deref())?;
+        match (count, accept) {
+            (0, _) if only.is_some() => Err(not_found(
+                "No deletion at or below these paths is held back.".to_owned(),
+                "`cosync deletions list` names those that are.",
+            )),
+            (0, _) => done("No deletions are held back.".to_owned()),
+            (1, true) => done("1 file that another device deleted is deleted here too.".to_owned()),
+            (n, true) => done(format!("{n} files that other devices deleted are deleted here too.")),
+            (1, false) => done("1 file is back on all devices.".to_owned()),
+            (n, false) => done(format!("{n} files are back on all devices.")),
+        }
+    }
+
+    fn revoke(&mut self, named: Option<&str>, node: &str) -> Answer {
+        let id = self.find(named)?;
+        let who = self.device(Some(&id.to_string()), node, &self.cx.petnames())?;
+        if who == self.cx.me {
+            return Err(Problem::new(
+                ProblemCode::Usage,
+                "This is the device itself, and it cannot revoke its own rights.",
+                "`cosync leave` leaves the space.",
+            ));
+        }
+        let name = self.cx.called(&who);
+        let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
+        if !space.ever_had(&who, Rights::NONE) {
+            return Err(not_found(
+                format!("{name} is not known here as a member of `{}`, so nothing was revoked.", space.name),
+                "`cosync who` lists the members. If another device has just invited it, revoke it there, or wait \
+                 until this device is up to date.",
+            ));
+        }
+        space.revoke(&mut self.cx, who)?;
+        let of_keys = if space.revoke_recovery_keys_of(&mut self.cx, &who)? {
+            " Its recovery key no longer opens the space. If that was yours, make a new one: `cosync device \
+             recovery-key`."
+        } else {
+            ""
+        };
+        done(format!(
+            "{name} ({}) no longer has access. It keeps the files that it has, and gets no changes from now \
+             on.{of_keys}",
+            who.short()
+        ))
+    }
+}
+
+/// Checks that a text is a well-formed code or invitation. It uses no network, and finds most
+/// mistakes of copying.
+///
+/// # Errors
+/// [`ProblemCode::BadInvitation`], with a hint what to do.
+pub fn check_ticket(ticket: &str) -> Result<(), Problem> {
+    parse_means(ticket).map(|_| ())
+}
+
+/// The length of a code without its dash.
+const CODE: usize = 10;
+
+/// Reads a code or an invitation.
+pub(crate) fn parse_means(ticket: &str) -> Result<Means, Problem> {
+    let hint = "Copy it again in full, or ask for a new one: `cosync invite` on the other device.";
+    match ticket.parse::<Ticket>() {
+        Ok(ticket) => Ok(Means::Invitation(ticket)),
+        Err(TicketError::NotATicket) => match ticket.trim().parse::<Code>() {
+            Ok(code) => Ok(Means::Code(code)),
+            Err(CodeError::Length) if ticket.len() < CODE => Err(Problem::new(
+                ProblemCode::BadInvitation,
+                format!("`{ticket}` is too short: a code has ten letters and digits (XXXXX-XXXXX)."),
+                hint,
+            )),
+            Err(_) => Err(Problem::new(
+                ProblemCode::BadInvitation,
+                "This is neither a code (XXXXX-XXXXX) nor an invitation (cosync:…).",
+                hint,
+            )),
+        },
+        Err(error) => Err(Problem::new(
+            ProblemCode::BadInvitation,
+            format!("The invitation is damaged: {error}."),
+            hint,
+        )),
+    }
+}
+
+pub(crate) fn folder_problem(why: String) -> Problem {
+    Problem::new(ProblemCode::Folder, why, "Choose an existing directory that this user may read and write.")
+}
+
+pub(crate) fn rel_path(path: String) -> Result<RelPath, Problem> {
+    RelPath::new(path.trim_matches('/').as_bytes()).map_err(|_| {
+        Problem::new(
+            ProblemCode::Usage,
+            format!("`{path}` is not a path inside a space."),
+            "Use names separated by `/`, none of them empty, `.`, `..` or longer than 255 bytes.",
+        )
+    })
+}
+
+pub(crate) fn show(path: &RelPath) -> String {
+    String::from_utf8_lossy(path.as_bytes()).into_owned()
+}
+
+/// Returns a number with its noun: `1 file`, `2 files`.
+pub(crate) fn counted(number: u64, one: &str, many: &str) -> String {
+    format!("{number} {}", if number == 1 { one } else { many })
+}
+
+/// Returns the problem for a choice that names no side of a conflict.
+pub(crate) fn no_such_side(path: &RelPath, keep: &str) -> Problem {
+    let (what, choices) = match keep {
+        "mine" => ("no version of this device", "`newest`, `both`"),
+        _ => ("no such version", "`mine`, `theirs`, `newest`, `both`"),
+    };
+    let hint = format!("Choose {choices} or an ID that `cosync conflicts show` lists.");
+    not_found(format!("`{}` has {what}.", show(path)), &hint)
+}
+
+pub(crate) fn not_found(message: String, hint: &str) -> Problem {
+    Problem::new(ProblemCode::NotFound, message, hint)
+}
+
+pub(crate) fn done(message: String) -> Answer {
+    Ok(Reply::Done { message })
+}

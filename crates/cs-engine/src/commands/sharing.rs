@@ -1,0 +1,188 @@
+//! Shares a folder as a new space, and invites devices to spaces.
+
+use std::path::{Path, PathBuf};
+
+use cs_identity::control::{Draft, Statement};
+use cs_identity::{Signed, SpaceId, TIME_END_MS};
+
+use crate::commands::{Answer, done, folder_problem};
+use crate::context::Context;
+use crate::node::Node;
+use crate::ports::{CommandId, Output};
+use crate::space::Space;
+use crate::space::keys::Keyring;
+use cs_folder::FolderEvent;
+use cs_proto::api::{Access, Invited, Problem, ProblemCode, Reply};
+use cs_proto::ticket::Ticket;
+
+/// A new space whose folder is being opened. Nothing of it is stored yet.
+pub(crate) struct Creating {
+    command: CommandId,
+    genesis: Signed<Statement>,
+    keys: Keyring,
+    name: String,
+    dir: PathBuf,
+    terms: Terms,
+}
+
+/// The rights that an invitation grants, and their time limits.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Terms {
+    /// The rights of the invited device. `None` for a keeper.
+    pub(crate) access: Option<Access>,
+    /// The lifetime of the invitation in seconds.
+    pub(crate) expires_s: u64,
+    /// Whether the invited device may read what was written before. `None` means that the policy of
+    /// the space decides.
+    pub(crate) history: Option<bool>,
+    /// When the access ends, as Unix time in milliseconds. `None` for never.
+    pub(crate) until: Option<u64>,
+}
+
+impl Terms {
+    /// Returns when the invitation expires, as Unix time in milliseconds.
+    pub(crate) fn expires_unix_ms(&self, cx: &Context) -> u64 {
+        cx.unix_ms() + self.expires_s.saturating_mul(1000).min(1 << 40)
+    }
+
+    /// Returns a problem if the end of the access is in the past, too far away, or set for a
+    /// manager.
+    pub(crate) fn check(&self, cx: &Context) -> Result<(), Problem> {
+        let wrong = |what| Err(Problem::new(ProblemCode::Usage, what, "For example: `--until 30d`."));
+        match self.until {
+            Some(until) if until <= cx.unix_ms() => wrong("The access would have ended already."),
+            Some(until) if until > TIME_END_MS => wrong("The end of the access is too far away."),
+            Some(_) if self.access == Some(Access::Manage) => {
+                wrong("A device that manages the space has no end of access: it could invite itself again.")
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Node {
+    pub(crate) fn share(
+        &mut self,
+        command: CommandId,
+        dir: PathBuf,
+        name: Option<String>,
+        terms: Terms,
+    ) -> Option<Answer> {
+        if let Some(space) = self.spaces.values_mut().find(|s| s.files.dir.as_ref() == Some(&dir)) {
+            let id = space.id;
+            let had_failed = space.files.has_failed();
+            space.take_up_folder(&mut self.cx);
+            if had_failed && space.may_invite(&self.cx).and(space.check_not_restored()).is_err() {
+                return Some(done(format!("{} is the folder of `{}` again.", dir.display(), space.name)));
+            }
+            return Some(self.invite_by_policy(id, terms));
+        }
+        self.share_new(command, dir, name, terms)
+    }
+
+    /// Makes a space for a folder that has none. It may be inside or around the folders of other
+    /// spaces.
+    pub(crate) fn share_new(
+        &mut self,
+        command: CommandId,
+        dir: PathBuf,
+        name: Option<String>,
+        terms: Terms,
+    ) -> Option<Answer> {
+        let name = match name.map(|name| self.own_name(&name, None)).transpose() {
+            Ok(name) => name.unwrap_or_else(|| self.free_name(&dir)),
+            Err(problem) => return Some(Err(problem)),
+        };
+        let mut nonce = [0; 16];
+        nonce.copy_from_slice(&self.cx.random()[..16]);
+        let draft = Draft::genesis(nonce, self.cx.unix_ms());
+        let genesis = Statement::sign(&self.cx.secret, draft).expect("a genesis is always valid");
+        let keys = Keyring::generate(&mut self.cx);
+        let id = genesis.space();
+        let chunk_key = keys.chunk_key().expect("generated just now");
+        self.creating.insert(id, Creating { command, genesis, keys, name, dir: dir.clone(), terms });
+        self.cx.push(Output::OpenFolder { space: id, dir, chunk_key, create: false });
+        None
+    }
+
+    fn free_name(&self, dir: &Path) -> String {
+        let base = dir.file_name().map_or_else(|| "space".to_owned(), |n| n.to_string_lossy().into_owned());
+        let taken = |name: &str| self.spaces.values().any(|s| s.name == name);
+        let numbered = (2..).map(|n| format!("{base}-{n}"));
+        std::iter::once(base.clone()).chain(numbered).find(|n| !taken(n)).unwrap_or(base)
+    }
+
+    /// Takes the events of a folder that is being opened for a new space.
+    pub(crate) fn on_created_folder(&mut self, id: SpaceId, event: FolderEvent) {
+        let Some(creating) = self.creating.remove(&id) else { return };
+        let result = match event {
+            FolderEvent::Opened => self.create(id, &creating).and_then(|()| {
+                let space = self.spaces.get_mut(&id).expect("created just now");
+                // The folder is open. From here on, the space handles its events, and begins the
+                // scan.
+                space.on_folder(&mut self.cx, FolderEvent::Opened)?;
+                self.invite_by_policy(id, creating.terms)
+            }),
+            FolderEvent::Failed { why } => Err(folder_problem(why)),
+            _ => {
+                self.creating.insert(id, creating);
+                return;
+            }
+        };
+        self.cx.push(Output::Answer { id: creating.command, result });
+    }
+
+    fn create(&mut self, id: SpaceId, creating: &Creating) -> Result<(), Problem> {
+        let keys = creating.keys.clone();
+        let me = self.cx.me;
+        let first_epoch = keys.boxes_for(&mut self.cx, id, &[me]);
+        let mut space = Space::new(&mut self.cx, id, creating.name.clone(), Some(creating.dir.clone()), keys);
+        space.has_no_past();
+        space.add_statement(&mut self.cx, creating.genesis.clone())?;
+        for epoch in first_epoch {
+            space.state(&mut self.cx, epoch)?;
+        }
+        self.spaces.insert(id, space);
+        self.keep_settings(id);
+        self.entrust_to_recovery_key(id);
+        self.spaces_changed();
+        Ok(())
+    }
+
+    /// Makes the first invitation. If `history` is given, first sets whether newcomers may read
+    /// older content.
+    fn invite_by_policy(&mut self, id: SpaceId, terms: Terms) -> Answer {
+        if let (Some(given), Some(space)) = (terms.history, self.spaces.get_mut(&id)) {
+            space.give_history(&mut self.cx, given)?;
+        }
+        self.invite(id, Terms { history: None, ..terms })
+    }
+
+    pub(crate) fn this_device(&self) -> Reply {
+        let discovery = &self.discovery;
+        let is_found_by_code =
+            discovery.is_on_lan || discovery.serves || !discovery.bootstrap_nodes().is_empty();
+        Reply::ThisDevice { name: self.cx.name_of(&self.cx.me), is_found_by_code }
+    }
+
+    pub(crate) fn invite(&mut self, id: SpaceId, terms: Terms) -> Answer {
+        self.spaces[&id].may_invite(&self.cx)?;
+        self.spaces[&id].check_not_restored()?;
+        let (secret, code) = self.invitations.make(&mut self.cx, id, terms);
+        let expires_unix_ms = terms.expires_unix_ms(&self.cx);
+        let ticket = Ticket {
+            inviter: self.cx.me,
+            secret,
+            addrs: self.discovery.addrs.clone(),
+            bootstrap: self.discovery.bootstrap_nodes(),
+        };
+        self.announce_codes();
+        Ok(Reply::Invited(Invited {
+            space: id.to_string(),
+            name: self.spaces[&id].name.clone(),
+            code: code.to_string(),
+            invitation: ticket.to_string(),
+            expires_unix_ms,
+        }))
+    }
+}

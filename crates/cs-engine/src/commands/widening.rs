@@ -1,0 +1,85 @@
+//! Defers requests about paths whose operations this device does not have yet (NODE-40).
+//!
+//! Such a request adds its paths to the device's interest, and runs when a member has sent their
+//! operations. `ls` and `log` only show what is here.
+
+use std::slice::from_ref;
+use std::time::Duration;
+
+use cs_identity::BlindPath;
+
+use crate::commands::rel_path;
+use crate::node::Node;
+use crate::ports::{CommandId, Output};
+use cs_proto::api::{Problem, ProblemCode, Request};
+
+const PATIENCE: Duration = Duration::from_secs(20);
+
+/// A request that waits for operations.
+pub(crate) struct Deferred {
+    id: CommandId,
+    request: Request,
+    pub(crate) until: Duration,
+}
+
+/// Returns the space of a request, and the paths that it needs. An empty list means all paths.
+fn needs(request: &Request) -> Option<(Option<&str>, &[String])> {
+    let (space, paths) = match request {
+        Request::Want { space, paths } | Request::Delete { space, paths } => (space, paths.as_slice()),
+        Request::PutEach { space, path, .. } if path.trim_matches('/').is_empty() => (space, &[][..]),
+        Request::Get { space, path }
+        | Request::PutEach { space, path, .. }
+        | Request::Read { space, path }
+        | Request::Put { space, path, .. }
+        | Request::Merge { space, path, .. }
+        | Request::Set { space, path, .. }
+        | Request::Content { space, path, .. }
+        | Request::Difference { space, path, .. }
+        | Request::Restore { space, path, .. }
+        | Request::Layout { space, path } => (space, from_ref(path)),
+        Request::Absent { space, .. } | Request::Relocate { space, .. } | Request::Purge { space, .. } => {
+            (space, &[][..])
+        }
+        _ => return None,
+    };
+    Some((space.as_deref(), paths))
+}
+
+impl Node {
+    /// Runs a client's request, or defers it until the operations that it needs are here.
+    pub(crate) fn take_request(&mut self, id: CommandId, request: Request) {
+        self.run_or_defer(Deferred { id, request, until: self.cx.now + PATIENCE });
+    }
+
+    pub(crate) fn run_deferred(&mut self) {
+        std::mem::take(&mut self.deferred).into_iter().for_each(|one| self.run_or_defer(one));
+    }
+
+    fn run_or_defer(&mut self, one: Deferred) {
+        if !self.widen_for(&one.request) {
+            return self.command(one.id, one.request);
+        }
+        if self.cx.now < one.until && !self.peers.is_empty() {
+            return self.deferred.push(one);
+        }
+        let problem = Problem::new(
+            ProblemCode::Unreachable,
+            "This device joined with `--only`, and has not received the list of these files yet.",
+            "Try again when `cosync status` shows that it is up to date with another device.",
+        );
+        self.cx.push(Output::Answer { id: one.id, result: Err(problem) });
+    }
+
+    /// Asks for the operations that a request needs. Returns whether some may still be missing.
+    fn widen_for(&mut self, request: &Request) -> bool {
+        let Some((named, paths)) = needs(request) else { return false };
+        let space = self.find(named).ok().and_then(|id| self.spaces.get_mut(&id));
+        let Some(space) = space.filter(|space| !space.scope.known.is_whole()) else { return false };
+        let named = paths.iter().filter_map(|path| Some(space.prefix_of(&rel_path(path.clone()).ok()?)));
+        let mut prefixes: Vec<BlindPath> = named.chain(paths.is_empty().then(BlindPath::root)).collect();
+        prefixes.retain(|prefix| !space.scope.known.holds(prefix));
+        let is_lacking = !prefixes.is_empty();
+        space.widen(&mut self.cx, prefixes);
+        is_lacking
+    }
+}

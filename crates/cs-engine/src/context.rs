@@ -1,0 +1,214 @@
+//! The state that all modules of the core use: identity, time, store and outbox.
+//!
+//! It also has the hybrid clock that dates operations. That clock shows Unix time, and moves past
+//! every time that it has seen in an operation. So an operation is always dated after those that it
+//! follows, also when wall clocks differ.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use cs_identity::{NodeId, SecretKey};
+use cs_transport::net::Rates;
+use cs_transport::wire::Lane;
+
+use crate::archive::Archive;
+use crate::changes::Changes;
+use crate::health::healing::Troubles;
+use crate::health::upkeep::Improvements;
+use crate::keepers::OpenVault;
+use crate::logs::Journal;
+use crate::ports::{Event, Output, SessionId, Severity};
+use cs_proto::wire::Message;
+
+/// Returns 32 unpredictable bytes at each call, for keys and nonces. A node takes them from the
+/// operating system, and the simulator from a seed.
+pub type Entropy = Box<dyn FnMut() -> [u8; 32] + Send>;
+
+/// An operation whose time is further ahead than this does not move the hybrid clock.
+const MAX_AHEAD_MS: u64 = 24 * 60 * 60 * 1000;
+
+/// The key under which the store has [`Context::agreed_ms`].
+const AGREED: &[u8] = b"clock/agreed";
+
+/// The time between two updates of [`Context::agreed_ms`]. Each update is a write to the store.
+const AGREED_INTERVAL_MS: u64 = 60 * 60 * 1000;
+
+const NS_PER_MS: i128 = 1_000_000;
+
+pub(crate) struct Context {
+    pub(crate) secret: SecretKey,
+    pub(crate) me: NodeId,
+    pub(crate) now: Duration,
+    pub(crate) store: Archive,
+    /// The name that members see until the user gives this device one.
+    pub(crate) name: Option<String>,
+    /// How often this device has learned a new name of another device since the start.
+    pub(crate) names_heard: u64,
+    /// The limits that hold now for content that this device sends.
+    pub(crate) sending: Rates,
+    /// The limits that hold now for content that this device receives.
+    pub(crate) receiving: Rates,
+    /// Opens a keeper's vault. `None` until the driver has set it.
+    pub(crate) open_vault: Option<OpenVault>,
+    entropy: Entropy,
+    /// Unix time in nanoseconds when `now` was zero. Milliseconds would be too coarse: the rounding
+    /// error would depend on the epoch of `now`.
+    epoch_unix_ns: i128,
+    /// The hybrid clock: the highest value that was given out or seen.
+    clock: u64,
+    /// The `edit_ms` of the last edit of a document.
+    edited_ms: u64,
+    /// The highest clock value in an operation of another device.
+    latest_of_others: u64,
+    /// The latest time, in Unix milliseconds, at which this device's clock agreed with that of a
+    /// member. If the clock shows less now, it may have been set back.
+    agreed_ms: u64,
+    /// Whether this device's clock is ahead of those of all connected members.
+    pub(crate) is_ahead: bool,
+    pub(crate) journal: Journal,
+    /// The errors and the faults of peers in this hour.
+    pub(crate) errors: u64,
+    pub(crate) changes: Changes,
+    pub(crate) troubles: Troubles,
+    pub(crate) improvements: Improvements,
+    pub(crate) outbox: VecDeque<Output>,
+}
+
+impl Context {
+    pub(crate) fn new(
+        secret: SecretKey,
+        store: Archive,
+        now: Duration,
+        unix_ms: u64,
+        entropy: Entropy,
+    ) -> Self {
+        let (agreed_ms, journal) = (store.count(AGREED), Journal::load(&store));
+        let mut cx = Self {
+            me: secret.node_id(),
+            secret,
+            now,
+            store,
+            name: None,
+            names_heard: 0,
+            sending: Rates::default(),
+            receiving: Rates::default(),
+            open_vault: None,
+            entropy,
+            epoch_unix_ns: 0,
+            clock: 0,
+            edited_ms: 0,
+            latest_of_others: 0,
+            agreed_ms,
+            is_ahead: false,
+            journal,
+            errors: 0,
+            changes: Changes::default(),
+            troubles: Troubles::default(),
+            improvements: Improvements::new(),
+            outbox: VecDeque::new(),
+        };
+        cx.set_wall_clock(unix_ms);
+        cx
+    }
+
+    pub(crate) fn set_wall_clock(&mut self, unix_ms: u64) {
+        self.epoch_unix_ns = i128::from(unix_ms) * NS_PER_MS - self.now.as_nanos() as i128;
+        if self.is_beyond(self.clock) {
+            // The wall clock was more than a day ahead and has been corrected. Resets the hybrid
+            // clock, so that new operations get the right time.
+            self.clock = if self.is_beyond(self.latest_of_others) { 0 } else { self.latest_of_others };
+        }
+    }
+
+    /// Returns the Unix time in milliseconds for an edit of a document. Each edit of this device
+    /// gets a different time. If an edit is split into several changes, all of them have the same
+    /// time.
+    pub(crate) fn edit_ms(&mut self) -> u64 {
+        let now = self.unix_ms();
+        // If the clock was far ahead and is right again, the right time is used at once.
+        let is_near = self.edited_ms.abs_diff(now) < 1_000;
+        self.edited_ms = if is_near { now.max(self.edited_ms + 1) } else { now };
+        self.edited_ms
+    }
+
+    /// Returns the Unix time in milliseconds.
+    pub(crate) fn unix_ms(&self) -> u64 {
+        let unix_ms = (self.epoch_unix_ns + self.now.as_nanos() as i128) / NS_PER_MS;
+        u64::try_from(unix_ms.max(0)).unwrap_or(u64::MAX)
+    }
+
+    /// Returns the next value of the hybrid clock: Unix milliseconds shifted left by 16 bits. Each
+    /// value is higher than the last one.
+    pub(crate) fn tick(&mut self) -> u64 {
+        self.clock = (self.clock + 1).max(self.unix_ms() << 16);
+        self.clock
+    }
+
+    /// Whether a claimed hybrid time is more than a day ahead. Such an operation does not count
+    /// yet.
+    ///
+    /// A time up to a day after the last agreement with a member's clock is accepted too. Otherwise
+    /// devices whose clocks were all set back would ignore all their operations.
+    pub(crate) fn is_future(&self, clock: u64) -> bool {
+        self.is_beyond(clock) && clock >> 16 > self.agreed_ms + MAX_AHEAD_MS
+    }
+
+    /// Whether a hybrid time is more than a day ahead of this device's clock.
+    fn is_beyond(&self, clock: u64) -> bool {
+        clock >> 16 > self.unix_ms() + MAX_AHEAD_MS
+    }
+
+    /// Notes that a connected member's clock agrees with this one.
+    pub(crate) fn note_agreement(&mut self) {
+        let unix_ms = self.unix_ms();
+        if unix_ms >= self.agreed_ms.saturating_add(AGREED_INTERVAL_MS) {
+            self.agreed_ms = unix_ms;
+            self.store.put_local(AGREED, &unix_ms.to_le_bytes());
+        }
+    }
+
+    /// Moves the hybrid clock past the time of an operation, so that what this node writes next is
+    /// dated later.
+    pub(crate) fn observe(&mut self, author: &NodeId, clock: u64) {
+        if *author != self.me {
+            self.latest_of_others = self.latest_of_others.max(clock);
+        }
+        if !self.is_beyond(clock) {
+            self.clock = self.clock.max(clock);
+        }
+    }
+
+    /// Returns the latest time that has certainly passed, in Unix milliseconds: that of any
+    /// operation of another device, or one on which members agreed.
+    pub(crate) fn passed_ms(&self) -> u64 {
+        (self.latest_of_others >> 16).max(self.agreed_ms)
+    }
+
+    pub(crate) fn random(&mut self) -> [u8; 32] {
+        (self.entropy)()
+    }
+
+    pub(crate) fn push(&mut self, output: Output) {
+        self.outbox.push_back(output);
+    }
+
+    pub(crate) fn send(&mut self, session: SessionId, lane: Lane, message: &Message) {
+        self.push(Output::Send { session, lane, bytes: message.to_bytes() });
+    }
+
+    pub(crate) fn event(&mut self, event: Event) {
+        self.journal.note(self.unix_ms(), &event);
+        self.errors += u64::from(event.severity() == Severity::Error || matches!(event, Event::Fault { .. }));
+        // Strangers can cause faults, and must not cause writes to the disk.
+        let is_kept_now = !matches!(event, Event::Fault { .. } | Event::StoreFull | Event::StoreBroken(_));
+        if is_kept_now && event.severity() >= Severity::Warn {
+            self.journal.save(&mut self.store);
+        }
+        self.push(Output::Event(event));
+    }
+}
+
+/// Sets a timer to `at`, unless it is set to an earlier time.
+pub(crate) fn at_the_latest(timer: &mut Option<Duration>, at: Duration) {
+    *timer = Some(timer.map_or(at, |planned| planned.min(at)));
+}

@@ -1,0 +1,237 @@
+//! Measures how well sync works on this device, for `cosync health`.
+//!
+//! Each indicator is a number with a target. It is measured each minute. The store keeps the
+//! highest values of each hour of the last week.
+
+pub(crate) mod healing;
+mod indicators;
+pub(crate) mod together;
+pub(crate) mod upkeep;
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use cs_identity::Rights;
+use cs_transport::net::PathKind;
+use minicbor::{Decode, Encode};
+
+use crate::commands::Answer;
+use crate::context::Context;
+use crate::node::Node;
+use crate::ports::Event;
+use crate::space::{Link, Space};
+use cs_proto::api::{Health as Report, HealthHour, Reply};
+use cs_proto::build;
+
+/// The key prefix of the hourly rows in the store. The number of the hour within its week follows
+/// (1 byte).
+const HOUR: &[u8] = b"health/";
+
+const HOURS: u64 = 7 * 24;
+const HOUR_MS: u64 = 60 * 60 * 1000;
+
+/// The most edits whose delay is remembered. It also bounds the edits that are being measured.
+const DELAYS: usize = 256;
+
+/// How long this device's edits take to reach all connected devices.
+#[derive(Debug, Default)]
+pub(crate) struct Delays {
+    /// The edits that a connected device still lacks: when each was made, and the fingerprint of
+    /// the operations after it.
+    open: VecDeque<(Duration, [u8; 16])>,
+    ms: VecDeque<u32>,
+}
+
+impl Delays {
+    /// Notes that this device has written something.
+    pub(crate) fn begin(&mut self, now: Duration, operations: [u8; 16]) {
+        if self.open.len() < DELAYS {
+            self.open.push_back((now, operations));
+        }
+    }
+
+    /// Notes that all connected devices have this many of the open edits.
+    fn end(&mut self, now: Duration, edits: usize) {
+        for (since, _) in self.open.drain(..edits) {
+            if self.ms.len() == DELAYS {
+                self.ms.pop_front();
+            }
+            self.ms.push_back(u32::try_from((now - since).as_millis()).unwrap_or(u32::MAX));
+        }
+    }
+
+    /// Forgets the edits that are being measured, since their delays cannot be known any more.
+    pub(crate) fn forget(&mut self) {
+        self.open.clear();
+    }
+}
+
+/// The numbers of one hour, as the store has them.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+struct Hour {
+    /// Hours since 1970.
+    #[n(0)]
+    number: u64,
+    #[n(1)]
+    members: u64,
+    #[n(2)]
+    connected: u64,
+    /// The values in the order of [`indicators::LIST`].
+    #[n(7)]
+    values: Vec<Option<u64>>,
+}
+
+impl Hour {
+    fn key(&self) -> Vec<u8> {
+        [HOUR, &[(self.number % HOURS) as u8]].concat()
+    }
+
+    /// Returns the stored row of the same hour.
+    fn stored(&self, cx: &Context) -> Option<Self> {
+        minicbor::decode(&cx.store.local(&self.key())?).ok().filter(|it: &Self| it.number == self.number)
+    }
+
+    /// Raises each number to that of an earlier measurement.
+    fn at_least(mut self, earlier: Option<&Self>) -> Self {
+        if let Some(earlier) = earlier {
+            self.connected = self.connected.max(earlier.connected).min(self.members);
+            self.values.iter_mut().zip(&earlier.values).for_each(|(value, was)| *value = (*value).max(*was));
+        }
+        self
+    }
+}
+
+/// The state of the health measurement.
+#[derive(Debug, Default)]
+pub(crate) struct Health {
+    /// When the counts of an hour next begin again.
+    pub(crate) keep_at: Option<Duration>,
+    /// For each indicator, how many measurements in a row have missed its target.
+    missed: [u32; indicators::LIST.len()],
+    received: Received,
+}
+
+/// The bytes that peers sent in this hour.
+#[derive(Debug, Default)]
+struct Received {
+    all: u64,
+    relayed: u64,
+}
+
+impl Received {
+    /// Below this number of bytes, the relayed share is not reported.
+    const LEAST: u64 = 1 << 20;
+
+    fn relayed_percent(&self) -> Option<u64> {
+        (self.all >= Self::LEAST).then(|| self.relayed * 100 / self.all)
+    }
+}
+
+impl Node {
+    pub(crate) fn on_health_timeout(&mut self) {
+        if self.health.keep_at.is_some_and(|at| at > self.cx.now) {
+            return;
+        }
+        self.health.keep_at = Some(self.cx.now + Duration::from_millis(HOUR_MS));
+        self.measure_health();
+        self.cx.journal.save(&mut self.cx.store);
+        (self.cx.errors, self.health.received) = (0, Received::default());
+    }
+
+    /// Adds the present values to those of this hour. Logs a target that is missed twice in a row,
+    /// since every edit misses some of them for a moment.
+    pub(crate) fn measure_health(&mut self) {
+        let now = self.present_hour();
+        for ((indicator, value), missed) in
+            indicators::LIST.iter().zip(&now.values).zip(&mut self.health.missed)
+        {
+            *missed = if *value > Some(indicator.target) { missed.saturating_add(1) } else { 0 };
+            if let (2, Some(value)) = (*missed, *value) {
+                self.cx.event(Event::TargetMissed { name: indicator.name, value, target: indicator.target });
+            }
+        }
+        let stored = now.stored(&self.cx);
+        let hour = now.at_least(stored.as_ref());
+        if stored.as_ref() != Some(&hour) {
+            let bytes = minicbor::to_vec(&hour).expect("writing to a vector cannot fail");
+            self.cx.store.put_local(&hour.key(), &bytes);
+        }
+    }
+
+    /// Counts the bytes received since the last report of the transport. They count as relayed if
+    /// their session uses a relay now.
+    pub(crate) fn count_received(&mut self) {
+        for peer in self.peers.values_mut() {
+            let mut paths = self.network.paths.get(&peer.session).into_iter().flatten();
+            let is_relayed = paths.any(|path| path.in_use && path.kind != PathKind::Direct);
+            let bytes = std::mem::take(&mut peer.received);
+            self.health.received.all += bytes;
+            self.health.received.relayed += if is_relayed { bytes } else { 0 };
+        }
+    }
+
+    /// Returns the spaces of which this device is not a keeper.
+    fn own_spaces(&self) -> Vec<&Space> {
+        self.spaces.values().filter(|space| space.keeps.is_none()).collect()
+    }
+
+    fn present_hour(&self) -> Hour {
+        let spaces = self.own_spaces();
+        let running = || spaces.iter().filter(|space| !space.paused);
+        Hour {
+            number: self.cx.unix_ms() / HOUR_MS,
+            members: running().map(|space| space.other_devices().count() as u64).sum(),
+            connected: running().map(|space| space.connected_devices() as u64).sum(),
+            values: indicators::LIST.iter().map(|indicator| (indicator.measure)(self, &spaces)).collect(),
+        }
+    }
+
+    /// Returns the indicators and the last week, for `health`.
+    pub(crate) fn health(&self) -> Answer {
+        let now = self.present_hour();
+        let indicators =
+            indicators::LIST.iter().zip(&now.values).map(|(one, value)| one.with(*value)).collect();
+        let (connected, devices) = (now.connected, now.members);
+        let kept = self.cx.store.local_prefix(HOUR).into_iter();
+        let mut hours: Vec<Hour> = kept.filter_map(|(_, bytes)| minicbor::decode(&bytes).ok()).collect();
+        hours.retain(|hour| now.number.abs_diff(hour.number) < HOURS && hour.number != now.number);
+        let stored = now.stored(&self.cx);
+        hours.push(now.at_least(stored.as_ref()));
+        hours.sort_by_key(|hour| hour.number);
+        Ok(Reply::Health(build!(Report {
+            connected,
+            devices,
+            indicators,
+            hours: hours.into_iter().map(HealthHour::from).collect(),
+        })))
+    }
+}
+
+impl From<Hour> for HealthHour {
+    fn from(Hour { number, members, connected, values }: Hour) -> Self {
+        let named = indicators::LIST
+            .iter()
+            .zip(values)
+            .filter_map(|(one, value)| Some((one.name.to_owned(), value?)));
+        build!(Self { unix_ms: number * HOUR_MS, devices: members, connected, indicators: named.collect() })
+    }
+}
+
+impl Space {
+    /// Records the delays of the edits that all connected devices have, with their content.
+    pub(crate) fn note_delay(&mut self, cx: &Context) {
+        let (mine, open) = (self.summary(), &self.delays.open);
+        let arrived = |link: &Link| match link.theirs.filter(|theirs| theirs.pending == 0) {
+            Some(theirs) if theirs.operations == mine.operations => open.len(),
+            Some(theirs) => {
+                open.iter().position(|(_, after)| *after == theirs.operations).map_or(0, |at| at + 1)
+            }
+            None => 0,
+        };
+        let wants_all = |link: &&Link| link.rights.contains(Rights::READ) && self.scope.is_within(link);
+        match self.links.values().filter(wants_all).map(arrived).min() {
+            Some(edits) => self.delays.end(cx.now, edits),
+            None => self.delays.forget(),
+        }
+    }
+}

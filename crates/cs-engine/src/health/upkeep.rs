@@ -1,0 +1,115 @@
+//! Improvements that a device makes by itself, with the value before and after each, for `doctor`.
+//!
+//! In a large space, a device tries another neighbour, and drops it again if it is not nearer. All
+//! other improvements are measured before they are made: a hub replaces another only after it has
+//! answered faster, and segments and the store are rewritten only if more than half of them is
+//! unused.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cs_identity::{OpId, SpaceId};
+
+use crate::context::Context;
+use crate::health::healing::{Of, SHOWN_AFTER, Trouble, span};
+use crate::node::Node;
+use cs_folder::text::size;
+use cs_proto::api::{Finding, Level};
+
+/// The key under which the store has the length of its log at the last check.
+const EXAMINED: &[u8] = b"upkeep/log";
+
+/// A log shorter than this, in bytes, is never compacted.
+const LEAST_LOG: u64 = 4 << 20;
+
+/// The most bytes of unwritten index that an idle node keeps in memory.
+const MOST_PENDING: usize = 4 << 20;
+
+/// What was improved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Improved {
+    /// The round trip to the nearest hub, in milliseconds.
+    Hub,
+    /// The round trip to a neighbour in a large space, in milliseconds.
+    Neighbour,
+    /// The same, for a neighbour that was tried and dropped again.
+    NeighbourUndone,
+    /// The bytes of half-empty segments at keepers.
+    Segments,
+    /// The bytes of the store's log.
+    Store,
+}
+
+/// The last improvement of each kind: its time, and the values before and after.
+pub(crate) type Improvements = BTreeMap<Improved, (Duration, [u64; 2])>;
+
+impl Context {
+    /// Notes a change if it has lowered the value.
+    pub(crate) fn improved(&mut self, what: Improved, before: u64, after: u64) {
+        if after < before {
+            self.tried(what, before, after);
+        }
+    }
+
+    /// Makes the next upkeep check how much of the store is unused, even if the store has not grown.
+    pub(crate) fn examine_store(&mut self) {
+        self.store.remove_local(EXAMINED);
+    }
+
+    /// Notes a change, whatever its result.
+    pub(crate) fn tried(&mut self, what: Improved, before: u64, after: u64) {
+        self.improvements.insert(what, (self.now, [before, after]));
+    }
+}
+
+impl Node {
+    /// Compacts the store if most of it is unused, and no folder is busy. The log is read only when
+    /// it has doubled since the last check, so the cost is proportional to the bytes written.
+    pub(crate) fn keep_store_small(&mut self) {
+        let cx = &mut self.cx;
+        let (before, examined) = (cx.store.log_bytes(), cx.store.count(EXAMINED));
+        let is_busy =
+            self.spaces.values().any(|space| space.files.is_scanning() || space.files.under_way() > 0);
+        if !is_busy && cx.store.pending_bytes() > MOST_PENDING {
+            // A failure loses nothing, and this is tried again.
+            let _ = cx.store.checkpoint();
+        }
+        if before < LEAST_LOG.max(2 * examined) || is_busy || self.is_disk_full {
+            return;
+        }
+        let in_use: BTreeMap<_, _> = self.spaces.iter().map(|(id, it)| (id, it.removed_in_use())).collect();
+        let is_obsolete = |space: &SpaceId, id: &OpId| {
+            let in_use = in_use.get(space).and_then(Option::as_ref);
+            in_use.is_some_and(|it| {
+                !it.contains(id) && self.spaces[space].shortening.fates.removed.contains(id)
+            })
+        };
+        if cx.store.live_bytes(&is_obsolete).is_some_and(|live| 2 * live < before) {
+            cx.trouble(Trouble::Garbage, Of::Me);
+            if cx.store.compact(&is_obsolete) {
+                cx.healed(Trouble::Garbage, Of::Me);
+                cx.improved(Improved::Store, before, cx.store.log_bytes());
+            }
+        }
+        cx.store.put_local(EXAMINED, &cx.store.log_bytes().to_le_bytes());
+    }
+
+    /// Returns the improvements of the last day.
+    pub(crate) fn upkeep_findings(&self) -> impl Iterator<Item = Finding> {
+        self.cx.improvements.iter().filter_map(|(what, (at, values))| {
+            let ago = span(Some(self.cx.now - *at).filter(|ago| *ago < SHOWN_AFTER)?);
+            let (sizes, times) = (values.map(size), values.map(|ms| format!("{ms} ms")));
+            let (text, [before, after], end) = match what {
+                Improved::Hub => ("A nearer hub was chosen", times, ""),
+                Improved::Neighbour => ("A nearer neighbour was chosen", times, ""),
+                Improved::NeighbourUndone => {
+                    ("Another neighbour was tried", times, " That did not help, and was undone.")
+                }
+                Improved::Segments => ("Content at keepers was packed again", sizes, ""),
+                Improved::Store => ("The store was compacted", sizes, ""),
+            };
+            let finding = format!("{text} {ago} ago: {before} before, {after} after.{end}");
+            Some(Finding { level: Level::Fine, subject: "healing".to_owned(), finding, advice: None })
+        })
+    }
+}

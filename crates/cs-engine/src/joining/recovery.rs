@@ -1,0 +1,326 @@
+//! Brings spaces back from their keepers with a recovery key, when all devices are lost (NODE-22).
+//!
+//! 1. This device dials the keepers that the key or the DHT names, and nodes in the local network.
+//! 2. It proves to each connected peer that it has the key, and merges the control statements that
+//!    they send. These name further keepers, which it dials too.
+//! 3. When nothing new arrives any more, it admits itself with the key.
+//!
+//! No single answer decides. A keeper may have other spaces, lie, or lack the latest epochs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use cs_dht::Contact;
+use cs_identity::control::{ControlGraph, Statement};
+use cs_identity::{BlindPath, NodeId, Rights, Signed, SpaceId, Unverified};
+use cs_transport::wire::Lane;
+use minicbor::bytes::ByteVec;
+
+use crate::context::Context;
+use crate::joining::entering::Entry;
+use crate::joining::recovery_keys::meeting_point;
+use crate::joining::{MAX_WELCOME, time_limit};
+use crate::keepers::is_keeper;
+use crate::node::Node;
+use crate::peers::Peer;
+use crate::ports::{CommandId, Output, SessionId};
+use crate::space::Fault;
+use cs_proto::api::{Ours, Problem, ProblemCode, Recoverable, Reply};
+use cs_proto::build;
+use cs_proto::ticket::{RecoveryKey, RecoveryProof};
+use cs_proto::wire::{ABILITY_KEEPING, ABILITY_RECOVERY, Message};
+
+/// How long a recovery waits for further keepers after the last new statement. If it still lacks a
+/// space then, it dials again at this interval.
+const QUIET: Duration = Duration::from_secs(5);
+
+/// A search for the spaces of a recovery key.
+pub(crate) struct Recovery {
+    command: CommandId,
+    key: RecoveryKey,
+    /// The space to restore, and its folder. `None` to list all spaces.
+    wanted: Option<(SpaceId, PathBuf)>,
+    /// The sessions in which the key was shown, with the bytes of statements received in each.
+    asked: BTreeMap<SessionId, usize>,
+    spaces: BTreeMap<SpaceId, Merged>,
+    /// Whether a keeper that the key names has refused it.
+    is_refused: bool,
+    quiet_at: Duration,
+    deadline: Duration,
+}
+
+/// The statements of a space that all peers together have sent.
+struct Merged {
+    graph: ControlGraph,
+    senders: BTreeSet<NodeId>,
+}
+
+impl Recovery {
+    pub(crate) fn timeout(&self) -> Duration {
+        self.quiet_at.min(self.deadline)
+    }
+
+    pub(crate) fn meeting_point(&self) -> [u8; 32] {
+        meeting_point(&self.key.secret.node_id())
+    }
+
+    /// Returns what the recovery is waiting for, for `status`.
+    pub(crate) fn waits_for(&self) -> String {
+        let senders: BTreeSet<_> = self.spaces.values().flat_map(|space| &space.senders).collect();
+        format!("looking for keepers ({} found)", senders.len())
+    }
+
+    fn names_keeper(&self, peer: &NodeId) -> bool {
+        self.key.keepers.iter().any(|(keeper, _)| keeper == peer)
+    }
+
+    fn named_spaces(&self) -> impl Iterator<Item = SpaceId> {
+        self.key.spaces.iter().map(|(id, _)| *id)
+    }
+
+    /// Returns the name that a space had when the key was made. Keepers do not know names.
+    fn name_of(&self, id: &SpaceId) -> String {
+        let named = self.key.spaces.iter().find(|(space, name)| space == id && !name.is_empty());
+        named.map_or_else(|| format!("space-{}", &id.to_string()[..6]), |(_, name)| name.clone())
+    }
+
+    /// Proves to a peer that this device has the key, once in each session.
+    fn show_key(&mut self, cx: &mut Context, id: &NodeId, peer: &Peer) {
+        let spaces: Vec<_> = if self.asked.contains_key(&peer.session) {
+            return;
+        } else if peer.abilities & ABILITY_RECOVERY != 0 {
+            vec![None]
+        } else if peer.abilities & ABILITY_KEEPING != 0 && self.names_keeper(id) {
+            self.named_spaces().map(|space| Some(space.into())).collect()
+        } else {
+            return;
+        };
+        self.asked.insert(peer.session, 0);
+        let key = &self.key.secret;
+        let proof =
+            Signed::sign(key, RecoveryProof { key: key.node_id(), device: cx.me, exporter: peer.exporter });
+        for space in spaces {
+            cx.send(
+                peer.session,
+                Lane::Control,
+                &Message::Recover { space, proof: proof.bytes().to_vec().into() },
+            );
+        }
+    }
+
+    /// Merges the statements that a peer has sent. Returns whether any of them was new.
+    fn merge(&mut self, from: NodeId, id: SpaceId, statements: &[ByteVec]) -> bool {
+        let empty = || Merged { graph: ControlGraph::new(id), senders: BTreeSet::new() };
+        let Merged { mut graph, mut senders } = self.spaces.remove(&id).unwrap_or_else(empty);
+        let before = graph.len();
+        for statement in statements.iter().filter_map(|bytes| Unverified::<Statement>::from_bytes(bytes).ok())
+        {
+            if graph.get(&statement.id()).is_none()
+                && let Ok(signed) = statement.verify()
+            {
+                // A wrong statement does not spoil those of other peers.
+                let _ = graph.insert(signed);
+            }
+        }
+        // A stranger can admit the key to a space of its own, to read what the user then puts
+        // there.
+        let is_by_maker = graph.root().is_some_and(|root| Some(root) == self.key.maker);
+        if !is_by_maker && self.named_spaces().all(|named| named != id) {
+            return false;
+        }
+        let is_new = graph.len() > before;
+        senders.insert(from);
+        self.spaces.insert(id, Merged { graph, senders });
+        is_new
+    }
+
+    /// Returns the keepers that the key or the statements name.
+    fn keepers(&self) -> BTreeSet<NodeId> {
+        let members = self.spaces.values().flat_map(|space| space.graph.members());
+        let found = members.filter(|(_, rights)| is_keeper(*rights)).map(|(keeper, _)| keeper);
+        found.chain(self.key.keepers.iter().map(|(keeper, _)| *keeper)).collect()
+    }
+
+    /// Whether the key manages a space, and one of its present members has answered.
+    fn has_found(&self, cx: &Context, id: &SpaceId) -> bool {
+        self.spaces.get(id).is_some_and(|Merged { graph, senders }| {
+            let has =
+                |who: &NodeId, right| graph.rights(who, &BlindPath::root(), cx.unix_ms()).contains(right);
+            has(&self.key.secret.node_id(), Rights::MANAGE)
+                && senders.iter().any(|who| has(who, Rights::RELAY))
+        })
+    }
+
+    fn is_complete(&self, cx: &Context) -> bool {
+        match &self.wanted {
+            Some((id, _)) => self.has_found(cx, id),
+            None => self.named_spaces().all(|id| self.has_found(cx, &id)),
+        }
+    }
+
+    fn failure(&self) -> Problem {
+        if self.is_refused {
+            return Problem::new(
+                ProblemCode::BadInvitation,
+                "This key does not open the space any more: it was revoked, or the space is kept elsewhere.",
+                "Use the newest key. A device that still has the space can also invite this one.",
+            );
+        }
+        Problem::new(
+            ProblemCode::Unreachable,
+            "None of the machines that keep the space can be reached.",
+            "Start one of them, or name it with `--bootstrap ID@HOST:PORT`, and try again: the key remains valid.",
+        )
+    }
+}
+
+impl Node {
+    /// Begins to restore a space into a folder.
+    pub(crate) fn recover_space(
+        &mut self,
+        command: CommandId,
+        key: &str,
+        space: &str,
+        folder: PathBuf,
+        limit_s: Option<u64>,
+    ) -> Result<(), Problem> {
+        let id: SpaceId = space.parse().map_err(|_| {
+            let hint = "The request `recoverable` lists the spaces of a key.";
+            Problem::new(ProblemCode::NotFound, "This is not the full ID of a space.", hint)
+        })?;
+        match self.overlap(&folder).filter(|_| self.folder_of(&id) != Some(&folder)) {
+            Some(problem) => Err(problem),
+            None => self.begin_recovery(command, key, Some((id, folder)), limit_s),
+        }
+    }
+
+    /// Begins to look for the keepers of a key.
+    pub(crate) fn begin_recovery(
+        &mut self,
+        command: CommandId,
+        key: &str,
+        wanted: Option<(SpaceId, PathBuf)>,
+        limit_s: Option<u64>,
+    ) -> Result<(), Problem> {
+        let key: RecoveryKey = key.parse().map_err(|error| {
+            let hint = "Copy it again in full, as `cosync device recovery-key` printed it.";
+            Problem::new(ProblemCode::BadInvitation, format!("This is not a recovery key: {error}."), hint)
+        })?;
+        let node = |(id, addr): &(NodeId, SocketAddr)| Contact { id: *id, addrs: vec![*addr] };
+        self.discovery
+            .bootstrap_from(&mut self.cx, key.keepers.iter().chain(&key.bootstrap).map(node).collect());
+        key.keepers.iter().for_each(|(keeper, addr)| self.discovery.learn(&mut self.cx, *keeper, &[*addr]));
+        self.discovery.codes_changed(self.cx.now);
+        self.recoveries.push(Recovery {
+            command,
+            key,
+            wanted,
+            asked: BTreeMap::new(),
+            spaces: BTreeMap::new(),
+            is_refused: false,
+            quiet_at: self.cx.now,
+            deadline: self.cx.now + time_limit(limit_s),
+        });
+        Ok(())
+    }
+
+    /// Shows the keys to all peers, except those whose answer a join would take for its own.
+    pub(crate) fn show_recovery_keys(&mut self) {
+        for recovery in &mut self.recoveries {
+            let free = self.peers.iter().filter(|(id, _)| !self.joins.iter().any(|join| join.concerns(id)));
+            free.for_each(|(id, peer)| recovery.show_key(&mut self.cx, id, peer));
+        }
+    }
+
+    fn dial_keepers(&mut self) {
+        let keepers: BTreeSet<NodeId> = self.recoveries.iter().flat_map(Recovery::keepers).collect();
+        for keeper in keepers {
+            if keeper != self.cx.me && !self.peers.contains_key(&keeper) {
+                self.dial_for_recovery(keeper, &self.discovery.addrs_of(&keeper));
+                self.discovery.look_up(&mut self.cx, keeper);
+            }
+        }
+    }
+
+    /// Dials a peer that may be a keeper, if a recovery is running.
+    pub(crate) fn dial_for_recovery(&mut self, peer: NodeId, addrs: &[SocketAddr]) {
+        if !self.recoveries.is_empty() && !self.peers.contains_key(&peer) && !addrs.is_empty() {
+            self.discovery.dial(&mut self.cx, peer, addrs.to_vec());
+        }
+    }
+
+    /// Takes a part of a welcome that answers a recovery key.
+    pub(crate) fn take_recovered(
+        &mut self,
+        from: NodeId,
+        id: SpaceId,
+        statements: &[ByteVec],
+    ) -> Result<(), Fault> {
+        let Some(peer) = self.peers.get(&from) else { return Ok(()) };
+        let mut has_news = false;
+        for recovery in &mut self.recoveries {
+            let Some(bytes) = recovery.asked.get_mut(&peer.session) else { continue };
+            *bytes += statements.iter().map(|statement| statement.len()).sum::<usize>();
+            if *bytes > MAX_WELCOME {
+                return Err(Fault::Flood);
+            }
+            let is_wanted = recovery.wanted.as_ref().is_none_or(|(wanted, _)| *wanted == id);
+            if is_wanted && recovery.merge(from, id, statements) {
+                (recovery.quiet_at, has_news) = (self.cx.now + QUIET, true);
+            }
+        }
+        if has_news {
+            self.dial_keepers();
+        }
+        Ok(())
+    }
+
+    pub(crate) fn recovery_refused(&mut self, by: &NodeId) {
+        self.recoveries.iter_mut().for_each(|recovery| recovery.is_refused |= recovery.names_keeper(by));
+    }
+
+    pub(crate) fn on_recovery_timeout(&mut self) {
+        let now = self.cx.now;
+        while let Some(at) = self.recoveries.iter().position(|recovery| recovery.timeout() <= now) {
+            let recovery = &mut self.recoveries[at];
+            if recovery.deadline <= now || recovery.is_complete(&self.cx) {
+                let recovery = self.recoveries.remove(at);
+                self.end_recovery(&recovery);
+            } else {
+                recovery.quiet_at = now + QUIET;
+                self.dial_keepers();
+                self.show_recovery_keys();
+            }
+        }
+    }
+
+    fn end_recovery(&mut self, recovery: &Recovery) {
+        let found = recovery.spaces.keys().filter(|id| recovery.has_found(&self.cx, id));
+        let found: BTreeSet<SpaceId> = found.copied().collect();
+        let result = match &recovery.wanted {
+            _ if found.is_empty() => Err(recovery.failure()),
+            Some((id, dir)) => {
+                let statements = recovery.spaces[id].graph.statements();
+                let statements: Vec<ByteVec> = statements.map(|it| it.bytes().to_vec().into()).collect();
+                let (folder, key) = (Some((dir.clone(), Ours::default())), Some(recovery.key.secret.clone()));
+                let entry = Entry { name: recovery.name_of(id), folder, key, ..Entry::default() };
+                return self.enter(recovery.command, *id, &statements, entry);
+            }
+            None => {
+                let all: BTreeSet<SpaceId> = recovery.named_spaces().chain(found.clone()).collect();
+                let row = |id: &SpaceId| {
+                    build!(Recoverable {
+                        space: id.to_string(),
+                        name: recovery.name_of(id),
+                        found: found.contains(id),
+                        folder: self.folder_of(id).map(|dir| dir.display().to_string()),
+                    })
+                };
+                Ok(Reply::Recoverable { spaces: all.iter().map(row).collect() })
+            }
+        };
+        self.cx.push(Output::Answer { id: recovery.command, result });
+    }
+}

@@ -1,0 +1,265 @@
+//! Checks that keepers have the shards which they claim to have (NODE-45).
+//!
+//! Devices and keepers audit each connected keeper themselves, so nobody has to believe an
+//! accusation. An *audit* asks which of some random segments the keeper has. It then asks for the
+//! info of the first one, and for a random block of its shard. The name of the segment proves the
+//! info, and the info proves the block.
+//!
+//! | The keeper is | after a pass | after a failure |
+//! |---|---|---|
+//! | trusted | trusted | suspect |
+//! | suspect | trusted | distrusted |
+//! | distrusted | trusted, after [`PROBATION`] passes in a row | distrusted |
+//!
+//! After a failure, audits name the segment and ask for the same block. An honest keeper then finds
+//! the damage, and no longer claims that shard. A distrusted keeper gets no shards, and its shards
+//! do not count. Devices still read from it, since they check what they read.
+//!
+//! A disconnection during an audit proves nothing, so the next audit asks for the same block. A
+//! keeper that interrupts [`INTERRUPTIONS`] audits in a row, over an hour or more, is distrusted.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use cs_identity::NodeId;
+use cs_store::segment::{Piece, SegmentInfo};
+
+use crate::context::Context;
+use crate::keepers::{Question, Segment, info_of, proves, segments_from, shards_in};
+use crate::space::Space;
+use cs_proto::wire::FoundChunk;
+
+/// The key prefix of distrusted keepers. The IDs of the space and the keeper follow. The row has
+/// the segment of the last failure.
+const DISTRUSTED: &[u8] = b"kept-distrusted/";
+
+/// The time between two audits of a trusted keeper.
+const INTERVAL: Duration = Duration::from_secs(60 * 60);
+/// The time between two audits of a keeper that is distrusted, or had nothing to prove.
+const SHORT_INTERVAL: Duration = Duration::from_secs(5 * 60);
+/// The time to the audit of a keeper that has connected, or has become suspect.
+const SOON: Duration = Duration::from_secs(30);
+/// An audit without an answer fails after this time. A keeper's rate limit may hold an answer back
+/// for hours.
+const PATIENCE: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// How many audits in a row a distrusted keeper must pass.
+const PROBATION: u8 = 6;
+
+/// How many interrupted audits in a row make a keeper distrusted.
+const INTERRUPTIONS: u32 = 8;
+
+/// How many segments an audit names. Among many keepers, each has only some of the segments.
+const CANDIDATES: usize = 16;
+
+/// The audits of a member.
+#[derive(Default)]
+pub(crate) struct Auditing {
+    /// When the next audit of each connected keeper begins, or the running one fails.
+    at: BTreeMap<NodeId, Duration>,
+    /// The keepers that are suspect or distrusted.
+    doubts: BTreeMap<NodeId, Doubt>,
+    /// The keepers that had no audit since they last connected.
+    unaudited: BTreeSet<NodeId>,
+}
+
+struct Doubt {
+    segment: Segment,
+    /// The blocks that were wrong, if they are known.
+    piece: Option<Piece>,
+    /// For a distrusted keeper: how many more audits it must pass.
+    probation: Option<u8>,
+    /// How many audits in a row were interrupted, and when the first one was.
+    interrupted: Option<(u32, Duration)>,
+}
+
+/// What an audit has asked for.
+pub(crate) enum Step {
+    Claims { candidates: Vec<Segment> },
+    Info { segment: Segment, shard: usize },
+    Proof { segment: Segment, piece: Piece, info: Box<SegmentInfo> },
+}
+
+impl Auditing {
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        self.at.values().min().copied()
+    }
+
+    pub(crate) fn keeper_connected(&mut self, now: Duration, keeper: NodeId) {
+        // A keeper must not escape all audits by short connections.
+        self.at.insert(keeper, if self.unaudited.insert(keeper) { now + SOON } else { now });
+    }
+
+    pub(crate) fn keeper_gone(&mut self, keeper: &NodeId) {
+        self.at.remove(keeper);
+    }
+}
+
+impl Space {
+    /// Whether a keeper has failed audits, so that its shards do not count.
+    pub(crate) fn distrusts(&self, keeper: &NodeId) -> bool {
+        self.keepers.auditing.doubts.get(keeper).is_some_and(|doubt| doubt.probation.is_some())
+    }
+
+    fn distrusted_key(&self, keeper: &[u8]) -> Vec<u8> {
+        [DISTRUSTED, self.id.as_bytes(), keeper].concat()
+    }
+
+    /// Loads the keepers that were distrusted in earlier runs.
+    pub(crate) fn load_distrusted(&mut self, cx: &Context) {
+        let doubt = |keeper: NodeId| {
+            let segment = cx.store.local(&self.distrusted_key(keeper.as_bytes()))?.try_into().ok()?;
+            Some((keeper, Doubt { segment, piece: None, probation: Some(PROBATION), interrupted: None }))
+        };
+        self.keepers.auditing.doubts = self.all_keepers().into_iter().filter_map(doubt).collect();
+    }
+
+    /// Makes a connected keeper suspect, since it could not show these bytes of a segment.
+    pub(crate) fn suspect(&mut self, now: Duration, keeper: NodeId, segment: Segment, piece: Option<Piece>) {
+        let is_audited = self.is_audited(keeper);
+        let Auditing { at, doubts, .. } = &mut self.keepers.auditing;
+        if at.contains_key(&keeper) && !doubts.contains_key(&keeper) && !is_audited {
+            doubts.insert(keeper, Doubt { segment, piece, probation: None, interrupted: None });
+            at.insert(keeper, now + SOON);
+        }
+    }
+
+    fn is_audited(&self, keeper: NodeId) -> bool {
+        self.keepers.questions.open_to(keeper).any(|(_, question)| matches!(question, Question::Audit(_)))
+    }
+
+    pub(crate) fn on_auditing_timeout(&mut self, cx: &mut Context) {
+        let due = self.keepers.auditing.at.iter().filter(|(_, at)| **at <= cx.now);
+        for keeper in due.map(|(keeper, _)| *keeper).collect::<Vec<_>>() {
+            if self.is_audited(keeper) {
+                self.end_questions(cx, keeper);
+            } else {
+                self.begin_audit(cx, keeper);
+            }
+        }
+    }
+
+    fn begin_audit(&mut self, cx: &mut Context, keeper: NodeId) {
+        let start = cx.random();
+        let list = if self.keeps.is_some() { self.shelf_list() } else { self.sound_key(&[]) };
+        let known = segments_from(cx, &list, &start, CANDIDATES);
+        let auditing = &mut self.keepers.auditing;
+        auditing.unaudited.remove(&keeper);
+        let doubted = auditing.doubts.get(&keeper).map(|doubt| doubt.segment);
+        let candidates: Vec<Segment> = doubted.into_iter().chain(known).collect();
+        if candidates.is_empty() {
+            auditing.at.insert(keeper, cx.now + SHORT_INTERVAL);
+            return;
+        }
+        auditing.at.insert(keeper, cx.now + PATIENCE);
+        let names = candidates.concat();
+        self.find_doubting(cx, keeper, &names, doubted, Question::Audit(Step::Claims { candidates }));
+    }
+
+    /// Takes a keeper's answer in an audit, and asks the next question.
+    pub(crate) fn continue_audit(
+        &mut self,
+        cx: &mut Context,
+        keeper: NodeId,
+        step: Step,
+        found: &[FoundChunk],
+        data: Option<Vec<u8>>,
+    ) {
+        if !self.keepers.auditing.at.contains_key(&keeper) {
+            return self.interrupt_audit(cx, keeper, &step);
+        }
+        let chance = u64::from_le_bytes(*cx.random().first_chunk().expect("32 bytes"));
+        let doubt = self.keepers.auditing.doubts.get(&keeper);
+        let wrong_in = |segment| doubt.filter(|doubt| doubt.segment == segment)?.piece;
+        match step {
+            Step::Claims { candidates } => {
+                let claim = |segment: Segment| {
+                    let claimed = found.iter().find(|found| found.segment.0 == segment)?.shards;
+                    let any =
+                        shards_in(claimed).nth(chance.checked_rem(claimed.count_ones().into())? as usize)?;
+                    let again = wrong_in(segment).filter(|piece| claimed & 1 << piece.shard != 0);
+                    Some((segment, again.map_or(any, |piece| piece.shard)))
+                };
+                let Some((segment, shard)) = candidates.into_iter().find_map(claim) else {
+                    return self.pass_audit(cx, keeper, SHORT_INTERVAL);
+                };
+                self.read_info(cx, keeper, &segment, Question::Audit(Step::Info { segment, shard }));
+            }
+            Step::Info { segment, shard } => {
+                let Some(info) = info_of(&segment, data) else {
+                    return self.fail_audit(cx, keeper, segment, None);
+                };
+                let again = wrong_in(segment).filter(|piece| piece.shard == shard);
+                let piece = again.unwrap_or_else(|| info.audit(shard, chance));
+                let step = Step::Proof { segment, piece, info: Box::new(info) };
+                self.read_shard(cx, keeper, &segment, piece, Question::Audit(step));
+            }
+            Step::Proof { segment, piece, info } => {
+                if data.is_some_and(|data| proves(&info, piece, &data)) {
+                    self.pass_audit(cx, keeper, INTERVAL);
+                } else {
+                    self.fail_audit(cx, keeper, segment, Some(piece));
+                }
+            }
+        }
+    }
+
+    /// Ends an audit without a failure. If the keeper is trusted then, the next one is after `wait`.
+    fn pass_audit(&mut self, cx: &mut Context, keeper: NodeId, wait: Duration) {
+        let Auditing { at, doubts, .. } = &mut self.keepers.auditing;
+        if let Some(Doubt { probation: Some(left @ 2..), interrupted, .. }) = doubts.get_mut(&keeper) {
+            (*left, *interrupted) = (*left - 1, None);
+            at.insert(keeper, cx.now + SHORT_INTERVAL);
+            return;
+        }
+        at.insert(keeper, cx.now + wait);
+        if doubts.remove(&keeper).is_some_and(|doubt| doubt.probation.is_some()) {
+            cx.store.remove_local(&self.distrusted_key(keeper.as_bytes()));
+            self.compare_soon(cx.now);
+            self.keepers.confirmed.doubt_soon(cx.now);
+            self.store_soon(cx.now);
+        }
+    }
+
+    /// Ends an audit during which the keeper has disconnected.
+    fn interrupt_audit(&mut self, cx: &mut Context, keeper: NodeId, step: &Step) {
+        let (segment, piece) = match step {
+            Step::Claims { candidates } => (candidates[0], None),
+            Step::Info { segment, .. } => (*segment, None),
+            Step::Proof { segment, piece, .. } => (*segment, Some(*piece)),
+        };
+        let new = Doubt { segment, piece, probation: None, interrupted: None };
+        let doubt = self.keepers.auditing.doubts.entry(keeper).or_insert(new);
+        if doubt.segment != segment || piece.is_some() {
+            (doubt.segment, doubt.piece) = (segment, piece);
+        }
+        let (count, since) = doubt.interrupted.get_or_insert((0, cx.now));
+        *count += 1;
+        if *count >= INTERRUPTIONS && cx.now >= *since + INTERVAL {
+            self.begin_probation(cx, keeper, segment, piece);
+        }
+    }
+
+    fn fail_audit(&mut self, cx: &mut Context, keeper: NodeId, segment: Segment, piece: Option<Piece>) {
+        let auditing = &mut self.keepers.auditing;
+        if auditing.doubts.contains_key(&keeper) {
+            auditing.at.insert(keeper, cx.now + SHORT_INTERVAL);
+            self.begin_probation(cx, keeper, segment, piece);
+        } else {
+            self.suspect(cx.now, keeper, segment, piece);
+        }
+    }
+
+    fn begin_probation(&mut self, cx: &mut Context, keeper: NodeId, segment: Segment, piece: Option<Piece>) {
+        let doubt = Doubt { segment, piece, probation: Some(PROBATION), interrupted: None };
+        let before = self.keepers.auditing.doubts.insert(keeper, doubt);
+        cx.store.put_local(&self.distrusted_key(keeper.as_bytes()), &segment);
+        if before.is_some_and(|before| before.probation.is_some()) {
+            return;
+        }
+        self.compare_soon(cx.now);
+        if self.keeps.is_none() {
+            self.forget_confirmed(cx);
+        }
+    }
+}

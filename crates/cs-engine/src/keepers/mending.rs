@@ -1,0 +1,348 @@
+//! Finds lost shards, and decides which keeper rebuilds them. Keepers do this among themselves, and
+//! need no key for it (NODE-21).
+//!
+//! A keeper begins a *round* every hour, and 30 s after a keeper connected, disconnected, lost
+//! something or got more room. It asks the keepers that it trusts about all its segments, and takes
+//! a `census` of each. Then it repairs the incomplete ones, the most endangered first.
+//!
+//! | Step | Next step |
+//! |---|---|
+//! | a pause | ask about the next page, or else the next incomplete segment, or else end the round |
+//! | asking about a page | a pause |
+//! | asking before a repair | `rebuilding` if a shard is still missing, or else a pause |
+//! | rebuilding | ask whether the shard has arrived, or a pause after a failure |
+//! | asking after a repair | a pause that keeps to the limit of bandwidth |
+//!
+//! The keepers of a segment have a random rank. At first, each repairs the segments for which it is
+//! the first. With each further round, it also takes those of the next rank. So a keeper with
+//! nothing left to do takes over from those that are slow, or do not work at all.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use cs_identity::NodeId;
+
+use crate::context::{Context, at_the_latest};
+use crate::health::healing::{Of, Trouble};
+use crate::keepers::census::{Census, Claims, draw};
+use crate::keepers::inventory::{Row, Walk};
+use crate::keepers::rebuilding::Job;
+use crate::keepers::{Question, Segment, code_of};
+use crate::space::Space;
+use cs_proto::wire::FoundChunk;
+
+/// The time between two rounds.
+const INTERVAL: Duration = Duration::from_secs(60 * 60);
+/// While no keeper is away, a large vault waits this long for each [`PAGE`] of its segments instead.
+/// So the traffic of rounds does not grow with the vault.
+const INTERVAL_FOR_PAGE: Duration = Duration::from_secs(60);
+/// The time to the next round after a change among the keepers, or after an unfinished round.
+const SETTLING: Duration = Duration::from_secs(30);
+/// The shortest pause. It lets the node do other work.
+const MOMENT: Duration = Duration::from_millis(1);
+
+/// The most segments in one question.
+const PAGE: usize = 512;
+
+/// The most segments that a round repairs. The next round finds the others.
+const MOST_REPAIRS: usize = 8192;
+
+/// The most bytes a second that a keeper rebuilds.
+const RATE: u64 = 8_000_000;
+
+/// The work of a keeper on incomplete segments.
+#[derive(Default)]
+pub(crate) struct Mending {
+    /// When the next round begins, if the last one is over by then.
+    round_at: Option<Duration>,
+    step: Step,
+    round: Round,
+    /// The last rank for which this keeper repairs.
+    rank: usize,
+    /// Keepers through which a repair has failed. Others are used while they suffice.
+    pub(crate) avoided: BTreeSet<NodeId>,
+    /// The keepers that have refused a segment. They may know that it was purged, and take others.
+    refused: BTreeMap<Segment, Vec<NodeId>>,
+    /// How many segments nobody could rebuild in the last round.
+    hopeless: usize,
+    /// The number of shards that this keeper has rebuilt since it started.
+    pub(crate) rebuilt: u64,
+}
+
+#[derive(Default)]
+enum Step {
+    #[default]
+    Idle,
+    Pause {
+        until: Duration,
+    },
+    /// `questions` ends the wait for a keeper that does not answer.
+    Asking {
+        why: Why,
+        claims: BTreeMap<Segment, Claims>,
+        unanswered: usize,
+    },
+    Rebuilding(Box<Job>),
+}
+
+#[derive(Clone, Copy)]
+enum Why {
+    Page,
+    BeforeRepair,
+    AfterRepair { to: NodeId, shard: usize, length: u32 },
+}
+
+#[derive(Default)]
+struct Round {
+    /// The position in the list of segments. `None` after its end.
+    walk: Option<Walk>,
+    pages: u32,
+    repairs: BTreeSet<Planned>,
+    /// Whether a segment lacks a shard that some keeper could take.
+    has_incomplete: bool,
+    /// Whether another round could do more.
+    is_unfinished: bool,
+    hopeless: usize,
+}
+
+/// A segment that waits for its repair. The fields give the order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Planned {
+    /// How many further shards it can lose.
+    spare: u32,
+    rank: usize,
+    /// Gives each keeper another order, so that two of them rarely work on one segment.
+    draw: [u8; 32],
+    segment: Segment,
+    /// The most free room of a keeper that could take the shard.
+    free: u64,
+}
+
+impl Mending {
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        match &self.step {
+            Step::Idle => self.round_at,
+            Step::Pause { until } => Some(*until),
+            Step::Asking { .. } => None,
+            Step::Rebuilding(job) => Some(job.until),
+        }
+    }
+
+    pub(crate) fn job(&mut self) -> Option<&mut Job> {
+        if let Step::Rebuilding(job) = &mut self.step { Some(job) } else { None }
+    }
+
+    /// Pauses for the time that these bytes take at [`RATE`].
+    fn pause(&mut self, now: Duration, bytes: u32) {
+        self.step =
+            Step::Pause { until: now + MOMENT + Duration::from_millis(u64::from(bytes) * 1000 / RATE) };
+    }
+
+    /// Whether a keeper may be chosen for a rebuilt shard of this segment.
+    pub(crate) fn may_send(&self, segment: &Segment, keeper: &NodeId) -> bool {
+        !self.avoided.contains(keeper) && self.refused.get(segment).is_none_or(|by| !by.contains(keeper))
+    }
+
+    /// Notes a refusal. The next round chooses another keeper for the segment.
+    pub(crate) fn note_refusal(&mut self, segment: Segment, keeper: NodeId) {
+        self.refused.entry(segment).or_default().push(keeper);
+        self.round.is_unfinished = true;
+    }
+
+    fn avoid(&mut self, keeper: NodeId) {
+        self.round.is_unfinished |= self.avoided.insert(keeper);
+    }
+}
+
+impl Space {
+    /// Plans a round after a change among the keepers.
+    pub(crate) fn compare_soon(&mut self, now: Duration) {
+        if self.shelf.is_some() {
+            at_the_latest(&mut self.keepers.mending.round_at, now + SETTLING);
+        }
+    }
+
+    pub(crate) fn on_mending_timeout(&mut self, cx: &mut Context) {
+        while self.keepers.mending.timeout().is_some_and(|at| at <= cx.now) {
+            let mending = &mut self.keepers.mending;
+            if let Step::Idle = mending.step {
+                mending.round = Round { walk: Some(Walk::default()), ..Round::default() };
+                mending.round_at = None;
+                mending.pause(cx.now, 0);
+            } else if let Some(job) = mending.job() {
+                let silent = job.awaited();
+                self.fail_repair(cx, Some(silent));
+            } else {
+                self.continue_round(cx);
+            }
+        }
+    }
+
+    fn continue_round(&mut self, cx: &mut Context) {
+        self.keepers.mending.pause(cx.now, 0);
+        if let Some(mut walk) = self.keepers.mending.round.walk.take() {
+            let page = self.next_segments(cx, &mut walk, PAGE);
+            let round = &mut self.keepers.mending.round;
+            if !page.is_empty() {
+                (round.walk, round.pages) = (Some(walk), round.pages + 1);
+                self.ask_for_claims(cx, &page, Why::Page);
+            }
+        } else if let Some(Planned { segment, free, .. }) = self.keepers.mending.round.repairs.pop_first() {
+            match self.info_here(&segment) {
+                Some(info) if free <= info.shard_length().into() => {}
+                // Another keeper may have repaired it meanwhile, or a lost one may be back.
+                Some(_) => self.ask_for_claims(cx, &[segment], Why::BeforeRepair),
+                None => _ = self.check_own_some(cx, &[segment]),
+            }
+        } else {
+            self.end_round(cx);
+        }
+    }
+
+    fn end_round(&mut self, cx: &mut Context) {
+        let are_all_here = self.expected_back(cx).is_empty();
+        let mending = &mut self.keepers.mending;
+        let Round { pages, has_incomplete, is_unfinished, hopeless, .. } = mending.round;
+        let rest = if are_all_here { INTERVAL.max(INTERVAL_FOR_PAGE * pages) } else { INTERVAL };
+        at_the_latest(&mut mending.round_at, cx.now + if is_unfinished { SETTLING } else { rest });
+        (mending.step, mending.rank) = (Step::Idle, if has_incomplete { mending.rank + 1 } else { 0 });
+        if !is_unfinished {
+            mending.avoided.clear();
+            mending.refused.clear();
+        }
+        if !has_incomplete && hopeless == 0 {
+            cx.healed(Trouble::Shards, Of::Space(self.id));
+        }
+        if std::mem::replace(&mut mending.hopeless, hopeless) < hopeless {
+            // Devices that have the files send them again. The remaining shards stay, since a
+            // keeper that seems to have lost a shard may still have it.
+            self.report_loss(cx);
+        }
+    }
+
+    fn ask_for_claims(&mut self, cx: &mut Context, segments: &[Segment], why: Why) {
+        let (keepers, names) = (self.trusted_keepers(), segments.concat());
+        let claims = segments.iter().map(|segment| (*segment, Claims::new())).collect();
+        self.keepers.mending.step = Step::Asking { why, claims, unanswered: keepers.len() };
+        keepers.iter().for_each(|keeper| self.find_at(cx, *keeper, &names, Question::Compare));
+        self.judge_if_answered(cx);
+    }
+
+    /// Takes another keeper's answer about which shards it has.
+    pub(crate) fn take_claims(&mut self, cx: &mut Context, from: NodeId, found: &[FoundChunk]) {
+        let Step::Asking { claims, unanswered, .. } = &mut self.keepers.mending.step else { return };
+        let found: BTreeMap<Segment, u64> = found.iter().map(|it| (it.segment.0, it.shards)).collect();
+        for (segment, claims) in claims {
+            claims.insert(from, found.get(segment).copied().unwrap_or(0));
+        }
+        *unanswered -= 1;
+        self.judge_if_answered(cx);
+    }
+
+    fn judge_if_answered(&mut self, cx: &mut Context) {
+        let Step::Asking { why, claims, unanswered: 0 } = &mut self.keepers.mending.step else { return };
+        let (why, claims) = (*why, std::mem::take(claims));
+        self.keepers.mending.pause(cx.now, 0);
+        let trusted = self.trusted_keepers();
+        // A keeper that has connected since the question has no claims, and counts as away.
+        let away = [&trusted[..], &self.expected_back(cx)].concat();
+        for (segment, mut claims) in claims {
+            let Some(row) = self.shards_here(cx, &segment) else { continue };
+            claims.retain(|keeper, _| trusted.contains(keeper));
+            claims.insert(cx.me, row.shards);
+            let key = self.census_key(&segment);
+            let last = cx.store.local(&key);
+            let census = Census::new(row.total, claims, &away, last.as_deref());
+            let stored = census.to_bytes();
+            if last.as_ref() != Some(&stored) {
+                cx.store.put_local(&key, &stored);
+            }
+            match why {
+                Why::Page => self.plan_repair(cx, segment, row, &census),
+                Why::BeforeRepair => self.begin_repair(cx, segment, &census),
+                Why::AfterRepair { to, shard, length } => {
+                    let has_arrived = census.claims.get(&to).is_some_and(|shards| shards & 1 << shard != 0);
+                    self.end_repair(cx, to, has_arrived, length);
+                }
+            }
+        }
+    }
+
+    /// Plans the repair of a segment, if it needs one and this keeper is responsible.
+    fn plan_repair(&mut self, cx: &mut Context, segment: Segment, row: Row, census: &Census) {
+        let (present, missing) = (census.present(), census.missing());
+        if missing == 0 && row.damaged == 0 {
+            self.keepers.mending.refused.remove(&segment);
+            return;
+        }
+        if !self.are_enough(&segment, row, present) {
+            let is_hopeless = !self.are_enough(&segment, row, present | !missing);
+            self.keepers.mending.round.hopeless += usize::from(is_hopeless);
+            return;
+        }
+        if row.damaged != 0 && self.are_enough(&segment, row, present & !missing) {
+            self.remove_damaged(cx, &segment, row);
+        }
+        let takers = self.offers_with_own().filter(|(keeper, _)| !census.holders.contains(&Some(*keeper)));
+        let free = takers.map(|(_, offer)| offer.free).max().filter(|_| missing != 0);
+        let (Some(free), Some(rank)) = (free, census.rank(&segment, &cx.me)) else { return };
+        let Mending { round, rank: last_rank, .. } = &mut self.keepers.mending;
+        round.has_incomplete = true;
+        if rank > *last_rank {
+            round.is_unfinished = true;
+            return;
+        }
+        let spare = present.count_ones().saturating_sub(row.enough.into());
+        round.repairs.insert(Planned { spare, rank, draw: draw(&segment, &cx.me), segment, free });
+        if round.repairs.len() > MOST_REPAIRS {
+            round.repairs.pop_last();
+        }
+    }
+
+    /// Whether a segment can be computed from these shards. A code with local parities can often do
+    /// that with fewer shards than `row.enough`, which is the worst case.
+    fn are_enough(&self, segment: &Segment, row: Row, shards: u64) -> bool {
+        let (have, lack): (Vec<usize>, Vec<usize>) =
+            (0..row.total.into()).partition(|shard| shards & 1 << shard != 0);
+        let code = || code_of(self.info_here(segment)?.coding);
+        have.len() >= row.enough.into() || code().is_some_and(|code| code.repair(&have, &lack).is_ok())
+    }
+
+    fn begin_repair(&mut self, cx: &mut Context, segment: Segment, census: &Census) {
+        if let Some(job) = self.plan_job(segment, census, cx.now) {
+            self.keepers.mending.step = Step::Rebuilding(Box::new(job));
+            cx.trouble(Trouble::Shards, Of::Space(self.id));
+            self.read_sources(cx);
+        }
+    }
+
+    /// Asks whether the rebuilt shard has arrived. A keeper that only says that it stores shards
+    /// would otherwise get them again and again.
+    pub(crate) fn check_repair(&mut self, cx: &mut Context) {
+        let Some(job) = self.keepers.mending.job() else { return };
+        let why = Why::AfterRepair { to: job.to, shard: job.shard, length: job.info.shard_length() };
+        let segment = job.segment;
+        self.ask_for_claims(cx, &[segment], why);
+    }
+
+    fn end_repair(&mut self, cx: &mut Context, to: NodeId, has_arrived: bool, length: u32) {
+        let mending = &mut self.keepers.mending;
+        mending.pause(cx.now, length);
+        if !has_arrived {
+            return mending.avoid(to);
+        }
+        // The segment may lack more shards.
+        mending.round.is_unfinished = true;
+        mending.rebuilt += 1;
+        cx.healed(Trouble::Shards, Of::Space(self.id));
+    }
+
+    /// Gives up the running repair. `cause` is the keeper through which it has failed.
+    pub(crate) fn fail_repair(&mut self, cx: &Context, cause: Option<NodeId>) {
+        self.keepers.questions.withdraw(|question| matches!(question, Question::Rebuild(_)));
+        let mending = &mut self.keepers.mending;
+        let length = mending.job().map_or(0, |job| job.info.shard_length());
+        mending.pause(cx.now, length);
+        cause.into_iter().for_each(|keeper| mending.avoid(keeper));
+    }
+}

@@ -1,0 +1,169 @@
+//! Goes through all files, to find the segments in use and to repack some of them. This is called a
+//! *sweep*.
+//!
+//! The weekly `renewal` repacks segments of which less than half is in use, and those with less
+//! redundancy than a policy asks for. A purge repacks all segments that have chunks of the purged
+//! path. To repack a segment, this module marks its chunks as missing. So `storing` sends the
+//! chunks in use in new segments, and the old segment is not renewed.
+//!
+//! A chunk may also be in another old segment, which is then used instead. That one may be half
+//! empty too, so a renewal repeats its search until it finds no further segment to repack.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cs_crypto::sealed::CHUNK_OVERHEAD;
+use cs_identity::{NodeId, OpId};
+use cs_store::segment::MAX_SEGMENT;
+
+use crate::context::Context;
+use crate::health::upkeep::Improved;
+use crate::keepers::inventory::SEGMENTS_OF_CHUNK;
+use crate::keepers::{Question, Segment, info_of};
+use crate::space::Space;
+use cs_folder::{ChunkId, ChunkRef};
+
+/// A search through all files.
+#[derive(Debug, Default)]
+pub(crate) struct Sweep {
+    /// The segments in use, each with the number of its bytes that are in use.
+    in_use: BTreeMap<Segment, u64>,
+    /// A keeper that has the info of a segment.
+    holders: BTreeMap<Segment, NodeId>,
+    /// The segments whose chunks count as missing.
+    pub(crate) emptied: BTreeSet<Segment>,
+    /// Segments in use whose code survives fewer losses than the policy of a file asks for.
+    pub(crate) weak: BTreeSet<Segment>,
+    /// The segments whose sizes were asked for.
+    asked: BTreeSet<Segment>,
+    /// The number of unanswered questions about the sizes of segments.
+    unweighed: usize,
+    /// The total and the used bytes of each half-empty segment.
+    weights: BTreeMap<Segment, (u64, u64)>,
+    step: Step,
+    /// How many times the search was repeated.
+    repeats: usize,
+    /// For a purge: the ID of its order, and the chunks of the purged path. Chunks that other files
+    /// also use are noted in `shared`.
+    purge: Option<(OpId, BTreeSet<ChunkId>)>,
+    pub(crate) shared: BTreeSet<ChunkId>,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+enum Step {
+    /// Finds the segments in use, and their used bytes. Packs the chunks of emptied segments again.
+    #[default]
+    Finding,
+    /// Compares the used bytes with the sizes of the segments. The search knew of this many emptied
+    /// segments.
+    Weighing { emptied: usize },
+}
+
+/// The result of a sweep.
+pub(crate) enum Swept {
+    /// A renewal: the segments in use.
+    InUse(Vec<Segment>),
+    /// A purge: nothing in these segments is in use any more.
+    Emptied(OpId, Box<Sweep>),
+}
+
+impl Sweep {
+    /// Begins to repack these segments, without the chunks that only a purged path had.
+    pub(crate) fn purge(order: OpId, emptied: BTreeSet<Segment>, purged: BTreeSet<ChunkId>) -> Self {
+        Self { emptied, purge: Some((order, purged)), ..Self::default() }
+    }
+
+    /// Notes a chunk of a file, and the segment that has it.
+    pub(crate) fn note(&mut self, chunk: &ChunkRef, segment: Option<Segment>) {
+        if self.purge.as_ref().is_some_and(|(_, purged)| purged.contains(&chunk.id)) {
+            self.shared.insert(chunk.id);
+        }
+        if let Some(segment) = segment {
+            *self.in_use.entry(segment).or_default() += u64::from(chunk.len) + CHUNK_OVERHEAD as u64;
+        }
+    }
+
+    pub(crate) fn note_holder(&mut self, segment: Segment, keeper: NodeId) {
+        self.holders.insert(segment, keeper);
+    }
+
+    /// Ends a search. Returns the segments whose sizes are needed, each with a keeper to ask.
+    fn begin_weighing(&mut self) -> Vec<(Segment, NodeId)> {
+        self.step = Step::Weighing { emptied: self.emptied.len() };
+        if self.repeats == 0 {
+            // Only once, since a new segment may be weak too.
+            self.emptied.append(&mut self.weak);
+        }
+        // A segment with more bytes than this cannot be half empty.
+        let small = self.in_use.iter().filter(|(_, bytes)| **bytes < MAX_SEGMENT as u64 / 2);
+        let held = small.filter_map(|(segment, _)| Some((*segment, *self.holders.get(segment)?)));
+        let questions: Vec<_> = held.filter(|(segment, _)| self.asked.insert(*segment)).collect();
+        self.unweighed = questions.len();
+        questions
+    }
+}
+
+impl Space {
+    /// Continues a sweep after the search has gone through all files. Returns the result at its
+    /// end.
+    pub(crate) fn sweep_on(&mut self, cx: &mut Context) -> Option<Swept> {
+        let storing = &mut self.keepers.storing;
+        let is_over = storing.is_search_over();
+        let mut sweep = storing.sweep.take_if(|sweep| is_over && sweep.unweighed == 0)?;
+        if !self.has_everything() {
+            // Something changed in the meantime. The sweep is dropped, and the next one starts from
+            // the beginning.
+            return None;
+        }
+        if let Some((order, _)) = sweep.purge {
+            sweep.emptied.retain(|segment| !sweep.in_use.contains_key(segment));
+            return Some(Swept::Emptied(order, Box::new(sweep)));
+        }
+        match sweep.step {
+            Step::Finding => {
+                let questions = sweep.begin_weighing();
+                self.keepers.storing.sweep = Some(sweep);
+                for (segment, keeper) in questions {
+                    self.read_info(cx, keeper, &segment, Question::Weigh(segment));
+                }
+                self.sweep_on(cx)
+            }
+            Step::Weighing { emptied }
+                if emptied < sweep.emptied.len() && sweep.repeats < SEGMENTS_OF_CHUNK =>
+            {
+                sweep.in_use.clear();
+                (sweep.step, sweep.repeats) = (Step::Finding, sweep.repeats + 1);
+                self.keepers.storing.sweep = Some(sweep);
+                self.look_for_all(cx.now);
+                None
+            }
+            Step::Weighing { .. } => {
+                sweep.weights.retain(|segment, _| !sweep.in_use.contains_key(segment));
+                let weights = || sweep.weights.values();
+                cx.improved(
+                    Improved::Segments,
+                    weights().map(|it| it.0).sum(),
+                    weights().map(|it| it.1).sum(),
+                );
+                Some(Swept::InUse(sweep.in_use.into_keys().collect()))
+            }
+        }
+    }
+
+    /// Takes the info of a segment. If less than half of the segment is in use, repacks it.
+    pub(crate) fn weighed(&mut self, cx: &mut Context, segment: Segment, info: Option<Vec<u8>>) {
+        let Some(sweep) = self.keepers.storing.sweep.as_mut().filter(|sweep| sweep.unweighed > 0) else {
+            return;
+        };
+        sweep.unweighed -= 1;
+        if let Some(info) = info_of(&segment, info) {
+            let all: u64 = info.chunks.iter().map(|chunk| u64::from(chunk.length)).sum();
+            if let Some(used) = sweep.in_use.get(&segment).filter(|used| **used * 2 < all) {
+                sweep.weights.insert(segment, (all, *used));
+                sweep.emptied.insert(segment);
+            }
+        }
+        if sweep.unweighed == 0 {
+            self.end_sweep(cx);
+        }
+    }
+}

@@ -1,0 +1,43 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+
+mod archive;
+mod changes;
+mod clocks;
+mod commands;
+mod commented;
+mod context;
+mod copying;
+mod full_disk;
+mod guests;
+mod health;
+mod joining;
+mod json;
+mod keepers;
+mod leaving;
+mod limits;
+mod logs;
+mod machine;
+mod merging;
+mod network;
+mod node;
+mod overview;
+mod parts;
+mod pausing;
+mod peers;
+mod people;
+mod ports;
+mod purging;
+mod rendering;
+mod shortening;
+mod space;
+
+pub use commands::check_ticket;
+pub use context::Entropy;
+pub use cs_folder::{FolderCommand, FolderEvent};
+pub use machine::{Config, NodeCore, PeerFault};
+pub use network::Network;
+pub use overview::Overview;
+pub use ports::{CommandId, Event, Input, Moved, Output, SessionId, Severity};
+#[doc(hidden)]
+pub use {guests::overlaps, json::rounded};

@@ -1,0 +1,267 @@
+//! The log of this device, and the logs of other devices for `cosync logs --all` (NODE-29).
+//!
+//! Each device keeps its newest events as lines of text. It stores them with each warning, each
+//! hour and when it stops, so that a crash loses no warning. It sends all of them to other devices
+//! of the same person. A member that manages a space gets the lines about that space. No line holds
+//! an address, a code or a key.
+//!
+//! A command that wants the logs of others becomes a [`Gathering`]. It ends when all devices have
+//! answered, or after [`PATIENCE`].
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use cs_identity::{NodeId, Rights, SpaceId};
+use cs_transport::wire::Lane;
+
+use crate::archive::Archive;
+use crate::commands::Answer;
+use crate::context::Context;
+use crate::node::Node;
+use crate::ports::{CommandId, Event, Output, Severity};
+use cs_proto::api::{LogLine, Logs, Problem, ProblemCode, Reply};
+use cs_proto::build;
+use cs_proto::wire::{ABILITY_LOGS, MAX_LINES, Message, Noted};
+
+/// The number of lines that a device keeps.
+const KEPT: usize = 2_000;
+
+/// The key prefix of the lines in the store. The number of the line modulo [`KEPT`] follows.
+const JOURNAL: &[u8] = b"journal/";
+
+/// The longest line, in bytes.
+const MAX_TEXT: usize = 300;
+
+/// The time that other devices have to answer.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// The newest lines of this device.
+#[derive(Debug, Default)]
+pub(crate) struct Journal {
+    lines: VecDeque<Line>,
+    /// The numbers of the next line, and of the first line that the store lacks.
+    next: u64,
+    saved: u64,
+}
+
+#[derive(Clone, Debug)]
+struct Line {
+    unix_ms: u64,
+    severity: Severity,
+    space: Option<SpaceId>,
+    text: String,
+}
+
+/// A line in the store: its number, time, severity, space and text.
+type Row = (u64, u64, u8, Option<[u8; 32]>, String);
+
+impl Journal {
+    pub(crate) fn load(store: &Archive) -> Self {
+        let rows = store.local_prefix(JOURNAL).into_iter();
+        let mut rows: Vec<Row> = rows.filter_map(|(_, row)| minicbor::decode(&row).ok()).collect();
+        rows.sort_unstable();
+        let next = rows.last().map_or(0, |(number, ..)| number + 1);
+        let line = |(_, unix_ms, severity, space, text): Row| Line {
+            unix_ms,
+            severity: Severity::numbered(severity),
+            space: space.map(SpaceId::from_bytes),
+            text,
+        };
+        Self { lines: rows.into_iter().map(line).collect(), next, saved: next }
+    }
+
+    /// Stores the lines that the store lacks.
+    pub(crate) fn save(&mut self, store: &mut Archive) {
+        for (number, line) in (self.saved..self.next).rev().zip(self.lines.iter().rev()) {
+            let space = line.space.map(|id| *id.as_bytes());
+            let row: Row = (number, line.unix_ms, line.severity as u8, space, line.text.clone());
+            let key = [JOURNAL, &((number % KEPT as u64) as u16).to_be_bytes()].concat();
+            store.put_local(&key, &minicbor::to_vec(row).expect("writing to a vector cannot fail"));
+        }
+        self.saved = self.next;
+    }
+
+    pub(crate) fn note(&mut self, unix_ms: u64, event: &Event) {
+        if self.lines.len() == KEPT {
+            self.lines.pop_front();
+        }
+        self.next += 1;
+        let mut text = event.to_string();
+        text.truncate(text.floor_char_boundary(MAX_TEXT));
+        self.lines.push_back(Line { unix_ms, severity: event.severity(), space: event.space(), text });
+    }
+
+    fn since(&self, unix_ms: u64, severity: Severity) -> impl Iterator<Item = &Line> {
+        self.lines.iter().filter(move |line| line.unix_ms >= unix_ms && line.severity >= severity)
+    }
+}
+
+/// A `logs` command that waits for other devices, and the lines so far.
+#[derive(Debug)]
+pub(crate) struct Gathering {
+    command: CommandId,
+    only: Option<String>,
+    logs: Logs,
+    waiting: BTreeSet<(NodeId, SpaceId)>,
+    pub(crate) until: Duration,
+}
+
+impl Gathering {
+    /// Returns how many devices were asked and have not answered.
+    fn silent_devices(&self) -> u64 {
+        self.waiting.iter().map(|(peer, _)| peer).collect::<BTreeSet<_>>().len() as u64
+    }
+
+    /// Returns all lines, with the names of their devices.
+    fn finish(self, cx: &Context) -> Logs {
+        let silent = self.silent_devices();
+        let mut logs = self.logs;
+        logs.answered = logs.asked - silent;
+        let mut name = cx.namer();
+        logs.lines.iter_mut().for_each(|line| name(&line.device, &mut line.called));
+        if let Some(only) = &self.only {
+            logs.lines.retain(|line| line.called.as_ref() == Some(only) || line.device.starts_with(only));
+        }
+        // Another device of the same person sends all its lines for each common space, so lines
+        // come twice.
+        logs.lines.sort();
+        logs.lines.dedup();
+        logs
+    }
+}
+
+impl Node {
+    /// Handles the command `logs`. `None` means that the answer follows as an output.
+    pub(crate) fn logs(
+        &mut self,
+        command: CommandId,
+        (since_s, level): (Option<u64>, Option<&str>),
+        (all, device): (bool, Option<String>),
+    ) -> Option<Answer> {
+        let Some(severity) = level.map_or(Some(Severity::Info), Severity::named) else {
+            let what = format!("There is no level `{}`.", level.unwrap_or_default());
+            return Some(Err(Problem::new(ProblemCode::Usage, what, "Say `info`, `warn` or `error`.")));
+        };
+        let since_ms =
+            since_s.map_or(0, |since_s| self.cx.unix_ms().saturating_sub(since_s.saturating_mul(1000)));
+        let me = self.cx.me.to_string();
+        let own = self.cx.journal.since(since_ms, severity);
+        let own = own.map(|line| {
+            let space = line.space.and_then(|id| self.spaces.get(&id));
+            let text = space.map_or(line.text.clone(), |space| format!("{}: {}", space.name, line.text));
+            LogLine::new(line.unix_ms, line.severity.name(), &me, &text)
+        });
+        let logs = build!(Logs { lines: own.collect() });
+        let until = self.cx.now + PATIENCE;
+        let mut gathering = Gathering { command, only: device, logs, waiting: BTreeSet::new(), until };
+        if all || gathering.only.is_some() {
+            gathering.waiting = self.ask_for_logs(since_ms, severity);
+            gathering.logs.asked = gathering.silent_devices();
+        }
+        let named =
+            gathering.only.as_ref().and_then(|only| self.device(None, only, &self.cx.petnames()).ok());
+        let is_asked = |device: &NodeId| gathering.waiting.iter().any(|(peer, _)| peer == device);
+        if let Some(device) = named.filter(|device| *device != self.cx.me && !is_asked(device)) {
+            let (code, why) = match self.peers.contains_key(&device) {
+                true => (ProblemCode::Forbidden, "does not show its log to this device"),
+                false => (ProblemCode::Unreachable, "is not connected"),
+            };
+            let hint = "Logs come from connected devices that are yours, or are in a space that you manage.";
+            return Some(Err(Problem::new(code, format!("{} {why}.", self.cx.called(&device)), hint)));
+        }
+        self.gatherings.push(gathering);
+        self.end_gatherings();
+        None
+    }
+
+    /// Asks this person's devices, and all devices in the spaces that this device manages.
+    fn ask_for_logs(&mut self, since_ms: u64, severity: Severity) -> BTreeSet<(NodeId, SpaceId)> {
+        let mut asked = BTreeSet::new();
+        for space in self.spaces.values() {
+            let manages = space.rights_of(&self.cx, &self.cx.me).contains(Rights::MANAGE);
+            let may_ask = |peer: &NodeId| manages || self.is_same_person(peer);
+            let links = space.links.iter().filter(|(_, link)| link.can(ABILITY_LOGS));
+            asked.extend(links.map(|(peer, _)| *peer).filter(may_ask).map(|peer| (peer, space.id)));
+        }
+        for (peer, space) in &asked {
+            let ask = Message::AskLogs { space: (*space).into(), since_ms, severity: severity as u8 };
+            self.spaces[space].send(&mut self.cx, *peer, Lane::Normal, &ask);
+        }
+        asked
+    }
+
+    fn is_same_person(&self, peer: &NodeId) -> bool {
+        let people = self.web_of_trust();
+        let person = |node: &NodeId| people.people().speaks_for(node, self.cx.unix_ms());
+        person(peer).is_some_and(|person_of_peer| person(&self.cx.me) == Some(person_of_peer))
+    }
+
+    /// Sends a member the lines of this device that it may read.
+    pub(crate) fn on_ask_logs(&mut self, peer: NodeId, id: SpaceId, since_ms: u64, severity: u8) {
+        let is_own = self.is_same_person(&peer);
+        let Some(space) = self.spaces.get(&id) else { return };
+        let manages = space.links.get(&peer).is_some_and(|link| link.rights.contains(Rights::MANAGE));
+        let is_for_them = |line: &&Line| is_own || manages && line.space == Some(id);
+        let severity = Severity::numbered(severity);
+        let lines = self.cx.journal.since(since_ms, severity).filter(is_for_them);
+        let noted = |line: &Line| Noted {
+            unix_ms: line.unix_ms,
+            severity: line.severity as u8,
+            text: line.text.clone(),
+        };
+        let mut lines: Vec<Noted> = lines.map(noted).collect();
+        let lines = lines.split_off(lines.len().saturating_sub(MAX_LINES));
+        space.send(&mut self.cx, peer, Lane::Normal, &Message::Logs { space: id.into(), lines });
+    }
+
+    /// Takes the lines of a member. Lines that this device did not ask for are ignored.
+    pub(crate) fn on_logs(&mut self, peer: NodeId, space: SpaceId, lines: &[Noted]) {
+        let device = peer.to_string();
+        for gathering in &mut self.gatherings {
+            if gathering.waiting.remove(&(peer, space)) {
+                let line = |noted: &Noted| {
+                    LogLine::new(
+                        noted.unix_ms,
+                        Severity::numbered(noted.severity).name(),
+                        &device,
+                        &noted.text,
+                    )
+                };
+                gathering.logs.lines.extend(lines.iter().map(line));
+            }
+        }
+        self.end_gatherings();
+    }
+
+    /// Answers the commands for which all devices have answered, or whose time is over.
+    pub(crate) fn end_gatherings(&mut self) {
+        let now = self.cx.now;
+        let is_over = |gathering: &mut Gathering| gathering.waiting.is_empty() || gathering.until <= now;
+        let over: Vec<Gathering> = self.gatherings.extract_if(.., is_over).collect();
+        if over.is_empty() {
+            return;
+        }
+        let names = self.names_by_id();
+        for gathering in over {
+            let only = gathering.only.clone();
+            let (id, mut logs) = (gathering.command, gathering.finish(&self.cx));
+            for line in &mut logs.lines {
+                names.iter().for_each(|(id, name)| line.text = line.text.replace(id, name));
+            }
+            let result = match only.filter(|_| logs.lines.is_empty()) {
+                // Fails if no device has that name.
+                Some(only) => self.device(None, &only, &self.cx.petnames()).map(|_| Reply::Logs(logs)),
+                None => Ok(Reply::Logs(logs)),
+            };
+            self.cx.push(Output::Answer { id, result });
+        }
+    }
+
+    /// Returns the names of all members, by the short form of their IDs that log lines use. The
+    /// lines themselves have no names: other devices must not learn the user's name for a device.
+    fn names_by_id(&self) -> BTreeMap<String, String> {
+        let members = self.spaces.values().flat_map(|space| space.graph.members());
+        let named = |(who, _): (NodeId, Rights)| Some((who.short().to_string(), self.cx.name_of(&who)?));
+        members.filter_map(named).collect()
+    }
+}

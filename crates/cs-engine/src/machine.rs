@@ -1,0 +1,277 @@
+//! [`NodeCore`]: the engine as its driver sees it.
+
+use std::collections::BTreeSet;
+use std::marker::PhantomData;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use cs_dht::Contact;
+use cs_identity::{NodeId, OpId, SecretKey, SpaceId};
+use cs_store::vault::{Vault, VaultError};
+use cs_store::{Disk, IndexState, Store, StoreError};
+use cs_transport::net::{Rates, Relay};
+
+use crate::archive::Archive;
+use crate::health::healing::{Of, Trouble};
+use crate::node::Node;
+use crate::{CommandId, Entropy, Input, Moved, Output};
+use cs_folder::{Access, FolderCommand, RelPath};
+
+/// The settings with which a node starts.
+#[derive(Clone, Debug, Default)]
+pub struct Config {
+    /// Addresses at which other nodes can reach this one.
+    pub addrs: Vec<SocketAddr>,
+    /// Nodes of the DHT through which this node joins it.
+    pub bootstrap: Vec<Contact>,
+    /// Whether others join the DHT through this node.
+    pub is_bootstrap: bool,
+    /// Whether this node helps devices outside of its spaces to connect, and relays their traffic.
+    /// A bootstrap node always does.
+    pub is_hub: bool,
+    /// Relays that this node prefers to those of its hubs.
+    pub relays: Vec<Relay>,
+    /// Whether this node is probably not publicly reachable. [`Input::Network`] later replaces this
+    /// guess by what the transport found.
+    pub is_hidden: bool,
+    /// Whether damaged parts were removed from the store. Statements about members may have been
+    /// lost with them. The node then looks for members among all peers whose addresses it stored.
+    pub lost_statements: bool,
+    /// Unix time in milliseconds at the `now` that is passed to `NodeCore::new`.
+    pub unix_ms: u64,
+}
+
+/// A peer broke the protocol. The invalid part of its message was dropped. The driver may ignore
+/// the fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{what}")]
+pub struct PeerFault {
+    /// The peer that sent the message.
+    pub peer: NodeId,
+    /// The mistake in its message.
+    pub what: &'static str,
+}
+
+/// A node whose store is on a disk of type `D`.
+pub struct NodeCore<D: Disk> {
+    node: Node,
+    disk: PhantomData<D>,
+}
+
+impl<D: Disk> std::fmt::Debug for NodeCore<D> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("NodeCore").field("me", &self.id()).finish_non_exhaustive()
+    }
+}
+
+impl<D: Disk> NodeCore<D> {
+    /// Starts a node from the state in its store. All keys and nonces are made from `entropy`.
+    pub fn new(config: Config, secret: SecretKey, store: Store<D>, now: Duration, entropy: Entropy) -> Self {
+        let node = Node::new(config, secret, Archive::new(store), now, entropy);
+        Self { node, disk: PhantomData }
+    }
+
+    /// Returns this node's ID.
+    pub fn id(&self) -> NodeId {
+        self.node.id()
+    }
+
+    /// Handles one thing that happened outside.
+    ///
+    /// # Errors
+    /// [`PeerFault`] blames the sender of a message. If the message has several items, the valid
+    /// ones were kept.
+    pub fn handle_input(&mut self, now: Duration, input: Input<'_>) -> Result<(), PeerFault> {
+        self.node.handle_input(now, input)
+    }
+
+    /// Handles a host name that now resolves to other addresses.
+    pub fn handle_moved(&mut self, now: Duration, moved: Moved) {
+        self.node.handle_moved(now, moved);
+    }
+
+    /// Notes that nobody waits for the answer to a command any more, for example after Ctrl-C. If
+    /// the command removes files from this device, it stops. Other commands continue.
+    pub fn give_up(&mut self, now: Duration, command: CommandId) {
+        self.node.give_up(now, command);
+    }
+
+    /// Runs what is due. Early, late and repeated calls are harmless.
+    pub fn handle_timeout(&mut self, now: Duration) {
+        self.node.handle_timeout(now);
+    }
+
+    /// Returns the next thing to do outside, oldest first. All changes that it depends on are
+    /// durable.
+    ///
+    /// While the disk refuses writes, most outputs wait, and a crash loses them. Only these are
+    /// returned: events, answers to read-only requests, refusals of commands, and the end of a
+    /// session or of the node.
+    #[must_use]
+    pub fn poll_output(&mut self) -> Option<Output> {
+        self.node.poll_output()
+    }
+
+    /// Returns the next deadline. After `handle_timeout(now)` it is later than `now`, so a timer
+    /// cannot fire in a loop.
+    #[must_use]
+    pub fn poll_timeout(&self) -> Option<Duration> {
+        self.node.poll_timeout()
+    }
+
+    /// Returns the error if the store cannot be read. The node then stops.
+    #[must_use]
+    pub fn broken(&self) -> Option<StoreError> {
+        self.node.broken()
+    }
+
+    /// Writes out the index of the store, so that the next start is quick.
+    pub fn close(self) {
+        self.node.close();
+    }
+
+    /// Sets a notice about a space's folder, for a problem that does not stop the sync, such as
+    /// late detection of changes. The notice should include advice. `status` and `doctor` show it
+    /// until it is set to `None`. Pass `is_watched` as false while the operating system does not
+    /// report changes in the folder.
+    pub fn set_folder_notice(&mut self, space: &SpaceId, notice: Option<String>, is_watched: bool) {
+        self.node.set_folder_notice(space, notice, is_watched);
+    }
+
+    /// Notes who may read these paths of a folder, as the user of this device decided. Call it
+    /// before you pass in the edits of these paths. See
+    /// [`Agent::chosen_access`](cs_folder::Agent::chosen_access).
+    pub fn note_access(&mut self, space: &SpaceId, chosen: Vec<(RelPath, Access)>) {
+        self.node.note_access(space, chosen);
+    }
+
+    /// Returns the versions of all open conflicts of a space, for
+    /// [`Agent::protect`](cs_folder::Agent::protect). Pass them to a newly opened folder before it
+    /// applies any version.
+    pub fn open_sides(&self, space: &SpaceId) -> BTreeSet<OpId> {
+        self.node.open_sides(space)
+    }
+
+    /// Returns who may read the paths of a command, for
+    /// [`Agent::expect_access`](cs_folder::Agent::expect_access).
+    pub fn access_of(&self, space: &SpaceId, command: &FolderCommand) -> Vec<(RelPath, Access)> {
+        self.node.access_of(space, command)
+    }
+
+    /// Returns the paths that a command removes only from this device. Each comes with the Unix
+    /// time in milliseconds until which other devices have promised to keep its content. Pass them
+    /// to [`Agent::expect_freed`](cs_folder::Agent::expect_freed). Otherwise the folder moves the
+    /// content to its old versions, which frees no room.
+    pub fn freed_by(&self, space: &SpaceId, command: &FolderCommand) -> Vec<(RelPath, u64)> {
+        self.node.freed_by(space, command)
+    }
+
+    /// Returns the paths whose old versions the folder must remove when it executes a command. Pass
+    /// them to [`Agent::purge`](cs_folder::Agent::purge). Otherwise this device never confirms a purge.
+    pub fn purged_by(&self, space: &SpaceId, command: &FolderCommand) -> Vec<RelPath> {
+        self.node.spaces.get(space).map(|space| space.purged_by(command)).unwrap_or_default()
+    }
+
+    /// Notes the paths whose old versions a folder has removed. See
+    /// [`Agent::take_purged`](cs_folder::Agent::take_purged).
+    pub fn note_purged(&mut self, now: Duration, space: &SpaceId, paths: &[RelPath]) {
+        self.node.note_purged(now, space, paths);
+    }
+
+    /// If the command reads a chunk for a peer, returns the file version of that chunk. A driver
+    /// that delays such commands can then alternate between versions, so that a small edit does not
+    /// wait for a large file.
+    pub fn version_read(&self, space: &SpaceId, command: &FolderCommand) -> Option<OpId> {
+        self.node.spaces.get(space)?.version_read(command)
+    }
+
+    /// Returns the directory of a space, for programs that embed a node.
+    pub fn folder_of(&self, id: &SpaceId) -> Option<&PathBuf> {
+        self.node.folder_of(id)
+    }
+
+    /// Sets the name that members see until the user gives this device one: usually its host name.
+    /// Control characters and everything after 64 bytes are left out.
+    pub fn set_name(&mut self, name: &str) {
+        self.node.set_name(name);
+    }
+
+    /// Sets whether this node is a hub for the members of its spaces whenever it is publicly
+    /// reachable. The default is `false`.
+    pub fn serve_members(&mut self, is_willing: bool) {
+        self.node.serve_members(is_willing);
+    }
+
+    /// Returns the peers for which the transport may relay, if they changed since the last call.
+    pub fn take_served(&mut self) -> Option<BTreeSet<NodeId>> {
+        self.node.take_served()
+    }
+
+    /// Sets how to open a vault, the storage that this node uses as a keeper of a space. `open`
+    /// gets the space, a directory or `None` for the default one, and the room in bytes. Without
+    /// this call the node stores nothing for others.
+    pub fn set_vaults(
+        &mut self,
+        mut open: impl FnMut(&SpaceId, Option<&Path>, u64) -> Result<Vault<D>, VaultError> + Send + 'static,
+    ) {
+        self.node.set_vaults(Box::new(move |space, dir, room| Ok(Box::new(open(space, dir, room)?))));
+    }
+
+    /// Sets how the index of the store was opened, so that `doctor` reports a rebuilt one.
+    pub fn set_index_state(&mut self, state: IndexState) {
+        if state == IndexState::Rebuilt {
+            self.node.cx.trouble(Trouble::Index, Of::Me);
+            self.node.cx.healed(Trouble::Index, Of::Me);
+        }
+    }
+
+    /// Checks whether the state directory is a copy. `found` is its stamp at the start: bytes that
+    /// differ in any copy. A copy signs no statement before it has met a member (NODE-43).
+    pub fn check_stamp(&mut self, found: &[u8]) {
+        self.node.check_stamp(found);
+    }
+
+    /// Gives the state directory a new stamp by `renew`, and stores it.
+    pub fn keep_stamp(&mut self, renew: impl FnOnce() -> Vec<u8>) {
+        self.node.keep_stamp(renew);
+    }
+
+    /// Sets how many seconds local time is ahead of UTC. Rate limits for certain times of the day
+    /// use local time. The default is UTC.
+    pub fn set_utc_offset(&mut self, seconds: i32) {
+        self.node.set_utc_offset(seconds);
+    }
+
+    /// Returns the space with this name, if its folder works.
+    pub fn find_ready(&self, named: Option<&str>) -> Option<SpaceId> {
+        self.node.find_ready(named).ok()
+    }
+
+    /// Sets how many idle sessions the transport has parked to save memory, for `doctor`.
+    pub fn set_parked(&mut self, sessions: usize) {
+        self.node.parked = sessions;
+    }
+
+    /// Sets whether the driver announces this node in the local network. The default is `true`.
+    pub fn set_on_lan(&mut self, is_on_lan: bool) {
+        self.node.discovery.is_on_lan = is_on_lan;
+    }
+
+    /// Sets whether the network is metered. Content then waits, unless the user allows it on such
+    /// networks. By default the network is not metered.
+    pub fn set_metered(&mut self, is_metered: bool) {
+        self.node.set_metered(is_metered);
+    }
+
+    /// Returns the rate limits for sending content and for receiving it, if they changed since the
+    /// last call.
+    pub fn take_rates(&mut self) -> Option<(Rates, Rates)> {
+        self.node.take_rates()
+    }
+
+    /// Returns the peers for which the driver reports each connection attempt.
+    pub fn peers_of_interest(&self) -> BTreeSet<NodeId> {
+        self.node.peers_of_interest()
+    }
+}

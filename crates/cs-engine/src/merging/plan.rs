@@ -1,0 +1,167 @@
+//! Finds the pairs of versions of a file that may merge, and computes the merged file.
+
+use cs_identity::OpId;
+
+use crate::context::Context;
+use crate::merging::past::{Past, Seen, Shared};
+use crate::merging::reading::Reading;
+use crate::merging::rules::Rule;
+use crate::space::body::KIND_FILE;
+use crate::space::files::made::Made;
+use crate::space::files::tree::Head;
+use crate::space::keys::document_id;
+use crate::space::{Body, Space};
+use cs_folder::{ChunkKey, Content, RelPath};
+
+/// The most contents of one path that are compared. If there are more, the newest are merged first.
+const MAX_SIDES: usize = 4;
+
+/// The largest file that is merged, in bytes.
+const MAX_BYTES: u64 = cs_crdt::three_way::MAX_SIZE as u64;
+
+/// The modification time of a merged file is this much later than that of the newer side. So
+/// programs that have the file open notice the change.
+const LATER_NS: i64 = 1_000_000;
+
+/// Two versions that may become one.
+#[derive(Clone, Debug)]
+pub(crate) struct Plan {
+    /// The last common version. Empty if `right` has all edits of `left`. For [`Shared::Crossed`]
+    /// it has three versions, and the merge of the last two serves as the last common version.
+    base: Vec<(OpId, Content)>,
+    left: Head,
+    right: Head,
+    /// The versions that the merge replaces, sorted.
+    pub(crate) deps: Vec<OpId>,
+}
+
+impl Plan {
+    /// Returns the versions whose contents must be read. `None` if there is nothing to read.
+    pub(crate) fn versions(&self) -> Option<Vec<(OpId, Content)>> {
+        let side = |head: &Head| (head.id, head.content.clone());
+        let sides = [side(&self.left), side(&self.right)];
+        (!self.base.is_empty()).then(|| self.base.iter().cloned().chain(sides).collect())
+    }
+
+    /// Returns the content of the merge when `right` has all edits of `left`, so that nothing must
+    /// be read.
+    pub(crate) fn newer_content(&self) -> Content {
+        self.right.content.clone()
+    }
+
+    /// Returns the merged bytes. `None` if people have to choose.
+    pub(crate) fn merge(&self, rule: Rule, reading: &Reading) -> Option<Vec<u8>> {
+        let contents = reading.contents();
+        match contents.as_slice() {
+            [base, left, right] => rule.merge(base, left, right),
+            [base, older, newer, left, right] => rule.merge(&rule.merge(base, older, newer)?, left, right),
+            _ => None,
+        }
+    }
+
+    /// Returns the merged file with these bytes. If one side changed whether it is executable, that
+    /// change counts.
+    pub(crate) fn file(&self, key: &ChunkKey, bytes: &[u8]) -> Option<Made> {
+        let of = |content: &Content| match content {
+            Content::File { exec, mtime_ns, .. } => Some((*exec, *mtime_ns)),
+            _ => None,
+        };
+        let (_, base) = self.base.first()?;
+        let ((was, _), (left, left_ns), (right, right_ns)) =
+            (of(base)?, of(&self.left.content)?, of(&self.right.content)?);
+        let exec = if left == was { right } else { left };
+        Some(Made::new(key, bytes, exec, left_ns.max(right_ns).saturating_add(LATER_NS)))
+    }
+}
+
+fn is_mergeable(content: &Content) -> bool {
+    matches!(content, Content::File { size, .. } if *size <= MAX_BYTES)
+}
+
+impl Space {
+    /// Returns the pairs of versions of a path that may merge, the newest first. Every device finds
+    /// the same pairs.
+    pub(crate) fn merge_plans(&self, cx: &Context, path: &RelPath) -> Vec<Plan> {
+        let Some(node) = self.tree.node(path).filter(|node| node.in_conflict()) else { return Vec::new() };
+        if !self.merging.rules.merging(path).merges() {
+            return Vec::new();
+        }
+        let mut heads: Vec<&Head> = node.heads().iter().collect();
+        heads.sort_by_key(|head| std::cmp::Reverse((head.clock, head.id)));
+        let mut sides: Vec<&Head> = Vec::new();
+        for head in heads.into_iter().filter(|head| is_mergeable(&head.content)) {
+            if sides.iter().all(|side| !side.content.same_data(&head.content)) && sides.len() < MAX_SIDES {
+                sides.push(head);
+            }
+        }
+        let Some(past) = self.past_of_file(cx, path).filter(|_| sides.len() > 1) else { return Vec::new() };
+        let pairs = sides.iter().enumerate().flat_map(|(at, right)| {
+            sides.iter().skip(at + 1).map(move |left| ((*left).clone(), (*right).clone()))
+        });
+        let plan = |(left, right): (Head, Head)| {
+            let (base, left, right) = match past.shared_by(left.id, right.id) {
+                Shared::Nothing => return None,
+                Shared::All(id) if id == left.id => (Vec::new(), right, left),
+                Shared::All(_) => (Vec::new(), left, right),
+                Shared::Base(id) => (vec![id], left, right),
+                Shared::Crossed(ids) => (ids.to_vec(), left, right),
+            };
+            let read = |id: OpId| Some((id, self.content_of(cx, &id).filter(is_mergeable)?));
+            let base = base.into_iter().map(read).collect::<Option<Vec<_>>>()?;
+            let is_in_it = |head: &&Head| {
+                let is_side = |side: &Head| head.content.same_data(&side.content);
+                head.content == Content::Deleted || is_side(&left) || is_side(&right)
+            };
+            let mut deps: Vec<OpId> = node.heads().iter().filter(is_in_it).map(|head| head.id).collect();
+            deps.sort_unstable();
+            Some(Plan { base, left, right, deps })
+        };
+        pairs.filter_map(plan).collect()
+    }
+
+    /// Returns the content of the only side of a conflict that changed the data. Each other side
+    /// must have the same data, or still have the data of the last version that both share.
+    pub(crate) fn only_change(&self, cx: &Context, path: &RelPath) -> Option<Content> {
+        let (heads, past) = (self.tree.node(path)?.heads(), self.past_of_file(cx, path)?);
+        let sides = || heads.iter().filter(|head| head.content != Content::Deleted);
+        let gives_way = |side: &Head, to: &Head| match past.shared_by(side.id, to.id) {
+            _ if side.content.same_data(&to.content) => true,
+            Shared::Base(id) => self.content_of(cx, &id).is_some_and(|base| base.same_data(&side.content)),
+            _ => false,
+        };
+        let is_file = |head: &&Head| matches!(head.content, Content::File { .. });
+        let changed =
+            sides().filter(is_file).take(MAX_SIDES).find(|one| sides().all(|side| gives_way(side, one)))?;
+        Some(changed.content.clone())
+    }
+
+    /// Returns the version graph of a file.
+    fn past_of_file(&self, cx: &Context, path: &RelPath) -> Option<Past> {
+        let blind = self.keys.blind(path)?.ok()?;
+        let versions = cx.store.document(&self.id, &document_id(KIND_FILE, &blind));
+        // A version whose successors were removed could seem to be the last common one.
+        let linked = versions.iter().filter(|operation| !self.shortening.fates.is_replaced(&operation.id()));
+        let seen = linked.map(|operation| {
+            // A merge names at least two versions, so only such operations are decrypted.
+            let is_merge = operation.deps.len() > 1
+                && matches!(self.open_body(operation), Some(Body::File(file)) if file.is_merge());
+            let deps = self.tree.behind(&operation.deps);
+            (operation.id(), Seen { clock: operation.clock, deps, is_merge })
+        });
+        Some(Past::new(seen.collect()))
+    }
+
+    /// Returns the last version that two others have in common, if it is a file that can be merged.
+    pub(crate) fn common_version(
+        &self,
+        cx: &Context,
+        path: &RelPath,
+        a: &OpId,
+        b: &OpId,
+    ) -> Option<(OpId, Content)> {
+        match self.past_of_file(cx, path)?.shared_by(*a, *b) {
+            Shared::Base(id) => Some((id, self.content_of(cx, &id).filter(is_mergeable)?)),
+            _ => None,
+        }
+    }
+}

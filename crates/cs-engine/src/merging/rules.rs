@@ -1,0 +1,235 @@
+//! The merge rules: how the versions of a file are merged, by its path.
+//!
+//! People set rules for patterns of paths. The rules are stored in a document of the space, so all
+//! devices have the same ones.
+//!
+//! The longest pattern that matches a path decides. By default, `.json` files merge as JSON, files
+//! below `.git` not at all, and other files as text if they are UTF-8.
+
+use cs_crdt::three_way;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::context::Context;
+use crate::space::{Fault, Space};
+use crate::{commented, json};
+use cs_folder::{IgnoreRules, RelPath};
+
+/// The document with the rules of a space.
+const DOCUMENT: &str = ".cosync/rules";
+
+/// The member of the document that maps patterns to merge rules.
+const MERGE: &str = "merge";
+
+/// The most rules that are used. If there are more, those with the longest patterns count.
+const MAX_RULES: usize = 1000;
+
+/// The way to merge two versions of a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Rule {
+    /// The edits are merged line by line.
+    Text,
+    /// Like `Text`, but only if the file is UTF-8. This is the default for most files.
+    #[serde(skip)]
+    Utf8,
+    /// The edits are merged value by value. A file that is not JSON is merged as text.
+    Json,
+    /// People choose a version.
+    Ask,
+    /// The version that was edited last stays.
+    Newest,
+    /// The file is merged as if nobody had set a rule. If that is not possible, each version gets a
+    /// file of its own.
+    KeepBoth,
+}
+
+/// The merge rules of a space.
+#[derive(Debug, Default)]
+pub(crate) struct Rules {
+    /// Sorted by the length of the pattern, the longest first.
+    rules: Vec<(String, Rule, IgnoreRules)>,
+    /// The hybrid clock of the document from which they were read.
+    clock: u64,
+}
+
+impl Rule {
+    /// The rules that people can set.
+    pub(crate) const ALL: [Self; 5] = [Self::Text, Self::Json, Self::Ask, Self::Newest, Self::KeepBoth];
+
+    /// Returns the name of the rule, as people and the document write it.
+    pub(crate) fn word(self) -> &'static str {
+        match self {
+            Self::Text | Self::Utf8 => "text",
+            Self::Json => "json",
+            Self::Ask => "ask",
+            Self::Newest => "newest",
+            Self::KeepBoth => "keep-both",
+        }
+    }
+
+    /// Returns the rule of a path for which nobody set one.
+    fn default_for(path: &RelPath) -> Self {
+        let name = path.name().to_ascii_lowercase();
+        let is_json = || name.ends_with(b".json") || name.ends_with(b".jsonc");
+        match path.components().any(|name| name == b".git") {
+            true => Self::Ask,
+            false if is_json() => Self::Json,
+            false => Self::Utf8,
+        }
+    }
+
+    /// Whether contents are merged by this rule at all.
+    pub(crate) fn merges(self) -> bool {
+        matches!(self, Self::Text | Self::Utf8 | Self::Json)
+    }
+
+    /// Returns the merged bytes, which are the same on every device. `None` if both sides changed
+    /// the same place, or if the files cannot be merged by this rule.
+    pub(crate) fn merge(self, base: &[u8], left: &[u8], right: &[u8]) -> Option<Vec<u8>> {
+        let is_utf8 = |bytes: &&[u8]| std::str::from_utf8(bytes).is_ok() && !bytes.contains(&0);
+        if !self.merges() || self == Self::Utf8 && ![base, left, right].iter().all(is_utf8) {
+            return None;
+        }
+        if self == Self::Json {
+            let plain = three_way::json(base, left, right).ok().map(|merged| merged.bytes());
+            if let Some(merged) = plain.or_else(|| commented::merge(base, left, right)) {
+                return merged;
+            }
+        }
+        three_way::text(base, left, right).ok()?.bytes()
+    }
+}
+
+impl Rules {
+    /// Reads the rules from the document. A rule that only later versions of cosync know counts as
+    /// `ask`.
+    fn read(value: &Value, clock: u64) -> Self {
+        let rule = |(pattern, rule): (&String, &Value)| {
+            let rule = serde_json::from_value(rule.clone()).unwrap_or(Rule::Ask);
+            (pattern.clone(), rule, IgnoreRules::parse(pattern.as_bytes()))
+        };
+        let listed = value.get(MERGE).and_then(Value::as_object);
+        let mut rules: Vec<_> = listed.into_iter().flatten().map(rule).collect();
+        rules.sort_by(|(a, ..), (b, ..)| (b.len(), b).cmp(&(a.len(), a)));
+        rules.truncate(MAX_RULES);
+        Self { rules, clock }
+    }
+
+    /// Returns the rule by which the contents of a path are merged.
+    pub(crate) fn merging(&self, path: &RelPath) -> Rule {
+        match self.of(path) {
+            Rule::KeepBoth => Rule::default_for(path),
+            rule => rule,
+        }
+    }
+
+    pub(crate) fn of(&self, path: &RelPath) -> Rule {
+        let fitting = self.rules.iter().find(|(_, _, pattern)| pattern.ignores_at_any_depth(path, false));
+        fitting.map_or_else(|| Rule::default_for(path), |(_, rule, _)| *rule)
+    }
+}
+
+impl Space {
+    /// Returns the rule by which a path is merged.
+    pub(crate) fn merge_rule(&self, path: &RelPath) -> Rule {
+        self.merging.rules.of(path)
+    }
+
+    /// Returns the rules that were set, for `policy`. The first rule that matches a path decides.
+    pub(crate) fn merge_rules(&mut self, cx: &Context) -> Vec<(String, Rule)> {
+        self.read_rules(cx);
+        self.merging.rules.rules.iter().map(|(pattern, rule, _)| (pattern.clone(), *rule)).collect()
+    }
+
+    /// Sets the merge rule of a pattern, or removes it. Returns `false` if nothing changed.
+    pub(crate) fn set_merge_rule(
+        &mut self,
+        cx: &mut Context,
+        pattern: &str,
+        rule: Option<Rule>,
+    ) -> Result<bool, Fault> {
+        let path = document();
+        let mut value = match self.documents.entry(&path) {
+            Some(_) => json::from_document(&self.document(cx, &path)?.to_json()),
+            None => Value::Null,
+        };
+        if !value.is_object() {
+            value = serde_json::json!({});
+        }
+        let rules = &mut value[MERGE];
+        if !rules.is_object() {
+            *rules = serde_json::json!({});
+        }
+        if let Some(rules) = rules.as_object_mut() {
+            match rule {
+                Some(rule) => _ = rules.insert(pattern.to_owned(), serde_json::json!(rule)),
+                None => _ = rules.remove(pattern),
+            }
+        }
+        let value = json::to_document(&value).ok_or(Fault::TooLarge)?;
+        let changed = self.put(cx, &path, &value)?;
+        self.settle(cx);
+        Ok(changed)
+    }
+
+    /// Reads the rules again if they have changed. Conflicts that did not merge are then tried
+    /// again.
+    pub(crate) fn read_rules(&mut self, cx: &Context) {
+        let path = document();
+        let clock = self.documents.entry(&path).map_or(0, |entry| entry.clock);
+        if clock == self.merging.rules.clock {
+            return;
+        }
+        // A document that cannot be read counts as empty.
+        let value = self.document(cx, &path).map(|document| json::from_document(&document.to_json()));
+        self.merging.rules = Rules::read(&value.unwrap_or_default(), clock);
+        self.examine_all();
+    }
+}
+
+fn document() -> RelPath {
+    RelPath::new(DOCUMENT).expect("it is a short and plain path")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rule(rules: &Rules, path: &str) -> Rule {
+        rules.of(&RelPath::new(path).expect("a path"))
+    }
+
+    #[test]
+    fn the_name_decides_where_nobody_set_a_rule() {
+        let found =
+            ["notes/plan.md", "settings.JSON", "a/.git/config"].map(|path| rule(&Rules::default(), path));
+        assert_eq!(found, [Rule::Utf8, Rule::Json, Rule::Ask]);
+    }
+
+    #[test]
+    fn the_longest_pattern_that_fits_decides() {
+        let value = serde_json::json!({ "merge": {
+            "*.md": "ask", "notes/**": "text", "notes/*.json": "ask", "later": "by-magic", "*.conf": "json",
+        }});
+        let rules = Rules::read(&value, 1);
+        let found = ["plan.md", "notes/plan.md", "notes/a.json", "later/x", "a/b.conf", "b.txt"];
+        let expected = [Rule::Ask, Rule::Text, Rule::Ask, Rule::Ask, Rule::Json, Rule::Utf8];
+        assert_eq!(found.map(|path| rule(&rules, path)), expected);
+        assert_eq!(rule(&Rules::read(&serde_json::json!([1]), 1), "plan.md"), Rule::Utf8, "no rules at all");
+    }
+
+    #[test]
+    fn edits_of_two_places_merge_by_the_rule_and_others_do_not() {
+        let (base, left, right) = (br#"{"a": 1, "b": 1}"#, br#"{"a": 2, "b": 1}"#, br#"{"a": 1, "b": 2}"#);
+        assert_eq!(Rule::Json.merge(base, left, right).as_deref(), Some(&br#"{"a": 2, "b": 2}"#[..]));
+        assert_eq!(Rule::Text.merge(base, left, right), None, "both changed the one line");
+        assert_eq!(Rule::Ask.merge(b"1\n\n2\n", b"3\n\n2\n", b"1\n\n4\n"), None);
+        let (base, left, right) = (b"// x\n{}\n\n1\n", b"// y\n{}\n\n1\n", b"// x\n{}\n\n2\n");
+        assert_eq!(Rule::Json.merge(base, left, right).as_deref(), Some(&b"// y\n{}\n\n2\n"[..]), "as text");
+        let latin1: [&[u8]; 3] = [b"\xff\n\na\n", b"\xff\n\nb\n", b"\xfe\n\na\n"];
+        assert_eq!(Rule::Utf8.merge(latin1[0], latin1[1], latin1[2]), None, "it may be no text");
+        let merged = Rule::Text.merge(latin1[0], latin1[1], latin1[2]);
+        assert_eq!(merged.as_deref(), Some(&b"\xfe\n\nb\n"[..]), "somebody said that it is text");
+    }
+}

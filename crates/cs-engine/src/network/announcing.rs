@@ -1,0 +1,90 @@
+//! Publishes the records of this node in the DHT: where it is, which codes can be redeemed here,
+//! which recovery keys it has spaces for, and that it is a public hub.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use cs_dht::wire::Extensions;
+use cs_dht::{PeerRecord, ProviderRecord};
+use cs_identity::Signed;
+
+use crate::context::Context;
+use crate::network::discovery::{CODE_INTERVAL, Discovery, Purpose};
+use crate::network::hubs;
+use crate::network::public_hubs::meeting_point;
+
+impl Discovery {
+    /// Publishes the record of this node. Returns `false` if no node of the DHT is known yet.
+    pub(crate) fn announce(&mut self, cx: &mut Context) -> bool {
+        let (seq, expires_unix_ms) = (cx.unix_ms(), self.expiry(cx));
+        let addrs: Vec<SocketAddr> = self.addrs.iter().take(cs_dht::wire::MAX_ADDRS).copied().collect();
+        if addrs.is_empty() {
+            return true;
+        }
+        let record = PeerRecord {
+            id: cx.me,
+            addrs,
+            roles: self.roles,
+            seq,
+            expires_unix_ms,
+            extensions: self.extensions(),
+        };
+        for point in self.points.clone().into_iter().chain(self.serves.then(meeting_point)) {
+            self.provide(cx, point, &self.addrs.clone());
+        }
+        self.dht.announce(cx.now, Signed::sign(&cx.secret, record)).is_ok()
+    }
+
+    /// Sets further keys under which this node publishes its addresses. Former records expire.
+    pub(crate) fn publish_at(&mut self, now: Duration, points: BTreeSet<[u8; 32]>) {
+        if !points.is_subset(&self.points) {
+            self.announce_soon(now);
+        }
+        self.points = points;
+    }
+
+    /// Returns when a record that is signed now expires. In networks that change quickly, this is
+    /// soon, so that outdated addresses disappear quickly.
+    fn expiry(&self, cx: &Context) -> u64 {
+        cx.unix_ms() + self.dht.record_lifetime().as_millis() as u64
+    }
+
+    pub(crate) fn provide(&mut self, cx: &mut Context, key: [u8; 32], addrs: &[SocketAddr]) {
+        let record = ProviderRecord {
+            key,
+            publisher: cx.me,
+            seq: cx.unix_ms(),
+            expires_unix_ms: self.expiry(cx),
+            payload: minicbor::to_vec(&addrs[..addrs.len().min(4)]).expect("writing to a vector cannot fail"),
+            extensions: self.extensions(),
+        };
+        let _ = self.dht.provide(cx.now, Signed::sign(&cx.secret, record));
+    }
+
+    /// Returns the extensions of this node's records, which name its hubs.
+    fn extensions(&self) -> Extensions {
+        let mut extensions = Extensions::default();
+        if let Some(hubs) = self.hubs.extension(&self.connected) {
+            extensions.set(hubs::EXTENSION, hubs);
+        }
+        extensions
+    }
+
+    /// Publishes the rendezvous keys of offered codes, and searches for the keys of codes that
+    /// joins use.
+    pub(crate) fn meet(&mut self, cx: &mut Context, offered: &[[u8; 32]], sought: &[[u8; 32]]) {
+        for rendezvous in offered {
+            self.provide(cx, *rendezvous, &self.addrs.clone());
+        }
+        for rendezvous in sought {
+            if let Ok(lookup) = self.dht.find_providers(cx.now, *rendezvous) {
+                self.lookups.insert(lookup, Purpose::Code(*rendezvous));
+            }
+        }
+        if !offered.is_empty() {
+            // A published code stays in the DHT, so it needs only rare renewals.
+            self.codes_at = Some(cx.now + CODE_INTERVAL * 10);
+        }
+    }
+}

@@ -1,0 +1,595 @@
+//! Finds the addresses of peers, and decides when to dial them.
+//!
+//! Addresses come from the DHT, the local network, hellos of peers, invitations, and earlier runs.
+//! All members of this device's spaces are wanted, and so are its hubs. A wanted peer is dialled
+//! until it is connected. The wait between attempts grows from 1 s to 60 s, and ends early when a
+//! new address is found. The DHT is searched at the same time, since a known address may be out of
+//! date. It is searched less often for a peer that stays away: that peer dials when it is back.
+//!
+//! This node also publishes its own addresses and hubs in the DHT, and the rendezvous keys of its
+//! open codes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use cs_dht::{Contact, Dht, LookupId, Mode};
+use cs_identity::{NodeId, Signed};
+
+use crate::context::Context;
+use crate::health::healing::{Of, Trouble};
+use crate::network::Network;
+use crate::network::contacts;
+use crate::network::dht::Asked;
+use crate::network::hubs::{self, Hubs};
+use crate::network::public_hubs::PublicHubs;
+use crate::ports::Moved;
+use crate::ports::Output;
+
+const NETWORK: &[u8] = b"dht/network";
+
+/// The wait after the first dial that failed. It doubles with each failure.
+const FIRST_WAIT: Duration = Duration::from_secs(1);
+
+/// The longest wait between two dials of one peer.
+const LONGEST_WAIT: Duration = Duration::from_secs(60);
+
+/// After a peer was sought for this time, the DHT is searched less often, down to once in this time.
+const LONG_ABSENCE: Duration = Duration::from_secs(15 * 60);
+
+/// How many times a record of this node is signed again within its lifetime.
+const RENEWALS: u32 = 6;
+
+/// How often announcing is tried while no node of the DHT is known.
+const ANNOUNCE_RETRY: Duration = Duration::from_secs(30);
+
+/// How often a join searches the DHT for its code. An offered code is published ten times less
+/// often.
+pub(crate) const CODE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How often the good peers of the routing table are stored.
+const SAVE_INTERVAL: Duration = Duration::from_secs(5 * 60);
+
+/// The most addresses that are kept for a peer. The newest stay.
+const MAX_ADDRS: usize = 8;
+
+/// The roles in a peer record, one bit each.
+const ROLE_BOOTSTRAP: u8 = 1;
+/// The node relays for others, and reports to them the addresses that it sees them at.
+const ROLE_HUB: u8 = 2;
+
+#[derive(Debug, Default)]
+struct Known {
+    addrs: Vec<SocketAddr>,
+    /// The hubs that its record names.
+    hubs: Vec<Contact>,
+    dialling: bool,
+    wait: Duration,
+    next_at: Duration,
+    lookup: bool,
+    /// When the DHT is searched again while the peer is being dialled. The search is repeated
+    /// because the last answer may be from before the peer moved.
+    look_at: Duration,
+    look_wait: Duration,
+    /// The time of the first search without a connection, and the earliest time to repeat it.
+    absence: Option<(Duration, Duration)>,
+    /// The time since which the peer has not answered, and the addresses at which it was dialled.
+    lost: Option<(Duration, Vec<SocketAddr>)>,
+}
+
+/// The purpose of a DHT lookup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Peer(NodeId),
+    Code([u8; 32]),
+    /// Public hubs.
+    Hubs,
+}
+
+/// A result that the node must act on.
+#[derive(Debug)]
+pub(crate) enum Found {
+    /// A node that offers a code.
+    Offer { rendezvous: [u8; 32], peer: NodeId, addrs: Vec<SocketAddr>, hubs: Vec<Contact> },
+    /// The addresses of a peer, from its own record.
+    Peer { peer: NodeId, addrs: Vec<SocketAddr> },
+    /// The DHT has passed on the records that this node held for others. The node may stop.
+    Left,
+}
+
+pub(crate) struct Discovery {
+    pub(crate) dht: Dht,
+    /// The lookups of `cosync dht` commands.
+    pub(crate) asked: Asked,
+    known: BTreeMap<NodeId, Known>,
+    pub(crate) connected: BTreeSet<NodeId>,
+    wanted: BTreeSet<NodeId>,
+    /// The members of large spaces that are not dialled (NODE-39).
+    pub(crate) distant: BTreeSet<NodeId>,
+    /// The members of each space. Only members of a common space may learn of each other.
+    circles: Vec<BTreeSet<NodeId>>,
+    pub(crate) hubs: Hubs,
+    pub(crate) public: PublicHubs,
+    /// Whether this node is a hub for strangers.
+    pub(crate) serves: bool,
+    /// Whether the driver announces this node in the local network.
+    pub(crate) is_on_lan: bool,
+    pub(crate) bootstrap: Vec<Contact>,
+    pub(crate) lookups: BTreeMap<LookupId, Purpose>,
+    /// The address that a router maps to this node.
+    mapped: Option<SocketAddr>,
+    /// The addresses of this node: those that it listens on, and those that peers see.
+    pub(crate) addrs: Vec<SocketAddr>,
+    pub(crate) roles: u8,
+    /// Further DHT keys under which this node publishes its addresses.
+    pub(crate) points: BTreeSet<[u8; 32]>,
+    announce_at: Duration,
+    pub(crate) codes_at: Option<Duration>,
+    save_at: Duration,
+}
+
+impl Discovery {
+    pub(crate) fn new(cx: &mut Context, config: crate::Config) -> Self {
+        let crate::Config { addrs: listen, bootstrap, is_bootstrap, is_hub, relays, is_hidden, .. } = config;
+        let serves = is_bootstrap || is_hub;
+        let mut hubs = Hubs::new(&bootstrap, relays, is_hidden && !serves);
+        let mut config = cs_dht::Config::new(cx.unix_ms());
+        config.mode = if hubs.hidden { Mode::Client } else { Mode::Server };
+        let authorities = bootstrap.iter().map(|c| c.id).chain(is_bootstrap.then_some(cx.me));
+        config.is_traced = true;
+        config.authorities = authorities.take(cs_dht::MAX_AUTHORITIES).collect();
+        let seed = cx.random();
+        let mut dht = Dht::new(config, cx.me, cx.now, seed).expect("the default configuration is valid");
+        let mut contacts = bootstrap.clone();
+        contacts.extend(contacts::load(cx));
+        if !contacts.is_empty() {
+            dht.bootstrap(cx.now, contacts);
+        }
+        let network = if is_bootstrap {
+            Some(contacts::network_config(cx, &listen, &bootstrap, hubs.known()))
+        } else {
+            cx.store.local(NETWORK).and_then(|bytes| Signed::from_bytes(&bytes).ok())
+        };
+        if let Some(network) = network {
+            let named = network.hubs.clone();
+            // A configuration is refused if it has expired, or if its authority is no longer a
+            // bootstrap node.
+            if dht.set_network_config(cx.now, network).is_ok() {
+                hubs.learn(&named);
+            }
+        }
+        let public = PublicHubs::new(cx, serves);
+        let known =
+            contacts::stored_addrs(cx).map(|(peer, addrs)| (peer, Known { addrs, ..Known::default() }));
+        let roles = [(is_bootstrap, ROLE_BOOTSTRAP), (serves, ROLE_HUB)];
+        let mut discovery = Self {
+            known: known.collect(),
+            dht,
+            asked: Asked::default(),
+            connected: BTreeSet::new(),
+            wanted: BTreeSet::new(),
+            distant: BTreeSet::new(),
+            circles: Vec::new(),
+            hubs,
+            public,
+            serves,
+            is_on_lan: true,
+            mapped: None,
+            bootstrap,
+            lookups: BTreeMap::new(),
+            addrs: listen,
+            roles: roles.iter().filter(|(has, _)| *has).map(|(_, role)| role).sum(),
+            points: BTreeSet::new(),
+            announce_at: cx.now,
+            codes_at: None,
+            save_at: cx.now + SAVE_INTERVAL,
+        };
+        if !discovery.hubs.relays(cx.me).is_empty() {
+            discovery.tell_relays(cx);
+        }
+        discovery.seek_hubs(cx);
+        discovery
+    }
+
+    /// Returns nodes that an invitation may name: bootstrap nodes, and hubs that pass on signals to
+    /// this one.
+    pub(crate) fn bootstrap_nodes(&self) -> Vec<(NodeId, SocketAddr)> {
+        let homes = self.hubs.homes().filter(|hub| self.connected.contains(&hub.id));
+        let mut nodes: Vec<(NodeId, SocketAddr)> = Vec::new();
+        for contact in self.bootstrap.iter().chain(homes) {
+            let is_new = !nodes.iter().any(|(id, _)| *id == contact.id);
+            nodes.extend(contact.addrs.first().filter(|_| is_new).map(|addr| (contact.id, *addr)));
+        }
+        nodes
+    }
+
+    /// Takes what the transport found out about this node's network: whether strangers can reach
+    /// it.
+    pub(crate) fn on_network(&mut self, cx: &mut Context, network: &Network) {
+        let mapped = network.mapped();
+        if mapped != self.mapped {
+            self.addrs.retain(|addr| Some(*addr) != self.mapped);
+            self.addrs.splice(0..0, mapped);
+            self.mapped = mapped;
+            self.announce_soon(cx.now);
+        }
+        let Some(is_reached) = network.is_reached() else { return };
+        let hidden = !is_reached && !self.serves;
+        if hidden != self.hubs.hidden {
+            self.hubs.hidden = hidden;
+            // A node that cannot be reached must not be in routing tables.
+            self.dht.set_mode(if hidden { Mode::Client } else { Mode::Server });
+            self.announce_soon(cx.now);
+            self.seek_hubs(cx);
+        }
+    }
+
+    /// Handles a change of the network, or the end of the machine's sleep. Joins the DHT again and
+    /// publishes the new addresses, since others only know the old ones.
+    pub(crate) fn network_changed(&mut self, cx: &mut Context, addrs: Vec<SocketAddr>) {
+        self.addrs = self.mapped.into_iter().chain(addrs).collect();
+        self.dht.rejoin(cx.now);
+        self.known.values_mut().for_each(|known| known.absence = None);
+        self.announce_soon(cx.now);
+        self.seek_hubs(cx);
+    }
+
+    /// Adds hubs that an invitation or the network's configuration names.
+    fn learn_hubs(&mut self, cx: &mut Context, hubs: &[Contact]) {
+        if self.hubs.learn(hubs) {
+            self.tell_relays(cx);
+            self.seek_hubs(cx);
+        }
+    }
+
+    /// Takes the new addresses of a host name.
+    pub(crate) fn moved(&mut self, cx: &mut Context, moved: Moved) {
+        match moved {
+            Moved::Bootstrap(node) => {
+                self.bootstrap.retain(|known| known.id != node.id);
+                self.bootstrap.push(node.clone());
+                self.hubs.moved(&node);
+                self.learn(cx, node.id, &node.addrs);
+                self.dht.bootstrap(cx.now, vec![node]);
+            }
+            Moved::Relays(relays) => self.hubs.relays_moved(relays),
+        }
+        self.tell_relays(cx);
+    }
+
+    pub(crate) fn tell_relays(&self, cx: &mut Context) {
+        cx.push(Output::Relays { relays: self.hubs.relays(cx.me) });
+    }
+
+    /// Takes the addresses at which a member serves as a hub. Empty if it does not.
+    pub(crate) fn served_by(&mut self, cx: &mut Context, member: NodeId, addrs: Vec<SocketAddr>) {
+        if self.hubs.serves(member, addrs) {
+            self.tell_relays(cx);
+            self.announce_soon(cx.now);
+        }
+    }
+
+    /// Returns the members of all spaces of this device.
+    pub(crate) fn wanted(&self) -> &BTreeSet<NodeId> {
+        &self.wanted
+    }
+
+    /// Returns all peers whose addresses are stored: present and former members.
+    pub(crate) fn remembered(&self, cx: &Context) -> BTreeSet<NodeId> {
+        contacts::stored_addrs(cx).map(|(peer, _)| peer).collect()
+    }
+
+    /// Sets which peers must be connected. `circles` are the members of each space.
+    pub(crate) fn want(
+        &mut self,
+        cx: &mut Context,
+        wanted: BTreeSet<NodeId>,
+        circles: Vec<BTreeSet<NodeId>>,
+    ) {
+        self.circles = circles;
+        for peer in wanted.difference(&self.wanted) {
+            // The addresses may be from before the peer was wanted, as with a device that has just
+            // joined. They are stored now, to survive a restart.
+            if let Some(known) = self.known.get(peer).filter(|known| !known.addrs.is_empty()) {
+                contacts::keep_addrs(cx, peer, &known.addrs);
+            }
+        }
+        self.wanted = wanted;
+    }
+
+    /// Adds addresses of a peer. They are tried at once if the peer is wanted or is being dialled.
+    pub(crate) fn learn(&mut self, cx: &mut Context, peer: NodeId, addrs: &[SocketAddr]) {
+        let known = self.known.entry(peer).or_default();
+        let fresh: Vec<SocketAddr> = addrs.iter().copied().filter(|a| !known.addrs.contains(a)).collect();
+        if fresh.is_empty() {
+            return;
+        }
+        known.addrs.splice(0..0, fresh.iter().copied());
+        known.addrs.truncate(MAX_ADDRS);
+        known.wait = Duration::ZERO;
+        known.next_at = cx.now;
+        let joins_a_dial = known.dialling;
+        if self.wanted.contains(&peer) {
+            contacts::keep_addrs(cx, &peer, &known.addrs);
+        }
+        if joins_a_dial {
+            self.dial(cx, peer, fresh);
+        }
+    }
+
+    pub(crate) fn addrs_of(&self, peer: &NodeId) -> Vec<SocketAddr> {
+        let of_hub = self.hubs.known().iter().find(|hub| hub.id == *peer).map(|hub| &hub.addrs);
+        let known = self.known.get(peer).map(|known| &known.addrs);
+        known.filter(|addrs| !addrs.is_empty()).or(of_hub).cloned().unwrap_or_default()
+    }
+
+    /// Notes the hubs that a peer's record names.
+    pub(crate) fn learn_hubs_of(&mut self, peer: NodeId, hubs: Vec<Contact>) {
+        self.known.entry(peer).or_default().hubs = hubs;
+    }
+
+    /// Takes the nodes that an invitation names.
+    pub(crate) fn bootstrap_from(&mut self, cx: &mut Context, nodes: Vec<Contact>) {
+        self.learn_hubs(cx, &nodes);
+        if !nodes.is_empty() {
+            self.dht.bootstrap(cx.now, nodes);
+        }
+    }
+
+    pub(crate) fn connected(&mut self, cx: &mut Context, peer: NodeId, addr: SocketAddr) {
+        self.connected.insert(peer);
+        let known = self.known.entry(peer).or_default();
+        (known.dialling, known.wait, known.look_wait) = (false, Duration::ZERO, Duration::ZERO);
+        if let Some((since, _)) = known.lost.take().filter(|(_, lost)| !lost.contains(&addr)) {
+            cx.trouble_since(since, Trouble::Address, Of::Peer(peer));
+            cx.healed(Trouble::Address, Of::Peer(peer));
+        }
+        self.dht.introduce(cx.now, &Contact { id: peer, addrs: vec![addr] });
+        self.home_changed(cx, &peer);
+    }
+
+    /// Renews the record if a hub of this node connected or disconnected, since the record names
+    /// connected hubs.
+    fn home_changed(&mut self, cx: &Context, peer: &NodeId) {
+        if self.hubs.homes().any(|hub| hub.id == *peer) {
+            self.announce_soon(cx.now);
+        }
+    }
+
+    pub(crate) fn disconnected(&mut self, cx: &mut Context, peer: NodeId) {
+        self.connected.remove(&peer);
+        let known = self.known.entry(peer).or_default();
+        (known.next_at, known.absence) = (cx.now + FIRST_WAIT, None);
+        self.home_changed(cx, &peer);
+        self.served_by(cx, peer, Vec::new());
+    }
+
+    /// Handles a failed dial. The DHT may have a newer address.
+    pub(crate) fn dial_failed(&mut self, cx: &mut Context, peer: NodeId) {
+        let known = self.known.entry(peer).or_default();
+        known.dialling = false;
+        known.wait = (known.wait * 2).clamp(FIRST_WAIT, LONGEST_WAIT);
+        known.next_at = cx.now + known.wait;
+        if !known.addrs.is_empty() {
+            known.lost.get_or_insert_with(|| (cx.now, known.addrs.clone()));
+        }
+        self.look_again(cx, peer);
+    }
+
+    /// Dials a peer at these addresses. If it is already being dialled, they are tried too.
+    pub(crate) fn dial(&mut self, cx: &mut Context, peer: NodeId, addrs: Vec<SocketAddr>) {
+        let known = self.known.entry(peer).or_default();
+        known.dialling = true;
+        let circles = self.circles.iter().filter(|circle| circle.contains(&peer));
+        let members = circles.flatten().filter(|member| self.connected.contains(*member)).copied();
+        let via = self.hubs.via(&peer, &known.hubs, members, &self.connected);
+        cx.push(Output::Dial { peer, addrs, via });
+    }
+
+    fn sought(&self) -> impl Iterator<Item = NodeId> {
+        let is_near = |id: &NodeId| self.wanted.contains(id) && !self.distant.contains(id);
+        let homes = self.hubs.homes().map(|hub| hub.id).filter(move |hub| !is_near(hub));
+        let near = self.wanted.difference(&self.distant).copied();
+        near.chain(homes).filter(|id| !self.connected.contains(id))
+    }
+
+    /// Returns the peers that are being dialled, or should be.
+    pub(crate) fn of_interest(&self) -> BTreeSet<NodeId> {
+        self.known
+            .iter()
+            .filter(|(_, known)| known.dialling)
+            .map(|(peer, _)| *peer)
+            .chain(self.sought())
+            .collect()
+    }
+
+    /// Searches the DHT for a peer that does not answer, unless it is too early for that.
+    fn look_again(&mut self, cx: &mut Context, peer: NodeId) {
+        let known = self.known.entry(peer).or_default();
+        let (since, next_at) = known.absence.get_or_insert((cx.now, cx.now));
+        if cx.now < *next_at {
+            known.look_at = *next_at;
+            return;
+        }
+        *next_at = cx.now + (cx.now - *since).saturating_sub(LONG_ABSENCE).min(LONG_ABSENCE);
+        self.look_up(cx, peer);
+    }
+
+    /// Searches the DHT for the addresses of a peer.
+    pub(crate) fn look_up(&mut self, cx: &mut Context, peer: NodeId) {
+        let known = self.known.entry(peer).or_default();
+        if known.lookup || !self.dht.has_contacts() {
+            return;
+        }
+        known.look_wait = (known.look_wait * 2).clamp(FIRST_WAIT, LONGEST_WAIT);
+        known.look_at = cx.now + known.look_wait;
+        if let Ok(lookup) = self.dht.find_peer(cx.now, peer) {
+            known.lookup = true;
+            self.lookups.insert(lookup, Purpose::Peer(peer));
+        }
+    }
+
+    /// Returns the next time at which something is due.
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        let has_dht = self.dht.has_contacts();
+        let dials = self.sought().map(|peer| match self.known.get(&peer) {
+            Some(known) if known.lookup => Duration::MAX,
+            Some(known) if known.dialling && has_dht => known.look_at,
+            Some(known) if known.dialling => Duration::MAX,
+            Some(known) => known.next_at,
+            None => Duration::ZERO,
+        });
+        let own = [
+            Some(self.announce_at),
+            self.codes_at,
+            Some(self.save_at),
+            self.dht.poll_timeout(),
+            self.public.timeout(),
+        ];
+        dials.chain(own.into_iter().flatten()).min()
+    }
+
+    /// Dials peers, publishes records and stores contacts, as far as that is due. `offered` has the
+    /// rendezvous keys of this node's open codes, and `sought` those of its joins.
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context, offered: &[[u8; 32]], sought: &[[u8; 32]]) {
+        self.dht.handle_timeout(cx.now);
+        self.on_hubs_timeout(cx);
+        self.dial_wanted(cx);
+        if self.announce_at <= cx.now {
+            let announced = self.announce(cx);
+            let interval = self.dht.record_lifetime() / RENEWALS;
+            self.announce_at = cx.now + if announced { interval } else { ANNOUNCE_RETRY };
+        }
+        if self.codes_at.is_some_and(|at| at <= cx.now) {
+            let wanted = !offered.is_empty() || !sought.is_empty();
+            self.codes_at = wanted.then_some(cx.now + CODE_INTERVAL);
+            if !sought.is_empty() {
+                cx.push(Output::SearchLan);
+            }
+            if wanted && self.dht.has_contacts() {
+                self.meet(cx, offered, sought);
+            }
+        }
+        if self.save_at <= cx.now {
+            self.save_at = cx.now + SAVE_INTERVAL;
+            self.save(cx);
+        }
+    }
+
+    /// Searches for codes at once, after the offered or sought ones changed.
+    pub(crate) fn codes_changed(&mut self, now: Duration) {
+        self.codes_at = Some(now);
+    }
+
+    /// Plans a new announcement, after the addresses or spaces of this node changed.
+    pub(crate) fn announce_soon(&mut self, now: Duration) {
+        self.announce_at = self.announce_at.min(now);
+    }
+
+    fn dial_wanted(&mut self, cx: &mut Context) {
+        let may_have_moved = |known: &Known| known.dialling && !known.lookup && known.look_at <= cx.now;
+        let moved: Vec<NodeId> =
+            self.sought().filter(|peer| self.known.get(peer).is_some_and(may_have_moved)).collect();
+        moved.into_iter().for_each(|peer| self.look_again(cx, peer));
+        let is_due = |known: &Known| !known.dialling && !known.lookup && known.next_at <= cx.now;
+        let due: Vec<NodeId> = self.sought().filter(|peer| self.known.get(peer).is_none_or(is_due)).collect();
+        for peer in due {
+            let of_hub = self.hubs.known().iter().find(|hub| hub.id == peer).map(|hub| hub.addrs.clone());
+            let known = self.known.entry(peer).or_default();
+            known.wait = (known.wait * 2).clamp(FIRST_WAIT, LONGEST_WAIT);
+            known.next_at = cx.now + known.wait;
+            let mut addrs = known.addrs.clone();
+            addrs.extend(of_hub.into_iter().flatten().filter(|addr| !known.addrs.contains(addr)));
+            if !addrs.is_empty() {
+                self.dial(cx, peer, addrs);
+            }
+            // The DHT is searched at the same time, since it takes a while to notice that a known
+            // address is out of date.
+            self.look_again(cx, peer);
+        }
+    }
+
+    /// Forwards the DHT's messages to the outbox, and returns the results of its lookups.
+    pub(crate) fn drain(&mut self, cx: &mut Context) -> Vec<Found> {
+        let mut found = Vec::new();
+        while let Some(output) = self.dht.poll_output() {
+            match output {
+                cs_dht::Output::Request { rpc, to, addr, bytes } => {
+                    cx.push(Output::Rpc { rpc: rpc.0, to, addr, bytes });
+                }
+                cs_dht::Output::Reply { token, bytes } => cx.push(Output::RpcReply { token, bytes }),
+                cs_dht::Output::Event(event) => {
+                    self.asked.on_event(cx, &event);
+                    self.on_event(cx, event, &mut found);
+                }
+            }
+        }
+        found
+    }
+
+    fn on_event(&mut self, cx: &mut Context, event: cs_dht::Event, found: &mut Vec<Found>) {
+        match event {
+            cs_dht::Event::Isolated => cx.trouble(Trouble::Table, Of::Me),
+            cs_dht::Event::Bootstrapped { .. } => {
+                cx.healed(Trouble::Table, Of::Me);
+                // This node may have been the one that was away.
+                self.known.values_mut().for_each(|known| known.absence = None);
+                self.announce_soon(cx.now);
+                self.save(cx);
+                if self.codes_at.is_some() {
+                    self.codes_at = Some(cx.now);
+                }
+            }
+            cs_dht::Event::Peer { lookup, id, record, .. } => {
+                self.lookups.remove(&lookup);
+                if let Some(known) = self.known.get_mut(&id) {
+                    known.lookup = false;
+                }
+                if let Some(record) = record {
+                    let addrs = record.addrs.clone();
+                    self.learn_hubs_of(id, Hubs::read_extension(record.extensions.find(hubs::EXTENSION)));
+                    self.learn(cx, id, &addrs);
+                    found.push(Found::Peer { peer: id, addrs });
+                }
+                self.found_hub(cx, id);
+            }
+            cs_dht::Event::Providers { lookup, records, .. } => {
+                let others = records.into_iter().filter(|record| record.publisher != cx.me);
+                let offers = others.filter_map(|record| {
+                    let addrs: Vec<SocketAddr> = minicbor::decode(&record.payload).ok()?;
+                    Some((record.publisher, addrs, record))
+                });
+                match self.lookups.remove(&lookup) {
+                    Some(Purpose::Code(rendezvous)) => found.extend(offers.map(|(peer, addrs, record)| {
+                        let hubs = Hubs::read_extension(record.extensions.find(hubs::EXTENSION));
+                        Found::Offer { rendezvous, peer, addrs, hubs }
+                    })),
+                    Some(Purpose::Hubs) => {
+                        let hubs = offers.map(|(hub, addrs, _)| (hub, addrs)).collect();
+                        self.found_hubs(cx, hubs);
+                    }
+                    Some(Purpose::Peer(_)) | None => {}
+                }
+            }
+            cs_dht::Event::NetworkConfig(config) => {
+                cx.store.put_local(NETWORK, config.bytes());
+                self.learn_hubs(cx, &config.hubs);
+                self.bootstrap_from(cx, config.bootstrap.clone());
+            }
+            cs_dht::Event::Left => found.push(Found::Left),
+            cs_dht::Event::Expiring { .. } => self.announce_soon(cx.now),
+            _ => {}
+        }
+    }
+
+    /// Informs the DHT that this node leaves, and stores its good peers. [`Found::Left`] follows.
+    pub(crate) fn leave(&mut self, cx: &mut Context) {
+        self.dht.leave(cx.now);
+        self.save(cx);
+    }
+
+    /// Stores the good peers of the routing table, so that the next start needs no bootstrap node.
+    pub(crate) fn save(&self, cx: &mut Context) {
+        contacts::save(cx, self.dht.contacts());
+    }
+}

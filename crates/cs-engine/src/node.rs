@@ -1,0 +1,596 @@
+//! Gives each input to the module that handles it, and then does the work that follows from it.
+//!
+//! [`Node`] holds the state of all modules of the core. Most of them add methods to it or to
+//! [`Space`]. Every input and timeout ends with a call of `after`. It updates the *wanted* peers,
+//! which this node dials, and takes the results of the DHT. Outputs wait in [`Context`] until the
+//! store has written the changes that they depend on.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use cs_dht::Contact;
+use cs_identity::{NodeId, OpId, SecretKey, SpaceId};
+use cs_store::StoreError;
+use cs_transport::wire::Lane;
+
+use crate::archive::Archive;
+use crate::commands::{Creating, Deferred};
+use crate::context::{Context, Entropy};
+use crate::copying::Copying;
+use crate::full_disk;
+use crate::health::Health;
+use crate::health::healing::{Of, Trouble};
+use crate::health::together::Together;
+use crate::joining::invitations::Invitations;
+use crate::joining::recovery::Recovery;
+use crate::joining::{Joining, Means};
+use crate::keepers::OpenVault;
+use crate::limits::Limits;
+use crate::logs::Gathering;
+use crate::network::Network;
+use crate::network::discovery::{Discovery, Found};
+use crate::network::public_hubs;
+use crate::network::relays;
+use crate::network::serving::Serving;
+use crate::peers::Peer;
+use crate::people::claims::Claims;
+use crate::ports::Moved;
+use crate::ports::{CommandId, Event, Input, Output};
+use crate::space::{Fault, Space};
+use crate::{Config, PeerFault};
+use cs_folder::{Access, FolderCommand, FolderEvent, RelPath};
+use cs_proto::api::{Problem, ProblemCode};
+use cs_proto::wire::MAX_NAME;
+
+/// The wait before a commit that failed is tried again.
+pub(crate) const COMMIT_RETRY: Duration = Duration::from_secs(1);
+
+/// The most rounds of discovery in one call of `handle_timeout`. A round can create work for the
+/// next one.
+const MAX_ROUNDS: usize = 4;
+
+/// The state of a node.
+pub(crate) struct Node {
+    pub(crate) cx: Context,
+    pub(crate) peers: BTreeMap<NodeId, Peer>,
+    pub(crate) spaces: BTreeMap<SpaceId, Space>,
+    pub(crate) creating: BTreeMap<SpaceId, Creating>,
+    pub(crate) joins: Vec<Joining>,
+    pub(crate) recoveries: Vec<Recovery>,
+    /// Joined spaces whose folder is being opened, with the command that waits for it.
+    pub(crate) opening: BTreeMap<SpaceId, CommandId>,
+    pub(crate) invitations: Invitations,
+    /// Devices that joined a space by an invitation made here, and have not sent their name yet.
+    pub(crate) newcomers: BTreeSet<(NodeId, SpaceId)>,
+    pub(crate) claims: Claims,
+    pub(crate) discovery: Discovery,
+    pub(crate) network: Network,
+    pub(crate) serving: Serving,
+    pub(crate) health: Health,
+    pub(crate) together: Together,
+    /// When neighbours are next chosen. `None` without a large space.
+    pub(crate) neighbours_at: Option<Duration>,
+    /// How many idle sessions the transport has parked (see cs-transport).
+    pub(crate) parked: usize,
+    pub(crate) limits: Limits,
+    /// The number of control statements plus the number of spaces, when the wanted peers were last
+    /// computed. A different sum triggers a new computation.
+    pub(crate) statements_seen: usize,
+    pub(crate) lost_statements: bool,
+    pub(crate) commit_retry_at: Option<Duration>,
+    /// Whether the last commit failed.
+    pub(crate) is_disk_full: bool,
+    /// Unanswered commands that change nothing. They can be answered while the disk is full.
+    pub(crate) questions: BTreeSet<CommandId>,
+    pub(crate) deferred: Vec<Deferred>,
+    pub(crate) gatherings: Vec<Gathering>,
+    pub(crate) copying: Copying,
+    /// The deadline for the shutdown, once this node was asked to stop.
+    pub(crate) leave_until: Option<Duration>,
+    /// Whether the node has stopped.
+    pub(crate) stopped: bool,
+}
+
+impl Node {
+    pub(crate) fn new(
+        config: Config,
+        secret: SecretKey,
+        store: Archive,
+        now: Duration,
+        entropy: Entropy,
+    ) -> Self {
+        let mut cx = Context::new(secret, store, now, config.unix_ms, entropy);
+        let lost_statements = config.lost_statements;
+        let discovery = Discovery::new(&mut cx, config);
+        let claims = Claims::load(&cx);
+        let mut node = Self {
+            invitations: Invitations::load(&cx),
+            claims,
+            limits: Limits::load(&cx),
+            newcomers: BTreeSet::new(),
+            cx,
+            peers: BTreeMap::new(),
+            spaces: BTreeMap::new(),
+            creating: BTreeMap::new(),
+            joins: Vec::new(),
+            recoveries: Vec::new(),
+            opening: BTreeMap::new(),
+            discovery,
+            network: Network::default(),
+            serving: Serving::default(),
+            health: Health::default(),
+            together: Together::default(),
+            neighbours_at: None,
+            parked: 0,
+            statements_seen: 0,
+            lost_statements,
+            commit_retry_at: None,
+            is_disk_full: false,
+            questions: BTreeSet::new(),
+            deferred: Vec::new(),
+            gatherings: Vec::new(),
+            copying: Copying::default(),
+            leave_until: None,
+            stopped: false,
+        };
+        node.load_spaces();
+        node.renew_limits();
+        node.announce_codes();
+        node.after();
+        node
+    }
+
+    pub(crate) fn id(&self) -> NodeId {
+        self.cx.me
+    }
+
+    pub(crate) fn set_folder_notice(&mut self, space: &SpaceId, notice: Option<String>, is_watched: bool) {
+        if !is_watched {
+            self.cx.trouble(Trouble::Watcher, Of::Space(*space));
+        } else {
+            self.cx.healed(Trouble::Watcher, Of::Space(*space));
+        }
+        if let Some(space) = self.spaces.get_mut(space) {
+            space.files.notice = notice;
+        }
+    }
+
+    pub(crate) fn set_name(&mut self, name: &str) {
+        let mut name: String = name.chars().filter(|c| !c.is_control()).collect();
+        while name.len() > MAX_NAME {
+            name.pop();
+        }
+        self.cx.name = Some(name).filter(|name| !name.trim().is_empty());
+    }
+
+    pub(crate) fn set_vaults(&mut self, open: OpenVault) {
+        self.cx.open_vault = Some(open);
+        self.spaces.values_mut().for_each(|space| space.open_shelf(&mut self.cx));
+    }
+
+    pub(crate) fn note_access(&mut self, space: &SpaceId, chosen: Vec<(RelPath, Access)>) {
+        if let Some(space) = self.spaces.get_mut(space) {
+            space.note_access(chosen);
+        }
+    }
+
+    pub(crate) fn open_sides(&self, space: &SpaceId) -> BTreeSet<OpId> {
+        self.spaces.get(space).map_or_else(BTreeSet::new, Space::open_sides)
+    }
+
+    pub(crate) fn access_of(&self, space: &SpaceId, command: &FolderCommand) -> Vec<(RelPath, Access)> {
+        let (Some(space), FolderCommand::Apply { versions }) = (self.spaces.get(space), command) else {
+            return Vec::new();
+        };
+        let access = |path: &RelPath| Some((path.clone(), space.access_of(path)?));
+        versions.iter().filter_map(|(path, ..)| access(path)).collect()
+    }
+
+    pub(crate) fn freed_by(&self, space: &SpaceId, command: &FolderCommand) -> Vec<(RelPath, u64)> {
+        let (Some(space), FolderCommand::Apply { versions }) = (self.spaces.get(space), command) else {
+            return Vec::new();
+        };
+        let until = |path: &RelPath| Some((path.clone(), space.freeing.may_remove_until(path)?));
+        versions.iter().filter_map(|(path, ..)| until(path)).collect()
+    }
+
+    pub(crate) fn note_purged(&mut self, now: Duration, space: &SpaceId, paths: &[RelPath]) {
+        self.cx.now = self.cx.now.max(now);
+        if let Some(space) = self.spaces.get_mut(space) {
+            paths.iter().for_each(|path| space.note_purged(&mut self.cx, path));
+        }
+        self.after();
+    }
+
+    pub(crate) fn handle_input(&mut self, now: Duration, input: Input<'_>) -> Result<(), PeerFault> {
+        self.cx.now = self.cx.now.max(now);
+        let done = self.dispatch(input);
+        self.after();
+        done
+    }
+
+    fn dispatch(&mut self, input: Input<'_>) -> Result<(), PeerFault> {
+        match input {
+            Input::SessionUp { session, peer, addr, exporter } => {
+                self.session_up(session, peer, addr, exporter)
+            }
+            Input::SessionDown { session, peer } => self.session_down(session, peer),
+            Input::DialFailed { peer } => self.dial_failed(peer),
+            Input::Message { session, peer, bytes } => return self.on_message(session, peer, bytes),
+            Input::RpcRequest { from, addr, bytes, token } if public_hubs::is_for_hubs(bytes) => {
+                self.discovery.on_hub_request(&mut self.cx, (from, addr), bytes, token);
+            }
+            Input::RpcRequest { from, addr, bytes, token } => {
+                let input = cs_dht::Input::Request { from, addr, bytes, token };
+                return self.tell_dht(input).map_err(|fault| dht_fault(from, fault));
+            }
+            Input::RpcResponse { rpc, from, bytes } if public_hubs::is_ours(rpc) => {
+                self.discovery.on_hub_answer(&mut self.cx, from, bytes);
+            }
+            // Requests to public hubs have their own time limits, so a failure needs no handling.
+            Input::RpcFailed { rpc } if public_hubs::is_ours(rpc) => {}
+            Input::RpcResponse { rpc, from, bytes } => {
+                let input = cs_dht::Input::Response { rpc: cs_dht::RpcId(rpc), from, bytes };
+                return self.tell_dht(input).map_err(|fault| {
+                    let blame = dht_fault(from, fault);
+                    // Strangers could fill the log with invalid requests, so only invalid answers
+                    // are logged. Records with wrong times are not logged: this device's own clock
+                    // may be wrong.
+                    if !matches!(fault, cs_dht::PeerFault::Expired | cs_dht::PeerFault::FromTheFuture) {
+                        self.cx.event(Event::Fault { peer: blame.peer, what: blame.what });
+                    }
+                    blame
+                });
+            }
+            Input::RpcFailed { rpc } => {
+                let me = self.cx.me;
+                let input = cs_dht::Input::Failed { rpc: cs_dht::RpcId(rpc) };
+                return self.tell_dht(input).map_err(|fault| dht_fault(me, fault));
+            }
+            Input::LanPeer { peer, addrs, codes } => self.lan_peer(peer, addrs, &codes),
+            Input::AddressObserved { addr } => self.address_observed(addr),
+            Input::Network(network) => {
+                self.discovery.on_network(&mut self.cx, &network);
+                self.network = *network;
+                self.count_received();
+                relays::note_troubles(&mut self.cx, &self.network.nat.relays);
+                self.choose_member_hubs();
+                self.mind_role();
+            }
+            Input::NetworkChanged { addrs } => {
+                self.discovery.network_changed(&mut self.cx, addrs);
+                self.mind_role();
+            }
+            Input::Folder { space, event } => self.on_folder(space, event),
+            Input::Command { id, request } => {
+                // The user may just have made room on the disk, so the next commit does not wait.
+                self.commit_retry_at = None;
+                if full_disk::is_question(&request) {
+                    self.questions.insert(id);
+                }
+                self.take_request(id, request);
+            }
+            Input::WallClock { unix_ms } => {
+                self.set_wall_clock(unix_ms);
+                self.keep_store_small();
+                self.measure_health();
+                self.renew_limits();
+                self.keep_overview();
+                self.spaces.values_mut().for_each(Space::free_caches);
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn handle_moved(&mut self, now: Duration, moved: Moved) {
+        self.cx.now = self.cx.now.max(now);
+        self.discovery.moved(&mut self.cx, moved);
+        self.after();
+    }
+
+    pub(crate) fn give_up(&mut self, now: Duration, command: CommandId) {
+        self.cx.now = self.cx.now.max(now);
+        self.spaces.values_mut().for_each(|space| space.give_up_job(&mut self.cx, command));
+        self.after();
+    }
+
+    pub(crate) fn handle_timeout(&mut self, now: Duration) {
+        self.cx.now = self.cx.now.max(now);
+        let now = self.cx.now;
+        self.on_recovery_timeout();
+        for space in self.spaces.values_mut().filter(|s| s.timeout().is_some_and(|at| at <= now)) {
+            space.on_sync_timeout(&mut self.cx);
+            space.sign_drafts(&mut self.cx);
+            space.on_ending_timeout(&mut self.cx);
+            space.mend_keys(&mut self.cx);
+            space.vouch(&mut self.cx);
+            space.mend_spare_keys(&mut self.cx);
+            space.on_files_timeout(&mut self.cx);
+            space.on_gossip_timeout(&mut self.cx);
+            space.on_keepers_timeout(&mut self.cx);
+            space.on_moved_timeout(&mut self.cx);
+            space.on_purging_timeout(&mut self.cx);
+            space.on_shortening_timeout(&mut self.cx);
+            space.on_clearing_timeout(&mut self.cx);
+            space.on_freeing_timeout(&mut self.cx);
+            space.seen.keep(now, &space.id, &mut self.cx);
+        }
+        self.end_pauses();
+        if self.limits.renew_at.is_some_and(|at| at <= now) {
+            self.renew_limits();
+        }
+        self.on_health_timeout();
+        self.on_neighbours_timeout();
+        self.on_together_timeout();
+        self.end_gatherings();
+        self.on_copying_timeout();
+        self.end_spaces();
+        if self.commit_retry_at.is_some_and(|at| at <= now) {
+            self.commit_retry_at = None;
+        }
+        if self.leave_until.is_some_and(|at| at <= now) {
+            self.end_leaving();
+        }
+        // A round may make more work due at once: a peer that was found must be dialled, for
+        // example.
+        for _ in 0..MAX_ROUNDS {
+            self.on_discovery_timeout();
+            self.after();
+            if self.poll_timeout().is_none_or(|at| at > now) {
+                break;
+            }
+        }
+    }
+
+    fn on_discovery_timeout(&mut self) {
+        let now = self.cx.now;
+        let offered = self.invitations.open_codes(self.cx.unix_ms());
+        let codes = self.joins.iter().filter_map(Joining::rendezvous);
+        let sought: Vec<[u8; 32]> =
+            codes.chain(self.recoveries.iter().map(Recovery::meeting_point)).collect();
+        self.discovery.handle_timeout(&mut self.cx, &offered, &sought);
+        let late = |join: &Joining| join.deadline <= now && !join.is_admitted();
+        while let Some(at) = self.joins.iter().position(late) {
+            let join = self.joins.remove(at);
+            self.cx.push(Output::Answer { id: join.command, result: Err(join.failure()) });
+        }
+    }
+
+    pub(crate) fn poll_output(&mut self) -> Option<Output> {
+        if self.cx.outbox.is_empty() {
+            let due = self.spaces.values_mut().filter(|space| space.files.is_ask_due);
+            due.for_each(|space| space.ask_for_chunks(&mut self.cx));
+        }
+        if self.cx.outbox.is_empty() {
+            return None;
+        }
+        if self.commit_retry_at.is_some() || self.cx.store.commit().is_err() {
+            self.wait_for_disk();
+            return self.poll_without_disk();
+        }
+        if std::mem::take(&mut self.is_disk_full) {
+            self.cx.healed(Trouble::Disk, Of::Me);
+        }
+        let output = self.cx.outbox.pop_front();
+        if let Some(Output::Answer { id, .. }) = &output {
+            self.questions.remove(id);
+        }
+        output
+    }
+
+    pub(crate) fn broken(&self) -> Option<StoreError> {
+        self.cx.store.broken()
+    }
+
+    pub(crate) fn close(mut self) {
+        self.cx.journal.save(&mut self.cx.store);
+        self.keep_overview();
+        for space in self.spaces.values_mut() {
+            space.seen.keep(Duration::MAX, &space.id, &mut self.cx);
+        }
+        // If this fails, the next start rebuilds the index from the log.
+        let _ = self.cx.store.commit().and_then(|()| self.cx.store.checkpoint());
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Duration> {
+        let spaces = self.spaces.values().filter_map(Space::timeout);
+        let joins = self.joins.iter().filter(|j| !j.is_admitted()).map(|j| j.deadline);
+        spaces
+            .chain(joins)
+            .chain(self.recoveries.iter().map(Recovery::timeout))
+            .chain(self.discovery.timeout())
+            .chain(self.commit_retry_at)
+            .chain(self.leave_until)
+            .chain(self.copying.timeout())
+            .chain(self.health.keep_at)
+            .chain(self.together.timeout())
+            .chain(self.neighbours_at)
+            .chain(self.limits.renew_at)
+            .chain(self.pause_ends_at())
+            .chain(self.deferred.iter().map(|one| one.until))
+            .chain(self.gatherings.iter().map(|gathering| gathering.until))
+            .min()
+    }
+
+    /// Ends the node when its store cannot be read: unreadable data would look absent.
+    fn stop_if_broken(&mut self) {
+        if let Some(error) = self.cx.store.broken().filter(|_| !self.stopped) {
+            self.stopped = true;
+            self.cx.event(Event::StoreBroken(error));
+            self.cx.push(Output::Stop);
+        }
+    }
+
+    /// Runs after every change: updates the wanted peers, and takes the results of the DHT.
+    fn after(&mut self) {
+        if self.cx.store.take_repaired() {
+            self.cx.event(Event::StoreRepaired);
+            self.cx.trouble(Trouble::Index, Of::Me);
+            self.cx.healed(Trouble::Index, Of::Me);
+        }
+        self.stop_if_broken();
+        self.run_deferred();
+        for space in self.spaces.values_mut() {
+            space.limit_memory();
+            space.keep_in_network(self.cx.now, || self.discovery.public_network());
+        }
+        // Continues `leave --delete-files`, which may wait for keepers or for files of documents.
+        for space in self.spaces.values_mut().filter(|space| space.freeing.jobs.is_leaving()) {
+            space.free_on(&mut self.cx);
+        }
+        let statements = self.spaces.values().map(|s| s.graph.len()).sum::<usize>() + self.spaces.len();
+        if statements != self.statements_seen {
+            self.statements_seen = statements;
+            self.together.place_soon(self.cx.now);
+            let me = self.cx.me;
+            let circle = |space: &Space| -> BTreeSet<NodeId> {
+                let on_paper = space.recovery_keys();
+                let members = space.members_without_spare_keys().map(|(who, _)| who);
+                members.filter(|who| *who != me && !on_paper.contains(who)).collect()
+            };
+            let circles: Vec<_> = self.spaces.values().filter(|s| !s.paused).map(circle).collect();
+            let mut wanted: BTreeSet<NodeId> = circles.iter().flatten().copied().collect();
+            if self.lost_statements || self.spaces.values().any(|s| s.keys.is_empty() && s.keeps.is_none()) {
+                // The damaged part of the log may have named members. Any of them can send the lost
+                // statements again, so all peers whose addresses are stored are wanted.
+                wanted.extend(self.discovery.remembered(&self.cx));
+            }
+            self.discovery.want(&mut self.cx, wanted, circles);
+            self.publish_for_recovery();
+            self.order_neighbours();
+            self.mind_role();
+        }
+        for found in self.discovery.drain(&mut self.cx) {
+            match found {
+                Found::Peer { peer, addrs } => self.candidate(peer, addrs, Option::is_none),
+                Found::Left => self.end_leaving(),
+                Found::Offer { rendezvous, peer, addrs, hubs } => {
+                    self.discovery.learn_hubs_of(peer, hubs);
+                    self.candidate(peer, addrs, |sought| *sought == Some(rendezvous));
+                }
+            }
+        }
+    }
+
+    fn tell_dht(&mut self, input: cs_dht::Input<'_>) -> Result<(), cs_dht::PeerFault> {
+        self.discovery.dht.handle_input(self.cx.now, input)
+    }
+
+    /// Tries a peer as the inviter, for each join whose rendezvous key passes `offers`. A connected
+    /// peer is asked at once. Otherwise the peer is dialled.
+    pub(crate) fn candidate(
+        &mut self,
+        peer: NodeId,
+        addrs: Vec<SocketAddr>,
+        offers: impl Fn(&Option<[u8; 32]>) -> bool,
+    ) {
+        self.dial_for_recovery(peer, &addrs);
+        for join in self.joins.iter_mut().filter(|join| offers(&join.rendezvous())) {
+            if !join.considers(peer) {
+                continue;
+            }
+            match self.peers.get(&peer) {
+                Some(Peer { session, exporter, .. }) => {
+                    if let Some(message) = join.session_up(&mut self.cx, peer, exporter) {
+                        self.cx.send(*session, Lane::Control, &message);
+                    }
+                }
+                None => {
+                    self.discovery.dial(&mut self.cx, peer, addrs.clone());
+                    self.discovery.look_up(&mut self.cx, peer);
+                }
+            }
+        }
+    }
+
+    /// Begins to look for the inviter of a new join.
+    pub(crate) fn begin_join(&mut self, command: CommandId) {
+        let Some(join) = self.joins.iter_mut().find(|j| j.command == command) else { return };
+        let ticket = match &join.means {
+            Means::Invitation(ticket) => ticket,
+            Means::Code(_) => return self.discovery.codes_changed(self.cx.now),
+        };
+        let (inviter, addrs) = (ticket.inviter, ticket.addrs.clone());
+        let nodes =
+            ticket.bootstrap.iter().map(|(id, addr)| Contact { id: *id, addrs: vec![*addr] }).collect();
+        self.discovery.bootstrap_from(&mut self.cx, nodes);
+        self.candidate(inviter, addrs, Option::is_none);
+    }
+
+    fn on_folder(&mut self, id: SpaceId, event: FolderEvent) {
+        if self.creating.contains_key(&id) {
+            return self.on_created_folder(id, event);
+        }
+        self.take_copied(id, &event);
+        if !self.copy_instead(id, &event) {
+            self.tell_space(id, event);
+        }
+        self.copy_on();
+    }
+
+    fn tell_space(&mut self, id: SpaceId, event: FolderEvent) {
+        let Some(space) = self.spaces.get_mut(&id) else { return };
+        let failed = match &event {
+            FolderEvent::Failed { why } => Some(why.clone()),
+            _ => None,
+        };
+        let opened = matches!(event, FolderEvent::Opened);
+        if space.take_freeing_news(&mut self.cx, &event) {
+            return;
+        }
+        // A fault here is about an edit of this device's own folder. `doctor` shows it with the
+        // path.
+        let _ = space.on_folder(&mut self.cx, event);
+        if opened || failed.is_some() {
+            self.answer_join(id, failed);
+        }
+    }
+
+    pub(crate) fn folder_of(&self, id: &SpaceId) -> Option<&PathBuf> {
+        self.spaces.get(id)?.files.dir.as_ref()
+    }
+}
+
+fn dht_fault(peer: NodeId, fault: cs_dht::PeerFault) -> PeerFault {
+    let what = match fault {
+        cs_dht::PeerFault::Malformed(_) => "a DHT message that does not decode",
+        cs_dht::PeerFault::WrongSender => "a DHT answer to a question for another node",
+        cs_dht::PeerFault::WrongReply => "a DHT answer to another question",
+        cs_dht::PeerFault::NamesItself => "a DHT answer that names its sender or its receiver",
+        cs_dht::PeerFault::Amplified => "a DHT answer that is larger than its question",
+        cs_dht::PeerFault::NarrowAddress => "a DHT answer with an address that its sender cannot know",
+        cs_dht::PeerFault::WrongKey | cs_dht::PeerFault::BadSignature => {
+            "a DHT record of another key or signer"
+        }
+        cs_dht::PeerFault::Expired | cs_dht::PeerFault::FromTheFuture => "a DHT record whose time is wrong",
+        _ => "a DHT message that no honest peer sends",
+    };
+    PeerFault { peer, what }
+}
+
+impl From<Fault> for Problem {
+    fn from(fault: Fault) -> Self {
+        let (code, hint) = match fault {
+            Fault::Forbidden => {
+                (ProblemCode::Forbidden, "Ask somebody who manages the space: `cosync who` lists them.")
+            }
+            Fault::NoKey => (
+                ProblemCode::Forbidden,
+                "Wait until another device is connected, or ask for a new invitation.",
+            ),
+            Fault::Restored => (ProblemCode::Forbidden, super::space::restored::ADVICE),
+            Fault::TooLarge => (ProblemCode::Usage, "Split it, or shorten its path."),
+            Fault::NoPlace => (ProblemCode::NotFound, "`cosync get` shows the document; lists count from 0."),
+            Fault::Disk => (ProblemCode::Disk, "Make room on the disk of the state directory and try again."),
+            _ => (ProblemCode::Failed, "`cosync doctor` says more."),
+        };
+        let message = match fault {
+            // The fault's own text blames the author of an operation, which is this device here.
+            Fault::Forbidden => "This device may not do that in this space, so nothing was changed.".into(),
+            _ => format!("Refused: {fault}."),
+        };
+        Self::new(code, message, hint)
+    }
+}

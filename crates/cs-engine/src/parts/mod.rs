@@ -1,0 +1,209 @@
+//! Lets a device keep only parts of a space (NODE-24), and remove content that others have
+//! (NODE-26).
+//!
+//! [`Parts`] maps path prefixes, called *parts*, to whether this device keeps their content. The
+//! longest prefix that matches a path decides. Content that is not kept here is never fetched, and
+//! its absence is not a deletion. The device still lists such files, if its `interest` covers their
+//! operations.
+//!
+//! - `jobs` carries out `cosync free` and the freeing before `leave`.
+//! - `freeing` removes a file once other devices have proved that they have it. `pass` reads a file
+//!   for a proof.
+//! - `promises` is the other side: it proves what this device has, and promises to keep it for a
+//!   while.
+//! - `doubts` explains why a file cannot be freed.
+//! - `moved` keeps a renamed file from being fetched. `following` renames absent files with their
+//!   directory.
+//!
+//! A file that a user writes where content is absent conflicts with the existing version. Files
+//! that are already in the folder stay in sync, even at paths that are not kept.
+
+mod doubts;
+mod following;
+pub(crate) mod freeing;
+pub(crate) mod interest;
+pub(crate) mod jobs;
+mod moved;
+mod pass;
+pub(crate) mod promises;
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+use minicbor::bytes::{ByteSlice, ByteVec};
+use minicbor::{Decode, Encode};
+
+pub(crate) use crate::parts::freeing::Freeing;
+pub(crate) use crate::parts::moved::Moved;
+pub(crate) use crate::parts::promises::Promises;
+
+use crate::context::Context;
+use crate::space::Space;
+use crate::space::files::ignoring::is_ignore_file;
+use cs_folder::{IGNORE_FILE, RelPath, is_within};
+
+/// The most bytes of all paths together. They fit into one fact of the store, with room to spare.
+const MAX_BYTES: usize = 512 << 10;
+
+/// Which paths are kept. The longest prefix of a path decides, and a path that matches no prefix is
+/// kept.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(transparent)]
+pub(crate) struct Parts(#[n(0)] BTreeMap<ByteVec, bool>);
+
+impl Parts {
+    /// Keeps no path except the ignore file.
+    pub(crate) fn nothing() -> Self {
+        Self(BTreeMap::from([(ByteVec::from(Vec::new()), false)]))
+    }
+
+    /// Keeps no path, not even the ignore file.
+    pub(crate) fn leaving() -> Self {
+        Self(["", IGNORE_FILE].map(|part| (part.as_bytes().to_vec().into(), false)).into())
+    }
+
+    /// Keeps only these paths.
+    pub(crate) fn only(paths: &[RelPath]) -> Self {
+        let mut parts = Self::nothing();
+        paths.iter().for_each(|path| parts.set(path, true));
+        parts
+    }
+
+    /// Sets whether a path and everything below it are kept.
+    pub(crate) fn set(&mut self, path: &RelPath, is_kept: bool) {
+        self.0.retain(|part, _| !is_within(part, path.as_bytes()));
+        if self.rule(path).1 != is_kept {
+            self.0.insert(path.as_bytes().to_vec().into(), is_kept);
+        }
+    }
+
+    /// Whether this device keeps a path. It also keeps the directories above a kept path, and the
+    /// ignore file. Without the ignore file, it would share the files that the space ignores.
+    pub(crate) fn keeps(&self, path: &RelPath) -> bool {
+        if is_ignore_file(path) {
+            return *self != Self::leaving();
+        }
+        self.0.is_empty() || self.rule(path).1 || self.below(path.as_bytes()).any(|(_, is_kept)| is_kept)
+    }
+
+    /// Whether this device keeps a path and everything below it.
+    pub(crate) fn keeps_all(&self, path: &RelPath) -> bool {
+        self.rule(path).1 && self.below(path.as_bytes()).all(|(_, is_kept)| is_kept)
+    }
+
+    /// Whether the list of prefixes is small enough for the store.
+    pub(crate) fn fits(&self) -> bool {
+        self.0.keys().map(|part| part.len() + 8).sum::<usize>() <= MAX_BYTES
+    }
+
+    /// Whether `path` is kept, and its part has a *gap*: a prefix inside the part that is not kept.
+    fn has_gaps_around(&self, path: &RelPath) -> bool {
+        let (part, is_kept) = self.rule(path);
+        is_kept && self.below(part).any(|(_, is_kept)| !is_kept)
+    }
+
+    /// Whether `gap`, which is not kept, lies within the part of `path`.
+    fn has_gap(&self, path: &RelPath, gap: &RelPath) -> bool {
+        is_within(self.rule(gap).0, self.rule(path).0)
+    }
+
+    /// Returns the part that `from` was in, and the new name of that part, assuming that renaming
+    /// the part turned `from` into `path`.
+    fn renamed(&self, path: &RelPath, from: &RelPath) -> Option<(RelPath, RelPath)> {
+        let part = self.rule(from).0;
+        let rest = from.as_bytes().strip_prefix(part)?;
+        let new = path.as_bytes().strip_suffix(rest)?;
+        Some((RelPath::new(part).ok()?, RelPath::new(new).ok()?))
+    }
+
+    /// Returns the prefix that decides about a path, and whether it is kept.
+    fn rule(&self, path: &RelPath) -> (&[u8], bool) {
+        let mut start = path.as_bytes();
+        loop {
+            if let Some((part, is_kept)) = self.0.get_key_value(<&ByteSlice>::from(start)) {
+                return (part, *is_kept);
+            }
+            if start.is_empty() {
+                return (&[], true);
+            }
+            let slash = start.iter().rposition(|byte| *byte == b'/').unwrap_or(0);
+            start = start.get(..slash).unwrap_or_default();
+        }
+    }
+
+    /// Returns the prefixes below a path.
+    fn below(&self, path: &[u8]) -> impl Iterator<Item = (&[u8], bool)> {
+        let start = if path.is_empty() { Vec::new() } else { [path, b"/"].concat() };
+        let from = ByteVec::from(start.clone());
+        let parts = self.0.range::<ByteVec, _>((Bound::Included(from), Bound::Unbounded));
+        let parts = parts.take_while(move |(part, _)| part.starts_with(&start));
+        parts.filter(|(part, _)| !part.is_empty()).map(|(part, is_kept)| (part.as_slice(), *is_kept))
+    }
+}
+
+impl Space {
+    /// Sets which parts this device keeps. Their missing content is fetched, and the fetching of
+    /// other content stops.
+    pub(crate) fn keep_parts(&mut self, cx: &mut Context, parts: Parts) {
+        self.tree.keep_parts(parts);
+        self.render_all();
+        let given_up: Vec<RelPath> =
+            self.files.applying.keys().filter(|path| self.tree.is_elsewhere(path)).cloned().collect();
+        for path in given_up {
+            let versions = self.files.applying.get(&path).cloned().unwrap_or_default();
+            versions.iter().for_each(|version| self.files.fetch.give_up(version));
+            self.files.take_back(&path);
+        }
+        self.settle(cx);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    //! NODE-24.
+
+    use super::*;
+
+    fn path(text: &str) -> RelPath {
+        RelPath::new(text).unwrap()
+    }
+
+    fn kept(parts: &Parts) -> Vec<&'static str> {
+        let all = ["a", "a/b", "a/b/c", "a/bc", "d", "d/e"];
+        all.into_iter().filter(|text| parts.keeps(&path(text))).collect()
+    }
+
+    #[test]
+    fn the_longest_prefix_decides_and_parents_of_kept_paths_are_kept() {
+        let mut parts = Parts::only(&[path("a/b")]);
+        assert_eq!(kept(&parts), ["a", "a/b", "a/b/c"]);
+        parts.set(&path("d"), true);
+        assert_eq!(kept(&parts), ["a", "a/b", "a/b/c", "d", "d/e"]);
+        parts.set(&path("a/b/c"), false);
+        assert_eq!(kept(&parts), ["a", "a/b", "d", "d/e"]);
+        parts.set(&path("a"), true);
+        assert_eq!(kept(&parts).len(), 6, "what was said of places within is over");
+        assert_eq!(kept(&Parts::nothing()).len(), 0);
+    }
+
+    #[test]
+    fn a_skipped_part_follows_the_rename_of_its_directory() {
+        let mut parts = Parts::default();
+        parts.set(&path("a/b"), false);
+        assert_eq!(parts.renamed(&path("x/y/c/d"), &path("a/b/c/d")), Some((path("a/b"), path("x/y"))));
+        assert_eq!(parts.renamed(&path("x/d"), &path("a/b/c/d")), None, "one file went alone");
+        assert!(parts.has_gaps_around(&path("x")) && parts.has_gap(&path("x"), &path("a/b/c")));
+        let only = Parts::only(&[path("x")]);
+        assert!(!only.has_gaps_around(&path("x/y")) && !only.has_gap(&path("x/y"), &path("a/b/c")));
+    }
+
+    #[test]
+    fn redundant_prefixes_are_not_stored() {
+        let mut parts = Parts::default();
+        parts.set(&path("a"), true);
+        parts.set(&path("a/b"), false);
+        parts.set(&path("a/b"), true);
+        assert_eq!(parts, Parts::default());
+        assert_eq!(kept(&parts).len(), 6);
+    }
+}

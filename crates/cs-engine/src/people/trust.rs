@@ -1,0 +1,316 @@
+//! Names of devices, and whom the user trusts.
+//!
+//! A *petname* is a name that the user gave to a device, and stays on this device. An *attestation*
+//! is a signed statement by which one device vouches for another. The spaces carry attestations to
+//! their members. From all of them, [`WebOfTrust`] computes whether this user can trust a member.
+
+use std::collections::BTreeMap;
+
+use cs_identity::control::ControlGraph;
+use cs_identity::trust::{
+    Attestation, Attested, Explanation, NotTrusted, PetnameError, Petnames, Policy, WebOfTrust,
+};
+use cs_identity::wire::whole;
+use cs_identity::{NodeId, Rights, SpaceId};
+
+use crate::commands::{Answer, done, not_found};
+use crate::context::Context;
+use crate::node::Node;
+use crate::space::{Link, Space};
+use cs_proto::api::{DeviceHolding, Keeper, Member, Problem, ProblemCode, RECOVERY_KEY, Reply, Trust};
+use cs_proto::wire::{DeviceName, MAX_IDS, MAX_NAME};
+
+/// The key prefix of the names that members give themselves, followed by the device's ID.
+const NAME: &[u8] = b"device-name/";
+/// The key in the store for all petnames.
+const PETNAMES: &[u8] = b"petnames";
+/// The most people and attestations that are considered at once. This is enough for several spaces.
+const MAX_PEOPLE: usize = 10_000;
+const MAX_ATTESTATIONS: usize = 100_000;
+
+impl Context {
+    /// Returns the names that the user gave to devices.
+    pub(crate) fn petnames(&self) -> Petnames {
+        let kept = self.store.local(PETNAMES);
+        kept.and_then(|bytes| whole(&bytes, Petnames::decode).ok()).unwrap_or_default()
+    }
+
+    /// Returns the name that the user gave to a device, or else the name that the device gave
+    /// itself.
+    pub(crate) fn name_of(&self, node: &NodeId) -> Option<String> {
+        self.names_of(node).next()
+    }
+
+    /// Returns the name that the user gave to a device, and then the name that the device gave
+    /// itself.
+    pub(crate) fn names_of(&self, node: &NodeId) -> impl Iterator<Item = String> {
+        let given = self.petnames().name(node).map(str::to_owned);
+        let own = || if *node == self.me { self.name.clone() } else { self.own_name_of(node) };
+        given.into_iter().chain(std::iter::once_with(own).flatten())
+    }
+
+    /// Returns the name that another device gave itself.
+    fn own_name_of(&self, node: &NodeId) -> Option<String> {
+        String::from_utf8(self.store.local(&[NAME, node.as_bytes()].concat())?).ok()
+    }
+
+    /// Takes the name that another device gave itself.
+    pub(crate) fn hear_name(&mut self, node: &NodeId, name: &str) {
+        let name: String = name.chars().filter(|c| !c.is_control()).collect();
+        let fits = !name.trim().is_empty() && name.len() <= MAX_NAME;
+        if fits && self.own_name_of(node).as_ref() != Some(&name) {
+            self.store.put_local(&[NAME, node.as_bytes()].concat(), name.as_bytes());
+            self.names_heard += 1;
+        }
+    }
+
+    /// Returns the name of a device, or the beginning of its ID if it has none.
+    pub(crate) fn called(&self, node: &NodeId) -> String {
+        self.name_of(node).unwrap_or_else(|| node.short().to_string())
+    }
+
+    /// Returns a function that takes a device's ID as text, and stores the device's name in its
+    /// second argument. It looks up each name only once.
+    pub(crate) fn namer(&self) -> impl FnMut(&str, &mut Option<String>) {
+        let mut known: BTreeMap<String, Option<String>> = BTreeMap::new();
+        move |id, name| {
+            let found = known.entry(id.to_owned());
+            name.clone_from(found.or_insert_with(|| id.parse().ok().and_then(|node| self.name_of(&node))));
+        }
+    }
+}
+
+impl Space {
+    /// Returns the names that members gave themselves and that a peer has not got yet.
+    pub(crate) fn untold_names(&mut self, cx: &Context, peer: &NodeId) -> Option<Vec<DeviceName>> {
+        let is_due =
+            |link: &&Link| link.rights.contains(Rights::READ) && link.told_names != Some(cx.names_heard);
+        let told = &self.links.get(peer).filter(is_due)?.named;
+        let others = self.members_without_spare_keys().filter(|(who, _)| who != peer && !told.contains(who));
+        let names: Vec<(NodeId, String)> =
+            others.filter_map(|(who, _)| Some((who, cx.own_name_of(&who)?))).take(MAX_IDS).collect();
+        let link = self.links.get_mut(peer)?;
+        link.told_names = Some(cx.names_heard);
+        link.named.extend(names.iter().map(|(who, _)| who));
+        Some(
+            names
+                .into_iter()
+                .map(|(who, name)| DeviceName { node: (*who.as_bytes()).into(), name })
+                .collect(),
+        )
+    }
+
+    /// Takes names that a peer passed on. Only members without a known name get one, since a name
+    /// from the member itself is more reliable.
+    pub(crate) fn hear_names(&self, cx: &mut Context, names: Vec<DeviceName>) {
+        for DeviceName { node, name } in names.into_iter().take(MAX_IDS) {
+            let who = NodeId::from_bytes(&node.0).ok().filter(|who| *who != cx.me && self.is_member(who));
+            if let Some(who) = who.filter(|who| cx.own_name_of(who).is_none()) {
+                cx.hear_name(&who, &name);
+            }
+        }
+    }
+}
+
+impl Node {
+    /// Returns the members of a space with their names, and whether they are trusted, for `who`.
+    pub(crate) fn who(&self, named: Option<&str>) -> Answer {
+        let id = self.find(named)?;
+        let (names, mut web) = (self.cx.petnames(), self.web_of_trust());
+        let mut members = self.spaces[&id].members(&self.cx);
+        let (warnings, keys) = (self.claims.warnings(), self.spaces[&id].recovery_keys());
+        for member in &mut members {
+            if let Ok(node) = member.node.parse() {
+                describe(&self.cx, member, &node, &names, &mut web);
+                let is_key = keys.contains(&node);
+                member.called = self.cx.name_of(&node).or_else(|| is_key.then(|| RECOVERY_KEY.to_owned()));
+                let warning = warnings.get(&node).map(|&warning| warning.to_owned());
+                member.warning = member.warning.take().or(warning);
+            }
+        }
+        self.name_devices(members.iter_mut().filter_map(|member| member.has.as_mut()));
+        Ok(Reply::Members { members })
+    }
+
+    /// Adds the names of authors to a reply.
+    pub(crate) fn name_authors(&self, reply: &mut Reply) {
+        let mut name = self.cx.namer();
+        match reply {
+            Reply::Entries { entries } => entries.iter_mut().for_each(|one| name(&one.author, &mut one.by)),
+            Reply::Log { entries } => entries.iter_mut().for_each(|one| name(&one.author, &mut one.by)),
+            Reply::Deletions { deletions } => {
+                deletions.iter_mut().for_each(|one| name(&one.author, &mut one.by))
+            }
+            Reply::Conflicts { conflicts } => {
+                let versions = conflicts.iter_mut().flat_map(|conflict| &mut conflict.versions);
+                versions.for_each(|one| name(&one.author, &mut one.by));
+            }
+            Reply::Status(status) => status.peers.iter_mut().for_each(|one| name(&one.node, &mut one.name)),
+            _ => {}
+        }
+    }
+
+    /// Adds the names of devices.
+    pub(crate) fn name_devices<'a>(&self, devices: impl Iterator<Item = &'a mut DeviceHolding>) {
+        let mut name = self.cx.namer();
+        devices.for_each(|device| name(&device.node, &mut device.name));
+    }
+
+    pub(crate) fn name_keepers(&self, keepers: &mut [Keeper]) {
+        let mut name = self.cx.namer();
+        keepers.iter_mut().for_each(|keeper| name(&keeper.node, &mut keeper.name));
+    }
+
+    /// Gives a device a name that only this device uses, or removes it. For `name`.
+    pub(crate) fn set_petname(&mut self, node: &str, name: Option<&str>) -> Answer {
+        let mut names = self.cx.petnames();
+        let who = self.device(None, node, &names)?;
+        let (before, given) = (self.cx.called(&who), names.name(&who).map(str::to_owned));
+        match name {
+            Some(name) => names.set(who, name).map_err(|error| refusal(name, error))?,
+            None => drop(names.remove(&who)),
+        }
+        let mut bytes = Vec::new();
+        names.encode(&mut bytes);
+        self.cx.store.put_local(PETNAMES, &bytes);
+        done(match name {
+            Some(name) => format!("{before} is called {name} on this device."),
+            None => match given {
+                Some(given) => {
+                    let own = self.cx.called(&who);
+                    format!("`{given}` is called {own} again. `cosync name {own} {given}` undoes this.")
+                }
+                None => format!("{before} has no name from you: `cosync name {before} NAME` gives it one."),
+            },
+        })
+    }
+
+    /// Vouches for a device, for `trust`. The members of all common spaces learn it.
+    pub(crate) fn attest(
+        &mut self,
+        named: Option<&str>,
+        node: &str,
+        trust: Trust,
+        name: Option<String>,
+    ) -> Answer {
+        let subject = self.device(named, node, &self.cx.petnames())?;
+        if subject == self.cx.me {
+            return Err(Problem::new(
+                ProblemCode::Usage,
+                "This device cannot vouch for itself.",
+                "Run the command on another device of yours.",
+            ));
+        }
+        let web = self.web_of_trust();
+        let said = web.said_by(&self.cx.me).filter(|one| one.subject == subject).last();
+        let attestation = Attestation {
+            issuer: self.cx.me,
+            subject,
+            claim: Attested::Person,
+            level: trust.into(),
+            seq: said.map_or(0, |said| said.seq + 1),
+            unix_ms: self.cx.unix_ms(),
+            until_ms: u64::MAX,
+            name,
+        };
+        let signed = Attestation::sign(&self.cx.secret, attestation).map_err(|_| {
+            let hint = "A name has 1 to 64 bytes, without control characters or doubled blanks.";
+            Problem::new(ProblemCode::Usage, "The attestation cannot be signed.", hint)
+        })?;
+        let shared: Vec<SpaceId> = match named {
+            Some(_) => vec![self.find(named)?],
+            None => self.spaces.values().filter(|s| is_member(&s.graph, &subject)).map(|s| s.id).collect(),
+        };
+        let mut told = 0;
+        for id in shared {
+            if let Some(space) = self.spaces.get_mut(&id) {
+                space.state(&mut self.cx, signed.carried())?;
+                told += 1;
+            }
+        }
+        let what = if trust == Trust::Withdrawn { "No longer vouched for" } else { "Vouched for" };
+        done(format!(
+            "{what} {} in {}.",
+            self.cx.called(&subject),
+            if told == 1 { "one space".to_owned() } else { format!("{told} spaces") }
+        ))
+    }
+
+    /// Computes trust from all attestations in the spaces of this node. This device is the root.
+    pub(crate) fn web_of_trust(&self) -> WebOfTrust {
+        let mut web = WebOfTrust::new(Policy::flow(), MAX_PEOPLE, MAX_ATTESTATIONS);
+        web.set_time(self.cx.unix_ms());
+        web.set_root(self.cx.me, true);
+        for statement in self.kept_statements() {
+            // The spaces may hold the same statements. They are added below.
+            let _ = web.insert_person(statement);
+        }
+        for space in self.spaces.values() {
+            web.gather(&space.graph);
+        }
+        web
+    }
+
+    /// Returns the device that a name, an ID, or the beginning of a member's ID stands for.
+    pub(crate) fn device(
+        &self,
+        named: Option<&str>,
+        node: &str,
+        names: &Petnames,
+    ) -> Result<NodeId, Problem> {
+        if let Some(who) = names.find(node).or_else(|| node.parse().ok()) {
+            return Ok(who);
+        }
+        let only = named.map(|_| self.find(named)).transpose()?;
+        let spaces = self.spaces.values().filter(|space| only.is_none_or(|only| only == space.id));
+        let fits = |who: &NodeId| !node.is_empty() && who.to_string().starts_with(node);
+        let all = spaces.flat_map(|space| space.graph.members()).map(|(who, _)| who);
+        let (called, others): (Vec<NodeId>, Vec<NodeId>) =
+            all.partition(|who| self.cx.names_of(who).any(|name| name.eq_ignore_ascii_case(node)));
+        let mut members = if called.is_empty() { others.into_iter().filter(fits).collect() } else { called };
+        members.sort_unstable();
+        members.dedup();
+        match members[..] {
+            [who] => Ok(who),
+            [] => Err(not_found(
+                format!("No device here has the name or ID `{node}`."),
+                "`cosync who` lists the devices.",
+            )),
+            _ => Err(Problem::new(
+                ProblemCode::Usage,
+                format!("`{node}` means more than one device."),
+                "Give the beginning of its ID, which `cosync who` shows.",
+            )),
+        }
+    }
+}
+
+fn describe(cx: &Context, member: &mut Member, node: &NodeId, names: &Petnames, web: &mut WebOfTrust) {
+    let explanation = web.explain(node);
+    let principal = web.people().principal(node, u64::MAX);
+    member.name = names.name(node).map(str::to_owned);
+    member.person = (principal != *node).then(|| principal.to_string());
+    member.trusted = explanation.is_trusted();
+    member.why = match explanation {
+        Explanation::Root => String::new(),
+        // The usual case of a new device, so it is explained without the terms of the web of trust.
+        Explanation::Not(NotTrusted::Unattested) => {
+            "not trusted: nobody whom you trust has confirmed it".to_owned()
+        }
+        Explanation::Flow { steps } if !steps.is_empty() => {
+            let who = |id: &NodeId| if *id == cx.me { "you".to_owned() } else { cx.called(id) };
+            let issuers: Vec<String> = steps.iter().rev().map(|step| who(&step.issuer)).collect();
+            format!("trusted because it is confirmed by {}", issuers.join(", which is confirmed by "))
+        }
+        told => told.tell(names).to_string(),
+    };
+}
+
+fn is_member(graph: &ControlGraph, who: &NodeId) -> bool {
+    graph.members().iter().any(|(member, _)| member == who)
+}
+
+fn refusal(name: &str, error: PetnameError) -> Problem {
+    let hint = "`cosync who` lists the names given so far.";
+    Problem::new(ProblemCode::Usage, format!("`{name}` cannot be given: {error}."), hint)
+}

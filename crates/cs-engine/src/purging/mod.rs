@@ -1,0 +1,307 @@
+//! Removes a path with its history from all devices and keepers (NODE-34).
+//!
+//! 1. A manager deletes the path and signs an *order*. All members pass it on and store it, so it
+//!    also reaches devices that return later.
+//! 2. Each device waits until it has all operations of a connected member, and the deletion is in
+//!    its folder. Then the folder removes its old versions of the path, whatever their age, and
+//!    `restore` no longer offers them. The device signs a confirmation, which is passed on too.
+//! 3. The manager's device clears the keepers ([`clearing`](crate::keepers)).
+//!
+//! The operations stay, since nothing can be removed from a signed log. They have sealed names,
+//! sizes and hashes, and no content of files. The content of JSON documents is in operations, so a
+//! document cannot be purged.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use cs_identity::{BlindPath, NodeId, OpId, Rights, Signed};
+use cs_store::Operation;
+use cs_transport::wire::Lane;
+use minicbor::bytes::ByteVec;
+
+use crate::context::Context;
+use crate::space::report::show;
+use crate::space::{Body, Fault, FolderState, Space};
+use cs_folder::{Content, FolderCommand, RelPath};
+use cs_proto::api;
+use cs_proto::build;
+use cs_proto::wire::{ABILITY_PURGING, MAX_NOTES, Message, PurgeNote, PurgeSays};
+
+/// The key prefix of notes (orders and confirmations) in the store. The IDs of the space and the
+/// note follow.
+const NOTE: &[u8] = b"purge/note/";
+
+/// How often a device checks whether it can carry out an order.
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+
+/// The orders and confirmations of a space.
+#[derive(Debug, Default)]
+pub(crate) struct Purging {
+    notes: BTreeMap<OpId, Signed<PurgeNote>>,
+    /// The paths whose old versions the folder is removing, with their orders.
+    removing: BTreeMap<RelPath, BTreeSet<OpId>>,
+    pub(crate) look_at: Option<Duration>,
+}
+
+/// An order to purge a path.
+#[derive(Clone, Debug)]
+pub(crate) struct Order {
+    pub(crate) id: OpId,
+    pub(crate) by: NodeId,
+    path: BlindPath,
+    until: u64,
+}
+
+impl Purging {
+    pub(crate) fn orders(&self) -> impl Iterator<Item = Order> {
+        let order = |(id, note): (&OpId, &Signed<PurgeNote>)| match &note.says {
+            PurgeSays::Order { path, until } => {
+                Some(Order { id: *id, by: note.signer, path: path.clone(), until: *until })
+            }
+            PurgeSays::Done { .. } => None,
+        };
+        self.notes.iter().filter_map(order)
+    }
+
+    fn is_done(&self, by: &NodeId, order: &OpId) -> bool {
+        let done = PurgeSays::Done { order: *order };
+        self.notes.values().any(|note| note.signer == *by && note.says == done)
+    }
+
+    /// Whether a version of a path was purged.
+    pub(crate) fn covers(&self, path: &BlindPath, clock: u64) -> bool {
+        self.orders().any(|order| clock <= order.until && order.path.is_prefix_of(path))
+    }
+}
+
+impl Space {
+    /// Loads the notes of earlier runs.
+    pub(crate) fn load_purging(&mut self, cx: &Context) {
+        let rows = cx.store.local_prefix(&[NOTE, self.id.as_bytes()].concat());
+        let notes = rows.iter().filter_map(|(_, bytes)| Signed::<PurgeNote>::from_bytes(bytes).ok());
+        self.purging.notes = notes.map(|note| (note.id(), note)).collect();
+        self.purging.look_at = Some(cx.now);
+    }
+
+    /// Deletes a path, and orders all devices to remove its old versions. An order that already
+    /// covers everything there is not repeated.
+    pub(crate) fn order_purge(&mut self, cx: &mut Context, path: &RelPath) -> Result<(), Fault> {
+        let blind = self.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
+        if !self.graph.rights(&cx.me, &blind, cx.unix_ms()).contains(Rights::MANAGE) {
+            return Err(Fault::Forbidden);
+        }
+        let is_covered = self.tree.below(path).all(|(_, node)| {
+            node.is_gone() && node.winner().is_none_or(|last| self.purging.covers(&blind, last.clock))
+        });
+        if is_covered {
+            return Ok(());
+        }
+        let chunks = self.chunks_to_purge(cx, &blind);
+        self.delete(cx, std::slice::from_ref(path))?;
+        let says = PurgeSays::Order { path: blind, until: cx.tick() };
+        let order = self.sign_note(cx, says);
+        self.clear_keepers(cx, order, chunks);
+        self.look_at_orders(cx);
+        Ok(())
+    }
+
+    /// Returns the other paths that have or had the same content as this path, and are not purged.
+    /// Reads all operations.
+    pub(crate) fn other_places(&self, cx: &Context, path: &RelPath) -> BTreeSet<RelPath> {
+        let file = |operation: Signed<Operation>| match self.open_body(&operation)? {
+            Body::File(file) if file.content.size() > 0 => Some((file.content.refs().to_vec(), file.path)),
+            _ => None,
+        };
+        let own = cx.store.operations_under(&self.id, &self.prefix_of(path));
+        let purged: BTreeMap<_, _> = own.into_iter().filter_map(file).collect();
+        let all = cx.store.locations(&self.id).into_iter().filter_map(|at| cx.store.operation_at(&at));
+        let others = all.filter(|it| !self.purging.covers(&it.path, it.clock)).filter_map(file);
+        others.filter(|(chunks, _)| purged.contains_key(chunks)).map(|(_, path)| path).collect()
+    }
+
+    fn sign_note(&mut self, cx: &mut Context, says: PurgeSays) -> OpId {
+        let note = Signed::sign(&cx.secret, PurgeNote { space: self.id, signer: cx.me, says });
+        let id = note.id();
+        self.keep_note(cx, note, None);
+        id
+    }
+
+    /// Stores a note, and sends it to all peers except the one that it came from.
+    fn keep_note(&mut self, cx: &mut Context, note: Signed<PurgeNote>, from: Option<NodeId>) {
+        let key = [NOTE, self.id.as_bytes(), note.id().as_bytes()].concat();
+        cx.store.put_local(&key, note.bytes());
+        let peers: Vec<NodeId> = self.links.keys().filter(|peer| Some(**peer) != from).copied().collect();
+        for peer in peers {
+            self.send_notes(cx, peer, vec![note.bytes().to_vec().into()]);
+        }
+        self.purging.notes.insert(note.id(), note);
+    }
+
+    fn send_notes(&self, cx: &mut Context, peer: NodeId, notes: Vec<ByteVec>) {
+        let Some(link) = self.links.get(&peer) else { return };
+        if link.can(ABILITY_PURGING) && !link.rights.is_empty() && !notes.is_empty() {
+            self.send(cx, peer, Lane::Normal, &Message::Purging { space: self.id.into(), notes });
+        }
+    }
+
+    /// Sends all notes to a peer that has connected. Orders come before their confirmations.
+    pub(crate) fn tell_purges(&self, cx: &mut Context, peer: NodeId) {
+        let is_order = |note: &&Signed<PurgeNote>| matches!(note.says, PurgeSays::Order { .. });
+        let (orders, done): (Vec<_>, Vec<_>) = self.purging.notes.values().partition(is_order);
+        let notes: Vec<ByteVec> =
+            orders.into_iter().chain(done).map(|note| note.bytes().to_vec().into()).collect();
+        notes.chunks(MAX_NOTES).for_each(|some| self.send_notes(cx, peer, some.to_vec()));
+    }
+
+    /// Takes notes from a peer. Accepts orders only from managers, and only one confirmation per
+    /// member and order. So other members cannot fill the store.
+    pub(crate) fn on_purging(
+        &mut self,
+        cx: &mut Context,
+        from: NodeId,
+        notes: &[ByteVec],
+    ) -> Result<(), Fault> {
+        for bytes in notes {
+            let note = Signed::<PurgeNote>::from_bytes(bytes).map_err(|_| Fault::Malformed)?;
+            if note.space != self.id {
+                return Err(Fault::OtherSpace);
+            }
+            let counts = match &note.says {
+                PurgeSays::Order { path, .. } => {
+                    self.graph.rights(&note.signer, path, cx.unix_ms()).contains(Rights::MANAGE)
+                }
+                PurgeSays::Done { order } => {
+                    self.purging.orders().any(|known| known.id == *order)
+                        && !self.purging.is_done(&note.signer, order)
+                        && !self.rights_of(cx, &note.signer).is_empty()
+                }
+            };
+            if counts && !self.purging.notes.contains_key(&note.id()) {
+                self.keep_note(cx, note, Some(from));
+                self.purging.look_at = Some(cx.now);
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn on_purging_timeout(&mut self, cx: &mut Context) {
+        if self.purging.look_at.is_some_and(|at| at <= cx.now) {
+            self.look_at_orders(cx);
+        }
+    }
+
+    /// Carries out the orders that this device has not confirmed, as far as possible now. A keeper
+    /// has no folder, and is cleared by the manager's device.
+    fn look_at_orders(&mut self, cx: &mut Context) {
+        self.purging.look_at = None;
+        let is_open = |order: &Order| !self.purging.is_done(&cx.me, &order.id);
+        let open: Vec<Order> = self.purging.orders().filter(is_open).collect();
+        if open.is_empty() || self.keys.is_empty() || self.keeps.is_some() {
+            return;
+        }
+        self.purging.look_at = Some(cx.now + LOOK_EVERY);
+        let mine = self.summary();
+        let is_level = self.links.values().any(|link| link.is_level(&mine));
+        for order in open {
+            // Without all operations, the content could still come after the confirmation.
+            if !is_level && order.by != cx.me {
+                continue;
+            }
+            let path = self.path_of(&order.path);
+            let paths: Vec<RelPath> =
+                path.iter().flat_map(|path| self.tree.below(path)).map(|(p, _)| p.clone()).collect();
+            let mut is_gone = true;
+            for below in &paths {
+                let Some(node) = self.tree.node(below) else { continue };
+                let winner = node.winner();
+                is_gone &=
+                    node.is_settled() && winner.is_none_or(|last| node.is_gone() || last.clock > order.until);
+                if !node.is_settled() && winner.is_some_and(|last| last.content == Content::Deleted) {
+                    // A manager has decided, so such a deletion is not held back.
+                    self.files.deletions.held.remove(below);
+                    self.files.deletions.accepted.insert(below.clone());
+                }
+            }
+            match (path, &self.files.state) {
+                (None, _) | (_, FolderState::None) => {
+                    _ = self.sign_note(cx, PurgeSays::Done { order: order.id })
+                }
+                (Some(path), FolderState::Ready) if is_gone => {
+                    self.purging.removing.entry(path.clone()).or_default().insert(order.id);
+                    // The driver calls `purged_by` for this command, and so learns which path to
+                    // purge.
+                    self.tell_folder(cx, FolderCommand::Scan { scope: Some(path) });
+                }
+                _ => {}
+            }
+        }
+        self.settle(cx);
+    }
+
+    /// Returns the plain form of a blinded path, if this device knows any file there.
+    fn path_of(&self, blind: &BlindPath) -> Option<RelPath> {
+        let (path, _) = self.tree.iter().find(|(path, _)| {
+            self.keys.blind(path).and_then(Result::ok).is_some_and(|below| blind.is_prefix_of(&below))
+        })?;
+        let is_it = |above: &RelPath| above.components().count() == blind.depth();
+        if is_it(&path) { Some(path) } else { path.ancestors().find(is_it) }
+    }
+
+    /// Returns the paths whose old versions the folder must remove with this command.
+    pub(crate) fn purged_by(&self, command: &FolderCommand) -> Vec<RelPath> {
+        match command {
+            FolderCommand::Scan { scope: Some(path) } if self.purging.removing.contains_key(path) => {
+                vec![path.clone()]
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// Confirms the orders about a path whose old versions the folder has removed.
+    pub(crate) fn note_purged(&mut self, cx: &mut Context, path: &RelPath) {
+        for order in self.purging.removing.remove(path).unwrap_or_default() {
+            if !self.purging.is_done(&cx.me, &order) {
+                self.sign_note(cx, PurgeSays::Done { order });
+            }
+        }
+    }
+
+    /// Lists the orders, the newest first, each with the members that have carried it out.
+    pub(crate) fn list_purges(&self, cx: &Context) -> Vec<api::Purge> {
+        let recovery_keys = self.recovery_keys();
+        let purge = |order: &Order| {
+            let member = |(node, rights): (NodeId, Rights)| {
+                let link = self.links.get(&node);
+                let is_keeper = !rights.contains(Rights::READ);
+                let state = match is_keeper {
+                    true => self.clearing_state(cx, &order.id, &node),
+                    false if self.purging.is_done(&node, &order.id) => "confirmed",
+                    false => "waiting",
+                };
+                let is_unable = state != "confirmed" && link.is_some_and(|link| !link.can(ABILITY_PURGING));
+                let state = if is_unable { "unable" } else { state };
+                build!(api::PurgeMember {
+                    node: node.to_string(),
+                    name: cx.name_of(&node),
+                    is_keeper,
+                    connected: link.is_some() || node == cx.me,
+                    state: state.to_owned(),
+                })
+            };
+            // Only the device that gave the order knows which keepers are cleared.
+            let is_listed = |(node, rights): &(NodeId, Rights)| {
+                !recovery_keys.contains(node) && (rights.contains(Rights::READ) || order.by == cx.me)
+            };
+            let members = self.members_without_spare_keys().filter(is_listed);
+            build!(api::Purge {
+                path: self.path_of(&order.path).map_or_else(String::new, |path| show(&path)),
+                unix_ms: order.until >> 16,
+                members: members.map(member).collect(),
+                also_at: Vec::new(),
+            })
+        };
+        let mut orders: Vec<Order> = self.purging.orders().collect();
+        orders.sort_by_key(|order| std::cmp::Reverse(order.until));
+        orders.iter().map(purge).collect()
+    }
+}

@@ -1,0 +1,221 @@
+//! Lets `get`, `put` and `set` work on JSON files that are not documents. A changed file keeps the
+//! layout of everything that stays the same.
+
+use std::time::Duration;
+
+use cs_crdt::{Document, Path};
+use cs_identity::{OpId, Rights};
+use serde_json::Value;
+
+use crate::commands::{Answer, written};
+use crate::commented::{self, Commented};
+use crate::context::Context;
+use crate::json;
+use crate::ports::{CommandId, Output};
+use crate::rendering::{Job, PATIENCE, text};
+use crate::space::documents::{merged, write};
+use crate::space::files::made::Made;
+use crate::space::report::show;
+use crate::space::{Fault, Space};
+use cs_folder::{Content, LocalChange, RelPath};
+use cs_proto::api::{Problem, ProblemCode, Reply};
+
+/// The purpose of a command on a JSON file.
+#[derive(Debug)]
+pub(crate) enum Ask {
+    /// Returns its value.
+    Get,
+    /// Returns its value and its version.
+    Read,
+    Change(Change),
+}
+
+/// How a command changes a JSON file.
+#[derive(Debug)]
+pub(crate) enum Change {
+    Put(Value),
+    /// Merges an edit into the present value. The fields are the version that the edit is based on,
+    /// and the edited value.
+    Merge(String, Value),
+    /// Sets one place, which a JSON pointer names.
+    Set(String, Value),
+}
+
+/// A command that waits for the text of a file.
+#[derive(Debug)]
+pub(crate) struct Asked {
+    pub(crate) path: RelPath,
+    /// The version that is read.
+    pub(crate) at: OpId,
+    pub(crate) content: Content,
+    pub(crate) deps: Vec<OpId>,
+    pub(crate) ask: Ask,
+}
+
+/// A file that a command has changed. It becomes a version once the folder holds it.
+#[derive(Debug)]
+pub(crate) struct Written {
+    command: CommandId,
+    /// The ID by which the folder knows the file until then. No version ever gets this ID.
+    pub(crate) id: OpId,
+    change: LocalChange,
+}
+
+impl Written {
+    pub(crate) fn refuse(self, cx: &mut Context, why: &str) {
+        let message = format!("`{}` could not be written: {why}.", show(&self.change.path));
+        let problem = Problem::new(ProblemCode::Failed, message, "Nothing was changed. Try again.");
+        cx.push(Output::Answer { id: self.command, result: Err(problem) });
+    }
+}
+
+impl Space {
+    /// Continues a command whose texts are here. The last one is the text of the file. For a merge,
+    /// the text that the edit was made on comes before it.
+    pub(crate) fn answer_json(
+        &mut self,
+        cx: &mut Context,
+        command: CommandId,
+        asked: Asked,
+        texts: &[Vec<u8>],
+    ) {
+        if let Some(result) = self.use_json(cx, command, asked, texts).transpose() {
+            cx.push(Output::Answer { id: command, result });
+        }
+    }
+
+    /// Returns the reply, or `None` if it follows once the file is written.
+    fn use_json(
+        &mut self,
+        cx: &mut Context,
+        command: CommandId,
+        asked: Asked,
+        texts: &[Vec<u8>],
+    ) -> Result<Option<Reply>, Problem> {
+        let path = show(&asked.path);
+        let Some(text) = texts.last() else { return Ok(None) };
+        let value = read(&path, text)?;
+        let conflicts = Vec::new();
+        let change = match asked.ask {
+            Ask::Get => return Ok(Some(Reply::Document { path, value, conflicts })),
+            Ask::Read => {
+                return Ok(Some(Reply::Version { path, value, conflicts, at: asked.at.to_string() }));
+            }
+            Ask::Change(change) => change,
+        };
+        let new = match change {
+            Change::Put(new) => new,
+            Change::Merge(_, new) => merge(&path, texts, &value, &new)?,
+            Change::Set(pointer, new) => set(&value, &pointer, &new)?,
+        };
+        if new == value {
+            return written(&path, false).map(Some);
+        }
+        let exec = matches!(asked.content, Content::File { exec: true, .. });
+        let text = rewrite(&path, text, &new)?;
+        self.write_text(cx, command, asked.path, asked.deps, (&text, exec))?;
+        Ok(None)
+    }
+
+    /// Asks the folder to place a text. The text becomes a version once the folder holds it.
+    pub(crate) fn write_text(
+        &mut self,
+        cx: &mut Context,
+        command: CommandId,
+        path: RelPath,
+        base: Vec<OpId>,
+        (text, exec): (&[u8], bool),
+    ) -> Result<(), Problem> {
+        if !self.rights_of(cx, &cx.me).contains(Rights::WRITE) {
+            return Err(Fault::Forbidden.into());
+        }
+        let key = self.keys.cutting().ok_or(Fault::NoKey)?;
+        if !self.files.is_open() {
+            return Err(Problem::new(
+                ProblemCode::Folder,
+                format!("`{}` is a file, and this device has no folder to write it in.", show(&path)),
+                "Change it on a device that has the folder, or put a document under another name.",
+            ));
+        }
+        if self.rendering.jobs.contains_key(&path) {
+            return Err(Problem::new(
+                ProblemCode::Failed,
+                format!("`{}` is being written by another command.", show(&path)),
+                "Nothing was changed. Try again.",
+            ));
+        }
+        let mtime_ns = Duration::from_millis(cx.unix_ms()).as_nanos();
+        let made = Made::new(key, text, exec, i64::try_from(mtime_ns).unwrap_or(i64::MAX));
+        let (id, content) = (OpId::from_bytes(cx.random()), made.content.clone());
+        let change = LocalChange { path: path.clone(), base, content };
+        let written = Box::new(Written { command, id, change });
+        self.rendering.begin(&path, Job::Writing { written, until: cx.now + PATIENCE });
+        self.place(cx, [(path, made, vec![id])]);
+        Ok(())
+    }
+
+    /// Makes a version of the file that a command has changed, now that the folder holds it.
+    pub(crate) fn finish_writing(&mut self, cx: &mut Context, path: &RelPath, done: Written) {
+        let result: Answer = match self.write_edit(cx, &done.change) {
+            Ok(id) => {
+                self.tree.set_on_disk(path, vec![id]);
+                self.confirm(cx, path, done.change.content, vec![id]);
+                written(&show(path), true)
+            }
+            Err(fault) => Err(fault.into()),
+        };
+        cx.push(Output::Answer { id: done.command, result });
+        self.settle(cx);
+    }
+}
+
+fn read(path: &str, text: &[u8]) -> Result<Value, Problem> {
+    if text.trim_ascii().is_empty() {
+        return Ok(Value::Null);
+    }
+    text::read_as_is(text).map_err(|why| {
+        Problem::new(
+            ProblemCode::Usage,
+            format!("`{path}` is a file that cannot be used as JSON: {why}."),
+            "`cosync cat` prints it. Correct it in the folder, or choose another name.",
+        )
+    })
+}
+
+/// Returns the text of a file with a new value. Its comments stay.
+fn rewrite(path: &str, old: &[u8], value: &Value) -> Result<Vec<u8>, Problem> {
+    let Some(old) = Commented::read(old).filter(|old| !old.is_plain()) else {
+        return Ok(text::rewrite(old, value));
+    };
+    old.rewrite(&text::rewrite(old.plain.as_bytes(), value)).ok_or_else(|| {
+        Problem::new(
+            ProblemCode::Usage,
+            format!("`{path}` has comments, and would be larger than {} KiB.", commented::MAX_BYTES >> 10),
+            "Nothing was changed. Change it in an editor.",
+        )
+    })
+}
+
+fn merge(path: &str, texts: &[Vec<u8>], now: &Value, mine: &Value) -> Result<Value, Problem> {
+    let base = read(path, texts.first().map_or(&[], Vec::as_slice))?;
+    let merged = merged(&document(&base)?, &document(now)?, &document(mine)?);
+    Ok(json::from_document(&merged.map_err(|_| Fault::TooLarge)?))
+}
+
+fn set(value: &Value, pointer: &str, new: &Value) -> Result<Value, Problem> {
+    let mut scratch = Document::new([0; 32]);
+    let (value, new) = (document(value)?, document(new)?);
+    write(&mut scratch, 0, |tx| tx.merge(Path::root(), &value)).map_err(Fault::from)?;
+    let place = scratch.pointer(pointer).map_err(Fault::from)?;
+    write(&mut scratch, 0, |tx| tx.merge(place, &new)).map_err(Fault::from)?;
+    Ok(json::from_document(&scratch.to_json()))
+}
+
+/// Returns a JSON value as documents hold it.
+pub(crate) fn document(value: &Value) -> Result<cs_crdt::Value, Problem> {
+    json::to_document(value).ok_or_else(|| {
+        let most = i64::MAX;
+        let what = format!("A whole number in this JSON is above {most}, which is the limit here.");
+        Problem::new(ProblemCode::Usage, what, "In quotes, a number keeps all digits.")
+    })
+}

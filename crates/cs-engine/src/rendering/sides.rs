@@ -1,0 +1,271 @@
+//! Shows documents as versions, for `conflicts`, `cat` and `diff`, and decides conflicts in them.
+//!
+//! Concurrent edits of a document merge. If two devices changed the same place, the document keeps
+//! both values and shows the later one. A [`Side`] is the document as one of these devices would
+//! have it: with its own value in each such place.
+
+use cs_crdt::{Actor, Candidate, Conflict, Document, Explanation, Path};
+use cs_identity::{NodeId, OpId, Rights, Signed};
+use cs_store::Operation;
+use serde_json::Value;
+
+use crate::commands::{no_such_side, not_found};
+use crate::context::Context;
+use crate::json;
+use crate::merging::beside::beside;
+use crate::merging::rules::Rule;
+use crate::rendering::document;
+use crate::rendering::text;
+use crate::space::Space;
+use crate::space::documents::past;
+use crate::space::report::show;
+use crate::space::version;
+use cs_folder::RelPath;
+use cs_proto::api::{COMMON_VERSION, Problem, ProblemCode, Version};
+
+/// A document as one device would have it: with that device's value in each place that is in
+/// conflict.
+#[derive(Debug)]
+pub(crate) struct Side {
+    id: OpId,
+    pub(crate) version: Version,
+    value: Value,
+    /// For each place in conflict, the value of this side.
+    chosen: Vec<(Path, Candidate)>,
+}
+
+impl Side {
+    pub(crate) fn text(&self) -> Vec<u8> {
+        text::rewrite(&[], &self.value)
+    }
+}
+
+impl Space {
+    /// Whether a path is a document and not a file.
+    pub(crate) fn is_document(&self, path: &RelPath) -> bool {
+        self.documents.entry_ever(path).is_some() && !self.tree.has(path)
+    }
+
+    /// Finds out whether places of a changed document are in conflict.
+    pub(crate) fn note_conflict(&mut self, cx: &Context, path: &RelPath) {
+        let may_be = self.documents.entry(path).is_some_and(|entry| entry.was_forked);
+        if may_be && self.document(cx, path).is_ok_and(|document| !document.conflicts().is_empty()) {
+            self.documents.in_conflict.insert(path.clone());
+        } else {
+            self.documents.in_conflict.remove(path);
+        }
+    }
+
+    /// Returns the sides of a document that is in conflict. The first one is in the folder.
+    pub(crate) fn sides(&self, cx: &Context, path: &RelPath) -> Vec<Side> {
+        let Ok((document, _)) = self.read_document(cx, path) else { return Vec::new() };
+        let explained = |conflict: Conflict| (document.explain(&conflict), conflict.path);
+        let conflicts: Vec<_> = document.conflicts().into_iter().map(explained).collect();
+        let mut authors: Vec<Actor> = Vec::new();
+        for author in conflicts.iter().flat_map(|(values, _)| values).flat_map(|value| &value.authors) {
+            if !authors.contains(author) {
+                authors.push(*author);
+            }
+        }
+        let changes = self.document_changes(cx, path).unwrap_or_default();
+        let mut sides: Vec<Side> = Vec::new();
+        for author in authors {
+            let side = self.side(cx, &changes, &document, &conflicts, author);
+            if sides.iter().all(|known| known.value != side.value) {
+                sides.push(side);
+            }
+        }
+        sides
+    }
+
+    fn side(
+        &self,
+        cx: &Context,
+        changes: &[Signed<Operation>],
+        document: &Document,
+        conflicts: &[(Vec<Explanation>, Path)],
+        author: Actor,
+    ) -> Side {
+        let mut value = json::from_document(&document.to_json());
+        let mut chosen = Vec::new();
+        let mut unix_ms = 0;
+        for (values, place) in conflicts {
+            let own = values.iter().find(|value| value.authors.contains(&author));
+            let Some(side) = own.or_else(|| values.first()) else { continue };
+            if let Some(shown) = value.pointer_mut(&place.to_string()) {
+                *shown = json::from_document(&side.candidate.value);
+            }
+            unix_ms = unix_ms.max(own.and_then(|own| own.unix_ms).unwrap_or(0));
+            chosen.push((place.clone(), side.candidate.clone()));
+        }
+        let Actor(actor) = author;
+        let is_theirs = |device: NodeId| author.is_of(Actor(*device.as_bytes()));
+        let newest = changes.iter().rev().find(|change| is_theirs(self.device_of(&change.author)));
+        let author = newest.map(|change| self.device_of(&change.author));
+        let version = Version {
+            id: newest.map(|change| change.id().to_string()).unwrap_or_default(),
+            author: author.map(|author| author.to_string()).unwrap_or_default(),
+            by: author.and_then(|author| cx.name_of(&author)),
+            mine: author == Some(cx.me),
+            unix_ms: unix_ms.max(newest.map_or(0, |change| change.clock >> 16)),
+            what: value.to_string(),
+        };
+        Side { id: newest.map_or(OpId::from_bytes(actor), |change| change.id()), version, value, chosen }
+    }
+
+    /// Decides all conflicts of a document. Returns the ID of the version that stays.
+    pub(crate) fn choose_side(
+        &mut self,
+        cx: &mut Context,
+        path: &RelPath,
+        keep: &str,
+    ) -> Result<String, Problem> {
+        let sides = self.sides(cx, path);
+        let newest = |side: &&Side| side.version.unix_ms;
+        let side = match keep {
+            "mine" => sides.iter().find(|side| side.version.mine),
+            "theirs" => sides.iter().filter(|side| !side.version.mine).max_by_key(newest),
+            "newest" => sides.iter().max_by_key(newest),
+            "both" => sides.first(),
+            id => sides.iter().find(|side| !id.is_empty() && side.version.id.starts_with(id)),
+        };
+        let side = side.ok_or_else(|| no_such_side(path, keep))?;
+        self.may_decide(cx)?;
+        for other in sides.iter().skip(1).filter(|_| keep == "both") {
+            self.put(cx, &beside(path, &other.id)?, &document(&other.value)?)?;
+        }
+        self.edit(cx, path, "", |tx, _| {
+            side.chosen.iter().try_for_each(|(place, chosen)| tx.resolve(place.clone(), chosen))
+        })?;
+        Ok(side.version.id.clone())
+    }
+
+    /// Decides the conflicts for which people have set a rule. Only the author of the newest change
+    /// does this.
+    pub(crate) fn decide_by_rules(&mut self, cx: &mut Context) {
+        let is_mine = |path: &&RelPath| {
+            self.documents
+                .entry(path)
+                .and_then(|entry| entry.author)
+                .is_some_and(|author| self.is_own(&author))
+        };
+        let choice = |path: &RelPath| match self.merge_rule(path) {
+            Rule::Newest => Some((path.clone(), "newest")),
+            Rule::KeepBoth => Some((path.clone(), "both")),
+            _ => None,
+        };
+        for (path, keep) in
+            self.documents.in_conflict.iter().filter(is_mine).filter_map(choice).collect::<Vec<_>>()
+        {
+            if self.may_sign(cx) && self.rights_of(cx, &cx.me).contains(Rights::WRITE) {
+                // If this fails, the conflict stays for a person.
+                let _ = self.choose_side(cx, &path, keep);
+            }
+        }
+    }
+
+    /// Ends all conflicts of a document with a text that the user wrote. Fails if the document has
+    /// changed since the version in `seen`.
+    pub(crate) fn settle_document(
+        &mut self,
+        cx: &mut Context,
+        path: &RelPath,
+        text: &[u8],
+        seen: Option<&[String]>,
+    ) -> Result<(), Problem> {
+        let refused = |why: &str| {
+            let message = format!("`{}` stays in conflict: {why}.", show(path));
+            Problem::new(ProblemCode::Usage, message, "Decide it again.")
+        };
+        let value = text::read(text).map_err(|why| refused(&why))?;
+        if seen.is_some_and(|seen| seen != [self.version_now(path).to_string()]) {
+            return Err(refused("it has changed in the meantime"));
+        }
+        self.may_decide(cx)?;
+        let shown = self.sides(cx, path).into_iter().next().map(|side| side.chosen).unwrap_or_default();
+        self.edit(cx, path, "", |tx, root| {
+            shown.iter().try_for_each(|(place, chosen)| tx.resolve(place.clone(), chosen))?;
+            tx.merge(root, &value)
+        })?;
+        self.settle(cx);
+        Ok(())
+    }
+
+    fn may_decide(&mut self, cx: &Context) -> Result<(), Problem> {
+        self.may_sign(cx).then_some(()).ok_or_else(|| {
+            Problem::new(
+                ProblemCode::Unreachable,
+                "This device has not met another one since its start, so it cannot decide this yet.",
+                "Try again when another device is connected: `cosync who` lists them.",
+            )
+        })
+    }
+
+    /// Returns a version of a document with its text: the present one, a side of a conflict, or an
+    /// earlier one.
+    pub(crate) fn document_text(
+        &self,
+        cx: &Context,
+        path: &RelPath,
+        named: Option<&str>,
+    ) -> Result<(Version, Vec<u8>), Problem> {
+        if named == Some(COMMON_VERSION)
+            && let Some(side) = self.common_side(cx, path)
+        {
+            return Ok((side.version.clone(), side.text()));
+        }
+        let is_named =
+            |side: &Side| named.is_some_and(|id| !id.is_empty() && side.version.id.starts_with(id));
+        if named.is_some()
+            && let Some(side) = self.sides(cx, path).into_iter().find(is_named)
+        {
+            let text = side.text();
+            return Ok((side.version, text));
+        }
+        let unknown = |name: &str| {
+            let message = format!("`{}` has no version `{name}`.", show(path));
+            not_found(message, "`cosync log PATH` lists its versions.")
+        };
+        let value = match named {
+            None => self.read_document(cx, path)?.0.to_json(),
+            Some(name) => {
+                let changes = self.document_version(cx, path, name).ok_or_else(|| unknown(name))?;
+                self.value_at(cx, path, &changes)?
+            }
+        };
+        let changes = self.document_changes(cx, path)?;
+        let is_named = |id: &OpId| named.is_none_or(|name| id.to_string().starts_with(name));
+        let change = changes.iter().rev().find(|change| is_named(&change.id()));
+        let value = json::from_document(&value);
+        let version = Version {
+            id: change.map(|change| change.id().to_string()).unwrap_or_default(),
+            author: change.map(|change| self.device_of(&change.author).to_string()).unwrap_or_default(),
+            by: change.and_then(|change| cx.name_of(&self.device_of(&change.author))),
+            mine: change.is_none_or(|change| self.is_own(&change.author)),
+            unix_ms: change.map_or(0, |change| change.clock >> 16),
+            what: value.to_string(),
+        };
+        Ok((version, text::rewrite(&[], &value)))
+    }
+
+    /// Returns the document with each place in conflict set to its value from before the conflict.
+    fn common_side(&self, cx: &Context, path: &RelPath) -> Option<Side> {
+        let mut sides = self.sides(cx, path);
+        let changes = self.document_changes(cx, path).ok()?;
+        let pasts = sides.iter().map(|side| past(&changes, [side.id].into()));
+        let common = version::Version { heads: pasts.reduce(|a, b| &a & &b)?, ..Default::default() };
+        let before = json::from_document(&self.value_at(cx, path, &common).ok()?);
+        let mut value = sides.first()?.value.clone();
+        for place in sides.first()?.chosen.iter().map(|(place, _)| place.to_string()) {
+            // If the base had the value of one side, a three-way merge would silently choose the
+            // other side.
+            let old = before
+                .pointer(&place)
+                .filter(|old| sides.iter().all(|side| side.value.pointer(&place) != Some(old)));
+            if let Some(shown) = value.pointer_mut(&place) {
+                *shown = old.cloned().unwrap_or_else(|| "(in conflict)".into());
+            }
+        }
+        Some(Side { value, ..sides.pop()? })
+    }
+}

@@ -1,0 +1,97 @@
+//! The content of an operation after decryption: a version of a file, or a change of a document.
+
+use cs_crdt::Actor;
+use cs_crdt::wire::Change;
+
+use cs_folder::{FileVersion, RelPath};
+
+pub(crate) const KIND_FILE: u8 = 1;
+pub(crate) const KIND_JSON: u8 = 2;
+
+/// The plaintext of an operation.
+#[derive(Debug)]
+pub(crate) enum Body {
+    /// A version of a file, directory or link.
+    File(FileVersion),
+    /// A change of a JSON document.
+    Json {
+        path: RelPath,
+        /// The change, as the CRDT encodes it.
+        change: Vec<u8>,
+    },
+}
+
+/// Whether a change of a document deletes the document. Nodes of the first released version show an
+/// empty document instead.
+pub(crate) fn deletes(change: &[u8]) -> bool {
+    Change::from_bytes(change).is_ok_and(|change| change.removes_all())
+}
+
+/// The position of a change among those of its author. An edit that is too large for one operation
+/// is split into several changes.
+#[derive(Clone, Debug)]
+pub(crate) struct Span {
+    author: Actor,
+    unix_ms: u64,
+    /// The CRDT counters of the first and the last step of the change.
+    steps: (u64, u64),
+}
+
+impl Span {
+    /// Whether this change continues the edit that `before` belongs to.
+    pub(crate) fn continues(&self, before: &Self) -> bool {
+        (self.author, self.unix_ms, self.steps.0) == (before.author, before.unix_ms, before.steps.1 + 1)
+    }
+}
+
+impl Body {
+    /// Returns the position of a change of a document. `None` for a file.
+    pub(crate) fn span(&self) -> Option<Span> {
+        let Self::Json { change, .. } = self else { return None };
+        let change = Change::from_bytes(change).ok()?;
+        Some(Span { author: change.author(), unix_ms: change.unix_ms(), steps: change.counters() })
+    }
+
+    pub(crate) fn kind(&self) -> u8 {
+        match self {
+            Self::File(_) => KIND_FILE,
+            Self::Json { .. } => KIND_JSON,
+        }
+    }
+
+    pub(crate) fn path(&self) -> &RelPath {
+        match self {
+            Self::File(file) => &file.path,
+            Self::Json { path, .. } => path,
+        }
+    }
+
+    /// Encodes the kind (1 byte) and the content. For a file, the content is its version. For a
+    /// document, it is the length of the path (2 bytes, little-endian), the path and the change.
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut out = vec![self.kind()];
+        match self {
+            Self::File(file) => file.encode(&mut out),
+            Self::Json { path, change } => {
+                let path = path.as_bytes();
+                out.extend_from_slice(&(path.len() as u16).to_le_bytes());
+                out.extend_from_slice(path);
+                out.extend_from_slice(change);
+            }
+        }
+        out
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        let (kind, rest) = bytes.split_first()?;
+        match *kind {
+            KIND_FILE => FileVersion::from_bytes(rest).ok().map(Self::File),
+            KIND_JSON => {
+                let (len, rest) = rest.split_first_chunk::<2>()?;
+                let (path, change) = rest.split_at_checked(usize::from(u16::from_le_bytes(*len)))?;
+                Some(Self::Json { path: RelPath::new(path).ok()?, change: change.to_vec() })
+            }
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,546 @@
+//! The file tree of a space: for each path, the versions that nothing supersedes (NODE-9).
+//!
+//! A version names the versions that its author had seen, and supersedes them. If one version
+//! remains, it is the content of the path. If several with different content remain, they are a
+//! conflict. It stays until a later version names all of them. Operations must be added in causal
+//! order.
+//!
+//! An edit survives a concurrent deletion: the folder holds the newest version that is not a
+//! deletion.
+
+mod packing;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+
+use cs_identity::{NodeId, OpId};
+
+use crate::parts::Parts;
+use crate::space::pages::Pages;
+use cs_folder::{Access, Content, RelPath};
+
+/// A version that nothing supersedes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Head {
+    pub(crate) id: OpId,
+    pub(crate) author: NodeId,
+    /// Hybrid clock of the operation: Unix milliseconds << 16.
+    pub(crate) clock: u64,
+    pub(crate) content: Content,
+}
+
+impl Head {
+    pub(crate) fn unix_ms(&self) -> u64 {
+        self.clock >> 16
+    }
+
+    /// Returns when a user last changed the file, in Unix milliseconds. The device may have noticed
+    /// that much later. The result is never later than the time of the operation.
+    pub(crate) fn edited_ms(&self) -> u64 {
+        match &self.content {
+            Content::File { mtime_ns, .. } => {
+                u64::try_from(mtime_ns / 1_000_000).unwrap_or(0).min(self.unix_ms())
+            }
+            _ => self.unix_ms(),
+        }
+    }
+}
+
+/// The versions of one path.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Node {
+    heads: Vec<Head>,
+    /// The versions whose content the folder holds, as far as is known. Empty if it holds nothing
+    /// at this path.
+    pub(crate) on_disk: Vec<OpId>,
+    need: Need,
+}
+
+/// What the folder needs at a path.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Need {
+    #[default]
+    Nothing,
+    /// The folder must still change there. We call such a path *unsettled*.
+    Change,
+    /// This device does not keep the path, and the folder has nothing of it.
+    Elsewhere,
+}
+
+impl Need {
+    const ALL: [Self; 3] = [Self::Nothing, Self::Change, Self::Elsewhere];
+}
+
+impl Node {
+    /// Returns all heads, in no particular order.
+    pub(crate) fn heads(&self) -> &[Head] {
+        &self.heads
+    }
+
+    /// Returns the version that belongs in the folder: the newest one by claimed time. Deletions
+    /// only count if there is nothing else, so that an edit survives a concurrent deletion. If the
+    /// times are equal, the higher ID wins. `None` for a path without versions.
+    pub(crate) fn winner(&self) -> Option<&Head> {
+        self.heads.iter().max_by_key(|h| (h.content != Content::Deleted, h.clock, h.id))
+    }
+
+    /// Returns the version that a user edited last, for the choice `newest` in a conflict. As with
+    /// the winner, deletions only count if there is nothing else.
+    pub(crate) fn edited_last(&self) -> Option<&Head> {
+        self.heads.iter().max_by_key(|h| (h.content != Content::Deleted, h.edited_ms(), h.clock, h.id))
+    }
+
+    /// Returns the heads that an edit of the winner supersedes: the winner, heads with the same
+    /// content, and deletions.
+    pub(crate) fn winning(&self) -> Vec<OpId> {
+        if let [only] = &self.heads[..] {
+            return vec![only.id];
+        }
+        let Some(winner) = self.winner() else { return Vec::new() };
+        let stands = |h: &&Head| h.content == Content::Deleted || h.content.same_data(&winner.content);
+        let mut ids: Vec<OpId> = self.heads.iter().filter(stands).map(|h| h.id).collect();
+        ids.sort_unstable();
+        ids
+    }
+
+    /// Returns the heads whose content differs from that of the winner. Deletions are left out.
+    pub(crate) fn losers(&self) -> impl Iterator<Item = &Head> {
+        let winner = self.winner();
+        self.heads.iter().filter(move |h| {
+            h.content != Content::Deleted && winner.is_some_and(|w| !h.content.same_data(&w.content))
+        })
+    }
+
+    /// Whether this is the content that belongs in the folder.
+    pub(crate) fn shows(&self, content: &Content) -> bool {
+        self.winner().is_some_and(|winner| winner.content.same_data(content))
+    }
+
+    /// Whether the path has versions with different content.
+    pub(crate) fn in_conflict(&self) -> bool {
+        self.losers().next().is_some()
+    }
+
+    /// Whether the folder need not change at this path.
+    pub(crate) fn is_settled(&self) -> bool {
+        let has_winner = match &self.heads[..] {
+            [only] => self.on_disk == [only.id],
+            _ => self.on_disk == self.winning(),
+        };
+        has_winner || self.has_nothing_left()
+    }
+
+    /// Whether the folder must still change at this path. It need not if this device does not keep
+    /// the path.
+    pub(crate) fn needs_change(&self) -> bool {
+        self.need == Need::Change
+    }
+
+    /// Whether the path is in no part that this device keeps, and the folder has nothing of it.
+    pub(crate) fn is_elsewhere(&self) -> bool {
+        self.need == Need::Elsewhere
+    }
+
+    /// Whether the path is deleted, and the folder has nothing of it.
+    pub(crate) fn has_nothing_left(&self) -> bool {
+        self.on_disk.is_empty() && self.is_gone()
+    }
+
+    /// Whether the path is a directory.
+    pub(crate) fn is_dir(&self) -> bool {
+        self.winner().is_some_and(|winner| winner.content == Content::Dir)
+    }
+
+    /// Whether the folder here has the content of a file or link.
+    pub(crate) fn has_content_here(&self) -> bool {
+        !self.on_disk.is_empty() && !self.is_dir()
+    }
+
+    /// Whether the path is deleted.
+    pub(crate) fn is_gone(&self) -> bool {
+        self.winner().is_none_or(|w| w.content == Content::Deleted)
+    }
+}
+
+/// A number of files and links, and their size.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Totals {
+    pub(crate) files: u64,
+    pub(crate) bytes: u64,
+}
+
+impl Totals {
+    pub(crate) fn of(content: &Content) -> Self {
+        match content {
+            Content::File { size, .. } => Self { files: 1, bytes: *size },
+            Content::Symlink { .. } => Self { files: 1, bytes: 0 },
+            Content::Dir | Content::Deleted => Self::default(),
+        }
+    }
+
+    fn replace(&mut self, part: Self, by: Self) {
+        self.files = self.files + by.files - part.files;
+        self.bytes = self.bytes + by.bytes - part.bytes;
+    }
+}
+
+/// All paths of a space.
+#[derive(Debug, Default)]
+pub(crate) struct Tree {
+    nodes: Pages<Node>,
+    /// Maps each operation that does not count to the last ones before it that do.
+    transparent: BTreeMap<OpId, Vec<OpId>>,
+    /// The operations that do not count because a log forked. Another writer will endorse them, so
+    /// their files stay in the folder.
+    forked: BTreeSet<OpId>,
+    /// Versions that not all users of a machine may read.
+    private: BTreeMap<OpId, Access>,
+    /// The newest version of a path, if it is a rollback (see `rollbacks`).
+    rollbacks: BTreeMap<RelPath, OpId>,
+    /// The number of paths at which the folder must still change.
+    unsettled: usize,
+    /// Paths that ceased to be unsettled since the last [`Tree::take_settled`].
+    settled: BTreeSet<RelPath>,
+    conflicts: BTreeSet<RelPath>,
+    /// Paths at which an old version in the folder may be the only copy of a head.
+    guarded: BTreeSet<RelPath>,
+    /// Paths whose conflict began, changed or ended since the last [`Tree::take_disputed`].
+    disputed: BTreeSet<RelPath>,
+    totals: Totals,
+    /// The part of `totals` whose content is not in the folder.
+    lacking: Totals,
+    parts: Parts,
+    /// The part of `lacking` that this device does not keep.
+    absent: Totals,
+}
+
+impl Tree {
+    /// Adds a version. The versions in `deps`, which it names, must have been added before.
+    pub(crate) fn add(&mut self, path: &RelPath, deps: &[OpId], head: Head) {
+        let superseded = resolve(&self.transparent, deps);
+        self.change(path, |node| {
+            node.heads.retain(|h| !superseded.contains(&h.id));
+            if node.heads.iter().all(|h| h.id != head.id) {
+                // Nearly all paths have one head. `push` alone would make room for four.
+                node.heads.reserve_exact(1);
+                node.heads.push(head);
+            }
+        });
+    }
+
+    /// Forgets the versions of a path, which are about to be added again. What the folder holds
+    /// stays known.
+    pub(crate) fn forget_versions(&mut self, path: &RelPath) {
+        if self.node(path).is_some() {
+            self.change(path, |node| node.heads.clear());
+        }
+    }
+
+    /// Notes who may read a version. If `said` is `None`, it is as private as the versions that it
+    /// names.
+    pub(crate) fn set_access(&mut self, id: OpId, deps: &[OpId], said: Option<Access>) {
+        let access = said.unwrap_or_else(|| self.inherited_access(deps));
+        if access != Access::default() {
+            self.private.insert(id, access);
+        }
+    }
+
+    /// Returns who may read a version that names `deps` and does not set its readers.
+    pub(crate) fn inherited_access(&self, deps: &[OpId]) -> Access {
+        let before = resolve(&self.transparent, deps);
+        before.iter().map(|dep| self.access(dep)).max().unwrap_or_default()
+    }
+
+    /// Returns who may read a version.
+    pub(crate) fn access(&self, id: &OpId) -> Access {
+        self.private.get(id).copied().unwrap_or_default()
+    }
+
+    /// Notes the version that was last added to a path, if it is a rollback.
+    pub(crate) fn set_rollback(&mut self, path: &RelPath, version: Option<OpId>) {
+        match version {
+            Some(version) => self.rollbacks.insert(path.clone(), version),
+            None => self.rollbacks.remove(path),
+        };
+    }
+
+    /// Returns the rollbacks that belong in the folder.
+    pub(crate) fn rollbacks(&self) -> impl Iterator<Item = (&RelPath, &Head)> {
+        self.rollbacks
+            .iter()
+            .filter_map(|(path, id)| Some((path, self.node(path)?.winner().filter(|head| head.id == *id)?)))
+    }
+
+    /// Notes an operation that does not count. A version that names this operation supersedes the
+    /// operation's own dependencies instead.
+    pub(crate) fn pass_over(&mut self, id: OpId, deps: &[OpId]) {
+        let behind = resolve(&self.transparent, deps);
+        self.transparent.insert(id, behind);
+    }
+
+    /// Notes that an operation, given to [`Tree::pass_over`], does not count only because its
+    /// author's log forked.
+    pub(crate) fn note_forked(&mut self, id: OpId) {
+        self.forked.insert(id);
+    }
+
+    /// Notes which versions of a path the folder holds.
+    pub(crate) fn set_on_disk(&mut self, path: &RelPath, mut versions: Vec<OpId>) {
+        versions.sort_unstable();
+        self.change(path, |node| node.on_disk = versions);
+    }
+
+    /// Forgets what the folder holds, at all paths.
+    pub(crate) fn forget_disk(&mut self) {
+        let held = self.iter().filter(|(_, node)| !node.on_disk.is_empty());
+        let paths: Vec<RelPath> = held.map(|(path, _)| path).collect();
+        paths.iter().for_each(|path| self.set_on_disk(path, Vec::new()));
+    }
+
+    /// Forgets all versions, and returns what the folder holds. Used to build the tree again.
+    pub(crate) fn take_on_disk(&mut self) -> Vec<(RelPath, Vec<OpId>)> {
+        let Self { nodes, parts, mut guarded, mut conflicts, .. } = std::mem::take(self);
+        guarded.append(&mut conflicts);
+        *self = Self { parts, guarded, ..Self::default() };
+        let held = nodes.copies(Bound::Unbounded).filter(|(_, node)| !node.on_disk.is_empty());
+        held.map(|(path, node)| (path, node.on_disk)).collect()
+    }
+
+    /// Changes a node. Every change must use this method, so that the sets and totals stay
+    /// consistent with the nodes.
+    fn change(&mut self, path: &RelPath, edit: impl FnOnce(&mut Node)) {
+        self.nodes.edit(path, |node| {
+            let (before, was_unsettled) = (weights(node), node.needs_change());
+            edit(node);
+            node.need = match node.is_settled() {
+                true => Need::Nothing,
+                false if node.on_disk.is_empty() && !self.parts.keeps(path) => Need::Elsewhere,
+                false => Need::Change,
+            };
+            let sums = [&mut self.totals, &mut self.lacking, &mut self.absent];
+            for (sum, (before, after)) in sums.into_iter().zip(before.into_iter().zip(weights(node))) {
+                sum.replace(before, after);
+            }
+            self.unsettled = self.unsettled + usize::from(node.needs_change()) - usize::from(was_unsettled);
+            if was_unsettled && !node.needs_change() {
+                self.settled.insert(path.clone());
+            }
+            let (was, is) = (self.conflicts.contains(path), node.in_conflict());
+            if is && !was {
+                self.conflicts.insert(path.clone());
+            } else if was && !is {
+                self.conflicts.remove(path);
+                // The side that remains may still be among the old versions.
+                self.guarded.insert(path.clone());
+            }
+            if was || is {
+                self.disputed.insert(path.clone());
+            }
+        });
+    }
+
+    /// Frees the memory that reading many paths has taken.
+    pub(crate) fn limit_memory(&mut self) {
+        self.nodes.limit_open();
+    }
+
+    /// Frees all memory that only speeds up the next reads.
+    pub(crate) fn rest(&mut self) {
+        self.nodes.close();
+    }
+
+    /// Returns the versions of a path.
+    pub(crate) fn node(&self, path: &RelPath) -> Option<&Node> {
+        self.nodes.get(path)
+    }
+
+    /// Returns the number of paths, also deleted ones.
+    pub(crate) fn len(&self) -> usize {
+        self.nodes.len()
+    }
+
+    /// Returns copies of all paths in path order, also deleted ones.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (RelPath, Node)> {
+        self.after(None)
+    }
+
+    /// Whether a path exists and is not deleted.
+    pub(crate) fn has(&self, path: &RelPath) -> bool {
+        self.node(path).is_some_and(|node| !node.is_gone())
+    }
+
+    /// Returns a path and everything below it, also deleted paths.
+    pub(crate) fn below(&self, path: &RelPath) -> impl Iterator<Item = (&RelPath, &Node)> {
+        self.nodes.from(Bound::Included(path)).take_while(|(below, _)| path.holds(below))
+    }
+
+    /// Returns copies of the paths after this one in path order, or of all paths.
+    pub(crate) fn after(&self, path: Option<&RelPath>) -> impl Iterator<Item = (RelPath, Node)> {
+        self.nodes.copies(path.map_or(Bound::Unbounded, Bound::Excluded))
+    }
+
+    /// Returns the first path after this one, or the first of all.
+    pub(crate) fn next(&self, path: Option<&RelPath>) -> Option<(&RelPath, &Node)> {
+        self.nodes.from(path.map_or(Bound::Unbounded, Bound::Excluded)).next()
+    }
+
+    /// Returns the first path after a directory and everything below it.
+    pub(crate) fn beyond(&self, dir: &RelPath) -> Option<(&RelPath, &Node)> {
+        // Paths are ordered as if the separator were the byte 0, and no name has that byte.
+        match RelPath::new([dir.as_bytes(), b"\x01"].concat()) {
+            Ok(next) => self.nodes.from(Bound::Included(&next)).next(),
+            // The name already has the maximum length.
+            Err(_) => self.nodes.from(Bound::Included(dir)).find(|(path, _)| !dir.holds(path)),
+        }
+    }
+
+    /// Sets which parts of the space this device keeps.
+    pub(crate) fn keep_parts(&mut self, parts: Parts) {
+        self.parts = parts;
+        let open: Vec<RelPath> =
+            self.iter().filter(|(_, node)| node.need != Need::Nothing).map(|(path, _)| path).collect();
+        open.iter().for_each(|path| self.change(path, |_| {}));
+    }
+
+    pub(crate) fn parts(&self) -> &Parts {
+        &self.parts
+    }
+
+    /// Whether a path is in no part that this device keeps, and the folder has nothing of it.
+    pub(crate) fn is_elsewhere(&self, path: &RelPath) -> bool {
+        self.node(path).is_some_and(Node::is_elsewhere)
+    }
+
+    /// Returns copies of the paths at which the folder must still change, in path order.
+    pub(crate) fn unsettled(&self) -> impl Iterator<Item = (RelPath, Node)> {
+        self.nodes.marked(None)
+    }
+
+    pub(crate) fn count_unsettled(&self) -> usize {
+        self.unsettled
+    }
+
+    pub(crate) fn is_unsettled(&self, path: &RelPath) -> bool {
+        self.node(path).is_some_and(Node::needs_change)
+    }
+
+    /// Whether the folder must still change at a path, or below it.
+    pub(crate) fn has_unsettled_in(&self, path: &RelPath) -> bool {
+        self.nodes.marked(Some(path)).next().is_some_and(|(next, _)| path.holds(&next))
+    }
+
+    /// Returns the versions that the folder must still get at a path.
+    pub(crate) fn wanted(&self, path: &RelPath) -> Option<Vec<OpId>> {
+        self.node(path).filter(|node| node.needs_change()).map(Node::winning)
+    }
+
+    /// Returns the paths that became settled since the last call: the folder need not change there
+    /// any more. Drops those for which `matters` is false.
+    pub(crate) fn take_settled(&mut self, matters: impl Fn(&RelPath) -> bool) -> Vec<RelPath> {
+        let settled = std::mem::take(&mut self.settled);
+        settled.into_iter().filter(|path| matters(path) && !self.is_unsettled(path)).collect()
+    }
+
+    /// Whether all versions that the folder holds at a path were put in quarantine, and none of
+    /// them because of a fork. Then nothing belongs there any more.
+    pub(crate) fn is_withdrawn(&self, node: &Node) -> bool {
+        node.heads.is_empty() && !node.on_disk.is_empty() && node.on_disk.iter().all(|id| self.is_void(id))
+    }
+
+    /// Whether an operation does not count, and no writer will endorse it.
+    pub(crate) fn is_void(&self, id: &OpId) -> bool {
+        self.transparent.contains_key(id) && !self.forked.contains(id)
+    }
+
+    /// Whether the folder holds a version that does not count because a log forked, and nothing
+    /// newer counts. Another writer will endorse it, so the folder does not go back to the version
+    /// before.
+    pub(crate) fn awaits_endorsement(&self, node: &Node) -> bool {
+        let is_forked = |version: &OpId| self.forked.contains(version);
+        let is_beaten =
+            |id: &OpId| node.heads.iter().any(|it| it.id == *id && it.content == Content::Deleted);
+        let before = resolve(&self.transparent, &node.on_disk);
+        node.on_disk.iter().any(is_forked)
+            && node.on_disk.iter().all(|version| is_forked(version) || is_beaten(version))
+            && node.heads.iter().all(|head| before.contains(&head.id))
+    }
+
+    /// Returns the paths in conflict, in path order.
+    pub(crate) fn conflicts(&self) -> &BTreeSet<RelPath> {
+        &self.conflicts
+    }
+
+    /// Returns the paths whose conflict began, changed or ended since the last call.
+    pub(crate) fn take_disputed(&mut self) -> BTreeSet<RelPath> {
+        std::mem::take(&mut self.disputed)
+    }
+
+    /// Plans to examine a path for conflicts again.
+    pub(crate) fn dispute(&mut self, path: RelPath) {
+        self.disputed.insert(path);
+    }
+
+    pub(crate) fn has_disputed(&self) -> bool {
+        !self.disputed.is_empty()
+    }
+
+    /// Replaces each version that does not count by the last ones before it that do.
+    pub(crate) fn behind(&self, deps: &[OpId]) -> Vec<OpId> {
+        resolve(&self.transparent, deps)
+    }
+
+    /// Notes that an old version of a path may be a head, now or later.
+    pub(crate) fn guard(&mut self, path: RelPath) {
+        self.guarded.insert(path);
+    }
+
+    /// Returns the versions that count, but may exist only among the old versions of this device:
+    /// the sides of conflicts, heads that wait to return to the folder, and versions of logs that
+    /// forked. The folder may know one by another ID, such as that of its draft, so each head is
+    /// also named by its bytes. `applying` are the paths at which the folder may still place
+    /// a version that was requested earlier.
+    pub(crate) fn open_sides<'a>(&'a self, applying: impl Iterator<Item = &'a RelPath>) -> BTreeSet<OpId> {
+        let moving = applying.filter(|path| self.guarded.contains(path));
+        let waiting: Vec<&RelPath> = match self.guarded.len() <= self.unsettled {
+            true => self.guarded.iter().filter(|path| self.is_unsettled(path)).collect(),
+            false => self.unsettled().filter_map(|(path, _)| self.guarded.get(&path)).collect(),
+        };
+        let paths = self.conflicts.iter().chain(waiting).chain(moving);
+        let heads = paths.filter_map(|path| self.nodes.get(path)).flat_map(Node::heads);
+        let sides = heads.filter(|head| head.content != Content::Deleted);
+        let names = |side: &Head| std::iter::once(side.id).chain(side.content.any_version());
+        sides.flat_map(names).chain(self.forked.iter().copied()).collect()
+    }
+
+    /// Returns the totals of the paths that are not deleted.
+    pub(crate) fn totals(&self) -> Totals {
+        self.totals
+    }
+
+    /// Returns the totals of the paths whose newest content is not in the folder. Paths that this
+    /// device does not keep are included.
+    pub(crate) fn lacking(&self) -> Totals {
+        self.lacking
+    }
+
+    /// Returns the part of [`Tree::lacking`] that this device does not keep.
+    pub(crate) fn absent(&self) -> Totals {
+        self.absent
+    }
+}
+
+/// Replaces each operation in `deps` that does not count by the last ones before it that do.
+pub(crate) fn resolve(transparent: &BTreeMap<OpId, Vec<OpId>>, deps: &[OpId]) -> Vec<OpId> {
+    let behind = |dep: &OpId| transparent.get(dep).cloned().unwrap_or_else(|| vec![*dep]);
+    deps.iter().flat_map(behind).collect()
+}
+
+/// Returns what a node adds to the totals of all paths, of the lacking ones and of the absent ones.
+fn weights(node: &Node) -> [Totals; 3] {
+    let weight = node.winner().map(|winner| Totals::of(&winner.content)).unwrap_or_default();
+    [true, node.need != Need::Nothing, node.is_elsewhere()]
+        .map(|counts| if counts { weight } else { Totals::default() })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,77 @@
+//! Nodes as bytes, for pages that are not in use. A file of one chunk takes about 100 bytes.
+
+use cs_identity::wire::take_array;
+
+use super::{Head, Need, Node};
+use crate::space::pages::packing::{
+    Authors, Packed, put_content, put_ids, take_content, take_id, take_ids, take_list,
+};
+use cs_identity::wire::{put_varint, take_u8};
+
+/// Flags next to the [`Need`] of a node, for the two usual cases. Otherwise the versions are listed.
+const NOTHING_ON_DISK: u8 = 4;
+const HEAD_ON_DISK: u8 = 8;
+
+impl Packed for Node {
+    const OPEN_MAX: usize = 256;
+
+    fn pack(&self, authors: &mut Authors, out: &mut Vec<u8>) {
+        let on_disk = match (&self.on_disk[..], &self.heads[..]) {
+            ([], _) => NOTHING_ON_DISK,
+            ([version], [head, ..]) if *version == head.id => HEAD_ON_DISK,
+            _ => 0,
+        };
+        out.push(self.need as u8 | on_disk);
+        put_varint(out, self.heads.len() as u64);
+        for Head { id, author, clock, content } in &self.heads {
+            out.extend_from_slice(id.as_bytes());
+            authors.put(author, out);
+            out.extend_from_slice(&clock.to_le_bytes());
+            put_content(content, out);
+        }
+        if on_disk == 0 {
+            put_ids(&self.on_disk, out);
+        }
+    }
+
+    fn unpack(authors: &Authors, input: &mut &[u8]) -> Option<Self> {
+        let flags = take_u8(input).ok()?;
+        let need = *Need::ALL.get(usize::from(flags % NOTHING_ON_DISK))?;
+        let heads = take_list(input, |input| {
+            Some(Head {
+                id: take_id(input)?,
+                author: authors.take(input)?,
+                clock: u64::from_le_bytes(take_array(input).ok()?),
+                content: take_content(input)?,
+            })
+        })?;
+        let on_disk = match flags - need as u8 {
+            NOTHING_ON_DISK => Vec::new(),
+            HEAD_ON_DISK => vec![heads.first()?.id],
+            _ => take_ids(input)?,
+        };
+        Some(Self { heads, on_disk, need })
+    }
+
+    /// Marks the unsettled nodes.
+    fn is_marked(&self) -> bool {
+        self.need == Need::Change
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec as some;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::space::pages::tests::{author, check_map, content, id};
+
+    #[test]
+    fn pages_of_nodes_are_an_ordered_map() {
+        let head = (id(), author(), any::<u64>(), content());
+        let head = head.prop_map(|(id, author, clock, content)| Head { id, author, clock, content });
+        let node = (some(head, 0..3), some(id(), 0..3), 0usize..3);
+        check_map(node.prop_map(|(heads, on_disk, need)| Node { heads, on_disk, need: Need::ALL[need] }));
+    }
+}

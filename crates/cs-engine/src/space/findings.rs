@@ -1,0 +1,268 @@
+//! Explains the state of a space for `doctor`, with advice.
+
+use cs_identity::Rights;
+
+use crate::clocks::WAITS_FOR_CLOCK;
+use crate::commands::counted;
+use crate::context::Context;
+use crate::keepers::is_keeper;
+use crate::space::report::{FORKED, REFUSED, REPLACED, show};
+use crate::space::{FolderState, Space};
+use cs_proto::api::{self, Level};
+
+impl Space {
+    /// Returns what `doctor` reports about the space.
+    pub(crate) fn findings(&self, cx: &Context) -> Vec<api::Finding> {
+        let mut findings = Findings { subject: self.name.clone(), said: Vec::new() };
+        self.folder_findings(&mut findings);
+        self.access_findings(cx, &mut findings);
+        self.sync_findings(cx, &mut findings);
+        self.peer_findings(cx, &mut findings);
+        if findings.said.is_empty() {
+            findings.say(Level::Fine, "All is well.".into(), None);
+        }
+        findings.said
+    }
+
+    fn folder_findings(&self, findings: &mut Findings) {
+        if self.paused {
+            findings.say(
+                Level::Waiting,
+                "Syncing is paused.".into(),
+                Some("`cosync resume` continues the sync."),
+            );
+        }
+        if let FolderState::Failed(why) = &self.files.state {
+            findings.say(Level::Problem, why.clone(), None);
+        }
+        if let Some(notice) = &self.files.notice {
+            findings.say(Level::Waiting, notice.clone(), None);
+        }
+        for (path, why) in self.files.troubles.iter().take(20) {
+            findings.say(Level::Problem, format!("{}: {why}", show(path)), None);
+        }
+        for path in self.files.refused.keys().take(20) {
+            findings.say(Level::Waiting, format!("{}: {REFUSED}.", show(path)), None);
+        }
+        for path in self.files.replaced.iter().take(20) {
+            findings.say(Level::Waiting, format!("{}: {REPLACED}.", show(path)), None);
+        }
+        for (path, why) in self.hidden_documents().take(20) {
+            findings.say(Level::Waiting, format!("{}: {why}.", show(path)), None);
+        }
+        let held = self.held_deletions().count() as u64;
+        if held > 0 {
+            let finding = format!(
+                "{} held back: this may be a mistake, and the content has no other copy.",
+                counted(held, "deletion by others is", "deletions by others are")
+            );
+            let advice = "`cosync deletions list` names them; `cosync deletions accept` deletes here \
+                          too, `cosync deletions restore` brings them back everywhere.";
+            findings.say(Level::Waiting, finding, Some(advice));
+        }
+        if self.count_conflicts() > 0 {
+            let finding =
+                format!("Files that were changed on two devices at once: {}.", self.count_conflicts());
+            findings.say(Level::Waiting, finding, Some("`cosync conflicts` lists them."));
+        }
+    }
+
+    fn access_findings(&self, cx: &Context, findings: &mut Findings) {
+        let mine = self.rights_of(cx, &cx.me);
+        if let Some([why, advice]) = self.lost_access(cx) {
+            findings.say(Level::Problem, why.into(), Some(advice));
+        } else if self.keeps.is_some() {
+            let finding = "This device stores the space for others, and cannot read it.";
+            findings.say(Level::Fine, finding.into(), None);
+            if let Some(failure) = self.shelf_failure() {
+                let advice = "Check that its disk is mounted and has room. If the directory was removed, \
+                              `cosync down` and `cosync up` make it again.";
+                findings.say(Level::Problem, failure, Some(advice));
+            }
+            if let spoiled @ 1.. = self.spoiled_shards() {
+                let pieces = counted(spoiled, "piece was", "pieces were");
+                let finding = format!("Since the start, {pieces} damaged or missing on its disk.");
+                let advice = "Other keepers and devices replace them. Check that disk: it may be failing.";
+                findings.say(Level::Waiting, finding, Some(advice));
+            }
+            let rebuilt = self.rebuilt_shards();
+            if rebuilt > 0 {
+                let finding =
+                    format!("It has rebuilt {} that keepers had lost.", counted(rebuilt, "piece", "pieces"));
+                findings.say(Level::Fine, finding, None);
+            }
+        } else if !mine.contains(Rights::WRITE) {
+            findings.say(Level::Fine, "This device may read only; its own edits stay here.".into(), None);
+        }
+        if let Some(notice) = self.no_manager_notice() {
+            findings.say(Level::Problem, notice, None);
+        }
+        for who in self.forked(cx) {
+            let whose = if who == cx.me { "This device".to_owned() } else { cx.called(&who) };
+            findings.say(
+                Level::Problem,
+                format!("{whose}: {FORKED} What both sides wrote is kept, as conflicts where they differ."),
+                Some("After a restored backup, do nothing. Otherwise `cosync revoke` it, and let its owner join again."),
+            );
+            if self.has_forked_statements(&who) && self.rights_of(cx, &who).contains(Rights::MANAGE) {
+                findings.say(
+                    Level::Problem,
+                    format!("{whose} can no longer invite or remove devices, since both histories did that."),
+                    Some("Use another manager. Devices that it invited after its backup must join again."),
+                );
+            }
+        }
+    }
+
+    fn sync_findings(&self, cx: &Context, findings: &mut Findings) {
+        if self.linked_members().next().is_none() && !self.paused {
+            let others = self.members_without_spare_keys().count().saturating_sub(1);
+            let (finding, advice) = match others {
+                0 => ("No other device has this space yet.", "`cosync invite` adds one."),
+                _ => ("No other device is connected.", "Start cosync on another device of the space."),
+            };
+            findings.say(Level::Waiting, finding.into(), Some(advice));
+        }
+        if let Some(notice) = self.restored_notice(cx) {
+            findings.say(Level::Waiting, notice, Some(super::restored::ADVICE));
+        }
+        if let Some(notice) = self.stranded_notice() {
+            findings.say(
+                Level::Waiting,
+                notice,
+                Some(
+                    "It comes when a device that has it is back. If none has it any more, `cosync restore PATH` \
+                     brings back the version before, and `cosync rm PATH` deletes the file.",
+                ),
+            );
+        }
+        if let Some(notice) = self.partial_recovery_notice() {
+            findings.say(Level::Problem, notice, None);
+        }
+        let notices =
+            [self.nowhere_notice(), self.fork_notice(), self.rollback_notice(cx), self.recovery_warning(cx)];
+        let of_keepers = [self.too_few_keepers_notice(), self.crowded_place_notice(), self.no_room_notice()];
+        for notice in notices.into_iter().chain(of_keepers).chain([self.shortening_notice(cx)]).flatten() {
+            findings.say(Level::Waiting, notice, None);
+        }
+        self.change_findings(cx, findings);
+    }
+
+    /// Reports changes that wait.
+    fn change_findings(&self, cx: &Context, findings: &mut Findings) {
+        if self.drafts.len() > 0 {
+            let (why, advice) = if cx.is_ahead {
+                (WAITS_FOR_CLOCK, "They are safe here, and shared once the wrong clock is corrected.")
+            } else if self.linked_members().next().is_some() {
+                (
+                    "this device still compares with the others what it has",
+                    "They are safe here, and shared after that.",
+                )
+            } else {
+                (
+                    "this device has connected to no other one since it started",
+                    "They are safe here, and shared as soon as one is connected.",
+                )
+            };
+            let drafts = counted(self.drafts.len() as u64, "change is", "changes are");
+            let finding = format!("{drafts} not shared yet, since {why}.");
+            findings.say(Level::Waiting, finding, Some(advice));
+        }
+        if let Some(notice) = self.early_notice() {
+            findings.say(
+                Level::Waiting,
+                notice,
+                Some("If this device's clock is behind, correct it. They then count at once."),
+            );
+        }
+        if self.waiting.len() > 0 {
+            findings.say(
+                Level::Waiting,
+                format!(
+                    "{} for earlier ones, which are missing.",
+                    counted(self.waiting.len() as u64, "change waits", "changes wait")
+                ),
+                None,
+            );
+        }
+        if !self.sealed.is_empty() && self.keeps.is_none() {
+            findings.say(
+                Level::Waiting,
+                format!(
+                    "{} be read here: the key is missing.",
+                    counted(self.sealed.len() as u64, "change cannot", "changes cannot")
+                ),
+                None,
+            );
+        }
+    }
+
+    fn peer_findings(&self, cx: &Context, findings: &mut Findings) {
+        for keeper in self.all_keepers().iter().filter(|keeper| self.distrusts(keeper)) {
+            let finding = format!(
+                "{} is a keeper, and cannot show content that it claims to have. It does not count, and gets \
+                 nothing new.",
+                cx.called(keeper)
+            );
+            let advice = "Check its disk. If this lasts, `cosync revoke` it, and add another keeper: \
+                          `cosync invite --keeper`.";
+            findings.say(Level::Problem, finding, Some(advice));
+        }
+        let summary = self.summary();
+        for (peer, link) in &self.links {
+            let is_keeper = is_keeper(link.rights);
+            if is_keeper && self.distrusts(peer) {
+                continue;
+            }
+            if is_keeper && !self.connected_keepers().contains(peer) {
+                let finding = format!("{} is a keeper, and offers no storage.", cx.called(peer));
+                findings.say(Level::Waiting, finding, Some("`cosync doctor` on that machine says why."));
+                continue;
+            }
+            let state = if is_keeper {
+                "keeps the space for its devices".to_owned()
+            } else if !link.rights.contains(Rights::READ) {
+                "has no access, and is sent nothing".to_owned()
+            } else if link.theirs.is_some_and(|theirs| theirs.scanning) {
+                "is scanning its folder".to_owned()
+            } else if self.is_in_sync(link, &summary) {
+                "has everything".to_owned()
+            } else if link.is_level(&summary) {
+                "knows of every change".to_owned()
+            } else if !self.scope.is_within(link) {
+                "keeps only a part of the space".to_owned()
+            } else if link.is_owed() {
+                "is sending what is missing here".to_owned()
+            } else {
+                "has other changes than this device".to_owned()
+            };
+            let pending = link.theirs.map_or(0, |theirs| theirs.lacking());
+            let files = if pending > 0 {
+                format!(", and waits for the content of {}", counted(pending, "file", "files"))
+            } else {
+                String::new()
+            };
+            let finding = format!("{} {state}{files}", cx.called(peer));
+            match self.device(cx, peer) {
+                api::DeviceHolding { needs_help: true, trouble: Some(trouble), .. } => {
+                    let advice = "`cosync doctor` on that device says what to do.";
+                    findings.say(Level::Waiting, format!("{finding}: {trouble}."), Some(advice));
+                }
+                _ => findings.say(Level::Fine, format!("{finding}."), None),
+            }
+        }
+    }
+}
+
+/// The findings of `doctor` about one space.
+struct Findings {
+    subject: String,
+    said: Vec<api::Finding>,
+}
+
+impl Findings {
+    fn say(&mut self, level: Level, finding: String, advice: Option<&str>) {
+        let (subject, advice) = (self.subject.clone(), advice.map(str::to_owned));
+        self.said.push(api::Finding { level, subject, finding, advice });
+    }
+}

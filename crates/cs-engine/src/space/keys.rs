@@ -1,0 +1,276 @@
+//! The keys of a space, as far as this device has them.
+//!
+//! An *epoch* is a time in which everybody writes with the same key, which is derived from the
+//! epoch's secret, its *root*. A control statement begins an epoch. For each reader, the statement
+//! holds the root in a *box* that only this reader can open. A new epoch begins after a revocation,
+//! and after 30 days (cs-crypto, CRYPTO-20 and CRYPTO-21). Each manager in turn gets an hour to
+//! begin it.
+//!
+//! Two keys never change: one *blinds* paths (hides their names by keyed hashes), and the other
+//! makes the IDs of chunks. So blinded paths and chunk IDs are the same in all epochs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use cs_crypto::epoch::{self, BlindKey, ChunkKey, EpochId, EpochRoot, EpochSecrets, Epochs, Next, PathKey};
+use cs_crypto::sealed::StorageSecret;
+use cs_identity::control::Action;
+use cs_identity::{BlindPath, NodeId, PathError, SecretKey, SpaceId, Tag};
+
+use crate::context::Context;
+use cs_folder::RelPath;
+
+/// The age at which an epoch is replaced: 30 days. A root that leaked unnoticed decrypts only what
+/// was written in that time.
+const EPOCH_PERIOD_MS: u64 = 30 * 24 * 60 * 60 * 1000;
+/// The time between the turns of two managers: an hour, which is longer than a device in use
+/// usually sleeps.
+const EPOCH_STAGGER_MS: u64 = 60 * 60 * 1000;
+/// The least time between two replacements of an epoch because of its age. If the clocks of two
+/// managers are years apart, they could otherwise keep replacing each other's epochs.
+const EPOCH_REST: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// The keys that this device has, and what it knows of all epochs.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Keyring {
+    /// The roots by epoch. Two managers may begin epochs with the same number at once, so a number
+    /// can have several.
+    roots: BTreeMap<EpochId, EpochRoot>,
+    /// All epochs, as the statements describe them.
+    known: Epochs,
+    /// The epoch to write with. No revoked device has its key or can still get it.
+    writing: Option<EpochId>,
+    /// When `writing` last changed to another epoch, in this run of the node.
+    changed_at: Option<Duration>,
+    blind: Option<BlindKey>,
+    chunk: Option<ChunkKey>,
+    /// The chunk key, with the table that decides where chunks end. It is made when first needed.
+    cutting: OnceLock<cs_folder::ChunkKey>,
+}
+
+impl Keyring {
+    /// Makes the keys of a new space.
+    pub(crate) fn generate(cx: &mut Context) -> Self {
+        let root = EpochRoot::generate(cx.random());
+        let id = EpochId { number: 0, commitment: root.commitment() };
+        Self {
+            roots: BTreeMap::from([(id, root)]),
+            known: Epochs::default(),
+            writing: None,
+            changed_at: None,
+            blind: Some(BlindKey::generate(cx.random())),
+            chunk: Some(ChunkKey::generate(cx.random())),
+            cutting: OnceLock::new(),
+        }
+    }
+
+    /// Chooses the epoch to write with, from all epochs, readers and revocations.
+    pub(crate) fn review(
+        &mut self,
+        now: Duration,
+        known: Epochs,
+        readers: &BTreeSet<[u8; 32]>,
+        revoked: &BTreeSet<[u8; 32]>,
+    ) {
+        let writing = match known.next(readers, revoked) {
+            Next::Write(id) => Some(id),
+            Next::Rotate { .. } => None,
+        };
+        if self.writing.is_some() && self.writing != writing {
+            self.changed_at = Some(now);
+        }
+        self.writing = writing;
+        self.known = known;
+    }
+
+    /// Whether a new epoch must begin before anything can be written.
+    pub(crate) fn must_rotate(&self) -> bool {
+        self.writing.is_none()
+    }
+
+    /// Returns the readers that have no key of the present epoch. That happens if one manager
+    /// begins an epoch while another one admits a reader.
+    pub(crate) fn unserved(&self, readers: &[NodeId]) -> Vec<NodeId> {
+        let Some(id) = self.writing.filter(|id| self.roots.contains_key(id)) else { return Vec::new() };
+        let devices: BTreeSet<[u8; 32]> = readers.iter().map(|reader| *reader.as_bytes()).collect();
+        let unserved: BTreeSet<&[u8; 32]> = self.known.unserved(&id, &devices).collect();
+        readers.iter().filter(|reader| unserved.contains(reader.as_bytes())).copied().collect()
+    }
+
+    /// Returns the statement that gives the key of the present epoch to `readers`.
+    pub(crate) fn box_for(&self, cx: &mut Context, space: SpaceId, readers: &[NodeId]) -> Option<Action> {
+        let id = self.writing?;
+        let root = self.roots.get(&id)?.clone();
+        Some(self.seal(cx, space, id.number, root, readers))
+    }
+
+    /// Takes the keys in an epoch statement, if it has a box for this device. Returns whether one
+    /// was new.
+    pub(crate) fn take(&mut self, secret: &SecretKey, space: SpaceId, action: &Action) -> bool {
+        let Action::Epoch { number, root_commitment, boxes } = action else { return false };
+        let id = EpochId { number: *number, commitment: *root_commitment };
+        let me = secret.node_id();
+        let Some((_, sealed)) = boxes.iter().find(|(who, _)| *who == me) else { return false };
+        if self.roots.contains_key(&id) {
+            return false;
+        }
+        let secret = secret.to_x25519();
+        let opened = EpochSecrets::open(&secret, space.as_bytes(), *number, root_commitment, sealed);
+        let Ok(secrets) = opened else { return false };
+        self.roots.insert(id, secrets.root);
+        // The first box decides these two keys. Otherwise a later epoch could change the names of
+        // existing paths and chunks.
+        self.blind.get_or_insert(secrets.blind);
+        self.chunk.get_or_insert(secrets.chunk);
+        true
+    }
+
+    /// Whether a statement gives a reader the key of an epoch that this device lacks.
+    pub(crate) fn lacks_epoch_of(&self, reader: &NodeId, action: &Action) -> bool {
+        let Action::Epoch { number, root_commitment, boxes } = action else { return false };
+        let id = EpochId { number: *number, commitment: *root_commitment };
+        !self.roots.contains_key(&id) && boxes.iter().any(|(who, _)| who == reader)
+    }
+
+    /// Whether this device has no key at all.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.roots.is_empty()
+    }
+
+    /// Returns the keys that seal chunks for keepers: a secret that no revoked device has, and the
+    /// key of chunk IDs.
+    ///
+    /// Epochs whose authors knew the same revocations form a *generation*. They all use the secret
+    /// of its first epoch. So equal chunks are stored once until somebody is revoked. A device that
+    /// does not have the first epoch uses the present one.
+    pub(crate) fn storage(&self) -> Option<(StorageSecret, ChunkKey)> {
+        let first = self.known.generations().into_iter().rev().find_map(|id| self.roots.get(&id));
+        let root = first.or_else(|| self.roots.get(&self.writing?))?;
+        Some((storage_secret(root), self.chunk.clone()?))
+    }
+
+    /// Returns all secrets that may have sealed the chunks of a version written in `epoch`, the
+    /// most likely one first.
+    pub(crate) fn storage_secrets(&self, epoch: Option<u64>) -> Vec<StorageSecret> {
+        let is_of_epoch = |id: &&EpochId| epoch == Some(id.number);
+        let own = self.roots.keys().filter(is_of_epoch).copied();
+        let ids: Vec<EpochId> = self.known.generations().into_iter().rev().chain(own).collect();
+        let is_new = |(at, id): &(usize, &EpochId)| !ids[..*at].contains(id);
+        let ids = ids.iter().enumerate().filter(is_new).map(|(_, id)| id);
+        ids.filter_map(|id| self.roots.get(id)).map(storage_secret).collect()
+    }
+
+    /// Whether a revocation has replaced a secret for keepers.
+    pub(crate) fn has_former_storage(&self) -> bool {
+        self.known.generations().len() > 1
+    }
+
+    /// Returns the present secret for keepers, and those that were in use since `epoch`. Older
+    /// secrets are left out. With the help of a keeper, a revoked device could guess content from
+    /// chunk names made with them.
+    pub(crate) fn storage_secrets_since(&self, epoch: u64) -> Vec<StorageSecret> {
+        let generations = self.known.generations();
+        let former = generations.windows(2).filter(|pair| epoch < pair[1].number);
+        let former = former.filter_map(|pair| self.roots.get(&pair[0])).map(storage_secret);
+        self.storage().map(|(secret, _)| secret).into_iter().chain(former).collect()
+    }
+
+    /// Returns the key of chunk IDs.
+    pub(crate) fn chunk_key(&self) -> Option<[u8; 32]> {
+        self.chunk.as_ref().map(|key| *key.to_bytes())
+    }
+
+    /// Returns the key that cuts a file into chunks, and names them.
+    pub(crate) fn cutting(&self) -> Option<&cs_folder::ChunkKey> {
+        let key = self.chunk_key()?;
+        Some(self.cutting.get_or_init(|| cs_folder::ChunkKey::new(key)))
+    }
+
+    /// Whether `id` is the name of a chunk with these bytes.
+    pub(crate) fn names_chunk(&self, id: &[u8; 32], bytes: &[u8]) -> bool {
+        self.chunk_key().is_some_and(|key| cs_crypto::epoch::chunk_id(&key, bytes) == *id)
+    }
+
+    /// Returns the blinded path, which is all that devices without a key see. `None` if this device
+    /// has no key.
+    pub(crate) fn blind(&self, path: &RelPath) -> Option<Result<BlindPath, PathError>> {
+        let components: Vec<&[u8]> = path.components().collect();
+        let tags = self.blind.as_ref()?.tags(&components).into_iter().map(Tag::from_bytes).collect();
+        Some(BlindPath::new(tags))
+    }
+
+    /// Returns the number and key of the epoch to write with. `None` if a new one must begin, or if
+    /// this device has no key of it.
+    pub(crate) fn writing(&self) -> Option<(u64, PathKey)> {
+        let id = self.writing?;
+        Some((id.number, self.roots.get(&id)?.root_key()))
+    }
+
+    /// Decrypts what was sealed in an epoch. Tries all roots with that number.
+    pub(crate) fn open(&self, number: u64, aad: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
+        let id = |commitment| EpochId { number, commitment };
+        let roots = self.roots.range(id([0; 32])..=id([0xff; 32]));
+        roots.into_iter().find_map(|(_, root)| epoch::open_operation(&root.root_key(), aad, sealed).ok())
+    }
+
+    /// Returns the statements that give the keys of all epochs known here to `readers`.
+    pub(crate) fn boxes_for(&self, cx: &mut Context, space: SpaceId, readers: &[NodeId]) -> Vec<Action> {
+        let roots: Vec<_> = self.roots.iter().map(|(id, root)| (id.number, root.clone())).collect();
+        roots.into_iter().map(|(number, root)| self.seal(cx, space, number, root, readers)).collect()
+    }
+
+    /// Returns the statement that begins the next epoch, with its key for `readers`.
+    pub(crate) fn next_epoch(&self, cx: &mut Context, space: SpaceId, readers: &[NodeId]) -> Action {
+        let root = EpochRoot::generate(cx.random());
+        self.seal(cx, space, self.known.next_number(), root, readers)
+    }
+
+    /// Returns the time until this device must replace the present epoch because of its age. `None`
+    /// if another device must.
+    pub(crate) fn until_old(&self, cx: &Context, managers: &BTreeSet<[u8; 32]>) -> Option<Duration> {
+        let (me, now) = (cx.me.as_bytes(), cx.unix_ms());
+        let due =
+            self.known.due_at_ms(&self.writing?, now, EPOCH_PERIOD_MS, EPOCH_STAGGER_MS, me, managers)?;
+        let rest = self.changed_at.map_or(Duration::ZERO, |at| (at + EPOCH_REST).saturating_sub(cx.now));
+        Some(Duration::from_millis(due.saturating_sub(now)).max(rest))
+    }
+
+    fn seal(
+        &self,
+        cx: &mut Context,
+        space: SpaceId,
+        number: u64,
+        root: EpochRoot,
+        readers: &[NodeId],
+    ) -> Action {
+        let root_commitment = root.commitment();
+        let (Some(blind), Some(chunk)) = (self.blind.clone(), self.chunk.clone()) else {
+            return Action::Epoch { number, root_commitment, boxes: Vec::new() };
+        };
+        let secrets = EpochSecrets { root, blind, chunk };
+        let sealed = readers.iter().filter_map(|reader| {
+            let entropy = cx.random();
+            // Sealing fails only for a key of low order, and a `NodeId` is never such a key.
+            let sealed = secrets.seal_to(&reader.to_x25519(), space.as_bytes(), number, entropy).ok()?;
+            Some((*reader, sealed))
+        });
+        Action::Epoch { number, root_commitment, boxes: sealed.collect() }
+    }
+}
+
+fn storage_secret(root: &EpochRoot) -> StorageSecret {
+    StorageSecret::generate(blake3::derive_key("cosync 2026 storage secret of an epoch", &*root.to_bytes()))
+}
+
+/// Returns the ID of a path's document: 16 bytes that show nothing to devices without a key.
+pub(crate) fn document_id(kind: u8, path: &BlindPath) -> [u8; 16] {
+    let mut hasher = blake3::Hasher::new_derive_key("cosync 2026 document of a path");
+    hasher.update(&[kind]);
+    path.tags().iter().for_each(|tag| {
+        hasher.update(tag.as_bytes());
+    });
+    let mut id = [0; 16];
+    hasher.finalize_xof().fill(&mut id);
+    id
+}

@@ -1,0 +1,209 @@
+//! The logs of authors, and which of them forked (NODE-13).
+//!
+//! A log is all operations of one key in one document. Each operation names the one before it, so a
+//! log should grow in one line. If it does not, two machines use the key, or one was restored to an
+//! older state. Such a log is *odd*. To decide whether one of its operations counts, the whole log
+//! must be read, since only the part before the fork counts by itself. For all other logs, each
+//! operation is judged alone, which is much cheaper.
+//!
+//! A forked log is frozen in its document: no operation after the fork counts by itself. `doctor`
+//! and `who` name the device.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cs_identity::control::{AuthorLog, ControlGraph, DocumentId, Mark, OpFacts, Reason, Verdict};
+use cs_identity::{NodeId, OpId, Signed};
+use cs_store::Operation;
+
+use crate::context::Context;
+use crate::space::{Fault, Space};
+
+type Key = (NodeId, DocumentId);
+
+/// The last operation of each log, and which logs are odd.
+#[derive(Debug, Default)]
+pub(crate) struct Logs {
+    ends: BTreeMap<NodeId, Ends>,
+    /// Logs that must be judged as a whole: forked, restored from a backup, or with a gap that disk
+    /// damage left.
+    odd: BTreeSet<Key>,
+}
+
+/// The last operation of one author in each document.
+#[derive(Debug, Default)]
+struct Ends {
+    /// For logs of at most [`SHORT`] operations, only the last number. Most files have such a log,
+    /// and the store finds the rest quickly.
+    short: BTreeMap<DocumentId, u8>,
+    long: BTreeMap<DocumentId, Mark>,
+}
+
+/// A log with more operations than this is long: [`Ends`] keeps its whole mark.
+const SHORT: u64 = 4;
+
+impl Ends {
+    fn last_seq(&self, document: &DocumentId) -> Option<u64> {
+        self.long.get(document).map(|end| end.seq).or_else(|| Some((*self.short.get(document)?).into()))
+    }
+
+    fn note(&mut self, document: DocumentId, mark: Mark) {
+        if let Some(end) = self.long.get_mut(&document) {
+            *end = mark.max(*end);
+        } else if mark.seq < SHORT {
+            let last = self.short.entry(document).or_default();
+            *last = (mark.seq as u8).max(*last);
+        } else {
+            self.short.remove(&document);
+            self.long.insert(document, mark);
+        }
+    }
+}
+
+impl Logs {
+    pub(crate) fn is_odd_log(&self, author: NodeId, document: DocumentId) -> bool {
+        self.odd.contains(&(author, document))
+    }
+
+    /// Returns the documents that have an odd log.
+    pub(crate) fn odd_documents(&self) -> BTreeSet<DocumentId> {
+        self.odd.iter().map(|(_, document)| *document).collect()
+    }
+
+    /// Whether an operation belongs to an odd log.
+    pub(crate) fn is_odd(&self, op: &OpFacts) -> bool {
+        self.odd.contains(&(op.author, op.document))
+    }
+
+    /// Notes an operation, which `may_begin` its log or not. Returns `true` if this makes the log
+    /// odd.
+    fn note(
+        &mut self,
+        graph: &ControlGraph,
+        previous: Option<&OpFacts>,
+        op: &OpFacts,
+        may_begin: bool,
+    ) -> bool {
+        let key = (op.author, op.document);
+        let ends = self.ends.entry(op.author).or_default();
+        let last_seq = ends.last_seq(&op.document);
+        ends.note(op.document, Mark { seq: op.seq, id: op.id });
+        let is_next = match (last_seq, previous) {
+            (None, None) => may_begin,
+            // A log that is not odd has one operation with each number.
+            (Some(last_seq), Some(previous)) => {
+                last_seq == previous.seq && !matches!(graph.continues(previous, op), Some(Err(_)))
+            }
+            _ => false,
+        };
+        !is_next && self.odd.insert(key)
+    }
+}
+
+impl Space {
+    /// Returns the last operation of an author in a document.
+    ///
+    /// # Errors
+    /// [`Fault::Disk`] if the store cannot be read. The log must not look empty then.
+    pub(crate) fn log_end(
+        &self,
+        cx: &Context,
+        author: NodeId,
+        document: DocumentId,
+    ) -> Result<Option<Mark>, Fault> {
+        let Some(ends) = self.logs.ends.get(&author) else { return Ok(None) };
+        if !ends.short.contains_key(&document) {
+            return Ok(ends.long.get(&document).copied());
+        }
+        let log = self.log(cx, (author, document)).into_iter();
+        let known = log.filter(|op| self.operations.contains(op.id.as_bytes()));
+        known.map(|op| Mark { seq: op.seq, id: op.id }).max().ok_or(Fault::Disk).map(Some)
+    }
+
+    /// Returns the last operation of an author in each document, ascending by document. `None` if
+    /// the store cannot be read.
+    pub(crate) fn log_ends(&self, cx: &Context, author: NodeId) -> Option<Vec<(DocumentId, Mark)>> {
+        let ends = self.logs.ends.get(&author).into_iter();
+        let documents: BTreeSet<&DocumentId> =
+            ends.flat_map(|it| it.short.keys().chain(it.long.keys())).collect();
+        let end = |document: &DocumentId| Some((*document, self.log_end(cx, author, *document).ok()??));
+        documents.into_iter().map(end).collect()
+    }
+
+    /// Notes an operation in its author's log. `previous` is the one that its backlink names, which
+    /// must have been noted before. Returns `true` if this makes the log odd.
+    pub(crate) fn note_in_log(&mut self, previous: Option<&OpFacts>, op: &OpFacts) -> bool {
+        let may_begin = op.backlink.map_or(op.seq == 0, |id| self.shortening.fates.may_be_gone(&id));
+        self.logs.note(&self.graph, previous, op, may_begin)
+    }
+
+    pub(crate) fn odd_documents(&self) -> BTreeSet<DocumentId> {
+        self.logs.odd_documents()
+    }
+
+    /// Judges an operation without the rest of its log.
+    pub(crate) fn verdict(&self, op: &OpFacts) -> Verdict {
+        self.unless_first(&op.id, self.graph.verdict(op))
+    }
+
+    /// Lets the first version of a shortened history count, whatever became of its author.
+    fn unless_first(&self, id: &OpId, verdict: Verdict) -> Verdict {
+        match verdict {
+            Verdict::Quarantined(reason) if !reason.is_final() && self.is_first_left(id) => Verdict::Valid,
+            _ => verdict,
+        }
+    }
+
+    /// Judges an operation. If its log is odd, `odd` must have the verdicts on that log.
+    pub(crate) fn judge(&self, odd: &BTreeMap<OpId, Verdict>, operation: &Signed<Operation>) -> Verdict {
+        let id = operation.id();
+        odd.get(&id).copied().unwrap_or_else(|| self.verdict(&operation.facts(id)))
+    }
+
+    /// Judges operations of one document. Each odd log is read once.
+    pub(crate) fn verdicts(&self, cx: &Context, operations: &[Signed<Operation>]) -> BTreeMap<OpId, Verdict> {
+        let keys: BTreeSet<Key> =
+            operations.iter().map(|operation| (operation.author, operation.document)).collect();
+        let odd = keys.intersection(&self.logs.odd).flat_map(|key| self.verdicts_in(cx, *key)).collect();
+        operations.iter().map(|operation| (operation.id(), self.judge(&odd, operation))).collect()
+    }
+
+    /// Returns the verdicts on all operations in odd logs.
+    pub(crate) fn odd_verdicts(&self, cx: &Context) -> BTreeMap<OpId, Verdict> {
+        self.logs.odd.iter().flat_map(|key| self.verdicts_in(cx, *key)).collect()
+    }
+
+    fn verdicts_in(&self, cx: &Context, key: Key) -> BTreeMap<OpId, Verdict> {
+        let log = self.log(cx, key);
+        let mut verdicts = AuthorLog::new(&log).verdicts(&self.graph);
+        if !self.is_member(&key.0) {
+            // A revocation covers the lower numbers of a log. If that part was removed, the revoked
+            // author could sign new operations with these numbers, and no fork would show.
+            let is_gone =
+                |id: OpId| self.shortening.fates.may_be_gone(&id) && !self.operations.contains(id.as_bytes());
+            let is_cut = |op: &&OpFacts| op.backlink.is_some_and(is_gone);
+            let first = log.iter().filter(is_cut).filter(|op| verdicts[&op.id] == Verdict::Valid);
+            let first = first.map(|op| op.seq).max().unwrap_or(0);
+            let forged = log.iter().filter(|op| op.seq < first);
+            verdicts.extend(forged.map(|op| (op.id, Verdict::Quarantined(Reason::Revoked))));
+        }
+        verdicts.into_iter().map(|(id, verdict)| (id, self.unless_first(&id, verdict))).collect()
+    }
+
+    fn log(&self, cx: &Context, (author, document): Key) -> Vec<OpFacts> {
+        let operations = cx.store.document(&self.id, &document).into_iter().filter(|o| o.author == author);
+        operations.map(|operation| operation.facts(operation.id())).collect()
+    }
+
+    /// Returns the devices whose operations or statements forked. The reason is a stolen key, a
+    /// copied disk, or a restored backup.
+    pub(crate) fn forked(&self, cx: &Context) -> BTreeSet<NodeId> {
+        let is_forked = |key: &&Key| AuthorLog::new(&self.log(cx, **key)).fault(&self.graph).is_some();
+        let writers = self.logs.odd.iter().filter(is_forked).map(|(author, _)| *author);
+        writers.chain(self.graph.forks().map(|(author, _)| author)).map(|key| self.device_of(&key)).collect()
+    }
+
+    /// Whether a key signed two statements with one number. None of its later statements counts.
+    pub(crate) fn has_forked_statements(&self, key: &NodeId) -> bool {
+        self.graph.forks().any(|(author, _)| author == *key)
+    }
+}

@@ -1,0 +1,129 @@
+//! Stores the settings of spaces, and loads the spaces when the node starts.
+
+use std::path::PathBuf;
+
+use cs_identity::SpaceId;
+use minicbor::bytes::ByteVec;
+use minicbor::{Decode, Encode};
+
+use crate::Event;
+use crate::context::Context;
+use crate::keepers::Keeps;
+use crate::node::Node;
+use crate::parts::Parts;
+use crate::space::Space;
+use crate::space::keys::Keyring;
+
+/// The key prefix of the settings of spaces in the store.
+const SPACE: &[u8] = b"space/";
+
+/// The settings of a space, which the store holds next to its statements and operations.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Settings {
+    #[n(0)]
+    pub(crate) name: String,
+    /// The bytes of the folder's path. Empty if the space has no folder here.
+    #[n(1)]
+    #[cbor(with = "minicbor::bytes")]
+    pub(crate) folder: Vec<u8>,
+    #[n(2)]
+    pub(crate) paused: bool,
+    /// What this device offers if it stores the space for others.
+    #[n(3)]
+    pub(crate) keeps: Option<Keeps>,
+    /// Which parts of the space this device keeps. `None` for all.
+    #[n(4)]
+    pub(crate) parts: Option<Parts>,
+    /// When the pause ends, as Unix time in milliseconds. `None` if it has no end.
+    #[n(5)]
+    pub(crate) paused_until: Option<u64>,
+    /// Whether this device was restored, and has met no member since. `None` means no.
+    #[n(6)]
+    pub(crate) is_restored: Option<bool>,
+    /// Paths that the user asked for and that have not arrived completely.
+    #[n(7)]
+    pub(crate) wanted: Option<Vec<ByteVec>>,
+}
+
+impl Settings {
+    pub(crate) fn folder_path(&self) -> Option<PathBuf> {
+        // `Space::settings` wrote these bytes on this machine, from an `OsStr`.
+        let path = <std::ffi::OsString as std::os::unix::ffi::OsStringExt>::from_vec(self.folder.clone());
+        (!self.folder.is_empty()).then(|| PathBuf::from(path))
+    }
+}
+
+impl Node {
+    /// Reads the spaces from the store when the node starts, and opens their folders.
+    pub(crate) fn load_spaces(&mut self) {
+        let kept = self.cx.store.local_prefix(SPACE);
+        for (key, bytes) in kept {
+            let Some(id) = key.get(SPACE.len()..).and_then(|id| <[u8; 32]>::try_from(id).ok()) else {
+                continue;
+            };
+            let id = SpaceId::from_bytes(id);
+            let Ok(settings) = minicbor::decode::<Settings>(&bytes) else {
+                self.cx.event(Event::SpaceUnreadable { space: id });
+                continue;
+            };
+            let dir = settings.folder_path();
+            let mut space = Space::new(&mut self.cx, id, settings.name, dir, Keyring::default());
+            space.paused = settings.paused;
+            space.paused_until = settings.paused_until;
+            space.is_restored = settings.is_restored.unwrap_or_default();
+            space.keeps = settings.keeps;
+            space.moved.load(settings.wanted.unwrap_or_default());
+            space.tree.keep_parts(settings.parts.unwrap_or_default());
+            space.load(&mut self.cx);
+            space.load_joining(&self.cx);
+            space.load_deletions(&self.cx);
+            space.load_confirmed(&self.cx);
+            space.load_distrusted(&self.cx);
+            space.load_promises(&mut self.cx);
+            space.load_purging(&self.cx);
+            space.seen.load(&id, &self.cx);
+            space.open_folder(&mut self.cx, false);
+            self.spaces.insert(id, space);
+        }
+    }
+
+    pub(crate) fn forget_settings(&mut self, id: SpaceId) {
+        self.cx.store.remove_local(&settings_key(&id));
+    }
+
+    /// Stores the settings of a space.
+    pub(crate) fn keep_settings(&mut self, id: SpaceId) {
+        if let Some(space) = self.spaces.get(&id) {
+            space.keep_settings(&mut self.cx);
+        }
+    }
+}
+
+impl Space {
+    pub(crate) fn settings(&self) -> Settings {
+        let folder =
+            self.files.dir.as_ref().map(|d| d.as_os_str().as_encoded_bytes().to_vec()).unwrap_or_default();
+        let parts = Some(self.tree.parts().clone()).filter(|parts| *parts != Parts::default());
+        Settings {
+            name: self.name.clone(),
+            folder,
+            paused: self.paused,
+            keeps: self.keeps.clone(),
+            parts,
+            paused_until: self.paused_until,
+            is_restored: self.is_restored.then_some(true),
+            wanted: self.moved.stored(),
+        }
+    }
+
+    /// Stores the settings of the space.
+    pub(crate) fn keep_settings(&self, cx: &mut Context) {
+        let bytes = minicbor::to_vec(self.settings()).expect("writing to a vector cannot fail");
+        cx.store.put_local(&settings_key(&self.id), &bytes);
+    }
+}
+
+/// Returns the key of a space's settings in the store.
+pub(crate) fn settings_key(id: &SpaceId) -> Vec<u8> {
+    [SPACE, id.as_bytes()].concat()
+}

@@ -1,0 +1,207 @@
+//! Detects changes in a shared folder. Uses the system's notifications if it can, and regular
+//! scans.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::system::is_remote;
+use crate::{Debounce, Dirty, WatchError, Watcher};
+
+/// The longest interval of full scans. They find what the system does not report: writes through a
+/// memory map, or through a new hard link elsewhere. A scan costs one `stat` for each file.
+const RESCAN_INTERVAL: Duration = Duration::from_secs(10 * 60);
+
+/// Interval of scans if the system cannot watch the folder, or if other machines write to its disk.
+/// Also how often the directory itself is checked, since another one may have replaced it.
+const POLL_INTERVAL: Duration = Duration::from_secs(20);
+
+/// If the folder is polled, the interval is at least this many times the duration of a scan.
+const POLL_FACTOR: u32 = 10;
+
+/// A watched folder is scanned after this many times the duration of a scan, if that is sooner than
+/// `RESCAN_INTERVAL`.
+const RESCAN_FACTOR: u32 = 5_000;
+
+/// What must be scanned now, whether or not changes were seen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Due {
+    /// No scan is due.
+    Nothing,
+    /// Files that may change without a report ([`Agent::scan_linked`](crate::Agent::scan_linked)).
+    Linked,
+    /// The whole folder.
+    Everything,
+}
+
+/// Watches the directory of one folder.
+pub struct ChangeDetector<'a> {
+    dir: PathBuf,
+    see: Arc<dyn Fn(Dirty) + Send + Sync>,
+    notice: Box<dyn Fn(Option<String>) + 'a>,
+    watcher: Result<Watcher, WatchError>,
+    /// Device and inode of the directory that is watched.
+    watched: Option<(u64, u64)>,
+    is_remote: bool,
+    checked_at: Instant,
+    looked_at: Instant,
+    /// Duration of the last scan; `None` while one is going on.
+    look_took: Option<Duration>,
+}
+
+impl std::fmt::Debug for ChangeDetector<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ChangeDetector").field("dir", &self.dir).finish_non_exhaustive()
+    }
+}
+
+impl<'a> ChangeDetector<'a> {
+    /// Starts to watch. Calls `see` with changes, on another thread. If changes cannot be seen at
+    /// once, calls `notice` with the reason.
+    pub fn over(
+        dir: PathBuf,
+        see: impl Fn(Dirty) + Send + Sync + 'static,
+        notice: impl Fn(Option<String>) + 'a,
+    ) -> Self {
+        let mut detector = Self {
+            dir,
+            see: Arc::new(see),
+            notice: Box::new(notice),
+            watcher: Err(WatchError::RootMissing),
+            watched: None,
+            is_remote: false,
+            checked_at: Instant::now(),
+            looked_at: Instant::now(),
+            // The first scan also reads files, so its duration says little about later ones.
+            look_took: Some(Duration::ZERO),
+        };
+        detector.renew();
+        detector
+    }
+
+    /// Replaces the watcher, for the present directory and everything in it.
+    pub fn renew(&mut self) {
+        let before = self.watcher.as_ref().err().copied();
+        // Dropping the old watcher frees its watches for the new one.
+        self.watcher = Err(WatchError::RootMissing);
+        self.watched = identity(&self.dir);
+        self.is_remote = is_remote(&self.dir);
+        let see = Arc::clone(&self.see);
+        self.watcher = Watcher::start(&self.dir, Debounce::default(), move |dirty| see(dirty));
+        let now = self.watcher.as_ref().err().copied();
+        if now != before {
+            (self.notice)(now.and_then(notice));
+        }
+    }
+
+    /// Notes that the folder has nothing to do, so the last scan has ended.
+    pub fn is_idle(&mut self) {
+        self.look_took.get_or_insert_with(|| self.looked_at.elapsed());
+    }
+
+    /// Returns the time until the next [`ChangeDetector::check`].
+    pub fn wait(&self) -> Duration {
+        POLL_INTERVAL.saturating_sub(self.checked_at.elapsed())
+    }
+
+    /// Returns what must be scanned now. An early call returns `Due::Nothing`.
+    pub fn check(&mut self) -> Due {
+        if !self.wait().is_zero() {
+            return Due::Nothing;
+        }
+        self.checked_at = Instant::now();
+        let is_moved = identity(&self.dir) != self.watched;
+        let polls = self.is_remote || self.watcher.is_err();
+        let took = self.look_took.unwrap_or_default();
+        let interval = if polls {
+            POLL_INTERVAL.max(took * POLL_FACTOR)
+        } else {
+            RESCAN_INTERVAL.min(took * RESCAN_FACTOR)
+        };
+        let is_blind = !is_moved && self.watcher.as_ref().is_ok_and(Watcher::is_blind);
+        if is_blind {
+            self.watcher = Err(WatchError::Unsupported);
+            (self.notice)(notice(WatchError::Unsupported));
+        }
+        let is_due = is_moved || is_blind || self.looked_at.elapsed() >= interval;
+        if is_moved || is_due && self.watcher.is_err() {
+            self.renew();
+        }
+        if is_due {
+            (self.looked_at, self.look_took) = (Instant::now(), None);
+        }
+        if is_due { Due::Everything } else { Due::Linked }
+    }
+}
+
+fn identity(dir: &Path) -> Option<(u64, u64)> {
+    std::fs::metadata(dir).ok().map(|found| (found.dev(), found.ino()))
+}
+
+/// Returns advice for a person, if there is any.
+fn notice(error: WatchError) -> Option<String> {
+    let why = match error {
+        WatchError::TooMany => {
+            "the system's limit of watched directories is reached. Raise it: \
+             `sudo sysctl fs.inotify.max_user_watches=1048576`, and in /etc/sysctl.d/ for good."
+        }
+        WatchError::RootMissing => return None,
+        _ => "the system cannot watch this directory.",
+    };
+    Some(format!("Changes made here are seen after 20 seconds or more, not at once: {why}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::sync::mpsc;
+
+    use super::*;
+
+    #[test]
+    fn a_directory_that_takes_the_place_of_the_watched_one_is_watched_after_a_renewal() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let root = dir.path().join("shared");
+        fs::create_dir(&root).expect("free");
+        let (sender, seen) = mpsc::channel();
+        let mut detector = ChangeDetector::over(root.clone(), move |dirty| drop(sender.send(dirty)), |_| {});
+        fs::rename(&root, dir.path().join("away")).expect("free");
+        fs::create_dir(&root).expect("free");
+        assert_eq!(seen.recv_timeout(Duration::from_secs(30)), Ok(Dirty::Everything));
+        detector.renew();
+        fs::write(root.join("x"), b"data").expect("a disk");
+        let told = seen.recv_timeout(Duration::from_secs(30)).expect("it is watched");
+        assert!(matches!(&told, Dirty::Paths(paths) if paths.len() == 1), "{told:?}");
+    }
+
+    #[test]
+    fn a_watcher_that_reports_nothing_is_replaced_within_two_checks() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let private = dir.path().join(".cosync");
+        fs::create_dir(&private).expect("free");
+        fs::write(private.join("folder"), b"marker").expect("a disk");
+        let ((sender, seen), notices) = (mpsc::channel(), std::cell::RefCell::new(Vec::new()));
+        let see = move |dirty| drop(sender.send(dirty));
+        let mut detector =
+            ChangeDetector::over(dir.path().into(), see, |text| notices.borrow_mut().push(text.is_some()));
+        let check = |detector: &mut ChangeDetector| {
+            (detector.checked_at, detector.looked_at) = (Instant::now() - POLL_INTERVAL, Instant::now());
+            detector.look_took = Some(RESCAN_INTERVAL);
+            detector.check()
+        };
+        assert_eq!(check(&mut detector), Due::Linked);
+        fs::write(dir.path().join("x"), b"data").expect("a disk");
+        seen.recv_timeout(Duration::from_secs(30)).expect("it is watched");
+        detector.watcher.as_mut().expect("it is watched").plant_blindness();
+        assert_eq!([check(&mut detector), check(&mut detector)], [Due::Linked, Due::Everything]);
+        assert!(notices.borrow().ends_with(&[true, false]) && detector.watcher.is_ok());
+    }
+
+    #[test]
+    fn the_limit_of_watches_is_named_with_its_remedy() {
+        let text = notice(WatchError::TooMany).expect("something to be done");
+        assert!(text.contains("sysctl fs.inotify.max_user_watches"), "{text}");
+    }
+}

@@ -1,0 +1,311 @@
+//! The list of old versions, `.cosync/kept/list`. It maps the files to their paths and versions,
+//! for people and for a new index.
+//!
+//! ```text
+//! 000000000000002a 1790000000000 <versions in hex, or -> films/holiday 2026.mp4
+//! ```
+//! Each line has the number of a file, the Unix time in milliseconds when it was kept, its
+//! versions, and its path. In the path, `%`, control characters and line ends are written as `%XX`.
+//! A later line replaces an earlier one with the same number.
+//!
+//! The index may be restored from a backup at any moment, so a line is written before its file gets
+//! that number. Lines that did not fit on a full disk are added when there is room.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use data_encoding::HEXLOWER;
+
+use super::chunker::Chunker;
+use super::content::Version;
+use super::index::SourceId;
+use super::kept_walk::{KeptFiles, KeptWalk, number};
+use super::record::{Kept, Place};
+use super::source::kept_path;
+use super::vfs::{Rename, Stat, Vfs, VfsError, VfsFile};
+use super::{Folder, FolderError, KEPT, RelPath, own, shows_document};
+
+/// The list is rewritten if more than this many bytes are about files that are gone.
+const MAX_SLACK: u64 = 1 << 20;
+
+/// Bytes that one call of [`Folder::adopt_kept`] reads.
+const STEP_BYTES: u64 = 16 << 20;
+
+/// Kept files that the index does not know.
+#[derive(Debug, Default)]
+pub(crate) struct Strays {
+    left: BTreeSet<SourceId>,
+    reading: Option<(SourceId, Stat, Chunker)>,
+    /// What the list says about them. It is read once, since there may be thousands.
+    lines: BTreeMap<SourceId, Line>,
+}
+
+impl Strays {
+    /// Returns the files that the index has not adopted yet.
+    pub(crate) fn files(&self) -> impl Iterator<Item = RelPath> {
+        self.left
+            .iter()
+            .chain(self.reading.iter().map(|(source, ..)| source))
+            .map(|source| kept_path(*source))
+    }
+
+    /// Returns the paths that the files had, as far as the list knows them.
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &RelPath> {
+        self.lines.values().map(|(.., path)| path)
+    }
+}
+
+impl<F: Vfs> Folder<F> {
+    /// Adds a file to the list, before it is moved among the old versions.
+    pub(crate) fn list_kept(&mut self, source: SourceId, kept: &Kept) -> Result<(), VfsError> {
+        self.append(&line(source, kept))
+    }
+
+    fn append(&mut self, lines: &[u8]) -> Result<(), VfsError> {
+        let appended = self.vfs.open_or_create(&kept_list()).and_then(|file| {
+            let end = file.stat()?.size;
+            // A part of a line would spoil the next one.
+            file.write_at(end, lines).or_else(|error| file.set_len(end).and(Err(error)))
+        });
+        self.keeping.is_list_behind |= appended.is_err();
+        appended
+    }
+
+    /// Adds the old versions that the list lacks, if it may lack any.
+    pub(crate) fn complete_list(&mut self) -> Result<(), FolderError> {
+        if !self.keeping.is_list_behind || self.vfs.free_bytes() == Some(0) {
+            return Ok(());
+        }
+        self.keeping.is_list_behind = false;
+        let (listed, mut lacking) = (read_list(&self.vfs), Vec::new());
+        let mut walk = KeptWalk::default();
+        while let Some((source, kept)) = walk.next(&mut self.index)? {
+            let is_listed = listed.get(&source).is_some_and(|(_, versions, _)| *versions == kept.versions);
+            if !is_listed && !self.is_base(&kept)? {
+                lacking.extend(line(source, &kept));
+            }
+        }
+        if !lacking.is_empty() && self.append(&lacking).is_ok() {
+            self.unsynced = true;
+        }
+        Ok(())
+    }
+
+    /// Rewrites the list if more than `MAX_SLACK` bytes of it are about files that are gone.
+    pub(crate) fn shorten_list(&mut self) -> Result<(), FolderError> {
+        let Ok(stat) = self.vfs.stat(&kept_list()) else { return Ok(()) };
+        // The lines of strays are not in the index, and would be lost.
+        if stat.size <= MAX_SLACK || self.strays.files().next().is_some() {
+            return Ok(());
+        }
+        if stat.size - MAX_SLACK > self.lines()?.len() as u64 {
+            // The next call tries again.
+            let _ = self.write_list();
+        }
+        Ok(())
+    }
+
+    fn lines(&mut self) -> Result<Vec<u8>, FolderError> {
+        let (mut lines, mut walk) = (Vec::new(), KeptWalk::default());
+        while let Some((source, kept)) = walk.next(&mut self.index)? {
+            lines.extend(line(source, &kept));
+        }
+        Ok(lines)
+    }
+
+    /// Writes the list again, without files that are gone.
+    pub(crate) fn write_list(&mut self) -> Result<(), FolderError> {
+        let lines = self.lines()?;
+        let write = || {
+            let file = self.vfs.open_or_create(&kept_list())?;
+            file.write_at(0, &lines)?;
+            file.set_len(lines.len() as u64)
+        };
+        write().map_err(FolderError::Disk)?;
+        self.unsynced = true;
+        Ok(())
+    }
+
+    /// Returns the kept files that the index does not know. A new index knows none of them.
+    ///
+    /// If index and folder were restored from backups of different times, they may use one number
+    /// for two files. The index would then remove the wrong file, so its row for that number is
+    /// dropped. So are the rows of files that are gone.
+    pub(crate) fn find_strays(&mut self) -> Result<Vec<Stat>, FolderError> {
+        let mut files = KeptFiles::read(&self.vfs).map_err(FolderError::Disk)?;
+        let mut walk = KeptWalk::default();
+        while let Some((source, kept)) = walk.next(&mut self.index)? {
+            if files.take_if(source, |stat| stat.may_be_copy(&kept.stat)).is_none() {
+                self.forget_row(source, &kept)?;
+            }
+        }
+        let strays: BTreeMap<SourceId, Stat> = files.rest().collect();
+        self.strays.left = strays.keys().copied().collect();
+        if !strays.is_empty() {
+            self.strays.lines = read_list(&self.vfs);
+            self.strays.lines.retain(|source, _| strays.contains_key(source));
+        }
+        Ok(strays.into_values().collect())
+    }
+
+    /// Reads a part of a kept file that the index does not know, so that the version can be
+    /// restored again. Returns false if there is none. Call this when nothing else is to be done. A
+    /// call takes as long as reading 16 MiB.
+    pub fn adopt_kept(&mut self) -> Result<bool, FolderError> {
+        let Some((source, stat, mut chunker)) = self.strays.reading.take() else {
+            let Some(source) = self.strays.left.pop_first() else { return Ok(false) };
+            let stat = self.vfs.stat(&kept_path(source));
+            self.strays.reading = stat.ok().map(|stat| (source, stat, Chunker::new(stat.size)));
+            return Ok(true);
+        };
+        let opened = self.vfs.open(&kept_path(source)).and_then(|file| Ok((file.stat()?, file)));
+        // A file that cannot be read cannot be restored. One that is still being written is not an
+        // old version yet.
+        let Some((_, file)) = opened.ok().filter(|(now, _)| *now == stat) else { return Ok(true) };
+        match chunker.step(&self.options.chunk_key, &file, STEP_BYTES) {
+            Ok(false) => self.strays.reading = Some((source, stat, chunker)),
+            Ok(true) => self.adopt_one(source, stat, chunker.finish().1)?,
+            Err(_) => {}
+        }
+        Ok(true)
+    }
+
+    fn adopt_one(
+        &mut self,
+        former: SourceId,
+        stat: Stat,
+        list: Vec<super::ChunkRef>,
+    ) -> Result<(), FolderError> {
+        let (content, full) = self.file_content(&stat, list);
+        let (kept_unix_ms, versions, path) = self.strays.lines.remove(&former).unwrap_or_else(|| {
+            let since = u64::try_from(stat.ctime_ns.max(stat.mtime_ns) / 1_000_000).unwrap_or(0);
+            (since, Vec::new(), kept_path(former))
+        });
+        let mut kept = Kept { path, content, versions, kept_unix_ms, stat, becomes: None };
+        let mut source = former;
+        if self.index.has_source(former)? {
+            // The index uses this number for another file.
+            source = self.index.new_source()?;
+            let _ = self.list_kept(source, &kept);
+            let renamed = self.vfs.rename(&kept_path(former), &kept_path(source), Rename::NoReplace);
+            let Ok(stat) = renamed.and_then(|()| self.vfs.stat(&kept_path(source))) else { return Ok(()) };
+            kept.stat = stat;
+        }
+        self.index.put_source(source, &Place::Kept, &full.list, &full.blobs)?;
+        self.index.put_kept(source, &kept)?;
+        self.keeping.bytes = self.keeping.bytes.saturating_add(stat.size);
+        self.unsynced = true;
+        Ok(())
+    }
+}
+
+/// Returns how many old versions of files a folder keeps. Those of documents are left out, since
+/// every member has their history.
+pub fn count_old_files(vfs: &impl Vfs) -> usize {
+    let list = read_list(vfs);
+    let is_file =
+        |source: &SourceId| list.get(source).is_none_or(|(_, versions, _)| !shows_document(versions));
+    let found = vfs.list(Some(&own(&[KEPT]))).unwrap_or_default();
+    found.iter().filter_map(|(name, _)| number(name)).filter(is_file).count()
+}
+
+fn read_list(vfs: &impl Vfs) -> BTreeMap<SourceId, Line> {
+    let read = || {
+        let file = vfs.open(&kept_list())?;
+        let size = usize::try_from(file.stat()?.size).unwrap_or(usize::MAX).min(MAX_LIST);
+        let mut text = vec![0; size];
+        let read = file.read_at(0, &mut text)?;
+        text.truncate(read);
+        Ok::<_, VfsError>(text)
+    };
+    let text = read().unwrap_or_default();
+    text.split(|byte| *byte == b'\n').filter_map(parse).collect()
+}
+
+/// Longest list that is read, in bytes. It is enough for a hundred thousand versions.
+const MAX_LIST: usize = 64 << 20;
+
+/// When a file was kept, its versions and its path.
+type Line = (u64, Vec<Version>, RelPath);
+
+pub(crate) fn kept_list() -> RelPath {
+    own(&[KEPT, b"list"])
+}
+
+fn line(source: SourceId, kept: &Kept) -> Vec<u8> {
+    let versions: Vec<String> =
+        kept.versions.iter().map(|version| HEXLOWER.encode(version.as_bytes())).collect();
+    let versions = if versions.is_empty() { "-".to_owned() } else { versions.join(",") };
+    let mut line = format!("{source:016x} {} {versions} ", kept.kept_unix_ms).into_bytes();
+    for byte in kept.path.as_bytes() {
+        if *byte < b' ' || matches!(byte, b'%' | 0x7f) {
+            line.extend_from_slice(format!("%{byte:02X}").as_bytes());
+        } else {
+            line.push(*byte);
+        }
+    }
+    line.push(b'\n');
+    line
+}
+
+fn parse(line: &[u8]) -> Option<(SourceId, Line)> {
+    let mut fields = line.splitn(4, |byte| *byte == b' ');
+    let source = number(fields.next()?)?;
+    let kept_unix_ms = std::str::from_utf8(fields.next()?).ok()?.parse().ok()?;
+    let versions = match fields.next()? {
+        b"-" => Vec::new(),
+        listed => listed.split(|byte| *byte == b',').map(version).collect::<Option<_>>()?,
+    };
+    let mut path = Vec::new();
+    let mut escaped = fields.next()?;
+    while let Some((byte, rest)) = escaped.split_first() {
+        escaped = rest;
+        if *byte == b'%' {
+            let (digits, rest) = escaped.split_first_chunk::<2>()?;
+            path.push(u8::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()?);
+            escaped = rest;
+        } else {
+            path.push(*byte);
+        }
+    }
+    Some((source, (kept_unix_ms, versions, RelPath::new(path).ok()?)))
+}
+
+fn version(text: &[u8]) -> Option<Version> {
+    HEXLOWER.decode(text).ok()?.try_into().ok().map(Version::from_bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::{Content, Kind};
+
+    fn stat() -> Stat {
+        Stat { kind: Kind::File, size: 0, mtime_ns: 0, ctime_ns: 0, inode: 0, foreign: false, mode: 0 }
+    }
+
+    proptest! {
+        #[test]
+        fn a_line_reads_back_equal_for_any_path(
+            path in prop::collection::vec(any::<u8>(), 1..40).prop_filter_map("a path", |path| RelPath::new(path).ok()),
+            versions in prop::collection::vec(any::<[u8; 32]>().prop_map(Version::from_bytes), 0..3),
+            source in 0..u64::MAX,
+            kept_unix_ms in any::<u64>(),
+        ) {
+            let kept = Kept {
+                path: path.clone(), content: Content::Deleted, versions: versions.clone(), kept_unix_ms, stat: stat(),
+                becomes: None,
+            };
+            let written = line(source, &kept);
+            let (last, text) = written.split_last().expect("a line has an end");
+            prop_assert_eq!((*last, text.contains(&b'\n')), (b'\n', false));
+            prop_assert_eq!(parse(text), Some((source, (kept_unix_ms, versions, path))));
+        }
+
+        #[test]
+        fn garbage_is_refused_without_a_panic(text in prop::collection::vec(any::<u8>(), 0..80)) {
+            let _ = parse(&text);
+        }
+    }
+}

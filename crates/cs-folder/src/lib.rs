@@ -1,0 +1,79 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+
+mod access;
+mod apply;
+mod bases;
+mod busy;
+mod chunk_table;
+mod chunker;
+mod content;
+mod crossing;
+mod detector;
+mod dir;
+mod download;
+mod events;
+mod folder;
+mod freed;
+mod holes;
+mod ignore;
+mod index;
+mod inherit;
+mod kept;
+mod kept_list;
+mod kept_walk;
+mod marker;
+mod marks;
+mod mem;
+mod mem_index;
+mod missing;
+mod path;
+mod place;
+mod purging;
+mod record;
+mod recover;
+mod retention;
+mod reuse;
+mod scan;
+mod source;
+mod spelling;
+#[doc(hidden)]
+pub mod system;
+mod tables;
+pub mod text;
+mod unsynced;
+mod vfs;
+mod watch;
+pub mod wire;
+mod worker;
+
+#[cfg(test)]
+mod tests;
+
+pub use access::Access;
+pub use apply::{Applied, Placed};
+pub use bases::{shows_document, version_of_document};
+pub use chunker::ChunkKey;
+pub use content::{ChunkId, ChunkList, ChunkRef, Content, Extension, FileVersion, LocalChange, Version, Why};
+pub use detector::{ChangeDetector, Due};
+pub use dir::{DirFile, DirVfs};
+pub use download::Written;
+pub use events::{FolderCommand, FolderEvent};
+pub use folder::{Folder, FolderError, Options, Retention, SPACE_FILE, replace_index};
+pub use ignore::{IGNORE_FILE, RESERVED};
+pub use ignore::{IgnoreRules, is_reserved};
+pub use index::{Index, IndexError, Materialised};
+pub use kept::KeptVersion;
+pub use kept_list::count_old_files;
+pub use mem::{Fault, MemFile, MemVfs};
+pub use mem_index::MemIndexFile;
+pub use path::RelPath;
+pub use path::is_within;
+pub use retention::KeptLimit;
+pub use scan::{Budget, Scan, Scope, Step, Summary};
+pub use vfs::{Kind, Rename, Stat, Vfs, VfsError, VfsFile};
+pub use watch::{Debounce, Dirty, WatchError, Watcher};
+pub use wire::DecodeError;
+pub use worker::{Agent, DISK_FULL, failed, is_out_of_reach, is_warning, may_hide_content};
+
+use folder::{KEPT, MARKER, TMP, make_dir_if_missing, own};

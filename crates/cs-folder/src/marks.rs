@@ -1,0 +1,68 @@
+//! Marks that show how a version came about: by a merge, or by the return of an earlier version.
+
+use super::content::{Extension, FileVersion};
+
+/// The extensions with these marks.
+const MERGE: u16 = 2;
+const ROLLBACK: u16 = 3;
+const CHOICE: u16 = 4;
+
+impl FileVersion {
+    /// Marks the version as an automatic merge of the versions that its operation replaces.
+    #[must_use]
+    pub fn as_merge(self) -> Self {
+        self.marked(MERGE)
+    }
+
+    /// Returns whether the version is an automatic merge, without an edit of its own.
+    #[must_use]
+    pub fn is_merge(&self) -> bool {
+        self.has_mark(MERGE)
+    }
+
+    /// Marks a merge that has the content of one side, and nothing of the others.
+    pub fn into_choice(self) -> Self {
+        self.marked(CHOICE)
+    }
+
+    /// Whether the version has the mark of [`Self::into_choice`].
+    pub fn is_choice(&self) -> bool {
+        self.has_mark(CHOICE)
+    }
+
+    /// Marks the version as an earlier one that was found in the folder again.
+    pub fn into_rollback(self) -> Self {
+        self.marked(ROLLBACK)
+    }
+
+    /// Whether the version has the mark of [`Self::into_rollback`].
+    pub fn is_rollback(&self) -> bool {
+        self.has_mark(ROLLBACK)
+    }
+
+    fn marked(mut self, kind: u16) -> Self {
+        if let Err(at) = self.extensions.binary_search_by_key(&kind, |extension| extension.kind) {
+            self.extensions.insert(at, Extension { kind, bytes: Vec::new() });
+        }
+        self
+    }
+
+    fn has_mark(&self, kind: u16) -> bool {
+        self.extensions.iter().any(|extension| extension.kind == kind)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Access, Content, FileVersion, RelPath};
+
+    #[test]
+    fn the_mark_survives_encoding_next_to_other_extensions() {
+        let plain = FileVersion::new(RelPath::new("x").expect("a path"), Content::Dir);
+        let marked = plain.clone().as_merge().with_access(Access::Owner).as_merge();
+        let mut bytes = Vec::new();
+        marked.encode(&mut bytes);
+        let read = FileVersion::from_bytes(&bytes).expect("it was encoded");
+        assert_eq!((read.is_merge(), read.access(), plain.is_merge()), (true, Some(Access::Owner), false));
+    }
+}

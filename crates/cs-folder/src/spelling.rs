@@ -1,0 +1,58 @@
+//! Recognises names that a disk lists in another Unicode form than they were written, as HFS+ does.
+
+use std::collections::BTreeMap;
+
+use super::RelPath;
+use super::vfs::Stat;
+
+/// Replaces such names in the list of a directory by those that the index knows. `stat` asks the
+/// disk about a known name.
+///
+/// A name that differs only in case is not replaced: it was renamed, or is another file.
+pub(crate) fn respell<T>(
+    listed: &mut BTreeMap<RelPath, Stat>,
+    known: &BTreeMap<RelPath, T>,
+    stat: impl Fn(&RelPath) -> Option<Stat>,
+) {
+    let letters = |path: &RelPath| String::from_utf8_lossy(path.name()).to_lowercase();
+    let has_forms = |path: &RelPath| !path.name().is_ascii();
+    let unlisted: Vec<&RelPath> =
+        known.keys().filter(|path| has_forms(path) && !listed.contains_key(path)).collect();
+    for path in unlisted {
+        // Equal stats prove little: on a disk without inode numbers, all directories have the same.
+        let Some(stat) = stat(path).filter(|_| listed.keys().all(|name| letters(name) != letters(path)))
+        else {
+            continue;
+        };
+        let is_it = |(name, other): &(&RelPath, &Stat)| {
+            **other == stat && has_forms(name) && !known.contains_key(name)
+        };
+        if let Some(name) = listed.iter().find(is_it).map(|(name, _)| name.clone()) {
+            listed.remove(&name);
+            listed.insert(path.clone(), stat);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Kind;
+
+    /// Returns the list of directories after [`respell`], on a disk without inode numbers.
+    fn respelled(listed: &[&str], known: &str) -> Vec<String> {
+        let dir =
+            Stat { kind: Kind::Dir, size: 0, mtime_ns: 0, ctime_ns: 0, inode: 0, foreign: false, mode: 0 };
+        let path = |name: &str| RelPath::new(name).expect("a path");
+        let mut listed = listed.iter().map(|name| (path(name), dir)).collect();
+        respell(&mut listed, &[(path(known), ())].into(), |_| Some(dir));
+        listed.keys().map(|path| String::from_utf8_lossy(path.name()).into_owned()).collect()
+    }
+
+    #[test]
+    fn only_another_unicode_form_is_taken_for_a_known_name() {
+        assert_eq!(respelled(&[".cosync", "u\u{308}"], "\u{fc}"), [".cosync", "\u{fc}"]);
+        assert_eq!(respelled(&[".cosync", "d"], "D"), [".cosync", "d"]);
+        assert_eq!(respelled(&["\u{e4}", "\u{fc}"], "\u{dc}"), ["\u{e4}", "\u{fc}"]);
+    }
+}

@@ -1,0 +1,203 @@
+//! State that a folder must keep over restarts.
+
+use super::harness::*;
+use crate::Agent;
+use crate::*;
+
+#[test]
+fn a_download_goes_on_after_a_restart_and_serves_what_it_has() {
+    let mut a = Peer::new(0);
+    let (content, chunks) = file(&noise(1, 1_000_000));
+    assert!(matches!(apply(&mut a, "x", &content, 1), Applied::Needs(_)));
+    give(&mut a, &chunks[..5]);
+    assert_eq!(a.folder().expect("no fuse").read_chunk(&chunks[0].0), Ok(Some(chunks[0].1.clone())));
+    a.restart();
+    let Applied::Needs(needs) = apply(&mut a, "x", &content, 1) else { panic!("not complete yet") };
+    assert_eq!(needs.len(), chunks.len() - 5);
+    give(&mut a, &chunks[5..]);
+    a.flush().expect("no fuse");
+    assert_eq!(a.vfs.get(&path("x")), Some(noise(1, 1_000_000)));
+}
+
+#[test]
+fn an_unconfirmed_change_is_reported_again_after_a_restart() {
+    let mut a = Peer::new(0);
+    a.vfs.put(&path("d/x"), b"one");
+    a.vfs.put(&path("y"), b"one");
+    a.scan().expect("no fuse");
+    a.flush().expect("no fuse");
+    a.vfs.remove_all(&path("d"));
+    a.tick();
+    a.vfs.put(&path("y"), b"two");
+    let told = changes(&mut a, Scope::All);
+    assert_eq!(told.len(), 3);
+    a.flush().expect("no fuse");
+    a.log.clear();
+    a.restart();
+    assert_eq!(a.folder().expect("no fuse").unconfirmed().map(|changes| changes.len()), Ok(3));
+    let again = changes(&mut a, Scope::All);
+    assert_eq!(again.len(), 3);
+    assert!(told.iter().all(|change| again.contains(change)));
+}
+
+/// A regression: the index had no base for the second edit, so it was in conflict with the first.
+/// Also, a file that was created and then removed came back.
+#[test]
+fn an_edit_made_before_the_last_was_answered_is_based_on_it_after_a_crash() {
+    for removed in [true, false] {
+        let mut a = Peer::new(0);
+        a.vfs.put(&path("x"), b"one");
+        let LocalChange { path: at, base, content } = changes(&mut a, Scope::All).remove(0);
+        a.tick();
+        if removed {
+            a.vfs.remove_all(&at);
+        } else {
+            a.vfs.put(&at, b"two");
+        }
+        assert_eq!(changes(&mut a, Scope::All), []);
+        a.flush().expect("no fuse");
+        a.log.insert(version(1), Op { path: at.clone(), content, base });
+        a.restart();
+        a.scan().expect("no fuse");
+        let heads = heads(&a.log, &at);
+        assert_eq!((heads.len(), heads.contains(&version(1))), (1, false), "removed: {removed}");
+    }
+}
+
+#[test]
+fn an_index_that_is_lost_costs_a_rehash_and_no_conflict() {
+    let (mut a, mut b) = (Peer::new(0), Peer::new(1));
+    for n in 0..20 {
+        a.vfs.put(&path(&format!("f{n}")), &noise(n, 3000));
+    }
+    sync(&mut a, &mut b);
+    settle(&mut a, &mut b);
+    let ops = a.log.len();
+    a.index = MemIndexFile::new();
+    a.restart();
+    settle(&mut a, &mut b);
+    assert_eq!(a.log.len(), ops);
+}
+
+#[test]
+fn a_file_replaced_or_removed_just_before_a_crash_is_kept_and_not_an_edit() {
+    let mut a = Peer::new(0);
+    a.vfs.put(&path("removed"), b"one");
+    a.vfs.put(&path("replaced"), b"two");
+    a.scan().expect("no fuse");
+    a.flush().expect("no fuse");
+    let (content, chunks) = file(b"theirs");
+    assert!(matches!(apply(&mut a, "replaced", &content, 9), Applied::Needs(_)));
+    give(&mut a, &chunks);
+    assert_eq!(a.flush().expect("no fuse"), [(path("replaced"), Placed::Done)]);
+    assert_eq!(apply(&mut a, "removed", &Content::Deleted, 9), Applied::Done);
+    a.restart();
+    for bytes in [b"one", b"two"] {
+        let id = file(bytes).1[0].0;
+        assert_eq!(a.folder().expect("no fuse").read_chunk(&id), Ok(Some(bytes.to_vec())));
+    }
+    let found = changes(&mut a, Scope::All);
+    assert_eq!(found.len(), 1, "{found:?}");
+    assert!(found[0].content.same_data(&content) && found[0].base.is_empty(), "{found:?}");
+}
+
+/// A regression: a device had deleted a file, and then all devices were restored to a state before
+/// the deletion. The device reported the file as present, and never got it again.
+#[test]
+fn a_file_whose_deletion_was_forgotten_by_all_comes_back_from_the_old_versions() {
+    let mut a = Peer::new(0);
+    a.vfs.put(&path("x"), b"data");
+    a.scan().expect("no fuse");
+    a.flush().expect("no fuse");
+    let backup = a.index.copy();
+    assert_eq!(apply(&mut a, "x", &Content::Deleted, 9), Applied::Done);
+    a.flush().expect("no fuse");
+    a.index = backup;
+    a.restart();
+    let mut held = Vec::new();
+    let mut agent = Agent::new(a.folder.take().expect("open"), &mut |event| {
+        if let FolderEvent::Holds { paths } = event {
+            held.extend(paths);
+        }
+    });
+    assert_eq!(held, []);
+    let versions = vec![(path("x"), file(b"data").0, heads(&a.log, &path("x")))];
+    agent.command(FolderCommand::Apply { versions });
+    while agent.step(a.now_ms, &mut |_| {}) {}
+    assert_eq!(a.vfs.get(&path("x")), Some(b"data".to_vec()));
+}
+
+/// A regression: the file was the last copy of its content, and no device learned that its user had
+/// removed it. So all devices waited for it for ever.
+#[test]
+fn a_kept_file_that_was_placed_just_before_a_crash_and_removed_after_it_stays_removed() {
+    for removed in [true, false] {
+        let mut a = keeper();
+        let (content, _) = file(b"data");
+        a.flush().expect("no fuse");
+        assert_eq!(apply(&mut a, "x", &content, 9), Applied::Staged);
+        assert_eq!(a.flush().expect("no fuse"), [(path("x"), Placed::Done)]);
+        if removed {
+            a.vfs.remove_all(&path("x"));
+        }
+        a.restart();
+        let expected = LocalChange { path: path("x"), base: vec![version(9)], content: Content::Deleted };
+        assert_eq!(changes(&mut a, Scope::All), if removed { vec![expected] } else { Vec::new() });
+    }
+}
+
+/// A regression: a directory took over the version of the removed file. All devices then searched
+/// for content that no device had.
+#[test]
+fn no_directory_replaces_a_removed_file_before_the_removal_is_reported() {
+    let mut a = Peer::new(0);
+    a.vfs.put(&path("x"), b"data");
+    a.scan().expect("no fuse");
+    a.vfs.remove_all(&path("x"));
+    let told = changes(&mut a, Scope::All);
+    assert_eq!(told.len(), 1);
+    a.flush().expect("no fuse");
+    a.restart();
+    assert_eq!(apply(&mut a, "x/y", &file(b"").0, 9), Applied::Staged);
+    assert_eq!(a.flush().expect("no fuse"), [(path("x/y"), Placed::Refused(Why::Changing))]);
+    assert_eq!(changes(&mut a, Scope::All), told);
+    let LocalChange { path: at, content, .. } = &told[0];
+    assert_eq!(a.folder().expect("no fuse").confirm(at, content, &[version(8)]), Ok(true));
+    assert_eq!(a.flush().expect("no fuse"), [(path("x/y"), Placed::Done)]);
+}
+
+#[test]
+fn a_reported_edit_survives_a_power_cut_and_an_unreported_one_may_not() {
+    let survives = |is_told: bool| {
+        (0..16).all(|seed| {
+            let mut a = Peer::new(0);
+            a.vfs.put(&path("x"), b"data");
+            if is_told {
+                a.scan().expect("no fuse");
+            }
+            a.power_cut(seed);
+            a.vfs.get(&path("x")) == Some(b"data".to_vec())
+        })
+    };
+    assert_eq!([true, false].map(survives), [true, false]);
+}
+
+#[test]
+fn a_download_does_not_replace_an_edit_that_was_confirmed_meanwhile() {
+    for is_applied_again in [false, true] {
+        let mut a = Peer::new(0);
+        let (theirs, chunks) = file(b"theirs");
+        assert!(matches!(apply(&mut a, "x", &theirs, 1), Applied::Needs(_)));
+        assert!(a.vfs.put(&path("x"), b"mine"));
+        a.tick();
+        assert_eq!(a.scan().ok(), Some(1));
+        if is_applied_again {
+            apply(&mut a, "x", &theirs, 1);
+        }
+        give(&mut a, &chunks);
+        a.flush().expect("no fuse");
+        let expected: &[u8] = if is_applied_again { b"theirs" } else { b"mine" };
+        assert_eq!(a.vfs.get(&path("x")).as_deref(), Some(expected));
+        assert_eq!(a.vfs.list(Some(&path(".cosync/tmp"))), Ok(Vec::new()));
+    }
+}

@@ -1,0 +1,122 @@
+//! Keepers: machines that store a space and cannot read it. Also which files would be lost with
+//! this device.
+
+use serde::{Deserialize, Serialize};
+
+use crate::api::DeviceHolding;
+
+/// Which files of a space other devices and keepers have, as far as this device knows.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Safety {
+    /// Number of files and documents that the request is about.
+    pub files: u64,
+    /// Size of these files in bytes.
+    pub bytes: u64,
+    /// Files whose newest content keepers have. It can be restored without any other device.
+    pub files_kept: u64,
+    /// Size of these files in bytes.
+    pub bytes_kept: u64,
+    /// How many keepers may be lost, in any combination, before one of these files is lost.
+    pub may_be_lost: Option<u64>,
+    /// The time of the oldest confirmation of these files by keepers, in Unix milliseconds.
+    #[serde(default)]
+    pub confirmed_unix_ms: Option<u64>,
+    /// The number of other devices that had everything when they were last seen.
+    pub devices: u64,
+    /// What each other device has, as it last reported.
+    #[serde(default)]
+    pub holdings: Vec<DeviceHolding>,
+    /// The IDs of the devices in `holdings` that had all of these files when they were last seen.
+    #[serde(default)]
+    pub whole_on: Vec<String>,
+    /// Keepers of the space.
+    pub keepers: Vec<Keeper>,
+    /// An upper bound for the number of files that are only on this device, and would be lost with
+    /// it.
+    #[serde(default)]
+    pub only_here: u64,
+    /// The number of files that are not on this device, and that no other is known to have.
+    #[serde(default)]
+    pub unaccounted: u64,
+    /// Some of the files that neither a keeper nor another device has, at most
+    /// [`Safety::EXAMPLES`]. Empty if another device has some of the files, since devices do not
+    /// report which files they have.
+    pub examples: Vec<String>,
+    /// Why the folder could not be checked. It may then have files that are not counted here.
+    #[serde(default)]
+    pub unchecked: Option<String>,
+    /// Whether the space has an ignore file. The files that it names are not checked.
+    #[serde(default)]
+    pub ignores: bool,
+    /// Why the content on keepers could not be read if this device were lost, and what to do.
+    #[serde(default)]
+    pub warning: Option<String>,
+    /// Names a file for which the keepers have no room, and says what to do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub no_room: Option<String>,
+    /// Each file and document, by path. Empty unless the request was
+    /// [`SafeEach`](crate::api::Request::SafeEach).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub each: Vec<FileSafety>,
+}
+
+/// Where the newest content of one file or document is, as far as this device knows.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FileSafety {
+    /// Its path in the space.
+    pub path: String,
+    /// Whether this device has it.
+    pub here: bool,
+    /// The IDs of other devices that had all files at some time after it last changed. Devices that
+    /// keep only some files do not report which ones, and are not listed.
+    pub whole_on: Vec<String>,
+    /// How many keepers store its least protected part. 0 until they have confirmed all parts.
+    pub keepers: u64,
+    /// How many keepers may be lost, in any combination, before it is lost.
+    pub may_be_lost: Option<u64>,
+    /// When the keepers confirmed it, in Unix milliseconds.
+    pub confirmed_unix_ms: Option<u64>,
+}
+
+impl Safety {
+    /// Most paths in [`Safety::examples`].
+    pub const EXAMPLES: usize = 10;
+
+    /// Returns whether every file is known to be on another device or at keepers.
+    #[must_use]
+    pub fn is_safe(&self) -> bool {
+        self.only_here == 0 && self.unaccounted == 0 && self.unchecked.is_none()
+    }
+
+    /// Counts a file that keepers have confirmed. `spare` keepers may be lost without losing it.
+    pub fn add_kept(&mut self, bytes: u64, spare: u64, unix_ms: u64) {
+        self.files_kept += 1;
+        self.bytes_kept += bytes;
+        self.may_be_lost = Some(self.may_be_lost.unwrap_or(spare).min(spare));
+        self.confirmed_unix_ms = Some(self.confirmed_unix_ms.unwrap_or(unix_ms).min(unix_ms));
+    }
+}
+
+/// A keeper of the space.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Keeper {
+    /// The ID of the keeper.
+    pub node: String,
+    /// The name that the user gave it.
+    pub name: Option<String>,
+    /// Whether the keeper is connected.
+    pub connected: bool,
+    /// Bytes that the keeper may use for the space. Known only while it is connected.
+    pub room: Option<u64>,
+    /// Bytes of `room` that are still free.
+    pub free: Option<u64>,
+    /// When it was last connected, as Unix time in milliseconds.
+    #[serde(default)]
+    pub seen_unix_ms: Option<u64>,
+    /// Whether it could not show content that it claims to have. Its content then does not count.
+    #[serde(default)]
+    pub distrusted: bool,
+}

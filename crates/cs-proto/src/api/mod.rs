@@ -1,0 +1,59 @@
+//! The local API: requests to a running node and its replies, one JSON object each way.
+//!
+//! The command line uses only this API, so programs can do everything that `cosync` can. With
+//! `--json`, it prints each reply with [`API_VERSION`]. Within one version, fields are only added.
+
+mod absent;
+mod build;
+mod content;
+mod dht;
+mod events;
+mod finding;
+mod health;
+mod joining;
+mod keepers;
+mod limits;
+mod logs;
+mod net;
+mod parts;
+mod pausing;
+mod people;
+mod problem;
+mod purging;
+mod reply;
+mod request;
+mod status;
+mod versions;
+
+pub use absent::{Absent, AbsentEntry, Layout};
+pub use content::{Conflict, Entry, HeldDeletion, LogEntry, Version};
+pub use dht::{DhtAsk, DhtFound, DhtLookup, DhtRecord, DhtStep, DhtView};
+pub use events::Event;
+pub use finding::{Finding, Level};
+pub use health::{Health, HealthHour, Indicator, SpaceHealth};
+pub use joining::{Comparison, Ours};
+pub use keepers::{FileSafety, Keeper, Safety};
+pub use limits::DAY;
+pub use limits::{Direction, Limit, NoTimes, Times};
+pub use logs::{LogLine, Logs};
+pub use net::{Net, NetCount, NetHolder, NetHub, NetPath, NetRelay, NetSession, PortMapping};
+pub use parts::{Arrival, Freed, Stays};
+pub use pausing::Pause;
+pub use people::{
+    Access, Device, Invitation, InviteWith, Invited, Member, PathPolicy, RECOVERY_KEY, Recoverable, Trust,
+};
+pub use problem::{Problem, ProblemCode};
+pub use purging::{Purge, PurgeMember};
+pub use reply::Reply;
+pub use request::Request;
+pub use status::{DeviceHolding, Keeps, PathProblem, Peer, Space, SpaceState, Status};
+pub use versions::{COMMON_VERSION, Difference, DifferentPlace, FileContent};
+
+/// Version of requests and replies. It is raised if a field changes its meaning or is removed.
+pub const API_VERSION: u32 = 1;
+
+/// The most documents in one [`Request::PutEach`]. The node does nothing else while it writes them.
+pub const MAX_PUT_EACH: usize = 1000;
+
+/// The largest value of a document, in bytes of JSON without white space.
+pub const MAX_DOCUMENT: usize = 16 << 20;
