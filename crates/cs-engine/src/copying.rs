@@ -120,9 +120,9 @@ impl Node {
         if matches!(list, ChunkList::Indirect(refs) if chunks.iter().any(|chunk| refs.contains(chunk))) {
             return None;
         }
-        let key = space.keys.cutting()?.clone();
+        let key = space.replica.keys.cutting()?.clone();
         let (from, source) = self.source(into, *size, *mtime_ns)?;
-        let found = self.spaces.get(&from)?.content_of(&self.cx, &source)?;
+        let found = self.spaces.get(&from)?.replica.content_of(&self.cx, &source)?;
         Some(Copy {
             into,
             path: path.clone(),
@@ -233,9 +233,9 @@ impl Space {
                     add(winner.id, &winner.content);
                 }
             } else if winner.unix_ms() >= since {
-                let deletion = self.stored_operation(cx, &winner.id);
+                let deletion = self.replica.stored_operation(cx, &winner.id);
                 for before in deletion.iter().flat_map(|deletion| &deletion.deps) {
-                    if let Some(content) = self.content_of(cx, before) {
+                    if let Some(content) = self.replica.content_of(cx, before) {
                         add(*before, &content);
                     }
                 }

@@ -18,6 +18,7 @@ mod leaving;
 mod limits;
 mod logs;
 mod machine;
+mod members;
 mod merging;
 mod network;
 mod node;
@@ -29,6 +30,7 @@ mod people;
 mod ports;
 mod purging;
 mod rendering;
+mod replica;
 mod shortening;
 mod space;
 

@@ -440,19 +440,22 @@ impl Node {
         for space in self.spaces.values_mut().filter(|space| space.freeing.jobs.is_leaving()) {
             space.free_on(&mut self.cx);
         }
-        let statements = self.spaces.values().map(|s| s.graph.len()).sum::<usize>() + self.spaces.len();
+        let statements =
+            self.spaces.values().map(|s| s.replica.members.graph.len()).sum::<usize>() + self.spaces.len();
         if statements != self.statements_seen {
             self.statements_seen = statements;
             self.together.place_soon(self.cx.now);
             let me = self.cx.me;
             let circle = |space: &Space| -> BTreeSet<NodeId> {
-                let on_paper = space.recovery_keys();
-                let members = space.members_without_spare_keys().map(|(who, _)| who);
+                let on_paper = space.replica.members.recovery_keys();
+                let members = space.replica.members.members_without_spare_keys().map(|(who, _)| who);
                 members.filter(|who| *who != me && !on_paper.contains(who)).collect()
             };
             let circles: Vec<_> = self.spaces.values().filter(|s| !s.paused).map(circle).collect();
             let mut wanted: BTreeSet<NodeId> = circles.iter().flatten().copied().collect();
-            if self.lost_statements || self.spaces.values().any(|s| s.keys.is_empty() && s.keeps.is_none()) {
+            if self.lost_statements
+                || self.spaces.values().any(|s| s.replica.keys.is_empty() && s.keeps.is_none())
+            {
                 // The damaged part of the log may have named members. Any of them can send the lost
                 // statements again, so all peers whose addresses are stored are wanted.
                 wanted.extend(self.discovery.remembered(&self.cx));

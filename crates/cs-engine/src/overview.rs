@@ -38,7 +38,8 @@ impl Overview {
 impl Node {
     /// Stores the overview, if the history is long. Costs no write if it has not changed.
     pub(crate) fn keep_overview(&mut self) {
-        let is_long = self.spaces.values().map(Space::count_operations).sum::<usize>() >= OPERATIONS_MIN;
+        let is_long = self.spaces.values().map(|space| space.replica.count_operations()).sum::<usize>()
+            >= OPERATIONS_MIN;
         let bytes = is_long.then(|| serde_json::to_vec(&self.overview()).ok()).flatten();
         match bytes.filter(|bytes| bytes.len() <= MAX_LOCAL_VALUE) {
             Some(bytes) => self.cx.store.put_local(OVERVIEW, &bytes),

@@ -124,9 +124,9 @@ impl Node {
     /// the claims that detect a copied key (see `people::claims`), the time and this device's name.
     pub(crate) fn say_hello(&mut self, peer: NodeId) {
         let Some(Peer { session, exporter, need, .. }) = self.peers.get(&peer) else { return };
-        let tags = self.spaces.values().filter(|s| !s.paused).flat_map(|s| s.tag(exporter)).collect();
+        let tags = self.spaces.values().filter(|s| !s.paused).flat_map(|s| s.replica.tag(exporter)).collect();
         let addrs = self.discovery.addrs.iter().take(MAX_ADDRS).copied().collect();
-        let is_member = self.spaces.values().any(|space| space.is_member(&peer));
+        let is_member = self.spaces.values().any(|space| space.replica.members.is_member(&peer));
         let (claim, heard) = if is_member { self.claims.for_member(&peer) } else { (None, None) };
         let unix_ms = is_member.then(|| self.cx.unix_ms());
         let abilities = Some(
@@ -173,12 +173,12 @@ impl Node {
         let Some(Peer { session, exporter, tags, abilities, .. }) = self.peers.get(&peer) else { return };
         self.together.place_soon(self.cx.now);
         for space in self.spaces.values_mut().filter(|s| !s.paused) {
-            if space.links.contains_key(&peer) || !tags.contains(&space.tag(exporter)) {
+            if space.links.contains_key(&peer) || !tags.contains(&space.replica.tag(exporter)) {
                 continue;
             }
 
             space.link_up(&mut self.cx, peer, *session, *abilities);
-            if space.rights_of(&self.cx, &peer).is_empty() {
+            if space.replica.members.rights_of(&self.cx, &peer).is_empty() {
                 space.tell_revoked(&mut self.cx, peer);
             }
         }
@@ -232,7 +232,7 @@ impl Node {
                     known.need.is_spare_there = is_spare == Some(true);
                 }
                 self.on_hello(peer, version, &addrs, &tags);
-                if self.spaces.values().any(|space| space.is_member(&peer)) {
+                if self.spaces.values().any(|space| space.replica.members.is_member(&peer)) {
                     self.cx.hear_name(&peer, &name.unwrap_or_default());
                     self.report_newcomer(peer);
                     let places = if serves == Some(true) { places(&addrs) } else { Vec::new() };
@@ -292,7 +292,7 @@ impl Node {
         }
         known.tags = tags.as_chunks::<16>().0.to_vec();
         for space in self.spaces.values_mut() {
-            let is_named = known.tags.contains(&space.tag(&known.exporter));
+            let is_named = known.tags.contains(&space.replica.tag(&known.exporter));
             space.retain_links(&mut self.cx, |linked| *linked != peer || is_named);
         }
         self.discovery.learn(&mut self.cx, peer, addrs);
@@ -346,18 +346,21 @@ impl Node {
         let Some(space) = self.spaces.get_mut(&id) else { return self.refuse(peer, Refusal::Unknown) };
         let fits = purpose.is_none_or(|purpose| match purpose {
             Purpose::Keeper => invitation.access().is_none(),
-            Purpose::Space(tag) => tag == space.tag(&exporter),
+            Purpose::Space(tag) => tag == space.replica.tag(&exporter),
         });
         if !fits {
             let refusal = Message::Refused { why: Refusal::Unknown, has_other_purpose: Some(true) };
             return self.cx.send(session, Lane::Control, &refusal);
         }
         // A device that used the invitation and has no rights now was revoked since, or has left.
-        let is_gone = || space.rights_of(&self.cx, &peer).is_empty() || space.is_departing(&peer);
+        let is_gone = || {
+            space.replica.members.rights_of(&self.cx, &peer).is_empty()
+                || space.replica.members.is_departing(&peer)
+        };
         if invitation.is_used() && is_gone() {
             return self.refuse(peer, Refusal::Used);
         }
-        if space.shortening.fates.gone() > 0 && abilities & ABILITY_SHORTENING == 0 {
+        if space.replica.fates.gone() > 0 && abilities & ABILITY_SHORTENING == 0 {
             self.cx.event(Event::TooOldToJoin { peer });
             return self.refuse(peer, Refusal::Unknown);
         }

@@ -172,7 +172,7 @@ impl Node {
             Change::Set(..) => space.put_at(&mut self.cx, rel, place, &value),
         };
         // A revoked device lacks the newest key too, but waiting for it would not help.
-        let may_write = space.rights_of(&self.cx, &self.cx.me).contains(Rights::WRITE);
+        let may_write = space.replica.members.rights_of(&self.cx, &self.cx.me).contains(Rights::WRITE);
         let changed = changed
             .map_err(|fault| if fault == Fault::NoKey && !may_write { Fault::Forbidden } else { fault })?;
         space.settle(&mut self.cx);

@@ -368,7 +368,7 @@ impl Node {
     /// Whether an invitation may be for a space. A code does not show who made it.
     fn may_be_for(&self, id: SpaceId, means: &Means) -> bool {
         let Means::Invitation(ticket) = means else { return true };
-        self.spaces[&id].is_member(&ticket.inviter)
+        self.spaces[&id].replica.members.is_member(&ticket.inviter)
     }
 
     fn own_invitation(&self, means: &Means) -> Option<Problem> {
@@ -436,7 +436,7 @@ impl Node {
         }
         let name = self.cx.called(&who);
         let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
-        if !space.ever_had(&who, Rights::NONE) {
+        if !space.replica.members.ever_had(&who, Rights::NONE) {
             return Err(not_found(
                 format!("{name} is not known here as a member of `{}`, so nothing was revoked.", space.name),
                 "`cosync who` lists the members. If another device has just invited it, revoke it there, or wait \

@@ -7,19 +7,17 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cs_identity::control::{Action, Statement};
-use cs_identity::{NodeId, OpId, Rights, Signed, SpaceId};
+use cs_identity::control::Action;
+use cs_identity::{NodeId, Rights, SpaceId};
 
 use crate::commands::{Answer, counted, done, not_found};
 use crate::context::Context;
 use crate::joining::invitations::Invitation;
+use crate::members::LEFT;
 use crate::node::Node;
 use crate::ports::{CommandId, Output};
 use crate::space::{Space, access_name};
 use cs_proto::api::{self, Access, Problem, ProblemCode, Reply};
-
-/// The kind of extension statement by which a member announces that it has left the space.
-const LEFT: u8 = 131;
 
 /// The delay between `leave` and the removal of the space here. It lets the announcement reach the
 /// other devices.
@@ -117,9 +115,12 @@ impl Node {
                 "Try again in a minute.",
             ));
         }
-        let others: Vec<NodeId> = space.other_devices().collect();
-        let manages = |who: &NodeId| space.managing_grant_of(who).is_ok();
-        if !others.is_empty() && space.may_invite(&self.cx).is_ok() && !others.iter().any(manages) {
+        let others: Vec<NodeId> = space.replica.members.other_devices().collect();
+        let manages = |who: &NodeId| space.replica.members.managing_grant_of(who).is_ok();
+        if !others.is_empty()
+            && space.replica.members.may_invite(&self.cx).is_ok()
+            && !others.iter().any(manages)
+        {
             return Err(Problem::new(
                 ProblemCode::Forbidden,
                 "This device is the only manager: without it, nobody could invite or remove devices.",
@@ -159,7 +160,7 @@ impl Node {
 
 impl Space {
     pub(crate) fn say_goodbye(&mut self, cx: &mut Context) {
-        if self.other_devices().next().is_some() && self.ends_at.is_none() {
+        if self.replica.members.other_devices().next().is_some() && self.ends_at.is_none() {
             self.only_here_at_goodbye = self.safety(cx, None).only_here;
         }
         // A device without any right cannot state that it leaves, but leaves anyway.
@@ -168,40 +169,19 @@ impl Space {
         self.ends_at.get_or_insert(cx.now + farewell);
     }
 
-    /// Returns the members that have left, unless they were admitted again since.
-    pub(crate) fn departed(&self) -> Vec<NodeId> {
-        let said =
-            self.graph.statements().filter(|one| matches!(one.action, Action::Extension { kind: LEFT, .. }));
-        // The clocks of two devices may differ, so dates are compared only if the two statements
-        // are concurrent.
-        let knows = |one: &OpId, other: &OpId| self.graph.since(&[*one]).all(|new| new.id() != *other);
-        let is_newer = |grant: &OpId, farewell: &Signed<Statement>| {
-            let dated_later = || self.graph.get(grant).is_some_and(|grant| grant.unix_ms > farewell.unix_ms);
-            knows(grant, &farewell.id()) || !knows(&farewell.id(), grant) && dated_later()
-        };
-        let is_still_away = |farewell: &&Signed<Statement>| {
-            let grants = self.graph.grants_of(&farewell.author);
-            !grants.iter().any(|(grant, _)| is_newer(grant, farewell))
-        };
-        said.filter(is_still_away).map(|one| one.author).collect()
-    }
-
-    /// Whether a member has left the space, and its old rights are still to be revoked.
-    pub(crate) fn is_departing(&self, who: &NodeId) -> bool {
-        self.graph.root() != Some(*who) && self.is_member(who) && self.departed().contains(who)
-    }
-
     /// Returns the members that have left, or whose access has ended, and whose rights this device
     /// must revoke. Of the connected managers, the one with the lowest ID does that.
     pub(crate) fn to_see_off(&self, cx: &Context) -> Vec<NodeId> {
-        let mut managers = self.links.keys().filter(|peer| self.managing_grant_of(peer).is_ok());
+        let mut managers =
+            self.links.keys().filter(|peer| self.replica.members.managing_grant_of(peer).is_ok());
         let is_first = managers.all(|other| cx.me < *other);
-        if !is_first || self.may_invite(cx).is_err() {
+        if !is_first || self.replica.members.may_invite(cx).is_err() {
             return Vec::new();
         }
-        let may_be_revoked = |who: &NodeId| *who != cx.me && self.graph.root() != Some(*who);
-        let over = self.departed().into_iter().chain(self.ended_members(cx));
-        let over: BTreeSet<NodeId> = over.filter(may_be_revoked).filter(|who| self.is_member(who)).collect();
+        let may_be_revoked = |who: &NodeId| *who != cx.me && self.replica.members.graph.root() != Some(*who);
+        let over = self.replica.members.departed().into_iter().chain(self.ended_members(cx));
+        let over: BTreeSet<NodeId> =
+            over.filter(may_be_revoked).filter(|who| self.replica.members.is_member(who)).collect();
         over.into_iter().collect()
     }
 }

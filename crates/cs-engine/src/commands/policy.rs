@@ -1,11 +1,9 @@
 //! Requests about the policies of a space. Managers sign them for paths, and all members follow
 //! them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use cs_identity::BlindPath;
 use cs_identity::control::{Action, Policy, Redundancy};
-use cs_identity::wire::whole;
 
 use crate::commands::{Answer, done, rel_path};
 use crate::context::Context;
@@ -95,24 +93,6 @@ impl Node {
 }
 
 impl Space {
-    /// Returns the policies by the path for which they were set. An unset value is inherited from
-    /// the parent path.
-    pub(crate) fn stated_policies(&self) -> BTreeMap<BlindPath, Policy> {
-        let stated = self.graph.policies().filter_map(|(_, statement)| match &statement.action {
-            Action::Policy { prefix, body } => Some((prefix.clone(), whole(body, Policy::decode).ok()?)),
-            _ => None,
-        });
-        // If there are several for one path, the last one counts.
-        stated.collect()
-    }
-
-    fn blind_or_root(&self, path: Option<&RelPath>) -> Result<BlindPath, Fault> {
-        match path {
-            None => Ok(BlindPath::root()),
-            Some(path) => self.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge),
-        }
-    }
-
     /// Changes the policy of a path and everything below it.
     fn change_policy(
         &mut self,
@@ -120,8 +100,8 @@ impl Space {
         path: Option<&RelPath>,
         change: impl FnOnce(&mut Policy),
     ) -> Result<(), Fault> {
-        let prefix = self.blind_or_root(path)?;
-        let mut policy = self.stated_policies().remove(&prefix).unwrap_or_default();
+        let prefix = self.replica.blind_or_root(path)?;
+        let mut policy = self.replica.members.stated_policies().remove(&prefix).unwrap_or_default();
         change(&mut policy);
         let mut body = Vec::new();
         policy.encode(&mut body);
@@ -130,14 +110,14 @@ impl Space {
 
     /// Returns the policies of the space, and of the paths that this device knows.
     fn policies(&self) -> Vec<PathPolicy> {
-        let (stated, mut policies) = (self.stated_policies(), Vec::new());
+        let (stated, mut policies) = (self.replica.members.stated_policies(), Vec::new());
         let mut paths = BTreeSet::from([None]);
         for (path, _) in self.tree.iter() {
             paths.extend(path.ancestors().map(Some));
             paths.insert(Some(path));
         }
         for path in paths {
-            let Ok(prefix) = self.blind_or_root(path.as_ref()) else { continue };
+            let Ok(prefix) = self.replica.blind_or_root(path.as_ref()) else { continue };
             let Some(policy) = stated.get(&prefix) else { continue };
             let path = path.as_ref().map(show).unwrap_or_default();
             let mut say = |name: &str, value: Option<String>| {

@@ -72,7 +72,9 @@ impl Node {
             let id = space.id;
             let had_failed = space.files.has_failed();
             space.take_up_folder(&mut self.cx);
-            if had_failed && space.may_invite(&self.cx).and(space.check_not_restored()).is_err() {
+            if had_failed
+                && space.replica.members.may_invite(&self.cx).and(space.check_not_restored()).is_err()
+            {
                 return Some(done(format!("{} is the folder of `{}` again.", dir.display(), space.name)));
             }
             return Some(self.invite_by_policy(id, terms));
@@ -166,7 +168,7 @@ impl Node {
     }
 
     pub(crate) fn invite(&mut self, id: SpaceId, terms: Terms) -> Answer {
-        self.spaces[&id].may_invite(&self.cx)?;
+        self.spaces[&id].replica.members.may_invite(&self.cx)?;
         self.spaces[&id].check_not_restored()?;
         let (secret, code) = self.invitations.make(&mut self.cx, id, terms);
         let expires_unix_ms = terms.expires_unix_ms(&self.cx);

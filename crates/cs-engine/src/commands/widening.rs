@@ -74,10 +74,11 @@ impl Node {
     fn widen_for(&mut self, request: &Request) -> bool {
         let Some((named, paths)) = needs(request) else { return false };
         let space = self.find(named).ok().and_then(|id| self.spaces.get_mut(&id));
-        let Some(space) = space.filter(|space| !space.scope.known.is_whole()) else { return false };
-        let named = paths.iter().filter_map(|path| Some(space.prefix_of(&rel_path(path.clone()).ok()?)));
+        let Some(space) = space.filter(|space| !space.replica.scope.known.is_whole()) else { return false };
+        let named =
+            paths.iter().filter_map(|path| Some(space.replica.prefix_of(&rel_path(path.clone()).ok()?)));
         let mut prefixes: Vec<BlindPath> = named.chain(paths.is_empty().then(BlindPath::root)).collect();
-        prefixes.retain(|prefix| !space.scope.known.holds(prefix));
+        prefixes.retain(|prefix| !space.replica.scope.known.holds(prefix));
         let is_lacking = !prefixes.is_empty();
         space.widen(&mut self.cx, prefixes);
         is_lacking

@@ -51,7 +51,7 @@ impl Node {
     /// Returns the place on disk of a directory that can be shared as a space of its own.
     fn part(&self, id: SpaceId, path: &RelPath) -> Result<PathBuf, Problem> {
         let space = &self.spaces[&id];
-        space.may_invite(&self.cx)?;
+        space.replica.members.may_invite(&self.cx)?;
         let name = show(path);
         let folder = |what: String, hint: &str| Err(Problem::new(ProblemCode::Folder, what, hint));
         let Some(dir) = &space.files.dir else {
@@ -101,7 +101,7 @@ impl Node {
     pub(crate) fn overlap(&self, dir: &Path) -> Option<Problem> {
         let is_taken = |space: &&Space| {
             let theirs = space.files.dir.as_deref();
-            let may_write = space.rights_of(&self.cx, &self.cx.me).contains(Rights::WRITE);
+            let may_write = space.replica.members.rights_of(&self.cx, &self.cx.me).contains(Rights::WRITE);
             overlaps(theirs, dir) && (theirs != Some(dir) || may_write && !space.files.has_failed())
         };
         let other = self.spaces.values().find(is_taken)?;

@@ -180,8 +180,8 @@ impl Node {
         let running = || spaces.iter().filter(|space| !space.paused);
         Hour {
             number: self.cx.unix_ms() / HOUR_MS,
-            members: running().map(|space| space.other_devices().count() as u64).sum(),
-            connected: running().map(|space| space.connected_devices() as u64).sum(),
+            members: running().map(|space| space.replica.members.other_devices().count() as u64).sum(),
+            connected: running().map(|space| space.links.connected_devices() as u64).sum(),
             values: indicators::LIST.iter().map(|indicator| (indicator.measure)(self, &spaces)).collect(),
         }
     }
@@ -228,7 +228,8 @@ impl Space {
             }
             None => 0,
         };
-        let wants_all = |link: &&Link| link.rights.contains(Rights::READ) && self.scope.is_within(link);
+        let wants_all =
+            |link: &&Link| link.rights.contains(Rights::READ) && self.replica.scope.is_within(link);
         match self.links.values().filter(wants_all).map(arrived).min() {
             Some(edits) => self.delays.end(cx.now, edits),
             None => self.delays.forget(),

@@ -174,8 +174,9 @@ impl Node {
     /// Returns the totals of each space and of the user's own devices, for `health --all`.
     pub(crate) fn health_of_all(&mut self) -> Answer {
         let running = self.own_spaces().into_iter().filter(|space| !space.paused);
-        let spaces =
-            running.map(|space| (space.id, space.name.clone(), space.other_devices().count() as u64 + 1));
+        let spaces = running.map(|space| {
+            (space.id, space.name.clone(), space.replica.members.other_devices().count() as u64 + 1)
+        });
         let person = self.together.person.map(|(id, devices)| (id, "Your own devices".to_owned(), devices));
         let groups: Vec<(SpaceId, String, u64)> = spaces.chain(person).collect();
         let totals = |(id, name, devices)| {
@@ -245,7 +246,7 @@ fn totals(digest: &Digest) -> Vec<Indicator> {
 impl Space {
     /// Returns the connected devices that send health reports.
     fn reporting_devices(&self) -> BTreeSet<NodeId> {
-        let devices: BTreeSet<NodeId> = self.other_devices().collect();
+        let devices: BTreeSet<NodeId> = self.replica.members.other_devices().collect();
         let links = self.links.iter().filter(|(_, link)| link.can(ABILITY_HEALTH));
         links.map(|(peer, _)| *peer).filter(|peer| devices.contains(peer)).collect()
     }

@@ -80,9 +80,7 @@ impl Node {
         let in_use: BTreeMap<_, _> = self.spaces.iter().map(|(id, it)| (id, it.removed_in_use())).collect();
         let is_obsolete = |space: &SpaceId, id: &OpId| {
             let in_use = in_use.get(space).and_then(Option::as_ref);
-            in_use.is_some_and(|it| {
-                !it.contains(id) && self.spaces[space].shortening.fates.removed.contains(id)
-            })
+            in_use.is_some_and(|it| !it.contains(id) && self.spaces[space].replica.fates.removed.contains(id))
         };
         if cx.store.live_bytes(&is_obsolete).is_some_and(|live| 2 * live < before) {
             cx.trouble(Trouble::Garbage, Of::Me);

@@ -131,7 +131,7 @@ impl Node {
         if let Some(key) = key {
             taken = taken.and_then(|()| space.let_in_by(&mut self.cx, key));
         }
-        let rights = space.rights_of(&self.cx, &self.cx.me);
+        let rights = space.replica.members.rights_of(&self.cx, &self.cx.me);
         let is_keeper = taken.is_ok() && is_keeper(rights);
         let (what, hint) = match (is_keeper, wants_to_keep) {
             (true, true) => return Ok(true),
@@ -143,7 +143,7 @@ impl Node {
                 FOR_A_DEVICE,
                 "Ask for a code made by `cosync invite --keeper`, and have this device revoked.",
             ),
-            _ if taken.is_err() || !rights.contains(Rights::READ) || space.keys.is_empty() => (
+            _ if taken.is_err() || !rights.contains(Rights::READ) || space.replica.keys.is_empty() => (
                 "The inviting device sent a space to which this device has no access.",
                 "Ask for a new invitation from somebody who manages the space.",
             ),

@@ -13,6 +13,7 @@ use cs_transport::wire::Lane;
 
 use crate::commands::Answer;
 use crate::context::Context;
+use crate::members::RECOVERY_KEY;
 use crate::node::Node;
 use crate::peers::Peer;
 use crate::space::keys::Keyring;
@@ -20,10 +21,6 @@ use crate::space::{Fault, Space};
 use cs_proto::api::{Access, Problem, ProblemCode, Reply};
 use cs_proto::ticket::{MAX_ADDRS, RecoveryKey, RecoveryProof};
 use cs_proto::wire::{Message, Refusal};
-
-/// The kind of extension statement that marks a member as a recovery key. The body is the member's
-/// ID.
-const RECOVERY_KEY: u8 = 130;
 
 /// The store key for the ID of the newest recovery key. That recovery key is also admitted to
 /// spaces that this device creates later.
@@ -48,7 +45,8 @@ impl Node {
         let secret = SecretKey::from_bytes(self.cx.random());
         let id = secret.node_id();
         let managed = self.spaces_for_recovery_key()?;
-        let keepers: BTreeSet<NodeId> = managed.iter().flat_map(|id| self.spaces[id].all_keepers()).collect();
+        let keepers: BTreeSet<NodeId> =
+            managed.iter().flat_map(|id| self.spaces[id].replica.members.all_keepers()).collect();
         let addr = |keeper: NodeId| Some((keeper, self.peers.get(&keeper)?.addr));
         let keepers: Vec<_> = keepers.into_iter().filter_map(addr).take(MAX_ADDRS).collect();
         if keepers.is_empty() {
@@ -77,9 +75,10 @@ impl Node {
     /// Returns the spaces that this device manages. Fails if a key would not open all of them.
     fn spaces_for_recovery_key(&self) -> Result<Vec<SpaceId>, Problem> {
         let managed: Vec<&Space> =
-            self.spaces.values().filter(|space| space.may_invite(&self.cx).is_ok()).collect();
+            self.spaces.values().filter(|space| space.replica.members.may_invite(&self.cx).is_ok()).collect();
         // The key takes one step in the chain of managers, and the device that it admits another.
-        let is_last = |space: &&&Space| matches!(space.managing_grant_of(&self.cx.me), Ok((_, ..2)));
+        let is_last =
+            |space: &&&Space| matches!(space.replica.members.managing_grant_of(&self.cx.me), Ok((_, ..2)));
         let what = match managed.iter().find(is_last) {
             Some(space) => {
                 format!("The right to manage `{}` was passed on too often for a new key.", space.name)
@@ -104,7 +103,9 @@ impl Node {
         let key = self.cx.store.local(KEPT).and_then(|id| NodeId::from_bytes(&id.try_into().ok()?).ok());
         // A key that was revoked anywhere may be stolen.
         let key = key.filter(|key| {
-            self.spaces.values().all(|space| space.is_member(key) || !space.ever_had(key, Rights::MANAGE))
+            self.spaces.values().all(|space| {
+                space.replica.members.is_member(key) || !space.replica.members.ever_had(key, Rights::MANAGE)
+            })
         });
         if let (Some(key), Some(space)) = (key, self.spaces.get_mut(&id)) {
             // If this fails, the space gets no recovery key until the user makes a new one.
@@ -116,8 +117,13 @@ impl Node {
 
     /// Publishes the addresses of this node for the recovery keys of the spaces that it keeps.
     pub(crate) fn publish_for_recovery(&mut self) {
-        let kept = self.spaces.values().filter(|space| space.keeps.is_some() && space.is_member(&self.cx.me));
-        let keys = kept.flat_map(|space| space.valid_recovery_keys().into_iter().rev().take(MOST_PUBLISHED));
+        let kept = self
+            .spaces
+            .values()
+            .filter(|space| space.keeps.is_some() && space.replica.members.is_member(&self.cx.me));
+        let keys = kept.flat_map(|space| {
+            space.replica.members.valid_recovery_keys().into_iter().rev().take(MOST_PUBLISHED)
+        });
         self.discovery.publish_at(self.cx.now, keys.map(|key| meeting_point(&key)).collect());
     }
 
@@ -128,7 +134,8 @@ impl Node {
         let proof = Signed::<RecoveryProof>::from_bytes(proof).ok();
         let key = proof.filter(|proof| proof.device == peer && proof.exporter == *exporter).map(|it| it.key);
         let asked = self.spaces.values().filter(|space| only.is_none_or(|only| only == space.id));
-        let opened = asked.filter(|space| key.is_some_and(|key| space.managing_grant_of(&key).is_ok()));
+        let opened = asked
+            .filter(|space| key.is_some_and(|key| space.replica.members.managing_grant_of(&key).is_ok()));
         let mut answer: Vec<Message> = opened.flat_map(|space| space.welcome("", &[])).collect();
         if answer.is_empty() {
             answer.push(Message::Refused { why: Refusal::Unknown, has_other_purpose: None });
@@ -138,36 +145,18 @@ impl Node {
 }
 
 impl Space {
-    /// Returns the members that managers name as recovery keys.
-    pub(crate) fn recovery_keys(&self) -> Vec<NodeId> {
-        let by_managers = self.marked_keys().filter(|(author, _)| self.managing_grant_of(author).is_ok());
-        by_managers.map(|(_, key)| key).collect()
-    }
-
-    /// Returns the recovery keys that can admit a device, the oldest first.
-    fn valid_recovery_keys(&self) -> Vec<NodeId> {
-        self.marked_keys().map(|(_, key)| key).filter(|key| self.managing_grant_of(key).is_ok()).collect()
-    }
-
-    /// Returns the author of each statement that marks a recovery key, and that key.
-    fn marked_keys(&self) -> impl Iterator<Item = (NodeId, NodeId)> {
-        self.graph.statements().filter_map(|statement| {
-            let Action::Extension { kind: RECOVERY_KEY, body } = &statement.action else { return None };
-            Some((statement.author, NodeId::from_bytes(body.as_slice().try_into().ok()?).ok()?))
-        })
-    }
-
     /// Returns why nobody could read what keepers store if this device were lost.
     pub(crate) fn recovery_warning(&self, cx: &Context) -> Option<String> {
-        let keepers = self.all_keepers();
-        if keepers.is_empty() || self.keeps.is_some() || self.other_devices().next().is_some() {
+        let keepers = self.replica.members.all_keepers();
+        if keepers.is_empty() || self.keeps.is_some() || self.replica.members.other_devices().next().is_some()
+        {
             return None;
         }
         let names_one =
             |named: &[u8]| named.chunks(32).any(|id| keepers.iter().any(|it| it.as_bytes() == id));
         let alone = "Only this device can read what the keepers store";
         let (what, why) = match cx.store.local(&[NAMED, self.id.as_bytes()].concat()) {
-            _ if self.valid_recovery_keys().is_empty() => (alone, "there is no recovery key"),
+            _ if self.replica.members.valid_recovery_keys().is_empty() => (alone, "there is no recovery key"),
             Some(named) if named.is_empty() => (alone, "the recovery key is older than this space"),
             Some(named) if !names_one(&named) => {
                 ("A recovery may not find the keepers", "the recovery key names none of them")
@@ -186,24 +175,23 @@ impl Space {
         cx: &mut Context,
         maker: &NodeId,
     ) -> Result<bool, Fault> {
-        let mut keys = self.valid_recovery_keys();
-        let own = self.granters_of(&self.me);
-        keys.retain(|key| *key != self.me && !own.contains(key) && self.granters_of(key).contains(maker));
+        let mut keys = self.replica.members.valid_recovery_keys();
+        let own = self.replica.members.granters_of(&self.replica.members.me);
+        keys.retain(|key| {
+            *key != self.replica.members.me
+                && !own.contains(key)
+                && self.replica.members.granters_of(key).contains(maker)
+        });
         keys.iter().try_for_each(|key| self.revoke(cx, *key))?;
         Ok(!keys.is_empty())
     }
 
-    /// Returns the authors of a member's grants.
-    fn granters_of(&self, member: &NodeId) -> Vec<NodeId> {
-        let grants = self.graph.grants_of(member).into_iter();
-        grants.filter_map(|(grant, _)| Some(self.graph.get(&grant)?.author)).collect()
-    }
-
     /// Returns a notice if the recovery key that admitted this device opens more than the device.
     pub(crate) fn partial_recovery_notice(&self) -> Option<String> {
-        let granters = self.granters_of(&self.me);
-        let key = self.valid_recovery_keys().into_iter().find(|key| granters.contains(key))?;
-        self.graph.statements().any(|statement| self.keys.lacks_epoch_of(&key, &statement.action)).then(|| {
+        let granters = self.replica.members.granters_of(&self.replica.members.me);
+        let key =
+            self.replica.members.valid_recovery_keys().into_iter().find(|key| granters.contains(key))?;
+        self.replica.members.graph.statements().any(|statement| self.replica.keys.lacks_epoch_of(&key, &statement.action)).then(|| {
             "The recovery is not complete: a keeper that was away has newer changes. Run `cosync recover` \
              again to read them.".to_owned()
         })
@@ -221,11 +209,17 @@ impl Space {
     /// [`Fault::Forbidden`] if the key no longer manages the space.
     pub(crate) fn let_in_by(&mut self, cx: &mut Context, key: &SecretKey) -> Result<(), Fault> {
         let (mut keys, id) = (Keyring::default(), key.node_id());
-        for statement in self.graph.statements().filter(|it| self.keys.lacks_epoch_of(&id, &it.action)) {
+        for statement in self
+            .replica
+            .members
+            .graph
+            .statements()
+            .filter(|it| self.replica.keys.lacks_epoch_of(&id, &it.action))
+        {
             keys.take(key, self.id, &statement.action);
         }
-        let grant = self.grant_of_manager(&id, cx.me)?;
-        if !self.rights_of(cx, &cx.me).contains(Rights::MANAGE) {
+        let grant = self.replica.members.grant_of_manager(&id, cx.me)?;
+        if !self.replica.members.rights_of(cx, &cx.me).contains(Rights::MANAGE) {
             self.state_by(cx, key, grant)?;
         }
         for epoch in keys.boxes_for(cx, self.id, &[cx.me]) {

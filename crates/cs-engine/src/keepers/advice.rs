@@ -10,10 +10,11 @@ use crate::space::report::show;
 impl Space {
     /// Returns a notice if a policy needs more keepers than the space has.
     pub(crate) fn too_few_keepers_notice(&self) -> Option<String> {
-        let wanted = self.stated_policies().into_values().filter_map(|policy| policy.redundancy);
+        let wanted =
+            self.replica.members.stated_policies().into_values().filter_map(|policy| policy.redundancy);
         let shards = wanted.map(|wanted| (usize::from(wanted.data) + usize::from(wanted.parity), wanted));
         let (needed, most) = shards.max_by_key(|(needed, _)| *needed)?;
-        let keepers = self.all_keepers().len();
+        let keepers = self.replica.members.all_keepers().len();
         (keepers < needed && self.keeps.is_none()).then(|| {
             format!(
                 "The redundancy {}+{} needs {needed} keepers, and the space has {keepers}. It applies once there \
@@ -38,9 +39,10 @@ impl Space {
         let mut places = BTreeMap::<u64, usize>::new();
         self.offers().for_each(|(_, offer)| *places.entry(offer.place).or_default() += 1);
         let sizes: Vec<usize> = places.into_values().collect();
-        let (keepers, most) = (self.all_keepers().len(), *sizes.iter().max()?);
-        let root = self.graph.policy_at(&cs_identity::BlindPath::root()).redundancy;
-        let of_paths = self.stated_policies().into_values().filter_map(|policy| policy.redundancy);
+        let (keepers, most) = (self.replica.members.all_keepers().len(), *sizes.iter().max()?);
+        let root = self.replica.members.graph.policy_at(&cs_identity::BlindPath::root()).redundancy;
+        let of_paths =
+            self.replica.members.stated_policies().into_values().filter_map(|policy| policy.redundancy);
         let mut codes = of_paths
             .map(Some)
             .chain([root])

@@ -111,7 +111,8 @@ impl Space {
             let segment = cx.store.local(&self.distrusted_key(keeper.as_bytes()))?.try_into().ok()?;
             Some((keeper, Doubt { segment, piece: None, probation: Some(PROBATION), interrupted: None }))
         };
-        self.keepers.auditing.doubts = self.all_keepers().into_iter().filter_map(doubt).collect();
+        self.keepers.auditing.doubts =
+            self.replica.members.all_keepers().into_iter().filter_map(doubt).collect();
     }
 
     /// Makes a connected keeper suspect, since it could not show these bytes of a segment.

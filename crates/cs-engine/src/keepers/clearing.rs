@@ -86,8 +86,8 @@ impl Space {
     pub(crate) fn chunks_to_purge(&self, cx: &Context, path: &BlindPath) -> Chunks {
         let mut chunks = Chunks::default();
         for operation in cx.store.operations_under(&self.id, path) {
-            let Some(Body::File(file)) = self.open_body(&operation) else { continue };
-            chunks.is_shortened |= self.is_first_left(&operation.id());
+            let Some(Body::File(file)) = self.replica.open_body(&operation) else { continue };
+            chunks.is_shortened |= self.replica.is_first_left(&operation.id());
             chunks.ids.extend(file.content.refs().iter().map(|chunk| chunk.id));
             if let Content::File { size, chunks: ChunkList::Indirect(refs), .. } = &file.content {
                 chunks.lists.push((refs.iter().map(|chunk| chunk.id).collect(), *size));
@@ -200,7 +200,7 @@ impl Space {
         if is_busy || self.keepers.storing.sweep.is_some() || !self.keepers.clearing.lists.is_empty() {
             return;
         }
-        let secrets = self.keys.storage_secrets(None);
+        let secrets = self.replica.keys.storage_secrets(None);
         let ids = self.purged_chunks(cx, &order);
         let names: Vec<[u8; 32]> =
             ids.iter().flat_map(|id| secrets.iter().map(|secret| secret.name(id))).collect();

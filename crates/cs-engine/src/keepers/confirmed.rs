@@ -159,7 +159,7 @@ impl Space {
 
     /// Forgets all records if they rely on a keeper that was revoked.
     pub(crate) fn heed_revoked_keepers(&mut self, cx: &mut Context) {
-        self.rely_only_on(cx, &self.all_keepers());
+        self.rely_only_on(cx, &self.replica.members.all_keepers());
     }
 
     /// Forgets all records if they rely on a keeper that stays away. If no keeper is connected,
@@ -182,7 +182,7 @@ impl Space {
 
     /// Forgets all records, and asks the keepers again.
     pub(crate) fn forget_confirmed(&mut self, cx: &mut Context) {
-        if !self.all_keepers().is_empty() {
+        if !self.replica.members.all_keepers().is_empty() {
             cx.trouble(Trouble::Copies, Of::Space(self.id));
         }
         self.keepers.storing.sweep = None;
@@ -228,7 +228,7 @@ impl Space {
 
     /// Returns how many keepers may fail without a loss, with the default code.
     fn possible_spare(&self) -> usize {
-        let keepers = self.all_keepers().len();
+        let keepers = self.replica.members.all_keepers().len();
         AnyCode::for_nodes(keepers).losses_survived().min(keepers.saturating_sub(1))
     }
 }

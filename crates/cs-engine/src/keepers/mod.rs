@@ -282,7 +282,7 @@ impl Space {
 
     /// Returns the same, and the offer of this member if it is a keeper.
     fn offers_with_own(&self) -> impl Iterator<Item = (NodeId, Offer)> {
-        self.offers().chain(self.shelf.as_ref().map(|shelf| (self.me, shelf.own_offer())))
+        self.offers().chain(self.shelf.as_ref().map(|shelf| (self.replica.members.me, shelf.own_offer())))
     }
 
     /// Returns the connected keepers whose shards count.
@@ -290,15 +290,14 @@ impl Space {
         self.offers().map(|(peer, _)| peer).collect()
     }
 
-    /// Returns all members that store the space.
-    pub(crate) fn all_keepers(&self) -> Vec<NodeId> {
-        let members = self.graph.members().into_iter();
-        members.filter(|(_, rights)| is_keeper(*rights)).map(|(who, _)| who).collect()
-    }
-
     /// Returns the keepers that are away and expected back.
     fn expected_back(&self, cx: &Context) -> Vec<NodeId> {
-        let away = self.all_keepers().into_iter().filter(|id| *id != cx.me && !self.links.contains_key(id));
+        let away = self
+            .replica
+            .members
+            .all_keepers()
+            .into_iter()
+            .filter(|id| *id != cx.me && !self.links.contains_key(id));
         let is_expected = |id: &NodeId| {
             self.seen.of(id).is_some_and(|seen| {
                 let usual = seen.usual_absence_ms();
@@ -310,7 +309,7 @@ impl Space {
     }
 
     fn say_keeping(&self, cx: &mut Context, peer: NodeId, lane: Lane, what: Keeping) {
-        self.send(cx, peer, lane, &Message::Keeping { space: self.id.into(), what });
+        self.links.send(cx, peer, lane, &Message::Keeping { space: self.id.into(), what });
     }
 
     pub(crate) fn on_keeping(&mut self, cx: &mut Context, peer: NodeId, what: Keeping) -> Result<(), Fault> {
@@ -364,7 +363,7 @@ impl Space {
         if before.is_none() {
             // A sample may have failed only because this keeper was away.
             self.keepers.storing.unsound.clear();
-            let are_all_here = self.keepers.offers.len() >= self.all_keepers().len();
+            let are_all_here = self.keepers.offers.len() >= self.replica.members.all_keepers().len();
             self.keepers.storing.rest(if are_all_here { cx.now } else { cx.now + OTHERS_LIMIT });
             self.keepers.confirmed.doubt_soon(cx.now);
             self.renew_later(cx.now);

@@ -158,7 +158,7 @@ impl Reading {
 impl Space {
     /// Returns [`KEEPERS`] if a keeper is connected.
     pub(crate) fn keepers_as_peer(&self) -> Option<NodeId> {
-        (!self.connected_keepers().is_empty() && self.keys.storage().is_some()).then_some(*KEEPERS)
+        (!self.connected_keepers().is_empty() && self.replica.keys.storage().is_some()).then_some(*KEEPERS)
     }
 
     /// Fetches chunks. Each comes with a version that needs it.
@@ -167,8 +167,8 @@ impl Space {
         self.ask_all_for_infos(cx, pairs);
         let mut wanted = Vec::new();
         for (version, chunk) in pairs {
-            let epoch = self.stored_operation(cx, version).map(|operation| operation.epoch);
-            let secrets = self.keys.storage_secrets(epoch);
+            let epoch = self.replica.stored_operation(cx, version).map(|operation| operation.epoch);
+            let secrets = self.replica.keys.storage_secrets(epoch);
             let reading = &mut self.keepers.reading;
             // A late chunk is requested again. The reads that are under way for it still count.
             let sought = reading.chunks.entry(*chunk).or_default();
@@ -464,7 +464,7 @@ impl Space {
         let Step::Pieces { place: (name, _), parts, .. } = &sought.step else { return };
         let open = || {
             let sealed = parts.iter().map(Part::bytes).collect::<Option<Vec<_>>>()?.concat();
-            sought.secrets.get(name)?.open(&self.keys.storage()?.1, &chunk, &sealed).ok()
+            sought.secrets.get(name)?.open(&self.replica.keys.storage()?.1, &chunk, &sealed).ok()
         };
         if let Some(data) = open() {
             self.end_chunk(cx, chunk, Some(data));

@@ -70,7 +70,7 @@ impl Space {
         let may_take = |keeper: &NodeId| self.keepers.mending.may_send(&segment, keeper);
         let (_, to) = *self.places(&info, &segment, &held, may_take).first()?;
 
-        let cost = |keeper: &NodeId| (*keeper != self.me, avoided.contains(keeper));
+        let cost = |keeper: &NodeId| (*keeper != self.replica.members.me, avoided.contains(keeper));
         let holder = |shard: usize| {
             let all = census.claims.iter().filter(|(_, shards)| *shards & 1 << shard != 0);
             all.map(|(keeper, _)| *keeper).min_by_key(cost)

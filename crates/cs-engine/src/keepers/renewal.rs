@@ -65,7 +65,7 @@ impl Space {
         let mine = self.summary();
         let is_level = self.connected_keepers().iter().all(|keeper| self.links[keeper].is_level(&mine));
         is_level
-            && self.has_opened_all()
+            && self.replica.has_opened_all()
             && self.tree.lacking().files == 0
             && self.tree.conflicts().is_empty()
     }

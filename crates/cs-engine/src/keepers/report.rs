@@ -98,7 +98,7 @@ impl Space {
         safety.unchecked =
             self.folder_is_ready().err().filter(|_| self.files.dir.is_some()).map(|problem| problem.message);
         safety.ignores = RelPath::new(IGNORE_FILE).is_ok_and(|path| self.tree.has(&path));
-        safety.keepers = self.all_keepers().iter().map(|id| self.keeper(id)).collect();
+        safety.keepers = self.replica.members.all_keepers().iter().map(|id| self.keeper(id)).collect();
         safety.no_room = self.no_room_notice();
         safety.warning = self.recovery_warning(cx);
         safety
@@ -136,7 +136,7 @@ impl Space {
     pub(crate) fn has_recent_keeper(&self, cx: &Context) -> bool {
         let is_recent =
             |id| self.seen.of(id).is_some_and(|seen| seen.unix_ms + MOST_PATIENCE_MS > cx.unix_ms());
-        self.all_keepers().iter().any(|id| self.links.contains_key(id) || is_recent(id))
+        self.replica.members.all_keepers().iter().any(|id| self.links.contains_key(id) || is_recent(id))
     }
 
     /// Returns all files and documents.
@@ -175,7 +175,7 @@ impl Space {
     /// Returns when each keeper was last seen, if it had all operations then and passes its audits.
     fn level_keepers(&self) -> Vec<u64> {
         let mine = self.summary();
-        let trusted = self.all_keepers().into_iter().filter(|id| !self.distrusts(id));
+        let trusted = self.replica.members.all_keepers().into_iter().filter(|id| !self.distrusts(id));
         let seen = trusted.filter_map(|id| self.seen.of(&id));
         seen.filter(|seen| seen.summary().is_level_with(&mine)).map(|seen| seen.unix_ms).collect()
     }
@@ -200,7 +200,7 @@ impl Space {
     }
 
     fn bytes_to_repair(&self, cx: &Context) -> u64 {
-        let Some(others) = self.all_keepers().len().checked_sub(1) else { return 0 };
+        let Some(others) = self.replica.members.all_keepers().len().checked_sub(1) else { return 0 };
         let is_weak =
             |node: &Node| self.confirmation(node).is_none_or(|record| others > 0 && record.margin.spare == 0);
         let weak = self.tree.iter().map(|(_, node)| node).filter(is_weak).filter(|node| node.is_settled());
@@ -217,7 +217,7 @@ impl Space {
     ///   the winner.
     fn own_changes(&self) -> BTreeMap<&RelPath, Totals> {
         let refused = self.files.refused.iter().map(|(path, size)| (path, *size));
-        let drafts = self.drafts.iter().map(|(_, draft)| (draft.path(), draft.size()));
+        let drafts = self.replica.drafts.iter().map(|(_, draft)| (draft.path(), draft.size()));
         let lost = self.tree.conflicts().iter().filter_map(|path| {
             let side =
                 self.tree.node(path)?.losers().find(|side| {

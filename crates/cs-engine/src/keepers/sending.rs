@@ -146,7 +146,7 @@ impl Space {
 
     /// Cuts a segment into shards, and sends its info to the keeper of each.
     fn send_segment(&mut self, cx: &mut Context, wanted: Wanted, segment: Segment, load: Load) {
-        let Some((secret, _)) = self.keys.storage() else { return };
+        let Some((secret, _)) = self.replica.keys.storage() else { return };
         let code = self.code_for(wanted, load.bytes);
         let coding = Coding::new(code.data_shards(), code.local_shards(), code.global_shards());
         let coding = coding.expect("every code of cs-erasure is one of cs-store");
@@ -171,7 +171,7 @@ impl Space {
     /// Returns the code that a policy asks for. Without a policy, or with too few keepers for it,
     /// returns the default code: the missing shards would be those that give the safety.
     pub(crate) fn code_of_policy(&self, wanted: Wanted) -> AnyCode {
-        let keepers = self.all_keepers().len();
+        let keepers = self.replica.members.all_keepers().len();
         let wanted = wanted.and_then(|(data, parity)| AnyCode::new(data.into(), 0, parity.into()).ok());
         wanted.filter(|code| code.total_shards() <= keepers).unwrap_or_else(|| AnyCode::for_nodes(keepers))
     }

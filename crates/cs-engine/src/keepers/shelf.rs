@@ -364,7 +364,7 @@ impl Space {
         // The segments of a revoked member stay in use, and must be repaired like all others.
         if object_name(&info.id(), None) != object
             || info.space != self.id
-            || !self.ever_had(&info.maker, Rights::WRITE)
+            || !self.replica.members.ever_had(&info.maker, Rights::WRITE)
             || is_purged
         {
             return Err(Outcome::Refused);

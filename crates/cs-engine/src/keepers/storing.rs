@@ -173,7 +173,7 @@ impl Space {
     pub(crate) fn store_more(&mut self, cx: &mut Context) {
         self.send_segments(cx);
         let may_store = self.files.state == FolderState::Ready && !self.paused && cx.sending.all != Some(0);
-        if !may_store || self.offers().next().is_none() || self.keys.storage().is_none() {
+        if !may_store || self.offers().next().is_none() || self.replica.keys.storage().is_none() {
             // The search begins again when a keeper connects, or when sending is allowed again.
             (self.keepers.storing.search_at, self.keepers.storing.sweep) = (None, None);
             return self.end_search();
@@ -280,7 +280,8 @@ impl Space {
         }
         batch.rest.extend(chunks.refs().iter().map(|chunk| (batch.files.len(), *chunk)));
         // The epoch matters only after a revocation, and finding it costs a read of the store.
-        let operation = self.keys.has_former_storage().then(|| self.stored_operation(cx, &head.id));
+        let operation =
+            self.replica.keys.has_former_storage().then(|| self.replica.stored_operation(cx, &head.id));
         let epoch = operation.flatten().map_or(u64::MAX, |operation| operation.epoch);
         let is_sent = !batch.is_check;
         batch.files.push(File {
@@ -295,7 +296,8 @@ impl Space {
 
     /// Returns the redundancy that the policy of a path asks for.
     fn redundancy(&self, path: &RelPath) -> Wanted {
-        let redundancy = self.graph.policy_at(&self.keys.blind(path)?.ok()?).redundancy?;
+        let redundancy =
+            self.replica.members.graph.policy_at(&self.replica.keys.blind(path)?.ok()?).redundancy?;
         Some((redundancy.data, redundancy.parity))
     }
 
@@ -330,7 +332,8 @@ impl Space {
         {
             bytes += u64::from(chunk.len);
             let epoch = batch.files[file].epoch;
-            let secrets = secrets.entry(epoch).or_insert_with(|| self.keys.storage_secrets_since(epoch));
+            let secrets =
+                secrets.entry(epoch).or_insert_with(|| self.replica.keys.storage_secrets_since(epoch));
             batch.names.extend(secrets.iter().map(|secret| (secret.name(&chunk.id), chunk.id)));
             let new = Looked { chunk, files: Vec::new(), segments: BTreeMap::new() };
             batch.page.entry(chunk.id).or_insert(new).files.push(file);
@@ -401,7 +404,7 @@ impl Space {
     /// Notes which chunks of a page the keepers have. Reads the missing chunks from the folder, if
     /// they can be sent.
     fn read_missing(&mut self, cx: &mut Context) {
-        let may_write = self.rights_of(cx, &cx.me).contains(Rights::WRITE);
+        let may_write = self.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE);
         let Some(mut batch) = self.keepers.storing.batch.take() else { return };
         let least = self.survival_by_policy(batch.wanted);
         let storing = &mut self.keepers.storing;
@@ -476,7 +479,7 @@ impl Space {
         }
         batch.until = cx.now + PATIENCE;
         // If a file has changed, its chunk is missing. The keepers then do not confirm the file.
-        match (data, &mut batch.list, self.keys.storage()) {
+        match (data, &mut batch.list, self.replica.keys.storage()) {
             (Some(data), Some((_, parts)), _) => _ = parts.insert(id, data),
             (Some(data), None, Some((secret, key))) => {
                 self.keepers.sending.push(batch.wanted, &secret.seal(&key, &data));

@@ -178,14 +178,14 @@ impl Node {
     fn ask_for_logs(&mut self, since_ms: u64, severity: Severity) -> BTreeSet<(NodeId, SpaceId)> {
         let mut asked = BTreeSet::new();
         for space in self.spaces.values() {
-            let manages = space.rights_of(&self.cx, &self.cx.me).contains(Rights::MANAGE);
+            let manages = space.replica.members.rights_of(&self.cx, &self.cx.me).contains(Rights::MANAGE);
             let may_ask = |peer: &NodeId| manages || self.is_same_person(peer);
             let links = space.links.iter().filter(|(_, link)| link.can(ABILITY_LOGS));
             asked.extend(links.map(|(peer, _)| *peer).filter(may_ask).map(|peer| (peer, space.id)));
         }
         for (peer, space) in &asked {
             let ask = Message::AskLogs { space: (*space).into(), since_ms, severity: severity as u8 };
-            self.spaces[space].send(&mut self.cx, *peer, Lane::Normal, &ask);
+            self.spaces[space].links.send(&mut self.cx, *peer, Lane::Normal, &ask);
         }
         asked
     }
@@ -211,7 +211,7 @@ impl Node {
         };
         let mut lines: Vec<Noted> = lines.map(noted).collect();
         let lines = lines.split_off(lines.len().saturating_sub(MAX_LINES));
-        space.send(&mut self.cx, peer, Lane::Normal, &Message::Logs { space: id.into(), lines });
+        space.links.send(&mut self.cx, peer, Lane::Normal, &Message::Logs { space: id.into(), lines });
     }
 
     /// Takes the lines of a member. Lines that this device did not ask for are ignored.
@@ -260,7 +260,7 @@ impl Node {
     /// Returns the names of all members, by the short form of their IDs that log lines use. The
     /// lines themselves have no names: other devices must not learn the user's name for a device.
     fn names_by_id(&self) -> BTreeMap<String, String> {
-        let members = self.spaces.values().flat_map(|space| space.graph.members());
+        let members = self.spaces.values().flat_map(|space| space.replica.members.graph.members());
         let named = |(who, _): (NodeId, Rights)| Some((who.short().to_string(), self.cx.name_of(&who)?));
         members.filter_map(named).collect()
     }

@@ -368,11 +368,11 @@ impl Space {
     /// Merges two versions whose contents are all here.
     fn merge_contents(&mut self, cx: &mut Context, path: &RelPath) {
         let rule = self.merging.rules.merging(path);
-        let may_write = self.rights_of(cx, &cx.me).contains(Rights::WRITE);
+        let may_write = self.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE);
         let Some(case) = self.merging.cases.get_mut(path) else { return };
         let (Stage::Reading(reading), Some(plan)) = (&case.stage, case.plans.pop_front()) else { return };
         let merged = if reading.is_complete() { plan.merge(rule, reading) } else { None };
-        let key = self.keys.cutting();
+        let key = self.replica.keys.cutting();
         let Some(made) = merged.zip(key).and_then(|(bytes, key)| plan.file(key, &bytes)) else {
             return self.begin_merge(cx, path);
         };

@@ -106,7 +106,7 @@ impl Space {
                 Shared::Base(id) => (vec![id], left, right),
                 Shared::Crossed(ids) => (ids.to_vec(), left, right),
             };
-            let read = |id: OpId| Some((id, self.content_of(cx, &id).filter(is_mergeable)?));
+            let read = |id: OpId| Some((id, self.replica.content_of(cx, &id).filter(is_mergeable)?));
             let base = base.into_iter().map(read).collect::<Option<Vec<_>>>()?;
             let is_in_it = |head: &&Head| {
                 let is_side = |side: &Head| head.content.same_data(&side.content);
@@ -126,7 +126,9 @@ impl Space {
         let sides = || heads.iter().filter(|head| head.content != Content::Deleted);
         let gives_way = |side: &Head, to: &Head| match past.shared_by(side.id, to.id) {
             _ if side.content.same_data(&to.content) => true,
-            Shared::Base(id) => self.content_of(cx, &id).is_some_and(|base| base.same_data(&side.content)),
+            Shared::Base(id) => {
+                self.replica.content_of(cx, &id).is_some_and(|base| base.same_data(&side.content))
+            }
             _ => false,
         };
         let is_file = |head: &&Head| matches!(head.content, Content::File { .. });
@@ -137,14 +139,14 @@ impl Space {
 
     /// Returns the version graph of a file.
     fn past_of_file(&self, cx: &Context, path: &RelPath) -> Option<Past> {
-        let blind = self.keys.blind(path)?.ok()?;
+        let blind = self.replica.keys.blind(path)?.ok()?;
         let versions = cx.store.document(&self.id, &document_id(KIND_FILE, &blind));
         // A version whose successors were removed could seem to be the last common one.
-        let linked = versions.iter().filter(|operation| !self.shortening.fates.is_replaced(&operation.id()));
+        let linked = versions.iter().filter(|operation| !self.replica.fates.is_replaced(&operation.id()));
         let seen = linked.map(|operation| {
             // A merge names at least two versions, so only such operations are decrypted.
             let is_merge = operation.deps.len() > 1
-                && matches!(self.open_body(operation), Some(Body::File(file)) if file.is_merge());
+                && matches!(self.replica.open_body(operation), Some(Body::File(file)) if file.is_merge());
             let deps = self.tree.behind(&operation.deps);
             (operation.id(), Seen { clock: operation.clock, deps, is_merge })
         });
@@ -160,7 +162,7 @@ impl Space {
         b: &OpId,
     ) -> Option<(OpId, Content)> {
         match self.past_of_file(cx, path)?.shared_by(*a, *b) {
-            Shared::Base(id) => Some((id, self.content_of(cx, &id).filter(is_mergeable)?)),
+            Shared::Base(id) => Some((id, self.replica.content_of(cx, &id).filter(is_mergeable)?)),
             _ => None,
         }
     }

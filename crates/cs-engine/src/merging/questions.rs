@@ -285,7 +285,7 @@ impl Space {
     fn version_before(&self, cx: &Context, path: &RelPath, version: &Head) -> Option<Head> {
         let is_before = |head: &Head| {
             head.clock < version.clock
-                && !self.is_log_end(&head.id)
+                && !self.replica.is_log_end(&head.id)
                 && !head.content.same_data(&version.content)
                 && matches!(head.content, Content::File { .. })
         };
@@ -294,17 +294,17 @@ impl Space {
 
     /// Returns all versions of a file that can be decrypted here, the oldest first.
     pub(crate) fn file_versions(&self, cx: &Context, path: &RelPath) -> Vec<Head> {
-        let Some(Ok(blind)) = self.keys.blind(path) else { return Vec::new() };
+        let Some(Ok(blind)) = self.replica.keys.blind(path) else { return Vec::new() };
         let stored = cx.store.document(&self.id, &document_id(KIND_FILE, &blind));
-        let opened = stored.iter().filter_map(|operation| match self.open_body(operation)? {
+        let opened = stored.iter().filter_map(|operation| match self.replica.open_body(operation)? {
             Body::File(file) => {
                 let (id, author, clock) =
-                    (operation.id(), self.device_of(&operation.author), operation.clock);
+                    (operation.id(), self.replica.members.device_of(&operation.author), operation.clock);
                 Some(Head { id, author, clock, content: file.content })
             }
             Body::Json { .. } => None,
         });
-        let mut versions: Vec<Head> = self.orphans_of(path).cloned().chain(opened).collect();
+        let mut versions: Vec<Head> = self.replica.orphans_of(path).cloned().chain(opened).collect();
         // Drafts are only in the tree.
         let heads = self.tree.node(path).map(|node| node.heads().to_vec()).unwrap_or_default();
         let drafts: Vec<Head> =

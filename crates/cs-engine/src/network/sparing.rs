@@ -69,7 +69,9 @@ impl Node {
             running().flat_map(|space| &space.neighbours.distant).copied().collect();
         distant.retain(|id| {
             !self.together.own_devices.contains(id)
-                && running().all(|space| space.neighbours.distant.contains(id) || !space.is_member(id))
+                && running().all(|space| {
+                    space.neighbours.distant.contains(id) || !space.replica.members.is_member(id)
+                })
         });
         self.discovery.distant = distant;
     }

@@ -53,7 +53,7 @@ impl Space {
             let who = counted.join(" and ");
             doubts.insert(0, format!("only {who} may have it, and {copies} copies are wanted"));
         }
-        if devices < self.other_devices().count() {
+        if devices < self.replica.members.other_devices().count() {
             doubts.push("more devices are being dialled, so try again in 10 s".to_owned());
         }
 

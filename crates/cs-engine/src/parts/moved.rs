@@ -147,7 +147,11 @@ impl Space {
 
     /// Returns what a path held before this version.
     fn content_before(&self, cx: &Context, version: &OpId) -> Option<Content> {
-        self.stored_operation(cx, version)?.deps.iter().find_map(|before| self.content_of(cx, before))
+        self.replica
+            .stored_operation(cx, version)?
+            .deps
+            .iter()
+            .find_map(|before| self.replica.content_of(cx, before))
     }
 
     pub(crate) fn on_moved_timeout(&mut self, cx: &mut Context) {

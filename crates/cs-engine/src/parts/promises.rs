@@ -85,7 +85,7 @@ impl Promises {
 
 impl Space {
     pub(crate) fn say_freeing(&self, cx: &mut Context, peer: NodeId, what: Freeing) {
-        self.send(cx, peer, Lane::Normal, &Message::Freeing { space: self.id.into(), what });
+        self.links.send(cx, peer, Lane::Normal, &Message::Freeing { space: self.id.into(), what });
     }
 
     pub(crate) fn on_freeing(&mut self, cx: &mut Context, peer: NodeId, what: Freeing) -> Result<(), Fault> {
@@ -131,7 +131,9 @@ impl Space {
         if !self.files.is_open() || self.ends_at.is_some() || !self.may_read(cx, peer, version) {
             return None;
         }
-        let Body::File(file) = self.open_body(&*self.stored_operation(cx, version)?)? else { return None };
+        let Body::File(file) = self.replica.open_body(&*self.replica.stored_operation(cx, version)?)? else {
+            return None;
+        };
         let node = self.tree.node(&file.path)?;
         let is_readable = !self.files.is_stuck(&file.path) && !self.files.cannot_reach(&file.path);
         let is_here = !node.on_disk.is_empty() && node.is_settled() && is_readable;
@@ -170,7 +172,7 @@ impl Space {
                 Some((NodeId::from_bytes(peer).ok()?, OpId::from_bytes(version.try_into().ok()?)))
             });
             let path = promise.and_then(|(_, version)| {
-                match self.open_body(&*self.stored_operation(cx, &version)?)? {
+                match self.replica.open_body(&*self.replica.stored_operation(cx, &version)?)? {
                     Body::File(file) => Some(file.path),
                     Body::Json { .. } => None,
                 }

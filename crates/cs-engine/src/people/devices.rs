@@ -190,9 +190,12 @@ impl Node {
         for space in self.spaces.values_mut() {
             for statement in log.statements() {
                 let action = statement.carried();
-                let is_there = space.graph.statements().any(|known| known.value().action == action);
+                let is_there =
+                    space.replica.members.graph.statements().any(|known| known.value().action == action);
                 // This device can publish only in spaces of which it is a member.
-                if !is_there && space.graph.members().iter().any(|(member, _)| *member == self.cx.me) {
+                if !is_there
+                    && space.replica.members.graph.members().iter().any(|(member, _)| *member == self.cx.me)
+                {
                     space.state(&mut self.cx, action)?;
                 }
             }

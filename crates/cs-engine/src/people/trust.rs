@@ -86,7 +86,11 @@ impl Space {
         let is_due =
             |link: &&Link| link.rights.contains(Rights::READ) && link.told_names != Some(cx.names_heard);
         let told = &self.links.get(peer).filter(is_due)?.named;
-        let others = self.members_without_spare_keys().filter(|(who, _)| who != peer && !told.contains(who));
+        let others = self
+            .replica
+            .members
+            .members_without_spare_keys()
+            .filter(|(who, _)| who != peer && !told.contains(who));
         let names: Vec<(NodeId, String)> =
             others.filter_map(|(who, _)| Some((who, cx.own_name_of(&who)?))).take(MAX_IDS).collect();
         let link = self.links.get_mut(peer)?;
@@ -104,7 +108,9 @@ impl Space {
     /// from the member itself is more reliable.
     pub(crate) fn hear_names(&self, cx: &mut Context, names: Vec<DeviceName>) {
         for DeviceName { node, name } in names.into_iter().take(MAX_IDS) {
-            let who = NodeId::from_bytes(&node.0).ok().filter(|who| *who != cx.me && self.is_member(who));
+            let who = NodeId::from_bytes(&node.0)
+                .ok()
+                .filter(|who| *who != cx.me && self.replica.members.is_member(who));
             if let Some(who) = who.filter(|who| cx.own_name_of(who).is_none()) {
                 cx.hear_name(&who, &name);
             }
@@ -118,7 +124,7 @@ impl Node {
         let id = self.find(named)?;
         let (names, mut web) = (self.cx.petnames(), self.web_of_trust());
         let mut members = self.spaces[&id].members(&self.cx);
-        let (warnings, keys) = (self.claims.warnings(), self.spaces[&id].recovery_keys());
+        let (warnings, keys) = (self.claims.warnings(), self.spaces[&id].replica.members.recovery_keys());
         for member in &mut members {
             if let Ok(node) = member.node.parse() {
                 describe(&self.cx, member, &node, &names, &mut web);
@@ -219,7 +225,12 @@ impl Node {
         })?;
         let shared: Vec<SpaceId> = match named {
             Some(_) => vec![self.find(named)?],
-            None => self.spaces.values().filter(|s| is_member(&s.graph, &subject)).map(|s| s.id).collect(),
+            None => self
+                .spaces
+                .values()
+                .filter(|s| is_member(&s.replica.members.graph, &subject))
+                .map(|s| s.id)
+                .collect(),
         };
         let mut told = 0;
         for id in shared {
@@ -246,7 +257,7 @@ impl Node {
             let _ = web.insert_person(statement);
         }
         for space in self.spaces.values() {
-            web.gather(&space.graph);
+            web.gather(&space.replica.members.graph);
         }
         web
     }
@@ -264,7 +275,7 @@ impl Node {
         let only = named.map(|_| self.find(named)).transpose()?;
         let spaces = self.spaces.values().filter(|space| only.is_none_or(|only| only == space.id));
         let fits = |who: &NodeId| !node.is_empty() && who.to_string().starts_with(node);
-        let all = spaces.flat_map(|space| space.graph.members()).map(|(who, _)| who);
+        let all = spaces.flat_map(|space| space.replica.members.graph.members()).map(|(who, _)| who);
         let (called, others): (Vec<NodeId>, Vec<NodeId>) =
             all.partition(|who| self.cx.names_of(who).any(|name| name.eq_ignore_ascii_case(node)));
         let mut members = if called.is_empty() { others.into_iter().filter(fits).collect() } else { called };

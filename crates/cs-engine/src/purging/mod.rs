@@ -86,8 +86,8 @@ impl Space {
     /// Deletes a path, and orders all devices to remove its old versions. An order that already
     /// covers everything there is not repeated.
     pub(crate) fn order_purge(&mut self, cx: &mut Context, path: &RelPath) -> Result<(), Fault> {
-        let blind = self.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
-        if !self.graph.rights(&cx.me, &blind, cx.unix_ms()).contains(Rights::MANAGE) {
+        let blind = self.replica.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
+        if !self.replica.members.graph.rights(&cx.me, &blind, cx.unix_ms()).contains(Rights::MANAGE) {
             return Err(Fault::Forbidden);
         }
         let is_covered = self.tree.below(path).all(|(_, node)| {
@@ -108,11 +108,11 @@ impl Space {
     /// Returns the other paths that have or had the same content as this path, and are not purged.
     /// Reads all operations.
     pub(crate) fn other_places(&self, cx: &Context, path: &RelPath) -> BTreeSet<RelPath> {
-        let file = |operation: Signed<Operation>| match self.open_body(&operation)? {
+        let file = |operation: Signed<Operation>| match self.replica.open_body(&operation)? {
             Body::File(file) if file.content.size() > 0 => Some((file.content.refs().to_vec(), file.path)),
             _ => None,
         };
-        let own = cx.store.operations_under(&self.id, &self.prefix_of(path));
+        let own = cx.store.operations_under(&self.id, &self.replica.prefix_of(path));
         let purged: BTreeMap<_, _> = own.into_iter().filter_map(file).collect();
         let all = cx.store.locations(&self.id).into_iter().filter_map(|at| cx.store.operation_at(&at));
         let others = all.filter(|it| !self.purging.covers(&it.path, it.clock)).filter_map(file);
@@ -140,7 +140,7 @@ impl Space {
     fn send_notes(&self, cx: &mut Context, peer: NodeId, notes: Vec<ByteVec>) {
         let Some(link) = self.links.get(&peer) else { return };
         if link.can(ABILITY_PURGING) && !link.rights.is_empty() && !notes.is_empty() {
-            self.send(cx, peer, Lane::Normal, &Message::Purging { space: self.id.into(), notes });
+            self.links.send(cx, peer, Lane::Normal, &Message::Purging { space: self.id.into(), notes });
         }
     }
 
@@ -167,13 +167,16 @@ impl Space {
                 return Err(Fault::OtherSpace);
             }
             let counts = match &note.says {
-                PurgeSays::Order { path, .. } => {
-                    self.graph.rights(&note.signer, path, cx.unix_ms()).contains(Rights::MANAGE)
-                }
+                PurgeSays::Order { path, .. } => self
+                    .replica
+                    .members
+                    .graph
+                    .rights(&note.signer, path, cx.unix_ms())
+                    .contains(Rights::MANAGE),
                 PurgeSays::Done { order } => {
                     self.purging.orders().any(|known| known.id == *order)
                         && !self.purging.is_done(&note.signer, order)
-                        && !self.rights_of(cx, &note.signer).is_empty()
+                        && !self.replica.members.rights_of(cx, &note.signer).is_empty()
                 }
             };
             if counts && !self.purging.notes.contains_key(&note.id()) {
@@ -196,7 +199,7 @@ impl Space {
         self.purging.look_at = None;
         let is_open = |order: &Order| !self.purging.is_done(&cx.me, &order.id);
         let open: Vec<Order> = self.purging.orders().filter(is_open).collect();
-        if open.is_empty() || self.keys.is_empty() || self.keeps.is_some() {
+        if open.is_empty() || self.replica.keys.is_empty() || self.keeps.is_some() {
             return;
         }
         self.purging.look_at = Some(cx.now + LOOK_EVERY);
@@ -241,7 +244,7 @@ impl Space {
     /// Returns the plain form of a blinded path, if this device knows any file there.
     fn path_of(&self, blind: &BlindPath) -> Option<RelPath> {
         let (path, _) = self.tree.iter().find(|(path, _)| {
-            self.keys.blind(path).and_then(Result::ok).is_some_and(|below| blind.is_prefix_of(&below))
+            self.replica.keys.blind(path).and_then(Result::ok).is_some_and(|below| blind.is_prefix_of(&below))
         })?;
         let is_it = |above: &RelPath| above.components().count() == blind.depth();
         if is_it(&path) { Some(path) } else { path.ancestors().find(is_it) }
@@ -268,7 +271,7 @@ impl Space {
 
     /// Lists the orders, the newest first, each with the members that have carried it out.
     pub(crate) fn list_purges(&self, cx: &Context) -> Vec<api::Purge> {
-        let recovery_keys = self.recovery_keys();
+        let recovery_keys = self.replica.members.recovery_keys();
         let purge = |order: &Order| {
             let member = |(node, rights): (NodeId, Rights)| {
                 let link = self.links.get(&node);
@@ -292,7 +295,7 @@ impl Space {
             let is_listed = |(node, rights): &(NodeId, Rights)| {
                 !recovery_keys.contains(node) && (rights.contains(Rights::READ) || order.by == cx.me)
             };
-            let members = self.members_without_spare_keys().filter(is_listed);
+            let members = self.replica.members.members_without_spare_keys().filter(is_listed);
             build!(api::Purge {
                 path: self.path_of(&order.path).map_or_else(String::new, |path| show(&path)),
                 unix_ms: order.until >> 16,

@@ -126,10 +126,10 @@ impl Space {
         base: Vec<OpId>,
         (text, exec): (&[u8], bool),
     ) -> Result<(), Problem> {
-        if !self.rights_of(cx, &cx.me).contains(Rights::WRITE) {
+        if !self.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE) {
             return Err(Fault::Forbidden.into());
         }
-        let key = self.keys.cutting().ok_or(Fault::NoKey)?;
+        let key = self.replica.keys.cutting().ok_or(Fault::NoKey)?;
         if !self.files.is_open() {
             return Err(Problem::new(
                 ProblemCode::Folder,

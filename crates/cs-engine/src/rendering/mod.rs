@@ -281,7 +281,7 @@ impl Space {
     fn is_void(&self, cx: &Context, shown: &Shown) -> bool {
         !shown.seen().is_empty()
             && shown.seen().iter().all(|change| self.tree.is_void(change))
-            && self.rights_of(cx, &cx.me).contains(Rights::READ)
+            && self.replica.members.rights_of(cx, &cx.me).contains(Rights::READ)
     }
 
     /// Notes that the file at this path may differ from its document.
@@ -295,7 +295,7 @@ impl Space {
     fn render(&mut self, cx: &mut Context, path: &RelPath) -> Option<ToPlace> {
         // After a start, this device may not know the newest changes. So it makes no new file
         // before another member has sent them.
-        let is_early = !self.knows_past(cx) && self.drafts.of(path).is_empty();
+        let is_early = !self.knows_past(cx) && self.replica.drafts.of(path).is_empty();
         let is_doubted = self.rendering.doubted.remove(path);
         let has_room = self.check_room(path);
         let shown = self.rendering.shown.get(path);
@@ -317,7 +317,7 @@ impl Space {
             }
             return None;
         };
-        let is_current = shown.says(&self.version_now(path)) && self.drafts.of(path).is_empty();
+        let is_current = shown.says(&self.version_now(path)) && self.replica.drafts.of(path).is_empty();
         if !is_current || is_doubted {
             let content = shown.content.clone();
             self.read_text(cx, path, content, None);
@@ -344,7 +344,7 @@ impl Space {
         }
         let exec = matches!(before, Some(Content::File { exec: true, .. }));
         let mtime_ns = self.documents.entry(path).map_or(0, Entry::mtime_ns);
-        let made = Made::new(self.keys.cutting()?, &text, exec, mtime_ns);
+        let made = Made::new(self.replica.keys.cutting()?, &text, exec, mtime_ns);
         let shown = self.describe(cx, path, (&value, true), made.content.clone());
         let versions = vec![shown.id];
         self.rendering.begin(path, Job::Placing { shown: Box::new(shown), until: cx.now + PATIENCE });
@@ -359,7 +359,7 @@ impl Space {
             return None;
         }
         let value = self.document(cx, path).ok()?.value(Path::root())?;
-        let is_last = match self.drafts.of(path).last().map(|(_, draft)| &draft.edit) {
+        let is_last = match self.replica.drafts.of(path).last().map(|(_, draft)| &draft.edit) {
             Some(Edit::Document { value: last, .. }) => last.as_ref() == Some(&value),
             _ => true,
         };

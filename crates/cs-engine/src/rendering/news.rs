@@ -58,7 +58,8 @@ impl Space {
     fn holds_text(&mut self, cx: &Context, path: &RelPath, versions: &[OpId]) -> bool {
         // The node stopped while it read the file of a draft as a text. The document replaces that
         // file, which then stays among the old versions.
-        let was_draft = self.documents.entry(path).is_some() && self.drafts.resolve(versions).is_empty();
+        let was_draft =
+            self.documents.entry(path).is_some() && self.replica.drafts.resolve(versions).is_empty();
         if was_draft {
             self.note_unknown(versions);
         }

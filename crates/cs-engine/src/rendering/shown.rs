@@ -113,7 +113,8 @@ impl Space {
         (value, is_current): (&Value, bool),
         content: Content,
     ) -> Shown {
-        let (version, is_said) = (self.version_now(path), is_current && self.drafts.of(path).is_empty());
+        let (version, is_said) =
+            (self.version_now(path), is_current && self.replica.drafts.of(path).is_empty());
         let mut shown = Shown {
             id: OpId::from_bytes([0; 32]),
             content,
@@ -200,7 +201,7 @@ impl Space {
         if let Some(value) = &shown.value {
             return Some(Value::clone(value));
         }
-        if self.drafts.of(path).is_empty()
+        if self.replica.drafts.of(path).is_empty()
             && self.documents.entry(path).is_some()
             && shown.says(&self.version_now(path))
         {

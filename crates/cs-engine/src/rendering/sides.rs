@@ -100,8 +100,9 @@ impl Space {
         }
         let Actor(actor) = author;
         let is_theirs = |device: NodeId| author.is_of(Actor(*device.as_bytes()));
-        let newest = changes.iter().rev().find(|change| is_theirs(self.device_of(&change.author)));
-        let author = newest.map(|change| self.device_of(&change.author));
+        let newest =
+            changes.iter().rev().find(|change| is_theirs(self.replica.members.device_of(&change.author)));
+        let author = newest.map(|change| self.replica.members.device_of(&change.author));
         let version = Version {
             id: newest.map(|change| change.id().to_string()).unwrap_or_default(),
             author: author.map(|author| author.to_string()).unwrap_or_default(),
@@ -147,7 +148,7 @@ impl Space {
             self.documents
                 .entry(path)
                 .and_then(|entry| entry.author)
-                .is_some_and(|author| self.is_own(&author))
+                .is_some_and(|author| self.replica.members.is_own(&author))
         };
         let choice = |path: &RelPath| match self.merge_rule(path) {
             Rule::Newest => Some((path.clone(), "newest")),
@@ -157,7 +158,7 @@ impl Space {
         for (path, keep) in
             self.documents.in_conflict.iter().filter(is_mine).filter_map(choice).collect::<Vec<_>>()
         {
-            if self.may_sign(cx) && self.rights_of(cx, &cx.me).contains(Rights::WRITE) {
+            if self.may_sign(cx) && self.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE) {
                 // If this fails, the conflict stays for a person.
                 let _ = self.choose_side(cx, &path, keep);
             }
@@ -239,9 +240,11 @@ impl Space {
         let value = json::from_document(&value);
         let version = Version {
             id: change.map(|change| change.id().to_string()).unwrap_or_default(),
-            author: change.map(|change| self.device_of(&change.author).to_string()).unwrap_or_default(),
-            by: change.and_then(|change| cx.name_of(&self.device_of(&change.author))),
-            mine: change.is_none_or(|change| self.is_own(&change.author)),
+            author: change
+                .map(|change| self.replica.members.device_of(&change.author).to_string())
+                .unwrap_or_default(),
+            by: change.and_then(|change| cx.name_of(&self.replica.members.device_of(&change.author))),
+            mine: change.is_none_or(|change| self.replica.members.is_own(&change.author)),
             unix_ms: change.map_or(0, |change| change.clock >> 16),
             what: value.to_string(),
         };

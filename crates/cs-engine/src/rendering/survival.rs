@@ -57,11 +57,14 @@ impl Space {
         for place in places {
             let having = sides.iter().filter(|(_, side)| side.kind(&place).is_some());
             let having: BTreeSet<OpId> = having.map(|(edit, _)| *edit).collect();
-            let newest = having.iter().filter_map(|id| self.stored_operation(cx, id));
+            let newest = having.iter().filter_map(|id| self.replica.stored_operation(cx, id));
             let newest = newest.max_by_key(|edit| (edit.clock, edit.id()));
             let is_inside = whole.last().is_some_and(|(outer, _)| place.0.starts_with(&outer.0));
             let was_removed = having.len() < edits.len() || place == Path::root();
-            if is_inside || !was_removed || !newest.is_some_and(|edit| self.is_own(&edit.author)) {
+            if is_inside
+                || !was_removed
+                || !newest.is_some_and(|edit| self.replica.members.is_own(&edit.author))
+            {
                 continue;
             }
             if !together.iter().any(|(heads, _)| *heads == having) {

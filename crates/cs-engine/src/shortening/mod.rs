@@ -32,7 +32,7 @@ use crate::space::keys::document_id;
 use crate::space::{Body, Link, Space};
 use choice::{Age, Version};
 use cs_folder::{Access, FileVersion};
-use cs_proto::wire::{Fate, Listed, MAX_LISTED, SHORTENING};
+use cs_proto::wire::{Listed, MAX_LISTED, SHORTENING};
 
 /// The shortest retention time. Folders keep the content of old versions this long.
 pub(crate) const LEAST_DAYS: u32 = 30;
@@ -62,7 +62,6 @@ const MANY: usize = 100_000;
 /// The state of the shortening of a space's history.
 #[derive(Debug, Default)]
 pub(crate) struct Shortening {
-    pub(crate) fates: Fates,
     /// The lists from which `fates` was made.
     lists: Lists,
     /// For each file, the clock of the newest version that names a missing one of a void list.
@@ -74,39 +73,41 @@ pub(crate) struct Shortening {
 impl Space {
     /// Reads the lists of managers again. Returns whether they have changed.
     pub(crate) fn review_fates(&mut self, cx: &mut Context) -> bool {
-        if self.may_invite(cx).is_ok() && self.retention().values().any(|days| *days > 0) {
+        if self.replica.members.may_invite(cx).is_ok() && self.retention().values().any(|days| *days > 0) {
             at_the_latest(&mut self.shortening.look_at, cx.now + SOON);
         }
-        let lists = Lists::of(&self.graph);
+        let lists = Lists::of(&self.replica.members.graph);
         if lists == self.shortening.lists {
             return false;
         }
-        let fates = Fates::new(&self.graph, &lists);
+        let fates = Fates::new(&self.replica.members.graph, &lists);
         self.shortening.lists = lists;
-        let has_changed = fates != self.shortening.fates;
+        let has_changed = fates != self.replica.fates;
         if has_changed {
             cx.store.hide(self.id, fates.removed.clone());
-            self.shortening.fates = fates;
+            self.replica.fates = fates;
         }
         has_changed
     }
 
     /// Returns the retention times in days, by the path for which they were set. 0 is for ever.
     fn retention(&self) -> BTreeMap<BlindPath, u32> {
-        let policies = self.stated_policies().into_iter();
+        let policies = self.replica.members.stated_policies().into_iter();
         policies.filter_map(|(prefix, policy)| Some((prefix, policy.retention_days?))).collect()
     }
 
     /// Lists the versions that are older than their retention time, if there are enough of them.
     pub(crate) fn on_shortening_timeout(&mut self, cx: &mut Context) {
-        if self.shortening.look_at.take_if(|at| *at <= cx.now).is_none() || self.may_invite(cx).is_err() {
+        if self.shortening.look_at.take_if(|at| *at <= cx.now).is_none()
+            || self.replica.members.may_invite(cx).is_err()
+        {
             return;
         }
         if !self.may_shorten(cx) {
             self.shortening.look_at = Some(cx.now + AGAIN_AFTER);
             return;
         }
-        let least = LEAST_ENTRIES.max(self.count_operations() / SHARE).min(MOST_ENTRIES / 2);
+        let least = LEAST_ENTRIES.max(self.replica.count_operations() / SHARE).min(MOST_ENTRIES / 2);
         let list = if self.count_replaced() < least { Vec::new() } else { self.old_versions(cx) };
         if list.len() >= least {
             let action = |part| Action::Extension { kind: SHORTENING, body: Listed::encode_all(part) };
@@ -120,7 +121,7 @@ impl Space {
 
     /// Whether a connected member passes `test`, or there is no other member.
     fn has_witness(&self, cx: &Context, test: impl Fn(&Link) -> bool) -> bool {
-        self.members_without_spare_keys().all(|(who, _)| who == cx.me)
+        self.replica.members.members_without_spare_keys().all(|(who, _)| who == cx.me)
             || self.links.values().any(|link| !link.rights.is_empty() && test(link))
     }
 
@@ -129,24 +130,25 @@ impl Space {
     fn may_shorten(&mut self, cx: &Context) -> bool {
         let mine = self.summary();
         let is_shared = self.has_witness(cx, |link| link.is_level(&mine));
-        let has_room = self.graph.len() < MAX_STATEMENTS / 8 && self.shortening.fates.gone() < MOST_GONE;
+        let has_room =
+            self.replica.members.graph.len() < MAX_STATEMENTS / 8 && self.replica.fates.gone() < MOST_GONE;
         is_shared && has_room && self.too_old_to_shorten().next().is_none() && self.may_sign(cx)
     }
 
     /// Returns the members that ran a version without shortening when they were last connected.
     fn too_old_to_shorten(&self) -> impl Iterator<Item = NodeId> {
-        let members = self.members_without_spare_keys().map(|(who, _)| who);
+        let members = self.replica.members.members_without_spare_keys().map(|(who, _)| who);
         members.filter(|who| self.seen.of(who).is_some_and(|seen| seen.can_shorten != Some(true)))
     }
 
     /// Returns about how many operations are not the newest of their path.
     fn count_replaced(&self) -> usize {
-        self.count_operations().saturating_sub(self.tree.len() + self.documents.list.count_of_users())
+        self.replica.count_operations().saturating_sub(self.tree.len() + self.documents.list.count_of_users())
     }
 
     /// Reads the whole history, and returns the entries of the next round.
     fn old_versions(&self, cx: &Context) -> Vec<Listed> {
-        let (retention, odd, mut list) = (self.retention(), self.odd_documents(), Vec::new());
+        let (retention, odd, mut list) = (self.retention(), self.replica.odd_documents(), Vec::new());
         let locations = cx.store.locations(&self.id);
         let mut operations = locations.iter().filter_map(|at| cx.store.operation_at(at)).peekable();
         while let Some(first) = operations.next() {
@@ -171,20 +173,21 @@ impl Space {
     /// Describes an operation for [`choice`]. It is old if it is dated before `before`.
     fn version(&self, operation: &Signed<Operation>, before: u64) -> Version {
         let id = operation.id();
-        let is_old = operation.unix_ms() < before && self.verdict(&operation.facts(id)) == Verdict::Valid;
-        let age = match is_old.then(|| self.open_body(operation)).flatten() {
+        let is_old =
+            operation.unix_ms() < before && self.replica.verdict(&operation.facts(id)) == Verdict::Valid;
+        let age = match is_old.then(|| self.replica.open_body(operation)).flatten() {
             Some(Body::File(file)) if file.access().unwrap_or_default() == self.tree.access(&id) => Age::Old,
             Some(Body::File(_)) => Age::Dependent,
             _ => Age::Young,
         };
-        let fate = self.shortening.fates.of(&id);
+        let fate = self.replica.fates.of(&id);
         Version { id, author: operation.author, deps: operation.deps.clone(), fate, age }
     }
 
     /// Makes a new version state its readers if it inherits restricted ones, since the versions
     /// before it may be removed. An edit of a removed version gets the readers of the present one.
     pub(crate) fn stating_access(&self, file: FileVersion, deps: &[OpId]) -> FileVersion {
-        let fates = &self.shortening.fates;
+        let fates = &self.replica.fates;
         let is_late = fates.gone() > 0 && deps.iter().all(|dep| fates.is_replaced(dep));
         let access = match self.tree.node(&file.path) {
             Some(node) if is_late => self.tree.inherited_access(&node.winning()),
@@ -193,29 +196,18 @@ impl Space {
         if file.access().is_none() && access != Access::default() { file.with_access(access) } else { file }
     }
 
-    /// Whether versions before this one were removed.
-    pub(crate) fn is_first_left(&self, id: &OpId) -> bool {
-        self.shortening.fates.of(id) == Some(Fate::First)
-    }
-
-    /// Whether a version is older than versions that were removed. It is then not the version
-    /// before the next one that is stored.
-    pub(crate) fn is_log_end(&self, id: &OpId) -> bool {
-        self.shortening.fates.of(id) == Some(Fate::LogEnd)
-    }
-
     /// Reports a long history without a retention time, or why the history is not shortened.
     pub(crate) fn shortening_notice(&self, cx: &Context) -> Option<String> {
         let is_limited = self.retention().values().any(|days| *days > 0);
         let replaced = self.count_replaced();
         match self.too_old_to_shorten().next().map(|who| cx.called(&who)) {
-            Some(old) if self.shortening.fates.gone() > 0 => Some(format!(
+            Some(old) if self.replica.fates.gone() > 0 => Some(format!(
                 "{old} runs an older cosync, and cannot get files whose history was shortened. Upgrade it."
             )),
             Some(old) if is_limited => Some(format!(
                 "The history is not shortened until {old} has connected with a newer cosync, or is revoked."
             )),
-            _ if self.may_invite(cx).is_err() => None,
+            _ if self.replica.members.may_invite(cx).is_err() => None,
             _ if is_limited && !self.has_witness(cx, |link| link.overlap.is_none()) => Some(
                 "The history is shortened only while a keeper, or another device that lists all files, is connected."
                     .to_owned(),

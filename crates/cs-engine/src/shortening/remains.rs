@@ -22,22 +22,22 @@ impl Space {
     /// know what its folder holds.
     pub(crate) fn removed_in_use(&self) -> Option<BTreeSet<OpId>> {
         let held = self.tree.iter().flat_map(|(_, node)| node.on_disk);
-        let used = held.chain(self.drafts.iter().flat_map(|(_, draft)| &draft.deps).copied());
-        let removed = used.filter(|id| self.shortening.fates.removed.contains(id));
+        let used = held.chain(self.replica.drafts.iter().flat_map(|(_, draft)| &draft.deps).copied());
+        let removed = used.filter(|id| self.replica.fates.removed.contains(id));
         matches!(self.files.state, FolderState::None | FolderState::Ready).then(|| removed.collect())
     }
 
     /// Returns the removed versions that the folder holds at a path.
     pub(crate) fn removed_on_disk(&self, cx: &Context, path: &RelPath) -> Vec<(OpId, Content)> {
         let held = self.tree.node(path).into_iter().flat_map(|node| &node.on_disk);
-        let removed = held.filter(|id| self.shortening.fates.removed.contains(id));
-        removed.filter_map(|id| Some((*id, self.content_of(cx, id)?))).collect()
+        let removed = held.filter(|id| self.replica.fates.removed.contains(id));
+        removed.filter_map(|id| Some((*id, self.replica.content_of(cx, id)?))).collect()
     }
 
     /// Notes that the folder has replaced the file at a path. If that was a removed version, it can
     /// still be restored from the old versions.
     pub(crate) fn note_removed_replaced(&mut self, cx: &Context, path: &RelPath) {
-        if self.shortening.fates.gone() == 0 {
+        if self.replica.fates.gone() == 0 {
             return;
         }
         let files =
@@ -54,7 +54,7 @@ impl Space {
     /// Whether an old version in the folder was removed from the history, and is about to be deleted.
     pub(crate) fn is_expired(&self, cx: &Context, id: &OpId, kept_unix_ms: u64) -> bool {
         let age = Duration::from_millis(cx.unix_ms().saturating_sub(kept_unix_ms));
-        self.shortening.fates.removed.contains(id) && age >= DAY * LEAST_DAYS
+        self.replica.fates.removed.contains(id) && age >= DAY * LEAST_DAYS
     }
 
     /// Returns the versions that a version of a file replaces. `None` if it was replaced itself.
@@ -62,12 +62,12 @@ impl Space {
     /// A void list is believed only where the history has a gap: a version that names a missing one
     /// replaces the earlier versions in that list.
     pub(crate) fn replaced_by(&mut self, operation: &Signed<Operation>, path: &RelPath) -> Option<Vec<OpId>> {
-        let (fates, mut replaced) = (&self.shortening.fates, operation.deps.clone());
+        let (fates, mut replaced) = (&self.replica.fates, operation.deps.clone());
         let gap = self.shortening.gaps.get(&operation.document).copied().unwrap_or(0);
         if operation.clock < gap && fates.is_said_replaced(&operation.id()) {
             return None;
         }
-        if replaced.iter().any(|dep| fates.is_said_replaced(dep) && !self.knows(dep)) {
+        if replaced.iter().any(|dep| fates.is_said_replaced(dep) && !self.replica.knows(dep)) {
             let heads = self.tree.node(path).map(Node::heads).unwrap_or_default().iter();
             let earlier =
                 heads.filter(|head| head.clock < operation.clock && fates.is_said_replaced(&head.id));

@@ -88,7 +88,8 @@ impl Space {
             let is_empty = node.winner().is_none_or(|head| head.content.size() == 0);
             is_empty || !node.on_disk.is_empty() || keepers_count && self.confirmation(node).is_some()
         };
-        self.other_devices().any(keeps_all) || self.tree.below(path).all(|(_, node)| is_stored(node))
+        self.replica.members.other_devices().any(keeps_all)
+            || self.tree.below(path).all(|(_, node)| is_stored(node))
     }
 
     fn absent_entry(&self, node: &Node) -> Option<AbsentEntry> {

@@ -201,7 +201,7 @@ impl Space {
     pub(crate) fn trim_documents(&mut self, cx: &mut Context) {
         let mut all = std::mem::take(&mut self.documents.open);
         for (path, open) in all.iter_mut().filter(|(_, open)| open.is_due()) {
-            let is_signed = self.drafts.of(path).is_empty() && self.counts_fully(path);
+            let is_signed = self.replica.drafts.of(path).is_empty() && self.counts_fully(path);
             open.trim(|document| if is_signed { self.store_snapshot(cx, path, document) } else { 0 });
         }
         self.documents.open = all;
@@ -240,7 +240,7 @@ impl Space {
     /// Rebuilds a document with its drafts. Also returns how many stored changes were applied.
     pub(crate) fn read_document(&self, cx: &Context, path: &RelPath) -> Result<(Document, usize), Fault> {
         let (mut document, changes) = self.read_signed(cx, path)?;
-        for (_, draft) in self.drafts.of(path) {
+        for (_, draft) in self.replica.drafts.of(path) {
             // The draft is visible only on this device. The change for others is made when it is
             // signed.
             let shown = match &draft.edit {
@@ -277,9 +277,9 @@ impl Space {
         cx: &'a Context,
         path: &RelPath,
     ) -> Result<impl Iterator<Item = Signed<Operation>> + use<'a>, Fault> {
-        let blind = self.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
+        let blind = self.replica.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
         let changes = cx.store.each_of_document(&self.id, document_id(KIND_JSON, &blind));
-        Ok(changes.filter(|change| !self.early.contains(&change.id())))
+        Ok(changes.filter(|change| !self.replica.early.contains(&change.id())))
     }
 
     /// Returns the changes of a document that do not count now.
@@ -287,7 +287,7 @@ impl Space {
         if self.documents.hidden.is_empty() {
             return Ok(BTreeSet::new());
         }
-        let blind = self.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
+        let blind = self.replica.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
         Ok(self.documents.hidden.get(&document_id(KIND_JSON, &blind)).cloned().unwrap_or_default())
     }
 
@@ -302,7 +302,7 @@ impl Space {
     /// document since.
     pub(crate) fn is_at_version(&self, path: &RelPath, name: &str) -> bool {
         self.documents.entry(path).is_some()
-            && self.drafts.of(path).is_empty()
+            && self.replica.drafts.of(path).is_empty()
             && self.version_now(path).to_string() == name
     }
 
@@ -349,7 +349,10 @@ impl Space {
         since: &BTreeSet<OpId>,
     ) -> Result<(Document, Vec<OpId>), Fault> {
         let History { start: mut document, mut heads, changes } = self.history_for(cx, path, since)?;
-        let own = changes.iter().filter(|change| self.is_own(&change.author)).map(|change| change.id());
+        let own = changes
+            .iter()
+            .filter(|change| self.replica.members.is_own(&change.author))
+            .map(|change| change.id());
         let seen = since.iter().copied().chain(own).collect();
         let hidden = self.hidden_changes(path)?;
         let past = past(&changes, seen);
@@ -372,7 +375,7 @@ impl Space {
         document: &mut Document,
         operation: &Signed<Operation>,
     ) {
-        let Some(Body::Json { change, .. }) = self.open_body(operation) else { return };
+        let Some(Body::Json { change, .. }) = self.replica.open_body(operation) else { return };
         // A change that does not apply is a mistake of its author, and changes nothing else.
         let _ = match hidden.contains(&operation.id()) {
             false => document.apply(&change),
@@ -498,9 +501,9 @@ impl Space {
         changes: Vec<Vec<u8>>,
         mut deps: Vec<OpId>,
     ) -> Result<(), Fault> {
-        let blind = self.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
+        let blind = self.replica.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
         let own_end = self.own_end(cx, document_id(KIND_JSON, &blind)).map(|end| end.id);
-        let mut clock = self.latest(cx, &[&deps, own_end.as_slice()].concat()).unwrap_or(0);
+        let mut clock = self.replica.latest(cx, &[&deps, own_end.as_slice()].concat()).unwrap_or(0);
         for (left, change) in (0..changes.len()).rev().zip(changes) {
             clock = cx.tick().max(clock + 1);
             clock = if left > 0 { clock | GOES_ON } else { clock + u64::from(clock & GOES_ON == GOES_ON) };

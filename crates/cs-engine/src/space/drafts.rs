@@ -16,7 +16,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_crdt::Value;
-use cs_identity::control::Verdict;
 use cs_identity::{OpId, Rights, Signed, SpaceId};
 use cs_store::{MAX_LOCAL_VALUE, Operation};
 use minicbor::bytes::ByteVec;
@@ -28,7 +27,7 @@ use crate::space::body::KIND_FILE;
 use crate::space::files::tree::{Head, Totals};
 use crate::space::keys::document_id;
 use crate::space::{Body, Fault, Space};
-use cs_folder::{Content, FileVersion, FolderCommand, RelPath};
+use cs_folder::{FileVersion, FolderCommand, RelPath};
 
 /// The key prefix in the store, followed by the IDs of the space and of the draft.
 const DRAFT: &[u8] = b"draft/";
@@ -214,7 +213,7 @@ impl Space {
     pub(crate) fn open_sides(&self) -> BTreeSet<OpId> {
         let mut sides = self.tree.open_sides(self.files.applying.keys());
         if !sides.is_empty() {
-            self.drafts.add_drafts_of(&mut sides);
+            self.replica.drafts.add_drafts_of(&mut sides);
         }
         sides.extend(self.versions_without_operation());
         sides
@@ -223,29 +222,29 @@ impl Space {
     /// Whether this device may sign here now. It must know its past operations, no earlier draft
     /// may wait, and its clock must not be ahead.
     pub(crate) fn may_sign(&mut self, cx: &Context) -> bool {
-        self.knows_past(cx) && self.drafts.waiting.is_empty() && !cx.is_ahead
+        self.knows_past(cx) && self.replica.drafts.waiting.is_empty() && !cx.is_ahead
     }
 
     /// Whether this device knows all operations that it has signed here. That is so if it has
     /// caught up with another member since the start, or if there is no other member.
     pub(crate) fn knows_past(&mut self, cx: &Context) -> bool {
-        if !self.drafts.knows_past {
-            let is_alone = self.members_without_spare_keys().all(|(who, _)| who == cx.me);
-            self.drafts.knows_past = is_alone;
+        if !self.replica.drafts.knows_past {
+            let is_alone = self.replica.members.members_without_spare_keys().all(|(who, _)| who == cx.me);
+            self.replica.drafts.knows_past = is_alone;
         }
-        self.drafts.knows_past
+        self.replica.drafts.knows_past
     }
 
     /// Notes that this device has just created the space, and so has signed nothing before.
     pub(crate) fn has_no_past(&mut self) {
-        self.drafts.knows_past = true;
+        self.replica.drafts.knows_past = true;
     }
 
     /// Notes that a member has sent everything that this device lacked, its own operations
     /// included.
     pub(crate) fn learnt_past(&mut self, cx: &mut Context) {
         self.set_restored(cx, false);
-        if !std::mem::replace(&mut self.drafts.knows_past, true) {
+        if !std::mem::replace(&mut self.replica.drafts.knows_past, true) {
             self.prune_unknown();
             self.sign_soon(cx);
             self.merge_again(cx.now);
@@ -261,7 +260,7 @@ impl Space {
 
     /// Schedules signing the drafts. Call it after an event that they may have waited for.
     pub(crate) fn sign_soon(&mut self, cx: &Context) {
-        if !self.drafts.waiting.is_empty() {
+        if !self.replica.drafts.waiting.is_empty() {
             self.sign_at = Some(cx.now);
         }
     }
@@ -269,7 +268,7 @@ impl Space {
     /// Notes that a peer sent an operation or statement of this device that was not here. There may
     /// be more of them.
     pub(crate) fn forgot_past(&mut self) {
-        self.drafts.knows_past = false;
+        self.replica.drafts.knows_past = false;
     }
 
     /// Stores an edit as a draft, and applies it on this device.
@@ -277,15 +276,19 @@ impl Space {
         let mut draft = Draft { clock: cx.tick(), deps, edit };
         // The clock may have been set back. Drafts are signed in the order of their times, and an
         // edit must not lose to an older side of a conflict.
-        let last = self.drafts.of(draft.path()).last().map(|(_, last)| last.clock);
-        if let Some(seen) = last.max(self.latest(cx, &draft.deps)) {
+        let last = self.replica.drafts.of(draft.path()).last().map(|(_, last)| last.clock);
+        if let Some(seen) = last.max(self.replica.latest(cx, &draft.deps)) {
             draft.clock = draft.clock.max(seen + 1);
         }
-        let path = self.keys.blind(draft.path()).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
-        self.graph.grant_for(&cx.me, &path, cx.unix_ms(), Rights::WRITE).ok_or(Fault::Forbidden)?;
+        let path = self.replica.keys.blind(draft.path()).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
+        self.replica
+            .members
+            .graph
+            .grant_for(&cx.me, &path, cx.unix_ms(), Rights::WRITE)
+            .ok_or(Fault::Forbidden)?;
         let bytes = draft.to_bytes();
         let id = self.show_draft(draft);
-        cx.note_change(self, || Some((self.draft_entry(&id, self.drafts.get(&id)?), None)));
+        cx.note_change(self, || Some((self.draft_entry(&id, self.replica.drafts.get(&id)?), None)));
         // A large draft is split over several rows. The key of each row but the first ends with its
         // number.
         for (number, part) in (0u16..).zip(bytes.chunks(MAX_LOCAL_VALUE)) {
@@ -300,15 +303,20 @@ impl Space {
         let id = OpId::from_bytes(blake3::derive_key("cosync 2026 draft of an operation", &bytes));
         match &draft.edit {
             Edit::File(file) => {
-                let head = Head { id, author: self.me, clock: draft.clock, content: file.content.clone() };
-                self.tree.add(&file.path, &self.drafts.resolve(&draft.deps), head);
+                let head = Head {
+                    id,
+                    author: self.replica.members.me,
+                    clock: draft.clock,
+                    content: file.content.clone(),
+                };
+                self.tree.add(&file.path, &self.replica.drafts.resolve(&draft.deps), head);
             }
             Edit::Document { path, value, .. } => {
-                self.documents.show_draft(path, self.me, draft.clock, value.is_none());
+                self.documents.show_draft(path, self.replica.members.me, draft.clock, value.is_none());
             }
         }
-        self.drafts.by_path.entry(draft.path().clone()).or_default().insert((draft.clock, id));
-        self.drafts.waiting.insert(id, draft);
+        self.replica.drafts.by_path.entry(draft.path().clone()).or_default().insert((draft.clock, id));
+        self.replica.drafts.waiting.insert(id, draft);
         id
     }
 
@@ -321,14 +329,14 @@ impl Space {
         let mut drafts: Vec<Draft> = bytes.filter_map(|bytes| Draft::from_bytes(&bytes)).collect();
         drafts.sort_by_key(|draft| draft.clock);
         for draft in drafts {
-            cx.observe(&self.me, draft.clock);
+            cx.observe(&self.replica.members.me, draft.clock);
             self.show_draft(draft);
         }
     }
 
     /// Applies the drafts again after the tree was built again.
     pub(crate) fn show_drafts(&mut self) {
-        for (_, draft) in self.drafts.take() {
+        for (_, draft) in self.replica.drafts.take() {
             self.show_draft(draft);
         }
     }
@@ -344,11 +352,11 @@ impl Space {
             return;
         }
         self.sign_at = None;
-        let may_write = self.keys.writing().is_some() || self.may_invite(cx).is_ok();
-        if !self.knows_past(cx) || self.drafts.waiting.is_empty() || !may_write || cx.is_ahead {
+        let may_write = self.replica.keys.writing().is_some() || self.replica.members.may_invite(cx).is_ok();
+        if !self.knows_past(cx) || self.replica.drafts.waiting.is_empty() || !may_write || cx.is_ahead {
             return;
         }
-        let drafts = self.drafts.take();
+        let drafts = self.replica.drafts.take();
         let paths: BTreeSet<RelPath> = drafts.iter().map(|(_, draft)| draft.path().clone()).collect();
         paths.iter().for_each(|path| self.without_drafts(cx, path));
         let texts = self.find_texts(cx, &drafts);
@@ -376,7 +384,7 @@ impl Space {
             };
             match draft.edit {
                 Edit::File(_) => self.keep_signed_draft(cx, id, signed),
-                Edit::Document { .. } => self.drafts.became(id, signed),
+                Edit::Document { .. } => self.replica.drafts.became(id, signed),
             }
             for (row, _) in cx.store.local_prefix(&key(&self.id, &id)) {
                 cx.store.remove_local(&row);
@@ -412,8 +420,13 @@ impl Space {
     fn sign_draft(&mut self, cx: &mut Context, draft: &Draft) -> Result<Vec<OpId>, Fault> {
         match &draft.edit {
             Edit::File(file) => {
-                let deps: Vec<OpId> =
-                    self.drafts.resolve(&draft.deps).into_iter().filter(|dep| cx.store.has(dep)).collect();
+                let deps: Vec<OpId> = self
+                    .replica
+                    .drafts
+                    .resolve(&draft.deps)
+                    .into_iter()
+                    .filter(|dep| cx.store.has(dep))
+                    .collect();
                 if self.only_touches_old(cx, &file.path, &file.content, &deps) {
                     return Ok(deps);
                 }
@@ -432,74 +445,26 @@ impl Space {
         deps: Vec<OpId>,
         clock: u64,
     ) -> Result<OpId, Fault> {
-        if let Some(version) = self.version_with(cx, &file.path, &file.content, &deps) {
+        if let Some(version) = self.replica.version_with(cx, &file.path, &file.content, &deps) {
             return Ok(version);
         }
         // The operation gets the time of the edit. There are two exceptions: this device signed a
         // later operation and forgot it, or its clock was wrong.
-        let blind = self.keys.blind(&file.path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
+        let blind = self.replica.keys.blind(&file.path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
         let last = self.own_end(cx, document_id(KIND_FILE, &blind)).map(|last| last.id);
-        let before = deps.iter().chain(&last).filter_map(|id| self.stored_operation(cx, id));
+        let before = deps.iter().chain(&last).filter_map(|id| self.replica.stored_operation(cx, id));
         let is_sound = clock >> 16 <= cx.unix_ms() && before.map(|op| op.clock).max() < Some(clock);
         let clock = if is_sound { clock } else { cx.tick() };
         self.sign_at(cx, Body::File(file), deps, clock)
-    }
-
-    /// Returns the newest version of a path that has this content and follows all of `seen`. The
-    /// versions in `seen`, and those before them, are skipped.
-    pub(crate) fn version_with(
-        &self,
-        cx: &Context,
-        path: &RelPath,
-        content: &Content,
-        seen: &[OpId],
-    ) -> Option<OpId> {
-        let blind = self.keys.blind(path)?.ok()?;
-        let versions = cx.store.document(&self.id, &document_id(KIND_FILE, &blind));
-        let old = past_of(&versions, seen);
-        let is_same = |version: &&Signed<Operation>| {
-            let body = self.open_body(version);
-            matches!(body, Some(Body::File(file)) if file.content.same_data(content))
-        };
-        let new = versions.iter().rev().filter(|version| !old.contains(&version.id()));
-        let verdicts = self.verdicts(cx, &versions);
-        let counts = |version: &&Signed<Operation>| verdicts.get(&version.id()) == Some(&Verdict::Valid);
-        let mut equal = new.filter(counts).filter(is_same);
-        let version = equal.find(|version| {
-            let past = past_of(&versions, &[version.id()]);
-            seen.iter().all(|id| past.contains(id))
-        });
-        version.map(|version| version.id())
-    }
-
-    /// Returns the drafts of a path, oldest first. Documents are left out, since their change is
-    /// not computed yet.
-    pub(crate) fn drafts_of(&self, kind: u8, path: &RelPath) -> Vec<(OpId, Body)> {
-        let body = |(id, draft): (&OpId, &Draft)| match &draft.edit {
-            Edit::File(file) if kind == KIND_FILE => Some((*id, Body::File(file.clone()))),
-            _ => None,
-        };
-        self.drafts.of(path).into_iter().filter_map(body).collect()
-    }
-
-    /// Returns what a path held in a version, which may be a draft.
-    pub(crate) fn content_of(&self, cx: &Context, version: &OpId) -> Option<Content> {
-        if let Some(Draft { edit: Edit::File(file), .. }) = self.drafts.get(version) {
-            return Some(file.content.clone());
-        }
-        match self.open_body(&*self.stored_operation(cx, version)?)? {
-            Body::File(file) => Some(file.content),
-            Body::Json { .. } => None,
-        }
     }
 
     /// Takes the drafts of a path out of the tree, so that only its operations count.
     fn without_drafts(&mut self, cx: &Context, path: &RelPath) {
         self.documents.hide_draft(path);
         self.tree.forget_versions(path);
-        let Some(Ok(blind)) = self.keys.blind(path) else { return };
+        let Some(Ok(blind)) = self.replica.keys.blind(path) else { return };
         let operations = cx.store.document(&self.id, &document_id(KIND_FILE, &blind));
-        let verdicts = self.verdicts(cx, &operations);
+        let verdicts = self.replica.verdicts(cx, &operations);
         for operation in &operations {
             self.apply(operation, verdicts[&operation.id()], None);
         }
@@ -510,7 +475,7 @@ impl Space {
         let mut changes = Vec::new();
         for path in paths {
             let Some(node) = self.tree.node(&path) else { continue };
-            let versions = self.drafts.resolve(&node.on_disk);
+            let versions = self.replica.drafts.resolve(&node.on_disk);
             if versions == node.on_disk {
                 continue;
             }
@@ -529,7 +494,7 @@ impl Space {
 }
 
 /// Returns `from` and all `versions` before it. `versions` must be in causal order.
-fn past_of(versions: &[Signed<Operation>], from: &[OpId]) -> BTreeSet<OpId> {
+pub(crate) fn past_of(versions: &[Signed<Operation>], from: &[OpId]) -> BTreeSet<OpId> {
     let mut past: BTreeSet<OpId> = from.iter().copied().collect();
     for version in versions.iter().rev() {
         if past.contains(&version.id()) {

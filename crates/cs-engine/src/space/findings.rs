@@ -68,7 +68,7 @@ impl Space {
     }
 
     fn access_findings(&self, cx: &Context, findings: &mut Findings) {
-        let mine = self.rights_of(cx, &cx.me);
+        let mine = self.replica.members.rights_of(cx, &cx.me);
         if let Some([why, advice]) = self.lost_access(cx) {
             findings.say(Level::Problem, why.into(), Some(advice));
         } else if self.keeps.is_some() {
@@ -97,14 +97,16 @@ impl Space {
         if let Some(notice) = self.no_manager_notice() {
             findings.say(Level::Problem, notice, None);
         }
-        for who in self.forked(cx) {
+        for who in self.replica.forked(cx) {
             let whose = if who == cx.me { "This device".to_owned() } else { cx.called(&who) };
             findings.say(
                 Level::Problem,
                 format!("{whose}: {FORKED} What both sides wrote is kept, as conflicts where they differ."),
                 Some("After a restored backup, do nothing. Otherwise `cosync revoke` it, and let its owner join again."),
             );
-            if self.has_forked_statements(&who) && self.rights_of(cx, &who).contains(Rights::MANAGE) {
+            if self.replica.members.has_forked_statements(&who)
+                && self.replica.members.rights_of(cx, &who).contains(Rights::MANAGE)
+            {
                 findings.say(
                     Level::Problem,
                     format!("{whose} can no longer invite or remove devices, since both histories did that."),
@@ -116,7 +118,7 @@ impl Space {
 
     fn sync_findings(&self, cx: &Context, findings: &mut Findings) {
         if self.linked_members().next().is_none() && !self.paused {
-            let others = self.members_without_spare_keys().count().saturating_sub(1);
+            let others = self.replica.members.members_without_spare_keys().count().saturating_sub(1);
             let (finding, advice) = match others {
                 0 => ("No other device has this space yet.", "`cosync invite` adds one."),
                 _ => ("No other device is connected.", "Start cosync on another device of the space."),
@@ -150,7 +152,7 @@ impl Space {
 
     /// Reports changes that wait.
     fn change_findings(&self, cx: &Context, findings: &mut Findings) {
-        if self.drafts.len() > 0 {
+        if self.replica.drafts.len() > 0 {
             let (why, advice) = if cx.is_ahead {
                 (WAITS_FOR_CLOCK, "They are safe here, and shared once the wrong clock is corrected.")
             } else if self.linked_members().next().is_some() {
@@ -164,7 +166,7 @@ impl Space {
                     "They are safe here, and shared as soon as one is connected.",
                 )
             };
-            let drafts = counted(self.drafts.len() as u64, "change is", "changes are");
+            let drafts = counted(self.replica.drafts.len() as u64, "change is", "changes are");
             let finding = format!("{drafts} not shared yet, since {why}.");
             findings.say(Level::Waiting, finding, Some(advice));
         }
@@ -175,22 +177,22 @@ impl Space {
                 Some("If this device's clock is behind, correct it. They then count at once."),
             );
         }
-        if self.waiting.len() > 0 {
+        if self.replica.waiting.len() > 0 {
             findings.say(
                 Level::Waiting,
                 format!(
                     "{} for earlier ones, which are missing.",
-                    counted(self.waiting.len() as u64, "change waits", "changes wait")
+                    counted(self.replica.waiting.len() as u64, "change waits", "changes wait")
                 ),
                 None,
             );
         }
-        if !self.sealed.is_empty() && self.keeps.is_none() {
+        if !self.replica.sealed.is_empty() && self.keeps.is_none() {
             findings.say(
                 Level::Waiting,
                 format!(
                     "{} be read here: the key is missing.",
-                    counted(self.sealed.len() as u64, "change cannot", "changes cannot")
+                    counted(self.replica.sealed.len() as u64, "change cannot", "changes cannot")
                 ),
                 None,
             );
@@ -198,7 +200,7 @@ impl Space {
     }
 
     fn peer_findings(&self, cx: &Context, findings: &mut Findings) {
-        for keeper in self.all_keepers().iter().filter(|keeper| self.distrusts(keeper)) {
+        for keeper in self.replica.members.all_keepers().iter().filter(|keeper| self.distrusts(keeper)) {
             let finding = format!(
                 "{} is a keeper, and cannot show content that it claims to have. It does not count, and gets \
                  nothing new.",
@@ -209,7 +211,7 @@ impl Space {
             findings.say(Level::Problem, finding, Some(advice));
         }
         let summary = self.summary();
-        for (peer, link) in &self.links {
+        for (peer, link) in self.links.iter() {
             let is_keeper = is_keeper(link.rights);
             if is_keeper && self.distrusts(peer) {
                 continue;
@@ -229,7 +231,7 @@ impl Space {
                 "has everything".to_owned()
             } else if link.is_level(&summary) {
                 "knows of every change".to_owned()
-            } else if !self.scope.is_within(link) {
+            } else if !self.replica.scope.is_within(link) {
                 "keeps only a part of the space".to_owned()
             } else if link.is_owed() {
                 "is sending what is missing here".to_owned()

@@ -69,9 +69,9 @@ impl Space {
             Verdict::Quarantined(Reason::Forked) => true,
             Verdict::Quarantined(Reason::ChainVoid) => {
                 // An older node revokes a device without its spare keys.
-                let device = self.device_of(&operation.author);
-                (device == operation.author || self.is_member(&device))
-                    && self.graph.is_void_by_fork(&operation.facts(operation.id()))
+                let device = self.replica.members.device_of(&operation.author);
+                (device == operation.author || self.replica.members.is_member(&device))
+                    && self.replica.members.graph.is_void_by_fork(&operation.facts(operation.id()))
             }
             _ => false,
         }
@@ -80,8 +80,12 @@ impl Space {
     /// Plans this node's turn, after an operation was frozen or may have been. Devices that may not
     /// write come last, and only note what waits.
     pub(crate) fn vouch_soon(&mut self, cx: &Context) {
-        let may_write = self.rights_of(cx, &cx.me).contains(Rights::WRITE);
-        let writers = self.members_without_spare_keys().filter(|(_, rights)| rights.contains(Rights::WRITE));
+        let may_write = self.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE);
+        let writers = self
+            .replica
+            .members
+            .members_without_spare_keys()
+            .filter(|(_, rights)| rights.contains(Rights::WRITE));
         let before = writers.filter(|(who, _)| !may_write || *who < cx.me).count();
         self.vouching.at.get_or_insert(cx.now + TURN * (before as u32 + 1));
         self.await_endorsements(cx);
@@ -119,7 +123,7 @@ impl Space {
         if !self.may_sign(cx) {
             return Some(cx.now + LOOK_AGAIN_AFTER);
         }
-        let mut room = MOST.checked_sub(self.graph.len() + 1)?.min(BATCH);
+        let mut room = MOST.checked_sub(self.replica.members.graph.len() + 1)?.min(BATCH);
         let mut keys = self.endorsing_keys(cx);
         let mut next = None;
         if frozen.iter().any(|frozen| self.endorser(&keys, frozen).is_none()) {
@@ -137,8 +141,10 @@ impl Space {
     /// Returns one of `keys` that may endorse an operation. The device's own key endorses nothing
     /// of this device.
     fn endorser<'a>(&self, keys: &'a [SecretKey], frozen: &Frozen) -> Option<&'a SecretKey> {
-        let is_own = self.is_own(&frozen.author);
-        keys.iter().find(|key| key.node_id() != frozen.author && !(is_own && key.node_id() == self.me))
+        let is_own = self.replica.members.is_own(&frozen.author);
+        keys.iter().find(|key| {
+            key.node_id() != frozen.author && !(is_own && key.node_id() == self.replica.members.me)
+        })
     }
 
     /// Notes that another writer is endorsing operations, and postpones this node's turn.
@@ -151,7 +157,7 @@ impl Space {
 
     /// Names the edits that no writer has endorsed, and says what helps. `None` if there are none.
     pub(crate) fn fork_notice(&self) -> Option<String> {
-        let advice = if self.graph.len() + 1 >= MOST {
+        let advice = if self.replica.members.graph.len() + 1 >= MOST {
             "They are too many to be confirmed. `cosync log PATH` lists the versions of a file, and `cosync restore` \
              shares one."
         } else {
@@ -172,9 +178,10 @@ impl Space {
         let text = "All managers of this space were copied or set back, and can no longer manage it. New edits may \
                     stay on their device. Run `cosync leave --keep-files` on all devices. Then share the folder \
                     again, and join with the folders as they are.";
-        let can_manage = |(who, _): (NodeId, Rights)| self.managing_grant_of(&who).is_ok();
-        (self.graph.forks().next().is_some() && !self.members_without_spare_keys().any(can_manage))
-            .then(|| text.to_owned())
+        let can_manage = |(who, _): (NodeId, Rights)| self.replica.members.managing_grant_of(&who).is_ok();
+        (self.replica.members.graph.forks().next().is_some()
+            && !self.replica.members.members_without_spare_keys().any(can_manage))
+        .then(|| text.to_owned())
     }
 
     /// Returns the operations to endorse. These are all frozen changes of JSON documents, and the
@@ -183,13 +190,13 @@ impl Space {
         let mut last = Vec::new();
         for document in &self.vouching.documents {
             let operations = cx.store.document(&self.id, document);
-            let verdicts = self.verdicts(cx, &operations);
+            let verdicts = self.replica.verdicts(cx, &operations);
             let mut replaced: BTreeSet<OpId> = BTreeSet::new();
             // From the newest to the oldest, so that an operation comes before those that it
             // replaces.
             for operation in operations.iter().rev() {
                 let id = operation.id();
-                let (path, holds_content, replaces) = match self.open_body(operation) {
+                let (path, holds_content, replaces) = match self.replica.open_body(operation) {
                     Some(Body::File(file)) => (Some(file.path), file.content != Content::Deleted, true),
                     Some(Body::Json { path, .. }) => (Some(path), true, false),
                     None => (None, false, false),

@@ -5,15 +5,18 @@
 //! it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
 use cs_gossip::reconcile;
 use cs_identity::{NodeId, OpId, Rights};
 
+use crate::context::Context;
 use crate::parts::interest::Interest;
 use crate::ports::SessionId;
 use crate::space::scope::Overlap;
-use cs_proto::wire::{Holding, Set};
+use cs_proto::wire::{Holding, Message, Set};
+use cs_transport::wire::Lane;
 
 /// The summary of what a device has. Two fingerprints are equal if their sets are equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -175,5 +178,37 @@ impl Link {
     /// every file.
     pub(crate) fn in_sync(&self, mine: &Summary) -> bool {
         self.theirs.is_some_and(|theirs| theirs.is_complete(mine))
+    }
+}
+
+/// The peers with which a space is open.
+#[derive(Debug, Default)]
+pub(crate) struct Links(BTreeMap<NodeId, Link>);
+
+impl Links {
+    /// Sends a message to a linked peer.
+    pub(crate) fn send(&self, cx: &mut Context, peer: NodeId, lane: Lane, message: &Message) {
+        if let Some(link) = self.get(&peer) {
+            cx.send(link.session, lane, message);
+        }
+    }
+
+    /// Returns how many connected devices may read the space.
+    pub(crate) fn connected_devices(&self) -> usize {
+        self.values().filter(|link| link.rights.contains(Rights::READ)).count()
+    }
+}
+
+impl Deref for Links {
+    type Target = BTreeMap<NodeId, Link>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
+}
+
+impl DerefMut for Links {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.0
     }
 }

@@ -50,7 +50,7 @@ enum Live {
 impl Space {
     /// Sends a new operation of this device to the members.
     pub(crate) fn spread_operation(&mut self, cx: &mut Context, bytes: &[u8]) {
-        if self.connected_devices() > 0 {
+        if self.links.connected_devices() > 0 {
             self.delays.begin(cx.now, self.summary().operations);
         }
         self.publish(cx, GossipLane::Normal, Live::Operation, bytes);
@@ -111,7 +111,7 @@ impl Space {
 
     /// Updates a peer's rights, and with them whether gossip uses its link.
     pub(crate) fn review_link(&mut self, cx: &mut Context, peer: NodeId) {
-        let rights = self.rights_of(cx, &peer);
+        let rights = self.replica.members.rights_of(cx, &peer);
         let Some(link) = self.links.get_mut(&peer) else { return };
         let before = std::mem::replace(&mut link.rights, rights);
         self.review_overlap(cx, peer);
@@ -194,7 +194,7 @@ impl Space {
                         Lane::Bulk if cx.sending != Rates::default() => Lane::Normal,
                         lane => lane,
                     };
-                    self.send(cx, to, lane, &message);
+                    self.links.send(cx, to, lane, &message);
                 }
                 GossipOutput::Event(GossipEvent::Deliver { id, payload, .. }) => {
                     delivered.push((id, payload))

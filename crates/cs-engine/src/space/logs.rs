@@ -16,7 +16,8 @@ use cs_identity::{NodeId, OpId, Signed};
 use cs_store::Operation;
 
 use crate::context::Context;
-use crate::space::{Fault, Space};
+use crate::replica::Replica;
+use crate::space::Fault;
 
 type Key = (NodeId, DocumentId);
 
@@ -99,7 +100,7 @@ impl Logs {
     }
 }
 
-impl Space {
+impl Replica {
     /// Returns the last operation of an author in a document.
     ///
     /// # Errors
@@ -132,8 +133,8 @@ impl Space {
     /// Notes an operation in its author's log. `previous` is the one that its backlink names, which
     /// must have been noted before. Returns `true` if this makes the log odd.
     pub(crate) fn note_in_log(&mut self, previous: Option<&OpFacts>, op: &OpFacts) -> bool {
-        let may_begin = op.backlink.map_or(op.seq == 0, |id| self.shortening.fates.may_be_gone(&id));
-        self.logs.note(&self.graph, previous, op, may_begin)
+        let may_begin = op.backlink.map_or(op.seq == 0, |id| self.fates.may_be_gone(&id));
+        self.logs.note(&self.members.graph, previous, op, may_begin)
     }
 
     pub(crate) fn odd_documents(&self) -> BTreeSet<DocumentId> {
@@ -142,7 +143,7 @@ impl Space {
 
     /// Judges an operation without the rest of its log.
     pub(crate) fn verdict(&self, op: &OpFacts) -> Verdict {
-        self.unless_first(&op.id, self.graph.verdict(op))
+        self.unless_first(&op.id, self.members.graph.verdict(op))
     }
 
     /// Lets the first version of a shortened history count, whatever became of its author.
@@ -174,12 +175,11 @@ impl Space {
 
     fn verdicts_in(&self, cx: &Context, key: Key) -> BTreeMap<OpId, Verdict> {
         let log = self.log(cx, key);
-        let mut verdicts = AuthorLog::new(&log).verdicts(&self.graph);
-        if !self.is_member(&key.0) {
+        let mut verdicts = AuthorLog::new(&log).verdicts(&self.members.graph);
+        if !self.members.is_member(&key.0) {
             // A revocation covers the lower numbers of a log. If that part was removed, the revoked
             // author could sign new operations with these numbers, and no fork would show.
-            let is_gone =
-                |id: OpId| self.shortening.fates.may_be_gone(&id) && !self.operations.contains(id.as_bytes());
+            let is_gone = |id: OpId| self.fates.may_be_gone(&id) && !self.operations.contains(id.as_bytes());
             let is_cut = |op: &&OpFacts| op.backlink.is_some_and(is_gone);
             let first = log.iter().filter(is_cut).filter(|op| verdicts[&op.id] == Verdict::Valid);
             let first = first.map(|op| op.seq).max().unwrap_or(0);
@@ -197,13 +197,12 @@ impl Space {
     /// Returns the devices whose operations or statements forked. The reason is a stolen key, a
     /// copied disk, or a restored backup.
     pub(crate) fn forked(&self, cx: &Context) -> BTreeSet<NodeId> {
-        let is_forked = |key: &&Key| AuthorLog::new(&self.log(cx, **key)).fault(&self.graph).is_some();
+        let is_forked =
+            |key: &&Key| AuthorLog::new(&self.log(cx, **key)).fault(&self.members.graph).is_some();
         let writers = self.logs.odd.iter().filter(is_forked).map(|(author, _)| *author);
-        writers.chain(self.graph.forks().map(|(author, _)| author)).map(|key| self.device_of(&key)).collect()
-    }
-
-    /// Whether a key signed two statements with one number. None of its later statements counts.
-    pub(crate) fn has_forked_statements(&self, key: &NodeId) -> bool {
-        self.graph.forks().any(|(author, _)| author == *key)
+        writers
+            .chain(self.members.graph.forks().map(|(author, _)| author))
+            .map(|key| self.members.device_of(&key))
+            .collect()
     }
 }

@@ -14,7 +14,6 @@
 //! the policy restricts older content, it always begins an epoch. Until then, the reader writes
 //! nothing.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cs_identity::control::{Action, DataFrontier, Draft, Frontier, MAX_FRONTIER_DOCUMENTS, Statement};
@@ -26,9 +25,6 @@ use crate::context::Context;
 use crate::space::{Fault, Space};
 use cs_proto::api::Access;
 use cs_proto::wire::Message;
-
-/// The longest chain of delegated grants below a manager's own grant.
-const MANAGER_DEPTH: u8 = 8;
 
 /// How long other managers wait for the manager whose statement made a new epoch necessary.
 const MEND_KEYS_AFTER: Duration = Duration::from_secs(2);
@@ -53,23 +49,6 @@ pub(crate) fn access_name(rights: Rights) -> &'static str {
 }
 
 impl Space {
-    /// Returns the rights of a device over the whole space, as far as this node knows.
-    pub(crate) fn rights_of(&self, cx: &Context, who: &NodeId) -> Rights {
-        self.graph.rights(who, &BlindPath::root(), cx.unix_ms())
-    }
-
-    /// Whether a device has any right in this space.
-    pub(crate) fn is_member(&self, who: &NodeId) -> bool {
-        self.graph.root() == Some(*who) || !self.graph.grants_of(who).is_empty()
-    }
-
-    /// Whether a member has these rights, or had them before a revocation.
-    pub(crate) fn ever_had(&self, member: &NodeId, rights: Rights) -> bool {
-        let mut grants = self.graph.statements().filter_map(|statement| statement.action.as_grant());
-        self.graph.root() == Some(*member)
-            || grants.any(|grant| grant.holder == *member && grant.rights.contains(rights))
-    }
-
     /// Gives a device access and keys. With `history` it gets the keys of all epochs, otherwise
     /// those of an epoch that begins now. `None` means that the policy of the space decides
     /// (NODE-15). The access ends at `until`, in Unix milliseconds, if that is given.
@@ -85,30 +64,31 @@ impl Space {
         until: Option<u64>,
     ) -> Result<(), Fault> {
         self.see_off(cx, who)?;
-        if self.rights_of(cx, &who).contains(access.rights()) && self.has_until(&who, access.rights(), until)
+        if self.replica.members.rights_of(cx, &who).contains(access.rights())
+            && self.has_until(&who, access.rights(), until)
         {
             return Ok(());
         }
         let grant = match access {
-            Access::Manage => self.grant_of_manager(&cx.me, who)?,
+            Access::Manage => self.replica.members.grant_of_manager(&cx.me, who)?,
             _ => {
-                let parent = self.managing_grant(cx)?;
+                let parent = self.replica.members.managing_grant(cx)?;
                 let area = Area::new(BlindPath::root(), 0, until.unwrap_or(u64::MAX));
                 let (area, rights) = (area.map_err(|_| Fault::Forbidden)?, access.rights());
                 Action::Grant { parent, holder: who, area, rights, depth: 0 }
             }
         };
-        let mut readers = self.readers();
-        if !history.unwrap_or_else(|| self.gives_history()) && !readers.contains(&who) {
+        let mut readers = self.replica.members.readers();
+        if !history.unwrap_or_else(|| self.replica.members.gives_history()) && !readers.contains(&who) {
             // The epoch comes before the grant. So every device that knows the newcomer also knows
             // the epoch, and gives the newcomer no older key.
             readers.push(who);
-            let epoch = self.keys.next_epoch(cx, self.id, &readers);
+            let epoch = self.replica.keys.next_epoch(cx, self.id, &readers);
             self.state(cx, epoch)?;
             return self.state(cx, grant);
         }
         self.state(cx, grant)?;
-        for epoch in self.keys.boxes_for(cx, self.id, &[who]) {
+        for epoch in self.replica.keys.boxes_for(cx, self.id, &[who]) {
             self.state(cx, epoch)?;
         }
         Ok(())
@@ -121,10 +101,10 @@ impl Space {
     /// [`Fault::Forbidden`] if this device may not grant it.
     pub(crate) fn admit_keeper(&mut self, cx: &mut Context, who: NodeId) -> Result<(), Fault> {
         self.see_off(cx, who)?;
-        if self.rights_of(cx, &who).contains(Rights::RELAY) {
+        if self.replica.members.rights_of(cx, &who).contains(Rights::RELAY) {
             return Ok(());
         }
-        let parent = self.managing_grant(cx)?;
+        let parent = self.replica.members.managing_grant(cx)?;
         let (area, rights) = (Area::everything(), Rights::RELAY);
         self.state(cx, Action::Grant { parent, holder: who, area, rights, depth: 0 })
     }
@@ -132,13 +112,8 @@ impl Space {
     /// Revokes the old rights of a returning device that had left, or whose access had ended.
     /// Otherwise a manager would revoke it after it joined again.
     fn see_off(&mut self, cx: &mut Context, who: NodeId) -> Result<(), Fault> {
-        let is_over = self.is_departing(&who) || self.ending.has_ended(&who);
+        let is_over = self.replica.members.is_departing(&who) || self.replica.members.ending.has_ended(&who);
         if is_over { self.revoke(cx, who) } else { Ok(()) }
-    }
-
-    /// Whether newcomers may read what was written before they came, by the policy of the space.
-    fn gives_history(&self) -> bool {
-        self.graph.policy_at(&BlindPath::root()).history_for_newcomers.unwrap_or(true)
     }
 
     /// Sets whether newcomers may read what was written before they came.
@@ -146,11 +121,11 @@ impl Space {
     /// # Errors
     /// [`Fault::Forbidden`] if this device may not change it.
     pub(crate) fn give_history(&mut self, cx: &mut Context, given: bool) -> Result<(), Fault> {
-        if self.gives_history() == given {
+        if self.replica.members.gives_history() == given {
             return Ok(());
         }
         let prefix = BlindPath::root();
-        let mut policy = self.graph.policy_at(&prefix);
+        let mut policy = self.replica.members.graph.policy_at(&prefix);
         policy.history_for_newcomers = Some(given);
         let mut body = Vec::new();
         policy.encode(&mut body);
@@ -162,13 +137,13 @@ impl Space {
     /// # Errors
     /// [`Fault::Forbidden`] if this device may not revoke, or if `who` created the space.
     pub(crate) fn revoke(&mut self, cx: &mut Context, who: NodeId) -> Result<(), Fault> {
-        self.managing_grant(cx)?;
-        if self.graph.root() == Some(who) {
+        self.replica.members.managing_grant(cx)?;
+        if self.replica.members.graph.root() == Some(who) {
             return Err(Fault::Forbidden);
         }
-        for key in std::iter::once(who).chain(self.spare_keys_of(&who)) {
+        for key in std::iter::once(who).chain(self.replica.members.spare_keys_of(&who)) {
             let frontier = self.frontier_of(cx, &key);
-            for grant in self.unrevoked_grants_of(&key) {
+            for grant in self.replica.members.unrevoked_grants_of(&key) {
                 self.state(cx, Action::Cut { grant, frontier: frontier.clone(), cascade: false })?;
             }
         }
@@ -176,34 +151,25 @@ impl Space {
         self.rotate(cx)
     }
 
-    /// Returns the grants of a key that no revocation names. Those that a fork made void are among
-    /// them, since writers endorse what is signed under such a grant (NODE-19).
-    fn unrevoked_grants_of(&self, key: &NodeId) -> BTreeSet<OpId> {
-        let mut grants = BTreeSet::new();
-        for statement in self.graph.statements() {
-            match &statement.action {
-                Action::Cut { grant, .. } => grants.remove(grant),
-                action => {
-                    action.as_grant().is_some_and(|it| it.holder == *key) && grants.insert(statement.id())
-                }
-            };
-        }
-        grants
-    }
-
     /// Sends a peer the statements that prove this device's rights (NODE-3).
     pub(crate) fn show_credentials(&self, cx: &mut Context, peer: NodeId) {
-        self.send_open(cx, peer, in_parts(&self.graph.credentials(&cx.me)).concat());
+        self.send_open(cx, peer, in_parts(&self.replica.members.graph.credentials(&cx.me)).concat());
     }
 
     pub(crate) fn send_open(&self, cx: &mut Context, peer: NodeId, credentials: Vec<ByteVec>) {
-        let interest = (!self.scope.wanted.is_whole()).then(|| self.scope.wanted.to_bytes().into());
-        self.send(cx, peer, Lane::Control, &Message::Open { space: self.id.into(), credentials, interest });
+        let interest =
+            (!self.replica.scope.wanted.is_whole()).then(|| self.replica.scope.wanted.to_bytes().into());
+        self.links.send(
+            cx,
+            peer,
+            Lane::Control,
+            &Message::Open { space: self.id.into(), credentials, interest },
+        );
     }
 
     /// Returns the messages that give a new device all statements, in causal order (NODE-7).
     pub(crate) fn welcome(&self, name: &str, proof: &[u8]) -> Vec<Message> {
-        let parts = in_parts(self.graph.statements());
+        let parts = in_parts(self.replica.members.graph.statements());
         let message = |(left, statements): (usize, Vec<ByteVec>)| Message::Welcome {
             space: self.id.into(),
             name: name.to_owned(),
@@ -218,55 +184,41 @@ impl Space {
     /// nothing else, so only these statements can explain that to its user.
     pub(crate) fn tell_revoked(&self, cx: &mut Context, who: NodeId) {
         let is_theirs = |grant: &OpId| {
-            let grant = self.graph.get(grant).and_then(|s| s.action.as_grant());
+            let grant = self.replica.members.graph.get(grant).and_then(|s| s.action.as_grant());
             grant.is_some_and(|g| g.holder == who)
         };
         let cuts = self
+            .replica
+            .members
             .graph
             .statements()
             .filter(|s| matches!(&s.action, Action::Cut { grant, .. } if is_theirs(grant)));
-        let forks = if self.has_void_grant(&who) { self.proof_of_forks() } else { Vec::new() };
+        let forks = if self.replica.members.has_void_grant(&who) {
+            self.replica.members.proof_of_forks()
+        } else {
+            Vec::new()
+        };
         for credentials in in_parts(cuts.chain(forks)) {
             self.send_open(cx, who, credentials);
         }
     }
 
-    /// Whether a device has lost its rights without a revocation of its own grant.
-    pub(crate) fn has_void_grant(&self, who: &NodeId) -> bool {
-        !self.is_member(who) && !self.unrevoked_grants_of(who).is_empty()
-    }
-
-    /// Returns the statements at which logs fork, after all those that they build on.
-    fn proof_of_forks(&self) -> Vec<&Signed<Statement>> {
-        let forks: BTreeSet<(NodeId, u64)> = self.graph.forks().collect();
-        let twins = self.graph.statements().filter(|one| forks.contains(&(one.author, one.seq)));
-        let twins: Vec<OpId> = twins.map(Signed::id).collect();
-        let later: BTreeSet<OpId> = self.graph.since(&twins).map(Signed::id).collect();
-        self.graph.statements().filter(|one| !later.contains(&one.id())).collect()
-    }
-
     /// Begins a new epoch, and gives its key to everybody who may still read.
     pub(crate) fn rotate(&mut self, cx: &mut Context) -> Result<(), Fault> {
-        let epoch = self.keys.next_epoch(cx, self.id, &self.readers());
+        let epoch = self.replica.keys.next_epoch(cx, self.id, &self.replica.members.readers());
         self.state(cx, epoch)
-    }
-
-    /// Returns everybody who may read.
-    pub(crate) fn readers(&self) -> Vec<NodeId> {
-        let members = self.graph.members().into_iter();
-        members.filter(|(_, rights)| rights.contains(Rights::READ)).map(|(who, _)| who).collect()
     }
 
     /// Plans the next check of the keys. It is soon if an epoch or a reader's key is missing, and
     /// otherwise when the epoch is old.
     pub(crate) fn plan_keys(&mut self, cx: &Context) {
         self.keys_at = None;
-        if self.may_invite(cx).is_err() {
+        if self.replica.members.may_invite(cx).is_err() {
             return;
         }
         let is_lacking = !self.to_see_off(cx).is_empty()
-            || self.keys.must_rotate()
-            || !self.keys.unserved(&self.readers()).is_empty();
+            || self.replica.keys.must_rotate()
+            || !self.replica.keys.unserved(&self.replica.members.readers()).is_empty();
         let until_due = self.until_old(cx).map(|left| left.clamp(MEND_KEYS_AFTER, LOOK_AT_AGE_AFTER));
         let after = if is_lacking { Some(MEND_KEYS_AFTER) } else { until_due };
         self.keys_at = after.map(|after| cx.now + after);
@@ -275,9 +227,9 @@ impl Space {
     /// Returns the time until this device must replace the present epoch because of its age. `None`
     /// if another device must.
     fn until_old(&self, cx: &Context) -> Option<Duration> {
-        let members = self.graph.members().into_iter();
+        let members = self.replica.members.graph.members().into_iter();
         let managers = members.filter(|(_, rights)| rights.contains(Rights::MANAGE));
-        let left = self.keys.until_old(cx, &managers.map(|(who, _)| *who.as_bytes()).collect())?;
+        let left = self.replica.keys.until_old(cx, &managers.map(|(who, _)| *who.as_bytes()).collect())?;
         Some(left.max(self.caution_left(cx)))
     }
 
@@ -291,7 +243,10 @@ impl Space {
         // a day.
         self.keys_at = Some(cx.now + LOOK_AT_AGE_AFTER);
         // A device that may not sign yet checks again once it may.
-        if self.keys.is_empty() || self.may_invite(cx).is_err() || !self.knows_past(cx) {
+        if self.replica.keys.is_empty()
+            || self.replica.members.may_invite(cx).is_err()
+            || !self.knows_past(cx)
+        {
             self.keys_at = None;
             return;
         }
@@ -299,15 +254,18 @@ impl Space {
             // If this fails, it is tried again at the next check.
             let _ = self.revoke(cx, who);
         }
-        let readers = self.readers();
+        let readers = self.replica.members.readers();
         let is_old = self.until_old(cx).is_some_and(|left| left.is_zero());
-        let unserved = self.keys.unserved(&readers);
-        let action = if self.keys.must_rotate() || is_old || !unserved.is_empty() && !self.gives_history() {
-            Some(self.keys.next_epoch(cx, self.id, &readers))
+        let unserved = self.replica.keys.unserved(&readers);
+        let action = if self.replica.keys.must_rotate()
+            || is_old
+            || !unserved.is_empty() && !self.replica.members.gives_history()
+        {
+            Some(self.replica.keys.next_epoch(cx, self.id, &readers))
         } else if unserved.is_empty() {
             None
         } else {
-            self.keys.box_for(cx, self.id, &unserved)
+            self.replica.keys.box_for(cx, self.id, &unserved)
         };
         match action {
             Some(action) => drop(self.state(cx, action)),
@@ -315,54 +273,21 @@ impl Space {
         }
     }
 
-    /// Returns the grant by which this device may grant and revoke. `None` for the creator of the
-    /// space, who needs no grant.
-    pub(crate) fn managing_grant(&self, cx: &Context) -> Result<Option<OpId>, Fault> {
-        self.managing_grant_of(&cx.me).map(|(grant, _)| grant)
-    }
-
-    /// Returns the grant by which a member may grant and revoke, and how long a chain of delegated
-    /// grants below it may be. The grant is `None` for the creator of the space.
-    pub(crate) fn managing_grant_of(&self, who: &NodeId) -> Result<(Option<OpId>, u8), Fault> {
-        if self.has_forked_statements(who) {
-            return Err(Fault::Forbidden);
-        }
-        if self.graph.root() == Some(*who) {
-            return Ok((None, MANAGER_DEPTH + 1));
-        }
-        let held = self.graph.grants_of(who).into_iter();
-        let managing = held.filter(|(_, held)| held.rights.contains(Rights::MANAGE) && held.depth > 0);
-        let best = managing.max_by_key(|(_, held)| held.depth).ok_or(Fault::Forbidden)?;
-        Ok((Some(best.0), best.1.depth))
-    }
-
-    /// Returns the grant by which one manager appoints another manager.
-    pub(crate) fn grant_of_manager(&self, by: &NodeId, holder: NodeId) -> Result<Action, Fault> {
-        let (parent, depth) = self.managing_grant_of(by)?;
-        let (area, rights) = (Area::everything(), Access::Manage.rights());
-        Ok(Action::Grant { parent, holder, area, rights, depth: depth - 1 })
-    }
-
-    /// Fails unless this device may invite others.
-    pub(crate) fn may_invite(&self, cx: &Context) -> Result<(), Fault> {
-        self.managing_grant(cx).map(drop)
-    }
-
     /// Returns which operations of a device still count after its revocation: all that this node
     /// has now. If their list is too long or incomplete, a cut-off time is given instead (NODE-41).
     fn frontier_of(&self, cx: &Context, who: &NodeId) -> Vec<(NodeId, Frontier)> {
-        let ends = self.log_ends(cx, *who);
-        let is_complete = ends.is_some() && self.scope.known.is_whole();
+        let ends = self.replica.log_ends(cx, *who);
+        let is_complete = ends.is_some() && self.replica.scope.known.is_whole();
         let ends = ends.unwrap_or_default();
         let data = if ends.len() <= MAX_FRONTIER_DOCUMENTS && is_complete {
             DataFrontier::Listed(ends)
         } else {
             // The device's clock may be ahead of this one.
-            let last = ends.iter().filter_map(|(_, end)| self.stored_operation(cx, &end.id));
+            let last = ends.iter().filter_map(|(_, end)| self.replica.stored_operation(cx, &end.id));
             let times = last.filter(|last| !cx.is_future(last.clock)).map(|last| last.unix_ms());
             DataFrontier::ClaimedBefore(times.fold(cx.unix_ms(), u64::max) + 1)
         };
-        vec![(*who, self.graph.frontier_of(who, data))]
+        vec![(*who, self.replica.members.graph.frontier_of(who, data))]
     }
 
     /// Signs a control statement with this device's key, applies it, and sends it to peers.
@@ -379,7 +304,7 @@ impl Space {
         key: &SecretKey,
         action: Action,
     ) -> Result<(), Fault> {
-        let draft = self.graph.next_draft(key.node_id(), action, cx.unix_ms());
+        let draft = self.replica.members.graph.next_draft(key.node_id(), action, cx.unix_ms());
         self.sign_statement(cx, key, draft)
     }
 

@@ -32,52 +32,49 @@ pub(crate) mod deletions;
 pub(crate) mod document_list;
 pub(crate) mod documents;
 pub(crate) mod drafts;
-mod ending;
+pub(crate) mod ending;
 pub(crate) mod files;
 mod findings;
 mod first_changes;
 mod forks;
-mod history;
+pub(crate) mod history;
 pub(crate) mod holders;
 pub(crate) mod keys;
 pub(crate) mod link;
 mod live;
-mod logs;
-mod members;
+pub(crate) mod logs;
+pub(crate) mod members;
 mod messages;
-mod neighbours;
+pub(crate) mod neighbours;
 mod open_document;
 mod operations;
-mod orphans;
+pub(crate) mod orphans;
 pub(crate) mod pages;
 mod past;
 mod pulling;
 pub(crate) mod report;
 pub(crate) mod restored;
-mod scope;
-mod seen;
+pub(crate) mod scope;
+pub(crate) mod seen;
 mod settings;
 mod signed_drafts;
 mod snapshots;
-mod spare_keys;
+pub(crate) mod spare_keys;
 mod statements;
 mod sync;
 pub(crate) mod version;
-mod waiting;
+pub(crate) mod waiting;
 mod writing;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cs_gossip::{Gossip, reconcile};
-use cs_identity::control::ControlGraph;
-use cs_identity::{NodeId, OpId, SpaceId};
-use cs_transport::wire::Lane;
+use cs_gossip::Gossip;
+use cs_identity::{NodeId, SpaceId};
 
 pub(crate) use crate::space::body::Body;
 pub(crate) use crate::space::files::{Files, FolderState};
-pub(crate) use crate::space::link::{Link, Summary};
+pub(crate) use crate::space::link::{Link, Links, Summary};
 pub(crate) use crate::space::members::access_name;
 pub(crate) use crate::space::settings::settings_key;
 
@@ -90,21 +87,15 @@ use crate::parts::{Freeing, Moved, Promises};
 use crate::ports::CommandId;
 use crate::purging::Purging;
 use crate::rendering::Rendering;
+use crate::replica::Replica;
 use crate::shortening::Shortening;
 use crate::space::documents::Documents;
-use crate::space::drafts::Drafts;
-use crate::space::ending::Ending;
 use crate::space::files::tree::Tree;
 use crate::space::forks::Vouching;
 use crate::space::keys::Keyring;
-use crate::space::logs::Logs;
-use crate::space::orphans::Orphans;
 use crate::space::seen::Seen;
 
 use crate::space::neighbours::Neighbours;
-use crate::space::spare_keys::SpareKeys;
-use crate::space::waiting::Waiting;
-use cs_proto::wire::Message;
 
 /// Why a space refused something, such as an operation. The refused item is not kept, but other
 /// items of the same message are. If a peer sent it, `peers` decides whether the peer is to blame.
@@ -145,8 +136,6 @@ pub(crate) enum Fault {
 /// The state of one space.
 pub(crate) struct Space {
     pub(crate) id: SpaceId,
-    /// The ID of this device.
-    pub(crate) me: NodeId,
     pub(crate) name: String,
     pub(crate) paused: bool,
     /// When the pause ends, as Unix time in milliseconds. `None` if it has no end.
@@ -159,9 +148,8 @@ pub(crate) struct Space {
     pub(crate) leavers: Vec<CommandId>,
     /// How many files no other device was known to have when this one began to leave.
     pub(crate) only_here_at_goodbye: u64,
-    pub(crate) graph: ControlGraph,
-    pub(crate) keys: Keyring,
-    pub(crate) links: BTreeMap<NodeId, Link>,
+    pub(crate) replica: Replica,
+    pub(crate) links: Links,
     pub(crate) tree: Tree,
     pub(crate) documents: Documents,
     pub(crate) files: Files,
@@ -177,29 +165,13 @@ pub(crate) struct Space {
     pub(crate) purging: Purging,
     pub(crate) shortening: Shortening,
     pub(crate) rendering: Rendering,
-    pub(crate) drafts: Drafts,
-    pub(crate) ending: Ending,
-    orphans: Orphans,
     /// When this device next tries to sign its drafts.
     sign_at: Option<Duration>,
     pub(crate) vouching: Vouching,
-    spare_keys: SpareKeys,
     /// The last summary of each member. It stays when the member disconnects.
     pub(crate) seen: Seen,
     pub(crate) neighbours: Neighbours,
-    pub(crate) scope: scope::Scope,
     gossip: Gossip,
-    control: reconcile::Index,
-    operations: reconcile::Index,
-    waiting: Waiting,
-    logs: Logs,
-    recent: history::Recent,
-    /// Operations that this device has no key for, or cannot judge yet.
-    sealed: Vec<OpId>,
-    /// Operations that are dated more than a day ahead. They do not count yet.
-    early: BTreeSet<OpId>,
-    /// Whether some operations wait for a lost statement.
-    is_unjudged: bool,
     /// When all operations are judged again.
     rebuild_at: Option<Duration>,
     summary_at: Duration,
@@ -233,7 +205,6 @@ impl Space {
         let gossip = Gossip::new(config, cx.me, cx.now, seed).expect("the default configuration is valid");
         Self {
             id,
-            me: cx.me,
             name,
             paused: false,
             paused_until: None,
@@ -241,9 +212,8 @@ impl Space {
             ends_at: None,
             leavers: Vec::new(),
             only_here_at_goodbye: 0,
-            graph: ControlGraph::new(id),
-            keys,
-            links: BTreeMap::new(),
+            replica: Replica::new(id, cx.me, keys),
+            links: Links::default(),
             tree: Tree::default(),
             documents: Documents::default(),
             files: Files::new(dir),
@@ -258,24 +228,11 @@ impl Space {
             purging: Purging::default(),
             shortening: Shortening::default(),
             rendering: Rendering::default(),
-            drafts: Drafts::default(),
-            ending: Ending::default(),
-            orphans: Orphans::new(),
             sign_at: None,
             vouching: Vouching::default(),
-            spare_keys: SpareKeys::default(),
             seen: Seen::default(),
             neighbours: Neighbours::default(),
-            scope: scope::Scope::default(),
             gossip,
-            control: reconcile::Index::default(),
-            operations: reconcile::Index::default(),
-            waiting: Waiting::default(),
-            logs: Logs::default(),
-            recent: history::Recent::default(),
-            sealed: Vec::new(),
-            early: BTreeSet::new(),
-            is_unjudged: false,
             rebuild_at: None,
             summary_at: cx.now,
             keys_at: None,
@@ -317,22 +274,15 @@ impl Space {
         }
     }
 
-    /// Sends a message to a linked peer.
-    pub(crate) fn send(&self, cx: &mut Context, peer: NodeId, lane: Lane, message: &Message) {
-        if let Some(link) = self.links.get(&peer) {
-            cx.send(link.session, lane, message);
-        }
-    }
-
     /// Returns the next time at which something in this space is due.
     pub(crate) fn timeout(&self) -> Option<Duration> {
         [
             Some(self.sync_timeout()),
             self.keys_at,
-            self.ending.look_at,
+            self.replica.members.ending.look_at,
             self.sign_at,
             self.vouching.at,
-            self.spare_keys.look_at,
+            self.replica.members.spare_keys.look_at,
             self.files.timeout(),
             self.gossip.poll_timeout(),
             self.seen.keep_at(),
@@ -351,10 +301,6 @@ impl Space {
         .into_iter()
         .flatten()
         .min()
-    }
-
-    pub(crate) fn tag(&self, exporter: &[u8; 32]) -> [u8; 16] {
-        tag_of(&self.id, exporter)
     }
 }
 

@@ -116,12 +116,12 @@ fn ring(number: u8, me: &NodeId, others: &[NodeId]) -> Vec<NodeId> {
 impl Space {
     /// Orders the devices again, after the members changed.
     pub(crate) fn order_neighbours(&mut self, cx: &Context) {
-        let others: Vec<NodeId> = self.other_devices().collect();
+        let others: Vec<NodeId> = self.replica.members.other_devices().collect();
         if others.len() < SMALL || self.paused {
             self.neighbours = Neighbours::default();
             return;
         }
-        let rank = |id: &NodeId| (!self.rights_of(cx, id).contains(Rights::MANAGE), *id);
+        let rank = |id: &NodeId| (!self.replica.members.rights_of(cx, id).contains(Rights::MANAGE), *id);
         let own = rank(&cx.me);
         let mut anchors: Vec<NodeId> = others.iter().copied().filter(|id| rank(id) < own).collect();
         anchors.sort_by_cached_key(rank);
@@ -138,7 +138,7 @@ impl Space {
     /// Continues the searches. Devices had a few seconds to answer since the last call.
     pub(crate) fn choose_neighbours(&mut self, cx: &Context) {
         let is_connected = |id: &NodeId| {
-            self.links.get(id).is_some_and(|link| link.theirs.is_some() && self.scope.is_within(link))
+            self.links.get(id).is_some_and(|link| link.theirs.is_some() && self.replica.scope.is_within(link))
         };
         let found: Vec<_> =
             self.neighbours.searches.iter_mut().map(|search| search.step(is_connected)).collect();
@@ -187,7 +187,7 @@ impl Space {
 
     /// Returns the other devices that are connected, or that this device dials.
     pub(crate) fn devices_in_sight(&self) -> impl Iterator<Item = NodeId> {
-        self.other_devices().filter(|id| !self.is_out_of_sight(id))
+        self.replica.members.other_devices().filter(|id| !self.is_out_of_sight(id))
     }
 
     /// Whether a device is distant and not connected. This device then knows nothing recent about

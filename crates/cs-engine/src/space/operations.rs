@@ -21,7 +21,6 @@ use crate::context::Context;
 use crate::space::body::Body;
 use crate::space::documents::Documents;
 use crate::space::files::tree::Head;
-use crate::space::keys::document_id;
 use crate::space::{Fault, Space};
 use cs_folder::{Content, FileVersion};
 
@@ -54,7 +53,7 @@ impl Space {
         let (mut new, mut results) = (Vec::new(), Vec::new());
         for bytes in all {
             match cx.store.unverified(bytes) {
-                Some(operation) if self.knows(&operation.id()) => {}
+                Some(operation) if self.replica.knows(&operation.id()) => {}
                 Some(operation) => new.push(operation),
                 None => results.push(Err(Fault::Malformed)),
             }
@@ -66,18 +65,9 @@ impl Space {
         results
     }
 
-    /// Whether an operation is here, or was removed from the history (NODE-44).
-    pub(crate) fn knows(&self, id: &OpId) -> bool {
-        self.operations.contains(id.as_bytes()) || self.shortening.fates.removed.contains(id)
-    }
-
-    pub(crate) fn count_operations(&self) -> usize {
-        self.operations.len()
-    }
-
     fn take_verified(&mut self, cx: &mut Context, operation: &Signed<Operation>) -> Result<Taken, Fault> {
         let id = operation.id();
-        if self.is_own(&operation.author) {
+        if self.replica.members.is_own(&operation.author) {
             self.forgot_past();
         }
         let taken = self.admit_operation(cx, operation)?;
@@ -92,7 +82,7 @@ impl Space {
         let mut fault = Ok(());
         let mut arrived = vec![arrived];
         while let Some(id) = arrived.pop() {
-            for bytes in self.waiting.release(&id) {
+            for bytes in self.replica.waiting.release(&id) {
                 // These bytes were verified before they were held.
                 let Some(held) = cx.store.unverified(&bytes) else { continue };
                 let operation = held.assume_verified();
@@ -111,7 +101,7 @@ impl Space {
         if operation.space != self.id {
             return Err(Fault::OtherSpace);
         }
-        if self.knows(&operation.id()) {
+        if self.replica.knows(&operation.id()) {
             // It came twice in one message, or it had waited for an earlier one of that message.
             return Ok(Taken::Known);
         }
@@ -120,8 +110,8 @@ impl Space {
         }
         let mut previous = None;
         let named = operation.deps.iter().chain(&operation.backlink);
-        for dep in named.filter(|dep| self.operations.contains(dep.as_bytes())) {
-            let earlier = self.stored_operation(cx, dep).ok_or(Fault::Disk)?;
+        for dep in named.filter(|dep| self.replica.operations.contains(dep.as_bytes())) {
+            let earlier = self.replica.stored_operation(cx, dep).ok_or(Fault::Disk)?;
             if earlier.clock >= operation.clock || earlier.document != operation.document {
                 return Err(Fault::Inconsistent);
             }
@@ -144,7 +134,7 @@ impl Space {
         body: Option<Body>,
     ) -> Result<(), Fault> {
         let facts = operation.facts(operation.id());
-        let verdict = self.verdict(&facts);
+        let verdict = self.replica.verdict(&facts);
         match verdict {
             // Everything that it names is here, so a verdict that is still pending can never be
             // decided.
@@ -155,17 +145,17 @@ impl Space {
         self.seen.doubt_from(operation.clock, &self.id, cx);
         cx.store.stage_operation(operation)?;
         self.note_stored(cx, operation);
-        if self.note_in_log(previous, &facts) {
+        if self.replica.note_in_log(previous, &facts) {
             // Operations after the fork may have been applied already.
             self.seen.doubt_from(0, &self.id, cx);
             self.rebuild_soon(cx);
         }
         self.note_early(cx, operation);
-        let verdict = if self.logs.is_odd(&facts) {
-            if self.is_own(&operation.author) {
-                self.spare_keys.look_at = Some(cx.now);
+        let verdict = if self.replica.logs.is_odd(&facts) {
+            if self.replica.members.is_own(&operation.author) {
+                self.replica.members.spare_keys.look_at = Some(cx.now);
             }
-            self.verdicts(cx, std::slice::from_ref(operation))[&operation.id()]
+            self.replica.verdicts(cx, std::slice::from_ref(operation))[&operation.id()]
         } else {
             verdict
         };
@@ -179,32 +169,37 @@ impl Space {
     }
 
     fn note_stored(&mut self, cx: &mut Context, operation: &Signed<Operation>) {
-        self.operations.insert(*operation.id().as_bytes());
-        self.recent.note(operation);
+        self.replica.operations.insert(*operation.id().as_bytes());
+        self.replica.recent.note(operation);
         self.note_in_scope(cx, operation);
-        cx.observe(&self.device_of(&operation.author), operation.clock);
+        cx.observe(&self.replica.members.device_of(&operation.author), operation.clock);
     }
 
     /// Returns the first thing that the operation names and that is not here.
     fn first_missing(&self, operation: &Operation) -> Option<OpId> {
         let data = operation.deps.iter().chain(&operation.backlink);
-        let lacking = data
-            .copied()
-            .find(|dep| !self.operations.contains(dep.as_bytes()) && !self.shortening.fates.may_be_gone(dep));
-        lacking
-            .or_else(|| operation.control_heads.iter().copied().find(|head| self.graph.get(head).is_none()))
+        let lacking = data.copied().find(|dep| {
+            !self.replica.operations.contains(dep.as_bytes()) && !self.replica.fates.may_be_gone(dep)
+        });
+        lacking.or_else(|| {
+            operation
+                .control_heads
+                .iter()
+                .copied()
+                .find(|head| self.replica.members.graph.get(head).is_none())
+        })
     }
 
     fn hold(&mut self, operation: &Signed<Operation>, missing: OpId) -> Result<Taken, Fault> {
-        let held = self.waiting.hold(operation.id(), operation.bytes().to_vec(), missing);
+        let held = self.replica.waiting.hold(operation.id(), operation.bytes().to_vec(), missing);
         if held { Ok(Taken::Held) } else { Err(Fault::Flood) }
     }
 
     /// Notes an operation of another device that is dated more than a day ahead. If it counted now,
     /// it would win every conflict until that date.
     fn note_early(&mut self, cx: &Context, operation: &Signed<Operation>) {
-        if cx.is_future(operation.clock) && !self.is_own(&operation.author) {
-            self.early.insert(operation.id());
+        if cx.is_future(operation.clock) && !self.replica.members.is_own(&operation.author) {
+            self.replica.early.insert(operation.id());
         }
     }
 
@@ -213,9 +208,9 @@ impl Space {
     pub(crate) fn take_early(&mut self, cx: &mut Context) {
         let is_due =
             |id: &OpId| cx.store.operation(id).is_none_or(|operation| !cx.is_future(operation.clock));
-        let due: Vec<OpId> = self.early.iter().filter(|id| is_due(id)).copied().collect();
+        let due: Vec<OpId> = self.replica.early.iter().filter(|id| is_due(id)).copied().collect();
         if !due.is_empty() {
-            self.early.retain(|id| !due.contains(id));
+            self.replica.early.retain(|id| !due.contains(id));
             self.rebuild(cx);
             self.changed(cx.now);
             self.settle(cx);
@@ -224,7 +219,7 @@ impl Space {
 
     /// Plans the endorsement of an operation of a forked log, unless it deletes a file.
     fn note_frozen(&mut self, operation: &Signed<Operation>, body: Option<Body>) {
-        match body.or_else(|| self.open_body(operation)) {
+        match body.or_else(|| self.replica.open_body(operation)) {
             Some(Body::File(file)) if file.content == Content::Deleted => return,
             Some(Body::File(file)) => self.tree.guard(file.path),
             _ => {}
@@ -235,18 +230,18 @@ impl Space {
 
     /// Applies a stored operation if it counts. `body` is its content, if that is already known.
     pub(crate) fn apply(&mut self, operation: &Signed<Operation>, verdict: Verdict, body: Option<Body>) {
-        if self.shortening.fates.is_replaced(&operation.id()) {
+        if self.replica.fates.is_replaced(&operation.id()) {
             return;
         }
-        if self.early.contains(&operation.id()) {
+        if self.replica.early.contains(&operation.id()) {
             return self.documents.leave_out(operation);
         }
         if verdict == Verdict::Pending {
             // A damaged log lost a statement that this operation names. It is judged when the
             // statement is back.
-            self.is_unjudged = true;
+            self.replica.is_unjudged = true;
             self.documents.leave_out(operation);
-            self.sealed.push(operation.id());
+            self.replica.sealed.push(operation.id());
             return;
         }
         if verdict != Verdict::Valid {
@@ -257,12 +252,12 @@ impl Space {
             self.documents.pass_over(operation);
             return;
         }
-        let Some(body) = body.or_else(|| self.open_body(operation)) else {
+        let Some(body) = body.or_else(|| self.replica.open_body(operation)) else {
             // A keeper has no documents, and needs no memory for them.
-            if !self.keys.is_empty() {
+            if !self.replica.keys.is_empty() {
                 self.documents.leave_out(operation);
             }
-            self.sealed.push(operation.id());
+            self.replica.sealed.push(operation.id());
             return;
         };
         match body {
@@ -272,31 +267,12 @@ impl Space {
                 self.tree.set_rollback(&version.path, version.is_rollback().then(|| operation.id()));
                 let FileVersion { path, content, .. } = version;
                 self.make_room_for_file(&path);
-                let author = self.device_of(&operation.author);
+                let author = self.replica.members.device_of(&operation.author);
                 let head = Head { id: operation.id(), author, clock: operation.clock, content };
                 self.tree.add(&path, &replaced, head);
             }
             Body::Json { path, change } => self.documents.add(&path, operation, &change),
         }
-    }
-
-    /// Whether this device has read the whole space: nothing is left out, unreadable, waiting or
-    /// unsigned.
-    pub(crate) fn has_opened_all(&self) -> bool {
-        self.scope.known.is_whole()
-            && self.sealed.is_empty()
-            && self.waiting.len() == 0
-            && self.drafts.len() == 0
-    }
-
-    /// Decrypts an operation. `None` if no key here opens it, or if the path in its content is not
-    /// the blinded path that others see.
-    pub(crate) fn open_body(&self, operation: &Operation) -> Option<Body> {
-        let plain = self.keys.open(operation.epoch, &operation.aad(), &operation.sealed)?;
-        let body = Body::decode(&plain)?;
-        let path = self.keys.blind(body.path())?.ok()?;
-        let fits = path == operation.path && document_id(body.kind(), &path) == operation.document;
-        fits.then_some(body)
     }
 
     /// Schedules judging all operations again in a second. After a fork, hundreds of operations may
@@ -313,14 +289,14 @@ impl Space {
         self.files.call_off_stranded();
         self.documents = Documents::default();
         self.rendering.doubt_all();
-        self.sealed.clear();
+        self.replica.sealed.clear();
         self.shortening.gaps.clear();
-        self.is_unjudged = false;
+        self.replica.is_unjudged = false;
         self.rebuild_at = None;
         self.vouching.documents.clear();
-        let odd = self.odd_verdicts(cx);
+        let odd = self.replica.odd_verdicts(cx);
         for operation in cx.store.locations(&self.id).iter().filter_map(|at| cx.store.operation_at(at)) {
-            self.apply(&operation, self.judge(&odd, &operation), None);
+            self.apply(&operation, self.replica.judge(&odd, &operation), None);
         }
         self.show_drafts();
         self.render_void(cx);
@@ -329,24 +305,24 @@ impl Space {
         }
         // A fork may have made endorsements or spare keys void.
         self.vouch_soon(cx);
-        self.spare_keys.look_at.get_or_insert(cx.now + REBUILD_AFTER);
+        self.replica.members.spare_keys.look_at.get_or_insert(cx.now + REBUILD_AFTER);
     }
 
     /// Loads a space from the store when the node starts.
     pub(crate) fn load(&mut self, cx: &mut Context) {
         for statement in cx.store.statements(&self.id) {
-            self.control.insert(*statement.id().as_bytes());
+            self.replica.control.insert(*statement.id().as_bytes());
             // The graph holds back statements that come too early. It accepted all of these before.
-            let _ = self.graph.insert(statement);
+            let _ = self.replica.members.graph.insert(statement);
         }
         self.take_keys(cx);
         self.load_spare_keys(cx);
         self.load_scope(cx);
         self.review_fates(cx);
         self.note_all_stored(cx, |space, operation, facts| {
-            space.apply(operation, space.verdict(facts), None)
+            space.apply(operation, space.replica.verdict(facts), None)
         });
-        if !self.logs.odd_documents().is_empty() {
+        if !self.replica.logs.odd_documents().is_empty() {
             // Verdicts on the operations of an odd log need the whole log.
             self.rebuild(cx);
         } else if !self.vouching.documents.is_empty() {
@@ -363,11 +339,11 @@ impl Space {
             let Some(operation) = cx.store.operation_at(&location) else { continue };
             self.note_stored(cx, &operation);
             self.note_early(cx, &operation);
-            let backlink = operation.backlink.filter(|id| self.operations.contains(id.as_bytes()));
-            let stored = || backlink.and_then(|id| Some(self.stored_operation(cx, &id)?.facts(id)));
+            let backlink = operation.backlink.filter(|id| self.replica.operations.contains(id.as_bytes()));
+            let stored = || backlink.and_then(|id| Some(self.replica.stored_operation(cx, &id)?.facts(id)));
             let previous = last.filter(|last| Some(last.id) == operation.backlink).or_else(stored);
             let facts = operation.facts(operation.id());
-            self.note_in_log(previous.as_ref(), &facts);
+            self.replica.note_in_log(previous.as_ref(), &facts);
             then(self, &operation, &facts);
             last = Some(facts);
         }
@@ -376,13 +352,8 @@ impl Space {
     /// Lists the stored operations again, after the history was shortened. The caller must then
     /// review all links, and call [`Self::rebuild`].
     pub(crate) fn list_again(&mut self, cx: &mut Context) {
-        (self.operations, self.logs, self.recent) = Default::default();
+        (self.replica.operations, self.replica.logs, self.replica.recent) = Default::default();
         self.links.values_mut().for_each(|link| link.overlap = None);
         self.note_all_stored(cx, |_, _, _| {});
-    }
-
-    /// Returns an operation of this space from the store.
-    pub(crate) fn stored_operation(&self, cx: &Context, id: &OpId) -> Option<Signed<Operation>> {
-        cx.store.operation(id).filter(|operation| operation.space == self.id)
     }
 }

@@ -22,25 +22,27 @@ impl Space {
     /// Notes the versions that the folder holds when it opens, if this device does not know their
     /// IDs. Such a file may be a draft that an earlier run signed, and now be a side of a conflict.
     pub(crate) fn note_unknown(&mut self, versions: &[OpId]) {
-        let unknown = versions.iter().filter(|id| !self.is_known_version(id) && !shows_document(&[**id]));
+        let unknown =
+            versions.iter().filter(|id| !self.replica.is_known_version(id) && !shows_document(&[**id]));
         let unknown: Vec<OpId> = unknown.copied().collect();
         self.files.unknown.extend(unknown);
     }
 
     /// Forgets the unknown versions whose operations have come back from other members.
     pub(crate) fn prune_unknown(&mut self) {
-        self.files.unknown.retain(|id| !self.operations.contains(id.as_bytes()));
+        self.files.unknown.retain(|id| !self.replica.operations.contains(id.as_bytes()));
     }
 
     /// Returns the IDs by which the folder knows content that may exist nowhere else.
     pub(crate) fn versions_without_operation(&self) -> BTreeSet<OpId> {
-        let orphans = self.orphans.keys().flat_map(|path| self.orphans_of(path)).map(|orphan| orphan.id);
-        let unknown = self.files.unknown.iter().copied().filter(|id| !self.is_known_version(id));
-        orphans.chain(unknown).filter(|id| !self.knows(id)).collect()
-    }
-
-    fn is_known_version(&self, id: &OpId) -> bool {
-        self.operations.contains(id.as_bytes()) || self.drafts.get(id).is_some()
+        let orphans = self
+            .replica
+            .orphans
+            .keys()
+            .flat_map(|path| self.replica.orphans_of(path))
+            .map(|orphan| orphan.id);
+        let unknown = self.files.unknown.iter().copied().filter(|id| !self.replica.is_known_version(id));
+        orphans.chain(unknown).filter(|id| !self.replica.knows(id)).collect()
     }
 
     /// Takes old versions that the folder has, and remembers those without an operation.
@@ -54,7 +56,7 @@ impl Space {
             // The content belongs to one of the versions. The others may be deletions that lost
             // against it, and their operations say nothing about the content.
             let unknown: Vec<OpId> =
-                versions.iter().copied().filter(|id| !self.is_known_version(id)).collect();
+                versions.iter().copied().filter(|id| !self.replica.is_known_version(id)).collect();
             let Some(&first) = unknown.first().filter(|_| !shows_document(&versions)) else { continue };
             // The last copy of a deleted file stays longer, after a warning that names `restore`.
             if self.tree.has(&path) && self.is_expired(cx, &first, kept_unix_ms) {
@@ -64,21 +66,14 @@ impl Space {
             let equal: Vec<OpId> =
                 equal.filter(|head| head.content.same_bytes(&content)).map(|head| head.id).collect();
             if !equal.is_empty() {
-                self.drafts.became(first, equal);
+                self.replica.drafts.became(first, equal);
                 continue;
             }
             let id = content.any_version().filter(|_| unknown.len() > 1).unwrap_or(first);
             self.tree.guard(path.clone());
-            let of_path = self.orphans.entry(path).or_default();
-            of_path.push(Head { id, author: self.me, clock: kept_unix_ms << 16, content });
+            let of_path = self.replica.orphans.entry(path).or_default();
+            of_path.push(Head { id, author: self.replica.members.me, clock: kept_unix_ms << 16, content });
             of_path.sort_by_key(|orphan| orphan.clock);
         }
-    }
-
-    /// Returns the versions of a path whose operations are lost. Operations that came back since
-    /// are left out.
-    pub(crate) fn orphans_of(&self, path: &RelPath) -> impl Iterator<Item = &Head> {
-        let of_path = self.orphans.get(path).into_iter().flatten();
-        of_path.filter(|orphan| !self.operations.contains(orphan.id.as_bytes()))
     }
 }

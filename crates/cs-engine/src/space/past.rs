@@ -45,7 +45,7 @@ impl Space {
 
     /// Returns how much of a path, and of everything below it, is in the folder.
     pub(crate) fn arrival(&self, path: &RelPath) -> api::Arrival {
-        let has_source = self.connected_devices() > 0 || self.keepers_as_peer().is_some();
+        let has_source = self.links.connected_devices() > 0 || self.keepers_as_peer().is_some();
         let mut arrival = api::Arrival::default();
         for (below, node) in self.tree.below(path) {
             let Some(Content::File { size, mtime_ns, .. }) = node.winner().map(|winner| &winner.content)
@@ -123,12 +123,12 @@ impl Space {
         let shows = |content: &Content| node.is_some_and(|node| node.shows(content));
         let is_wanted = |id: &OpId, content: &Content| match version {
             Some(prefix) => id.to_string().starts_with(prefix),
-            None => *content != Content::Deleted && !shows(content) && !self.is_log_end(id),
+            None => *content != Content::Deleted && !shows(content) && !self.replica.is_log_end(id),
         };
         // A version that the user names is restored even if it does not count, such as one after a
         // fork.
         let past = self.past(cx, KIND_FILE, path, version.is_none())?;
-        let blind = self.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
+        let blind = self.replica.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
         let is_purged = |id: &OpId| {
             cx.store.operation(id).is_some_and(|operation| self.purging.covers(&blind, operation.clock))
         };
@@ -187,19 +187,19 @@ impl Space {
         path: &RelPath,
         must_count: bool,
     ) -> Result<Vec<(OpId, Body)>, Fault> {
-        let blind = self.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
+        let blind = self.replica.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
         let mut operations = cx.store.document(&self.id, &document_id(kind, &blind));
         if must_count {
-            let verdicts = self.verdicts(cx, &operations);
+            let verdicts = self.replica.verdicts(cx, &operations);
             operations.retain(|operation| verdicts.get(&operation.id()) == Some(&Verdict::Valid));
         }
-        let lost = self.orphans_of(path).map(|orphan| (orphan.id, orphan.content.clone()));
+        let lost = self.replica.orphans_of(path).map(|orphan| (orphan.id, orphan.content.clone()));
         let version = |(id, content)| (id, Body::File(FileVersion::new(path.clone(), content)));
         let orphans = lost.chain(self.removed_on_disk(cx, path)).filter(|_| kind == KIND_FILE).map(version);
         let signed = operations
             .into_iter()
-            .filter_map(|operation| Some((operation.id(), self.open_body(&operation)?)));
-        Ok(orphans.chain(signed).chain(self.drafts_of(kind, path)).collect())
+            .filter_map(|operation| Some((operation.id(), self.replica.open_body(&operation)?)));
+        Ok(orphans.chain(signed).chain(self.replica.drafts_of(kind, path)).collect())
     }
 }
 

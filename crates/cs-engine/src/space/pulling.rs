@@ -39,12 +39,14 @@ impl Space {
             all.into()
         };
         match set {
-            Set::Control => ids = among(self.graph.statements().map(|statement| statement.id()).collect()),
+            Set::Control => {
+                ids = among(self.replica.members.graph.statements().map(|statement| statement.id()).collect())
+            }
             // Reading an operation costs as much as listing about twenty IDs.
-            Set::Operations if ids.len() * 20 > self.operations.len() => {
+            Set::Operations if ids.len() * 20 > self.replica.operations.len() => {
                 ids = among(cx.store.ids_under(&self.id, &BlindPath::root()))
             }
-            Set::Operations => ids.make_contiguous().sort_by_cached_key(|id| self.latest(cx, &[*id])),
+            Set::Operations => ids.make_contiguous().sort_by_cached_key(|id| self.replica.latest(cx, &[*id])),
         }
         if let Some(link) = self.links.get_mut(&peer) {
             link.serves_until = if ids.len() > MAX_IDS { cx.now + ANSWER_LIMIT } else { cx.now };
@@ -68,14 +70,19 @@ impl Space {
         let Some(link) = self.links.get_mut(&peer) else { return };
         link.pulling.insert(set);
         link.progress_at = cx.now;
-        self.send(cx, peer, Lane::Control, &Message::Want { space: self.id.into(), set, ids: Vec::new() });
+        self.links.send(
+            cx,
+            peer,
+            Lane::Control,
+            &Message::Want { space: self.id.into(), set, ids: Vec::new() },
+        );
     }
 
     /// Asks a peer for statements that others name and that are not here. The peer needs no rights
     /// for this, since the missing statements may grant them. Only a damaged log lacks statements
     /// for long.
     pub(crate) fn seek_statements(&mut self, cx: &mut Context, peer: NodeId) {
-        let wanted: Vec<OpId> = self.graph.wanted().collect();
+        let wanted: Vec<OpId> = self.replica.members.graph.wanted().collect();
         let Some(link) = self.links.get_mut(&peer).filter(|_| !wanted.is_empty()) else {
             return;
         };
@@ -87,8 +94,8 @@ impl Space {
     fn ask(&mut self, cx: &mut Context, peer: NodeId) {
         for set in [Set::Control, Set::Operations] {
             let known: &reconcile::Index = match set {
-                Set::Control => &self.control,
-                Set::Operations => &self.operations,
+                Set::Control => &self.replica.control,
+                Set::Operations => &self.replica.operations,
             };
             let Some(link) = self.links.get_mut(&peer) else { return };
             if link.pulling.contains(&set) || link.asked.get(&set).is_some_and(|asked| !asked.is_empty()) {
@@ -98,7 +105,7 @@ impl Space {
             let mut ids = Vec::new();
             while ids.len() < MAX_IDS {
                 let Some(id) = lacking.pop_front() else { break };
-                if !known.contains(id.as_bytes()) && !self.waiting.contains(&id) {
+                if !known.contains(id.as_bytes()) && !self.replica.waiting.contains(&id) {
                     ids.push(id);
                 }
             }
@@ -108,7 +115,12 @@ impl Space {
             link.progress_at = cx.now;
             let bytes = ids.iter().flat_map(|id| *id.as_bytes()).collect();
             link.asked.entry(set).or_default().extend(ids);
-            self.send(cx, peer, Lane::Normal, &Message::Want { space: self.id.into(), set, ids: bytes });
+            self.links.send(
+                cx,
+                peer,
+                Lane::Normal,
+                &Message::Want { space: self.id.into(), set, ids: bytes },
+            );
         }
     }
 
@@ -145,7 +157,7 @@ impl Space {
             && let Some(id) = ids.pop_front()
         {
             let bytes = match set {
-                Set::Control => self.graph.get(&id).map(|s| s.bytes().to_vec()),
+                Set::Control => self.replica.members.graph.get(&id).map(|s| s.bytes().to_vec()),
                 Set::Operations => self.readable_operation(cx, &peer, &id),
             };
             size += bytes.as_ref().map_or(0, Vec::len);
@@ -160,14 +172,14 @@ impl Space {
     }
 
     fn readable_operation(&self, cx: &Context, who: &NodeId, id: &OpId) -> Option<Vec<u8>> {
-        let operation = self.stored_operation(cx, id)?;
-        let rights = self.graph.rights(who, &operation.path, cx.unix_ms());
+        let operation = self.replica.stored_operation(cx, id)?;
+        let rights = self.replica.members.graph.rights(who, &operation.path, cx.unix_ms());
         rights.contains(Rights::RELAY).then(|| operation.bytes().to_vec())
     }
 
     fn send_batch(&self, cx: &mut Context, peer: NodeId, set: Set, batch: Vec<ByteVec>, done: bool) {
         let message = Message::Answer { space: self.id.into(), set, items: batch, done };
-        self.send(cx, peer, Lane::Normal, &message);
+        self.links.send(cx, peer, Lane::Normal, &message);
     }
 
     /// Takes statements or operations that were asked for, and asks for the next ones.
@@ -179,7 +191,7 @@ impl Space {
         items: &[ByteVec],
         done: bool,
     ) -> Result<(), Fault> {
-        let wanted: Vec<OpId> = self.graph.wanted().collect();
+        let wanted: Vec<OpId> = self.replica.members.graph.wanted().collect();
         let may_relay = self.links.get(&peer).is_some_and(|link| link.rights.contains(Rights::RELAY));
         // A bad item does not stop the good ones in the same message.
         let (brought, fault) = match set {
@@ -204,14 +216,14 @@ impl Space {
                     self.source = Some((peer, cx.now + SOURCE_FOR));
                 }
                 self.pull(cx, peer, set);
-            } else if has_all && !self.scope.is_growing() {
+            } else if has_all && !self.replica.scope.is_growing() {
                 self.caught_up_with(cx, &peer);
             }
         }
         self.ask(cx, peer);
         // A request follows only if the last answer brought something. Otherwise a peer could keep
         // this node asking for ever.
-        if !self.graph.wanted().eq(wanted) {
+        if !self.replica.members.graph.wanted().eq(wanted) {
             self.seek_statements(cx, peer);
         }
         self.compare(cx, peer, self.summary());

@@ -88,7 +88,7 @@ impl Space {
             id: self.id.to_string(),
             name: self.name.clone(),
             folder: self.files.dir.as_ref().map(|d| d.display().to_string()),
-            access: access_name(self.rights_of(cx, &cx.me)).to_owned(),
+            access: access_name(self.replica.members.rights_of(cx, &cx.me)).to_owned(),
             state: self.state_now(cx),
             files: totals.files,
             bytes: totals.bytes,
@@ -99,7 +99,7 @@ impl Space {
             bytes_wanted: self.files.fetch.bytes(),
             bytes_received: self.files.bytes_received,
             bytes_sent: self.files.bytes_sent,
-            operations: self.operations.len() as u64,
+            operations: self.replica.operations.len() as u64,
             connected: connected().count() as u64,
             in_sync_with: in_sync.count() as u64,
             problems: self.problems(cx),
@@ -135,7 +135,7 @@ impl Space {
             FolderState::None => NO_FOLDER,
             FolderState::Failed(_) => FOLDER_FAILED,
             _ if lacking > 0 && is_full() => FULL_DISK,
-            _ if !self.scope.wanted.is_whole() => ONLY_A_PART,
+            _ if !self.replica.scope.wanted.is_whole() => ONLY_A_PART,
             _ if *self.tree.parts() != Parts::default() => SKIPS_PATHS,
             _ => 0,
         };
@@ -172,7 +172,8 @@ impl Space {
             name: None,
             connected: link.is_some(),
             // Nobody else has the drafts of this device.
-            complete: self.drafts.len() == 0 && theirs.is_some_and(|theirs| theirs.is_complete(&mine)),
+            complete: self.replica.drafts.len() == 0
+                && theirs.is_some_and(|theirs| theirs.is_complete(&mine)),
             files: holding.map(|holding| holding.files),
             known: holding.map(|holding| holding.known),
             trouble: self
@@ -185,29 +186,18 @@ impl Space {
         })
     }
 
-    /// Returns the other members that hold content. Keepers and recovery keys do not.
-    pub(crate) fn other_devices(&self) -> impl Iterator<Item = NodeId> {
-        let (me, keys, gone) = (self.me, self.recovery_keys(), self.departed());
-        let is_device = move |node: &NodeId| *node != me && !keys.contains(node) && !gone.contains(node);
-        self.readers().into_iter().filter(is_device).filter(|node| !self.ending.has_ended(node))
-    }
-
-    /// Returns how many connected devices may read the space.
-    pub(crate) fn connected_devices(&self) -> usize {
-        self.links.values().filter(|link| link.rights.contains(Rights::READ)).count()
-    }
-
     /// Whether a connected device has everything that this one has. Drafts are on this device
     /// alone.
     pub(crate) fn is_in_sync(&self, link: &Link, mine: &Summary) -> bool {
-        self.drafts.len() == 0 && link.in_sync(mine)
+        self.replica.drafts.len() == 0 && link.in_sync(mine)
     }
 
     /// Returns the other devices that had everything when they were last connected.
     pub(crate) fn devices_with_everything(&self) -> Vec<NodeId> {
         let mine = self.summary();
         let is_complete = |node: &NodeId| {
-            self.drafts.len() == 0 && self.seen.of(node).is_some_and(|seen| seen.summary().is_complete(&mine))
+            self.replica.drafts.len() == 0
+                && self.seen.of(node).is_some_and(|seen| seen.summary().is_complete(&mine))
         };
         self.devices_in_sight().filter(is_complete).collect()
     }
@@ -221,13 +211,13 @@ impl Space {
     /// only the right to relay.
     pub(crate) fn lost_access(&self, cx: &Context) -> Option<[&'static str; 2]> {
         let needed = if self.keeps.is_some() { Rights::RELAY } else { Rights::READ };
-        let why = || match self.graph.root() {
+        let why = || match self.replica.members.graph.root() {
             None => FORGOTTEN,
             Some(_) if self.ended_at(cx, &cx.me).is_some() => ENDED,
-            Some(_) if self.has_void_grant(&cx.me) => VOID,
+            Some(_) if self.replica.members.has_void_grant(&cx.me) => VOID,
             Some(_) => REVOKED,
         };
-        (!self.rights_of(cx, &cx.me).contains(needed)).then(why)
+        (!self.replica.members.rights_of(cx, &cx.me).contains(needed)).then(why)
     }
 
     fn state_now(&self, cx: &Context) -> SpaceState {
@@ -286,8 +276,8 @@ impl Space {
     pub(crate) fn stranded_notice(&self) -> Option<String> {
         let is_last = self.files_wanted() > 0
             && self.links.is_empty()
-            && self.other_devices().next().is_none()
-            && self.all_keepers().is_empty();
+            && self.replica.members.other_devices().next().is_none()
+            && self.replica.members.all_keepers().is_empty();
         let lacks_content = |path: &&RelPath| self.tree.is_unsettled(path);
         let (stranded, place): (Vec<&RelPath>, _) = match is_last {
             true => (self.files.applying.keys().filter(lacks_content).collect(), "device that is left"),
@@ -301,7 +291,10 @@ impl Space {
     /// Devices report only how many files they have, so the result is a lower bound.
     pub(crate) fn nowhere_notice(&self) -> Option<String> {
         let (absent, mine) = (self.tree.absent().files, self.summary());
-        if absent == 0 || !self.all_keepers().is_empty() || self.files.state != FolderState::Ready {
+        if absent == 0
+            || !self.replica.members.all_keepers().is_empty()
+            || self.files.state != FolderState::Ready
+        {
             return None;
         }
         let held = |device: NodeId| {
@@ -310,7 +303,7 @@ impl Space {
                 |it: &Holding| matches!(it.trouble, 0 | NO_FOLDER | SKIPS_PATHS) && !theirs.scanning;
             Some(theirs.holding.filter(|it| is_sure(it) && theirs.is_level_with(&mine))?.files)
         };
-        let held: u64 = self.other_devices().map(held).sum::<Option<u64>>()?;
+        let held: u64 = self.replica.members.other_devices().map(held).sum::<Option<u64>>()?;
         let lost = counted(absent.checked_sub(held).filter(|lost| *lost > 0)?, "file is", "files are");
         Some(format!(
             "At least {lost} on no device that is left. `cosync ls` marks what is not here. \
@@ -320,8 +313,8 @@ impl Space {
 
     /// Returns the notice that some changes are dated in the future. `None` if there are none.
     pub(crate) fn early_notice(&self) -> Option<String> {
-        let count = counted(self.early.len() as u64, "change", "changes");
-        let verb = match self.early.len() {
+        let count = counted(self.replica.early.len() as u64, "change", "changes");
+        let verb = match self.replica.early.len() {
             0 => return None,
             1 => "is",
             _ => "are",
@@ -344,7 +337,10 @@ impl Space {
                 kind: "document".to_owned(),
                 size: 0,
                 changed_unix_ms: entry.clock >> 16,
-                author: entry.author.map(|a| self.device_of(&a).to_string()).unwrap_or_default(),
+                author: entry
+                    .author
+                    .map(|a| self.replica.members.device_of(&a).to_string())
+                    .unwrap_or_default(),
                 by: None,
                 conflict: self.documents.in_conflict.contains(&path),
                 pending: false,
@@ -411,7 +407,7 @@ impl Space {
     /// and trust.
     pub(crate) fn members(&self, cx: &Context) -> Vec<api::Member> {
         let mine = self.summary();
-        let forked = self.forked(cx);
+        let forked = self.replica.forked(cx);
         let member = |(node, rights): (NodeId, Rights)| {
             let link = self.links.get(&node);
             api::Member {
@@ -429,7 +425,7 @@ impl Space {
                 has: (node != cx.me).then(|| self.device(cx, &node)),
             }
         };
-        let members: BTreeMap<NodeId, Rights> = self.members_without_spare_keys().collect();
+        let members: BTreeMap<NodeId, Rights> = self.replica.members.members_without_spare_keys().collect();
         let is_over = |who: &NodeId| !members.contains_key(who);
         let ended = self.ended_lately(cx).into_iter().filter(is_over).map(|who| (who, Rights::NONE));
         members.iter().map(|(who, rights)| (*who, *rights)).chain(ended).map(member).collect()

@@ -90,7 +90,7 @@ impl Space {
 
     /// Tells a manager why it cannot change members now.
     pub(crate) fn restored_notice(&self, cx: &Context) -> Option<String> {
-        (self.is_restored && self.may_invite(cx).is_ok())
+        (self.is_restored && self.replica.members.may_invite(cx).is_ok())
             .then(|| format!("This device cannot invite or revoke yet: {}.", Fault::Restored))
     }
 }

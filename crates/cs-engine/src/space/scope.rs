@@ -51,12 +51,12 @@ impl Scope {
 impl Space {
     pub(crate) fn load_scope(&mut self, cx: &Context) {
         let read = |key: &[u8]| Interest::from_bytes(&cx.store.local(&[key, self.id.as_bytes()].concat())?);
-        self.scope =
+        self.replica.scope =
             Scope { wanted: read(WANTED).unwrap_or_default(), known: read(KNOWN).unwrap_or_default() };
     }
 
     fn keep_scope(&self, cx: &mut Context) {
-        for (key, interest) in [(WANTED, &self.scope.wanted), (KNOWN, &self.scope.known)] {
+        for (key, interest) in [(WANTED, &self.replica.scope.wanted), (KNOWN, &self.replica.scope.known)] {
             cx.store.put_local(&[key, self.id.as_bytes()].concat(), &interest.to_bytes());
         }
     }
@@ -64,46 +64,37 @@ impl Space {
     /// Sets the interest of a device that joins. Without paths, it is the whole space. A manager
     /// always gets the whole space, since its revocations list the operations that stay valid.
     pub(crate) fn begin_scope(&mut self, cx: &mut Context, only: &[RelPath]) {
-        if !only.is_empty() && self.may_invite(cx).is_err() {
+        if !only.is_empty() && self.replica.members.may_invite(cx).is_err() {
             let rules = [IGNORE_FILE, RESERVED].into_iter().filter_map(|name| RelPath::new(name).ok());
-            let wanted = Interest::of(rules.chain(only.iter().cloned()).map(|path| self.prefix_of(&path)));
-            self.scope = Scope { known: wanted.clone(), wanted };
+            let wanted =
+                Interest::of(rules.chain(only.iter().cloned()).map(|path| self.replica.prefix_of(&path)));
+            self.replica.scope = Scope { known: wanted.clone(), wanted };
         }
         self.keep_scope(cx);
-    }
-
-    /// Returns the blinded path, or the root if this device cannot compute it.
-    pub(crate) fn prefix_of(&self, path: &RelPath) -> BlindPath {
-        self.keys.blind(path).and_then(Result::ok).unwrap_or_default()
-    }
-
-    /// Whether this device has the versions of a path.
-    pub(crate) fn is_in_scope(&self, path: &RelPath) -> bool {
-        let known = &self.scope.known;
-        known.is_whole() || known.holds(&self.prefix_of(path)) || known.is_below(&self.prefix_of(path))
     }
 
     /// Removes the edits of paths outside the known interest from `changes`, and asks peers for the
     /// versions of these paths. Until they arrive, the device cannot know whether a path is a
     /// document, or who may read it.
     pub(crate) fn hold_unknown(&mut self, cx: &mut Context, changes: &mut Vec<LocalChange>) {
-        if self.scope.known.is_whole() || self.files.joining.ours.is_some() {
+        if self.replica.scope.known.is_whole() || self.files.joining.ours.is_some() {
             return;
         }
-        let is_unknown = |it: &mut LocalChange| it.content != Content::Deleted && !self.is_in_scope(&it.path);
+        let is_unknown =
+            |it: &mut LocalChange| it.content != Content::Deleted && !self.replica.is_in_scope(&it.path);
         let paths: Vec<RelPath> = changes.extract_if(.., is_unknown).map(|change| change.path).collect();
-        self.widen(cx, paths.iter().map(|path| self.prefix_of(path)).collect::<Vec<_>>());
+        self.widen(cx, paths.iter().map(|path| self.replica.prefix_of(path)).collect::<Vec<_>>());
         let why = "it is outside of the part that this device joined, and waits for another device";
         paths.into_iter().for_each(|path| self.leave_edit(cx, path, why.to_owned()));
     }
 
     /// Adds prefixes to the interest, and informs the peers.
     pub(crate) fn widen(&mut self, cx: &mut Context, more: impl IntoIterator<Item = BlindPath>) {
-        let wanted = Interest::of(self.scope.wanted.prefixes().cloned().chain(more));
-        if wanted == self.scope.wanted {
+        let wanted = Interest::of(self.replica.scope.wanted.prefixes().cloned().chain(more));
+        if wanted == self.replica.scope.wanted {
             return;
         }
-        self.scope.wanted = wanted;
+        self.replica.scope.wanted = wanted;
         self.keep_scope(cx);
         let peers: Vec<NodeId> = self.links.keys().copied().collect();
         for peer in peers {
@@ -115,7 +106,7 @@ impl Space {
 
     /// Adds a stored operation to the interest, and to the sets that are compared with peers.
     pub(crate) fn note_in_scope(&mut self, cx: &mut Context, operation: &Signed<Operation>) {
-        if !self.scope.wanted.covers(operation) {
+        if !self.replica.scope.wanted.covers(operation) {
             self.widen(cx, [operation.path.clone()]);
         }
         for link in self.links.values_mut() {
@@ -136,7 +127,7 @@ impl Space {
             // This older peer compares whole sets, so it would reconcile without end.
             return self.widen(cx, [BlindPath::root()]);
         }
-        let interest = Some(self.scope.wanted.and(&link.interest)).filter(|both| !both.is_whole());
+        let interest = Some(self.replica.scope.wanted.and(&link.interest)).filter(|both| !both.is_whole());
         if interest.as_ref() == link.overlap.as_ref().map(|overlap| &overlap.interest) {
             return;
         }
@@ -154,19 +145,23 @@ impl Space {
         let above = interest.directories().flat_map(|document| cx.store.document(&self.id, &document));
         let above = above.filter(|operation| interest.covers(operation)).map(|operation| operation.id());
         // The store may also have operations from before this device left and joined again.
-        below.chain(above).map(|id| *id.as_bytes()).filter(|id| self.operations.contains(id)).collect()
+        below
+            .chain(above)
+            .map(|id| *id.as_bytes())
+            .filter(|id| self.replica.operations.contains(id))
+            .collect()
     }
 
     /// Notes that this device has all operations that a peer has in their common interest.
     pub(crate) fn caught_up_with(&mut self, cx: &mut Context, peer: &NodeId) {
-        if self.links.get(peer).is_some_and(|link| self.scope.is_within(link)) {
-            if self.scope.is_growing() {
-                self.scope.known = self.scope.wanted.clone();
+        if self.links.get(peer).is_some_and(|link| self.replica.scope.is_within(link)) {
+            if self.replica.scope.is_growing() {
+                self.replica.scope.known = self.replica.scope.wanted.clone();
                 self.write_again(cx);
                 self.keep_scope(cx);
             }
         } else if self.files.joining.ours.is_some()
-            || self.linked_members().any(|it| self.scope.is_within(it))
+            || self.linked_members().any(|it| self.replica.scope.is_within(it))
         {
             // This peer has only a part of what this device wants. That is not enough while the
             // folder joins, or while a connected member has all of it.

@@ -23,24 +23,26 @@ impl Space {
             let ids: Vec<u8> = operations.iter().flat_map(|id| *id.as_bytes()).collect();
             cx.store.put_local(&key(&self.id, &draft), &ids);
         }
-        self.drafts.became(draft, operations);
+        self.replica.drafts.became(draft, operations);
     }
 
     pub(crate) fn load_signed_drafts(&mut self, cx: &Context) {
         for (key, ids) in cx.store.local_prefix(&[SIGNED, self.id.as_bytes()].concat()) {
             let Some(draft) = key.last_chunk().copied().map(OpId::from_bytes) else { continue };
-            self.drafts.became(draft, ids.as_chunks().0.iter().copied().map(OpId::from_bytes).collect());
-            self.drafts.of_earlier_runs.push(draft);
+            self.replica
+                .drafts
+                .became(draft, ids.as_chunks().0.iter().copied().map(OpId::from_bytes).collect());
+            self.replica.drafts.of_earlier_runs.push(draft);
         }
     }
 
     /// Removes the records of earlier runs that the folder does not need. Call this after the
     /// folder has reported all that it holds.
     pub(crate) fn forget_signed_drafts(&mut self, cx: &mut Context) {
-        for draft in std::mem::take(&mut self.drafts.of_earlier_runs) {
+        for draft in std::mem::take(&mut self.replica.drafts.of_earlier_runs) {
             if !self.files.unknown.contains(&draft) {
                 cx.store.remove_local(&key(&self.id, &draft));
-                self.drafts.forget(&draft);
+                self.replica.drafts.forget(&draft);
             }
         }
     }

@@ -126,7 +126,7 @@ impl Space {
 
     /// Applies changes to a trimmed document. Returns `None` if one of them does not apply fully.
     fn catch_up(&self, mut document: Document, changes: &[Signed<Operation>]) -> Option<Document> {
-        let is_whole = changes.iter().all(|operation| match self.open_body(operation) {
+        let is_whole = changes.iter().all(|operation| match self.replica.open_body(operation) {
             Some(Body::Json { change, .. }) => applies_fully(&mut document, &change),
             _ => false,
         });

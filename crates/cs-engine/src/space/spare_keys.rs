@@ -41,9 +41,9 @@ const ASK_AGAIN_AFTER: Duration = Duration::from_secs(15);
 #[derive(Default)]
 pub(crate) struct SpareKeys {
     /// The secrets of this device's own spare keys.
-    secrets: Vec<SecretKey>,
+    pub(crate) secrets: Vec<SecretKey>,
     /// The device that each admitted key belongs to.
-    devices: BTreeMap<NodeId, NodeId>,
+    pub(crate) devices: BTreeMap<NodeId, NodeId>,
     pub(crate) look_at: Option<Duration>,
     /// Before this time, this device does not try to get another key.
     rest_until: Duration,
@@ -59,32 +59,6 @@ fn naming(key: NodeId, device: NodeId) -> Action {
 }
 
 impl Space {
-    /// Returns the device that owns a signing key, which may be a spare key.
-    pub(crate) fn device_of(&self, author: &NodeId) -> NodeId {
-        self.spare_keys.devices.get(author).copied().unwrap_or(*author)
-    }
-
-    pub(crate) fn is_spare_key(&self, member: &NodeId) -> bool {
-        self.spare_keys.devices.contains_key(member)
-    }
-
-    pub(crate) fn spare_keys_of(&self, device: &NodeId) -> Vec<NodeId> {
-        let owned = self.spare_keys.devices.iter().filter(|(_, owner)| *owner == device);
-        owned.map(|(key, _)| *key).collect()
-    }
-
-    /// Whether `author` is one of this device's own keys.
-    pub(crate) fn is_own(&self, author: &NodeId) -> bool {
-        *author == self.me || self.spare_keys.secrets.iter().any(|key| key.node_id() == *author)
-    }
-
-    /// Returns all members and their rights, without spare keys, and without members whose access
-    /// has ended.
-    pub(crate) fn members_without_spare_keys(&self) -> impl Iterator<Item = (NodeId, Rights)> {
-        let members = self.graph.members().into_iter();
-        members.filter(|(who, _)| !self.is_spare_key(who) && !self.ending.has_ended(who))
-    }
-
     /// Returns the key with which this device signs in a document. That is its own key, or a spare
     /// key if the log of its own key forked there.
     pub(crate) fn signing_key(&self, cx: &Context, document: DocumentId) -> SecretKey {
@@ -94,30 +68,32 @@ impl Space {
     /// Returns the last operation that this device signed in a document with its present signing
     /// key.
     pub(crate) fn own_end(&self, cx: &Context, document: DocumentId) -> Option<Mark> {
-        self.log_end(cx, self.signing_key(cx, document).node_id(), document).ok()?
+        self.replica.log_end(cx, self.signing_key(cx, document).node_id(), document).ok()?
     }
 
     fn spare_key(&self, cx: &Context, document: DocumentId) -> Option<SecretKey> {
-        if !self.logs.is_odd_log(cx.me, document) {
+        if !self.replica.logs.is_odd_log(cx.me, document) {
             return None;
         }
         let counts = |key: &&SecretKey| {
             let id = key.node_id();
-            !self.logs.is_odd_log(id, document) && self.rights_of(cx, &id).contains(Rights::WRITE)
+            !self.replica.logs.is_odd_log(id, document)
+                && self.replica.members.rights_of(cx, &id).contains(Rights::WRITE)
         };
-        self.spare_keys.secrets.iter().find(counts).cloned()
+        self.replica.members.spare_keys.secrets.iter().find(counts).cloned()
     }
 
     /// Whether a key may write, and its statements count.
     fn may_state(&self, cx: &Context, key: &NodeId) -> bool {
-        !self.has_forked_statements(key) && self.rights_of(cx, key).contains(Rights::WRITE)
+        !self.replica.members.has_forked_statements(key)
+            && self.replica.members.rights_of(cx, key).contains(Rights::WRITE)
     }
 
     /// Returns the keys with which this device may endorse. A manager that can have an issuer does
     /// not risk its own key for that.
     pub(crate) fn endorsing_keys(&self, cx: &Context) -> Vec<SecretKey> {
         let own = self.issuing_grant_of(&cx.me).is_err().then_some(&cx.secret);
-        let keys = self.spare_keys.secrets.iter().chain(own);
+        let keys = self.replica.members.spare_keys.secrets.iter().chain(own);
         keys.filter(|key| self.may_state(cx, &key.node_id())).cloned().collect()
     }
 
@@ -125,9 +101,9 @@ impl Space {
     pub(crate) fn load_spare_keys(&mut self, cx: &Context) {
         let secrets = cx.store.local_prefix(&kept(&self.id));
         let secret = |(_, bytes): (_, Vec<u8>)| Some(SecretKey::from_bytes(bytes.try_into().ok()?));
-        self.spare_keys.secrets = secrets.into_iter().filter_map(secret).collect();
+        self.replica.members.spare_keys.secrets = secrets.into_iter().filter_map(secret).collect();
         self.review_spare_keys();
-        self.spare_keys.look_at = Some(cx.now);
+        self.replica.members.spare_keys.look_at = Some(cx.now);
     }
 
     /// Reads from the control graph which device each spare key belongs to. Only managers and their
@@ -135,60 +111,62 @@ impl Space {
     /// would hide the device from all others.
     pub(crate) fn review_spare_keys(&mut self) {
         let mut devices = BTreeMap::new();
-        for statement in self.graph.statements() {
+        for statement in self.replica.members.graph.statements() {
             let Action::Extension { kind: SPARE_KEY, body } = &statement.action else { continue };
             let [key, device] = body.as_chunks::<32>().0 else { continue };
             let (Ok(key), Ok(device)) = (NodeId::from_bytes(key), NodeId::from_bytes(device)) else {
                 continue;
             };
             let by = devices.get(&statement.author).unwrap_or(&statement.author);
-            if self.ever_had(by, Rights::MANAGE) && !self.ever_had(&key, Rights::RELAY) {
+            if self.replica.members.ever_had(by, Rights::MANAGE)
+                && !self.replica.members.ever_had(&key, Rights::RELAY)
+            {
                 devices.insert(key, device);
             }
         }
-        self.spare_keys.devices = devices;
+        self.replica.members.spare_keys.devices = devices;
     }
 
     /// Gets a spare key if no key of this device counts in some document.
     pub(crate) fn mend_spare_keys(&mut self, cx: &mut Context) {
-        if self.spare_keys.look_at.is_none_or(|at| at > cx.now) {
+        if self.replica.members.spare_keys.look_at.is_none_or(|at| at > cx.now) {
             return;
         }
         let is_lacking = |document: &DocumentId| {
-            self.logs.is_odd_log(cx.me, *document) && self.spare_key(cx, *document).is_none()
+            self.replica.logs.is_odd_log(cx.me, *document) && self.spare_key(cx, *document).is_none()
         };
-        let is_lacking = self.logs.odd_documents().iter().any(is_lacking);
-        self.spare_keys.look_at = if is_lacking { self.get_spare_key(cx) } else { None };
+        let is_lacking = self.replica.logs.odd_documents().iter().any(is_lacking);
+        self.replica.members.spare_keys.look_at = if is_lacking { self.get_spare_key(cx) } else { None };
     }
 
     /// Admits a new spare key of this device, or asks a manager to. Returns when to try again if
     /// that did not help. `None` if this device may not write.
     pub(crate) fn get_spare_key(&mut self, cx: &mut Context) -> Option<Duration> {
-        if !self.rights_of(cx, &cx.me).contains(Rights::WRITE) {
+        if !self.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE) {
             return None;
         }
-        if cx.now < self.spare_keys.rest_until {
-            return Some(self.spare_keys.rest_until);
+        if cx.now < self.replica.members.spare_keys.rest_until {
+            return Some(self.replica.members.spare_keys.rest_until);
         }
         if !self.knows_past(cx) || cx.is_ahead {
             return Some(cx.now + ASK_AGAIN_AFTER);
         }
         let chance = ASK_AGAIN_AFTER * u32::from(cx.random()[0]) / 255;
-        self.spare_keys.rest_until = cx.now + ASK_AGAIN_AFTER + chance;
-        let mut own = self.spare_keys.secrets.iter().map(SecretKey::node_id);
-        let unused = own.find(|key| !self.ever_had(key, Rights::WRITE));
+        self.replica.members.spare_keys.rest_until = cx.now + ASK_AGAIN_AFTER + chance;
+        let mut own = self.replica.members.spare_keys.secrets.iter().map(SecretKey::node_id);
+        let unused = own.find(|key| !self.replica.members.ever_had(key, Rights::WRITE));
         let key = unused.unwrap_or_else(|| self.make_spare_key(cx));
         if self.admit_spare_key(cx, cx.me, key).is_err() {
             self.ask_for_spare_key(cx, key);
         }
-        Some(self.spare_keys.rest_until)
+        Some(self.replica.members.spare_keys.rest_until)
     }
 
     fn make_spare_key(&mut self, cx: &mut Context) -> NodeId {
         let secret = SecretKey::from_bytes(cx.random());
         let id = secret.node_id();
         cx.store.put_local(&[&kept(&self.id)[..], id.as_bytes()].concat(), &*secret.to_bytes());
-        self.spare_keys.secrets.push(secret);
+        self.replica.members.spare_keys.secrets.push(secret);
         id
     }
 
@@ -200,7 +178,7 @@ impl Space {
         let managers: Vec<NodeId> = self.links.keys().filter(may_grant).copied().collect();
         if let Some(manager) = managers.get(chance % managers.len().max(1)) {
             let message = Message::SpareKey { space: self.id.into(), key: (*key.as_bytes()).into() };
-            self.send(cx, *manager, Lane::Control, &message);
+            self.links.send(cx, *manager, Lane::Control, &message);
         }
     }
 
@@ -221,16 +199,23 @@ impl Space {
 
     /// Grants a spare key the right to write wherever its device may write.
     fn admit_spare_key(&mut self, cx: &mut Context, device: NodeId, key: NodeId) -> Result<(), Fault> {
-        let held =
-            self.graph.grants_of(&device).into_iter().find(|(_, held)| held.rights.contains(Rights::WRITE));
+        let held = self
+            .replica
+            .members
+            .graph
+            .grants_of(&device)
+            .into_iter()
+            .find(|(_, held)| held.rights.contains(Rights::WRITE));
         let area = held.map(|(_, held)| held.area.clone());
-        let area = area.or_else(|| (self.graph.root() == Some(device)).then(Area::everything));
-        let count = self.spare_keys_of(&device).len();
-        let (Some(area), false, ..MOST) = (area, self.ever_had(&key, Rights::NONE), count) else {
+        let area =
+            area.or_else(|| (self.replica.members.graph.root() == Some(device)).then(Area::everything));
+        let count = self.replica.members.spare_keys_of(&device).len();
+        let (Some(area), false, ..MOST) = (area, self.replica.members.ever_had(&key, Rights::NONE), count)
+        else {
             return Err(Fault::Forbidden);
         };
         let issuer = self.issuer(cx)?;
-        let parent = self.graph.grants_of(&issuer.node_id()).first().map(|(grant, _)| *grant);
+        let parent = self.replica.members.graph.grants_of(&issuer.node_id()).first().map(|(grant, _)| *grant);
         self.state_by(cx, &issuer, naming(key, device))?;
         self.state_by(
             cx,
@@ -242,7 +227,7 @@ impl Space {
     /// Returns the grant by which a manager may admit an issuer. `None` for the creator of the
     /// space.
     fn issuing_grant_of(&self, who: &NodeId) -> Result<Option<OpId>, Fault> {
-        let (grant, depth) = self.managing_grant_of(who)?;
+        let (grant, depth) = self.replica.members.managing_grant_of(who)?;
         if depth > 1 { Ok(grant) } else { Err(Fault::Forbidden) }
     }
 
@@ -254,10 +239,10 @@ impl Space {
             seed.update(&*cx.secret.to_bytes()).update(self.id.as_bytes()).update(&[number]);
             let issuer = SecretKey::from_bytes(seed.finalize().into());
             let holder = issuer.node_id();
-            if !self.is_spare_key(&holder) {
+            if !self.replica.members.is_spare_key(&holder) {
                 self.state_repeatably(cx, parent, naming(holder, cx.me))?;
             }
-            if !self.ever_had(&holder, Rights::WRITE) {
+            if !self.replica.members.ever_had(&holder, Rights::WRITE) {
                 let (area, rights) = (Area::everything(), Rights::WRITE);
                 self.state_repeatably(cx, parent, Action::Grant { parent, holder, area, rights, depth: 1 })?;
             }
@@ -276,8 +261,12 @@ impl Space {
         grant: Option<OpId>,
         action: Action,
     ) -> Result<(), Fault> {
-        let granted = grant.and_then(|grant| self.graph.get(&grant)).map_or(0, |grant| grant.unix_ms);
-        let draft = Draft { heads: Vec::from_iter(grant), ..self.graph.next_draft(cx.me, action, granted) };
+        let granted =
+            grant.and_then(|grant| self.replica.members.graph.get(&grant)).map_or(0, |grant| grant.unix_ms);
+        let draft = Draft {
+            heads: Vec::from_iter(grant),
+            ..self.replica.members.graph.next_draft(cx.me, action, granted)
+        };
         let key = cx.secret.clone();
         self.sign_statement(cx, &key, draft)
     }

@@ -36,12 +36,12 @@ impl Space {
     /// statement does not stop the good ones. What depends on them is updated once for all, since
     /// that may read the whole history.
     pub(crate) fn take_statements(&mut self, cx: &mut Context, all: &[ByteVec]) -> (bool, Result<(), Fault>) {
-        let before = self.graph.len();
+        let before = self.replica.members.graph.len();
         let mut fault = Ok(());
         for bytes in all {
             fault = fault.and(self.insert_received(bytes));
         }
-        (self.graph.len() > before, self.absorb_statements(cx, before).and(fault))
+        (self.replica.members.graph.len() > before, self.absorb_statements(cx, before).and(fault))
     }
 
     /// Signs several control statements with one key, and applies them together.
@@ -51,11 +51,11 @@ impl Space {
         key: &SecretKey,
         mut actions: impl Iterator<Item = Action>,
     ) -> Result<(), Fault> {
-        let before = self.graph.len();
+        let before = self.replica.members.graph.len();
         let signed = actions.try_for_each(|action| {
-            let draft = self.graph.next_draft(key.node_id(), action, cx.unix_ms());
+            let draft = self.replica.members.graph.next_draft(key.node_id(), action, cx.unix_ms());
             let signed = Statement::sign(key, draft).map_err(|_| Fault::TooLarge)?;
-            self.graph.insert(signed).map(drop).map_err(|_| Fault::Forbidden)
+            self.replica.members.graph.insert(signed).map(drop).map_err(|_| Fault::Forbidden)
         });
         self.links.values_mut().for_each(Link::hurry);
         self.absorb_statements(cx, before).and(signed)
@@ -63,29 +63,29 @@ impl Space {
 
     /// Takes a statement that this device has just signed.
     pub(crate) fn add_statement(&mut self, cx: &mut Context, signed: Signed<Statement>) -> Result<(), Fault> {
-        let before = self.graph.len();
-        self.graph.insert(signed).map_err(|_| Fault::Forbidden)?;
+        let before = self.replica.members.graph.len();
+        self.replica.members.graph.insert(signed).map_err(|_| Fault::Forbidden)?;
         self.absorb_statements(cx, before)
     }
 
     fn insert_received(&mut self, bytes: &[u8]) -> Result<(), Fault> {
         let unverified = Unverified::<Statement>::from_bytes(bytes).map_err(|_| Fault::Malformed)?;
-        if self.graph.get(&unverified.id()).is_some() {
+        if self.replica.members.graph.get(&unverified.id()).is_some() {
             return Ok(());
         }
         let signed = unverified.verify().map_err(|_| Fault::Malformed)?;
         if signed.space() != self.id {
             return Err(Fault::OtherSpace);
         }
-        if self.is_own(&signed.author) {
+        if self.replica.members.is_own(&signed.author) {
             self.forgot_past();
         }
-        self.graph.insert(signed).map(drop).map_err(|_| Fault::Forbidden)
+        self.replica.members.graph.insert(signed).map(drop).map_err(|_| Fault::Forbidden)
     }
 
     /// Stores and applies the new statements, if the graph has more than `before` now.
     fn absorb_statements(&mut self, cx: &mut Context, before: usize) -> Result<(), Fault> {
-        if self.graph.len() == before {
+        if self.replica.members.graph.len() == before {
             return Ok(());
         }
         let new = self.store_new_statements(cx)?;
@@ -95,11 +95,17 @@ impl Space {
     /// Stores the statements that the graph accepted: the new ones, and those that had waited for
     /// them.
     fn store_new_statements(&mut self, cx: &mut Context) -> Result<Vec<OpId>, Fault> {
-        let new: Vec<OpId> = self.graph.ids().filter(|id| !self.control.contains(id.as_bytes())).collect();
+        let new: Vec<OpId> = self
+            .replica
+            .members
+            .graph
+            .ids()
+            .filter(|id| !self.replica.control.contains(id.as_bytes()))
+            .collect();
         for id in &new {
-            if let Some(statement) = self.graph.get(id) {
+            if let Some(statement) = self.replica.members.graph.get(id) {
                 cx.store.stage_statement(statement)?;
-                self.control.insert(*id.as_bytes());
+                self.replica.control.insert(*id.as_bytes());
             }
         }
         Ok(new)
@@ -107,22 +113,26 @@ impl Space {
 
     /// Updates links, keys and verdicts after new statements.
     fn control_changed(&mut self, cx: &mut Context, new: &[OpId]) -> Result<(), Fault> {
-        let had_keys = !self.keys.is_empty();
-        let could_write = self.keys.writing().is_some();
+        let had_keys = !self.replica.keys.is_empty();
+        let could_write = self.replica.keys.writing().is_some();
         let opens_more = self.take_keys(cx);
         self.sign_soon(cx);
-        if !had_keys && !self.keys.is_empty() {
+        if !had_keys && !self.replica.keys.is_empty() {
             // A damaged log had lost the keys, and other members sent them again. The folder could
             // not open without them.
             self.open_folder(cx, false);
-        } else if !could_write && self.keys.writing().is_some() {
+        } else if !could_write && self.replica.keys.writing().is_some() {
             // Edits that had to wait for a key are found by a new scan.
             self.files.troubles.clear();
             self.files.stuck.clear();
             self.tell_folder(cx, FolderCommand::Scan { scope: None });
         }
         let is_extension = |id: &OpId| {
-            self.graph.get(id).is_some_and(|statement| matches!(statement.action, Action::Extension { .. }))
+            self.replica
+                .members
+                .graph
+                .get(id)
+                .is_some_and(|statement| matches!(statement.action, Action::Extension { .. }))
         };
         if new.iter().any(is_extension) {
             self.review_spare_keys();
@@ -138,7 +148,7 @@ impl Space {
         for peer in peers {
             self.review_link(cx, peer);
         }
-        let opens = self.is_unjudged || opens_more && !self.sealed.is_empty();
+        let opens = self.replica.is_unjudged || opens_more && !self.replica.sealed.is_empty();
         let effect = if opens { Effect::Any } else { self.effect(new) };
         if effect > Effect::None {
             // Other versions may count now.
@@ -154,7 +164,7 @@ impl Space {
         }
         // Operations that waited for these statements, or for removed versions, are tried again.
         // Each may then wait for something else.
-        let gone = self.waiting.missing().filter(|id| self.shortening.fates.may_be_gone(id));
+        let gone = self.replica.waiting.missing().filter(|id| self.replica.fates.may_be_gone(id));
         let arrived: Vec<OpId> = new.iter().copied().chain(gone).collect();
         arrived.into_iter().map(|id| self.release(cx, id)).fold(Ok(()), Result::and)
     }
@@ -162,7 +172,7 @@ impl Space {
     /// Returns what new statements can do to verdicts. Most grants and epochs only let more
     /// operations be decrypted. They do change verdicts if their author's log forked.
     fn effect(&self, new: &[OpId]) -> Effect {
-        let forked: BTreeSet<NodeId> = self.graph.forks().map(|(author, _)| author).collect();
+        let forked: BTreeSet<NodeId> = self.replica.members.graph.forks().map(|(author, _)| author).collect();
         let effect = |statement: &Signed<Statement>| match statement.action {
             _ if forked.contains(&statement.author) => Effect::Any,
             Action::Genesis { .. } | Action::Grant { .. } | Action::Epoch { .. } => Effect::None,
@@ -170,25 +180,29 @@ impl Space {
             Action::Endorse { .. } => Effect::Adds,
             _ => Effect::Any,
         };
-        new.iter().filter_map(|id| self.graph.get(id)).map(effect).max().unwrap_or(Effect::None)
+        new.iter()
+            .filter_map(|id| self.replica.members.graph.get(id))
+            .map(effect)
+            .max()
+            .unwrap_or(Effect::None)
     }
 
     /// Takes the keys that statements hold for this device. Returns whether one was new.
     pub(crate) fn take_keys(&mut self, cx: &Context) -> bool {
         let mut opens_more = false;
-        for (_, statement) in self.graph.epochs() {
-            opens_more |= self.keys.take(&cx.secret, self.id, &statement.action);
+        for (_, statement) in self.replica.members.graph.epochs() {
+            opens_more |= self.replica.keys.take(&cx.secret, self.id, &statement.action);
         }
-        if !self.keys.is_empty() {
+        if !self.replica.keys.is_empty() {
             // Epochs of a revoked author do not count. Their keys are still needed: other members
             // wrote with them until they learned of the revocation.
-            for statement in self.graph.statements() {
-                opens_more |= self.keys.take(&cx.secret, self.id, &statement.action);
+            for statement in self.replica.members.graph.statements() {
+                opens_more |= self.replica.keys.take(&cx.secret, self.id, &statement.action);
             }
         }
-        let readers = self.readers().iter().map(|reader| *reader.as_bytes()).collect();
+        let readers = self.replica.members.readers().iter().map(|reader| *reader.as_bytes()).collect();
         let (known, revoked) = self.known_epochs();
-        self.keys.review(cx.now, known, &readers, &revoked);
+        self.replica.keys.review(cx.now, known, &readers, &revoked);
         self.look_at_ends(cx);
         self.plan_keys(cx);
         opens_more
@@ -196,10 +210,10 @@ impl Space {
 
     /// Returns all epochs, each with the revocations that its author knew, and all revocations.
     fn known_epochs(&self) -> (Epochs, BTreeSet<[u8; 32]>) {
-        let standing: BTreeSet<OpId> = self.graph.epochs().map(|(id, _)| id).collect();
+        let standing: BTreeSet<OpId> = self.replica.members.graph.epochs().map(|(id, _)| id).collect();
         let (mut known, mut all) = (Epochs::default(), Rc::default());
         let mut seen: BTreeMap<OpId, Rc<BTreeSet<[u8; 32]>>> = BTreeMap::new();
-        for statement in self.graph.statements() {
+        for statement in self.replica.members.graph.statements() {
             let mut revoked = Rc::new(BTreeSet::new());
             for past in statement.heads.iter().chain(&statement.backlink).filter_map(|id| seen.get(id)) {
                 unite(&mut revoked, past);

@@ -77,10 +77,10 @@ impl Space {
     /// Returns the summary that this node sends to its peers.
     pub(crate) fn summary(&self) -> Summary {
         Summary {
-            control: short(&self.control, None),
-            operations: short(&self.operations, Some(&self.scope.wanted)),
+            control: short(&self.replica.control, None),
+            operations: short(&self.replica.operations, Some(&self.replica.scope.wanted)),
             // A change that does not count yet is not in the folder either.
-            pending: self.files_lacking() + self.early.len() as u64,
+            pending: self.files_lacking() + self.replica.early.len() as u64,
             scanning: self.files.is_scanning(),
             holding: Some(self.holding()),
         }
@@ -142,7 +142,7 @@ impl Space {
         let is_known = |(told, at): (Summary, Duration)| {
             Summary { holding: summary.holding, ..told } == summary && cx.now < at + SUMMARY_INTERVAL
         };
-        if !self.scope.is_within(link) && link.told.is_some_and(is_known) {
+        if !self.replica.scope.is_within(link) && link.told.is_some_and(is_known) {
             // The peer does not want any of the paths that have changed.
             return;
         }
@@ -157,7 +157,7 @@ impl Space {
             holding: summary.holding,
             names,
         };
-        self.send(cx, peer, Lane::Control, &message);
+        self.links.send(cx, peer, Lane::Control, &message);
     }
 
     /// Informs a peer that content is still on its way here, unless the peer already knows that.
@@ -197,7 +197,7 @@ impl Space {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let Some(theirs) = link.theirs else { return };
         if theirs.is_complete(&mine) && theirs.lacking() == 0 {
-            self.seen.note_complete(cx.now, &peer, self.recent.newest());
+            self.seen.note_complete(cx.now, &peer, self.replica.recent.newest());
         }
         if link.is_level(&for_link(mine, link)) {
             (link.differs_since, link.is_urgent) = (None, false);
@@ -238,8 +238,8 @@ impl Space {
     /// Returns the part of a set that is compared with a peer.
     fn compared_with(&self, peer: &NodeId, set: Set) -> &reconcile::Index {
         match (set, self.links.get(peer).and_then(|link| link.overlap.as_ref())) {
-            (Set::Control, _) => &self.control,
-            (Set::Operations, None) => &self.operations,
+            (Set::Control, _) => &self.replica.control,
+            (Set::Operations, None) => &self.replica.operations,
             (Set::Operations, Some(overlap)) => &overlap.operations,
         }
     }
@@ -288,7 +288,7 @@ impl Space {
                 None => break,
                 Some(reconcile::Output::Send(body)) => {
                     let session = running.number;
-                    self.send(
+                    self.links.send(
                         cx,
                         peer,
                         Lane::Control,

@@ -52,19 +52,23 @@ impl Space {
             Body::File(file) => Body::File(self.stating_access(file, &deps)),
             body => body,
         };
-        let path = self.keys.blind(body.path()).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
-        if self.keys.must_rotate() && self.may_invite(cx).is_ok() {
+        let path = self.replica.keys.blind(body.path()).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
+        if self.replica.keys.must_rotate() && self.replica.members.may_invite(cx).is_ok() {
             self.rotate(cx)?;
         }
-        let (epoch, key) = self.keys.writing().ok_or(Fault::NoKey)?;
+        let (epoch, key) = self.replica.keys.writing().ok_or(Fault::NoKey)?;
         let document = document_id(body.kind(), &path);
         let secret = self.signing_key(cx, document);
         let author = secret.node_id();
-        let grant =
-            self.graph.grant_for(&author, &path, cx.unix_ms(), Rights::WRITE).ok_or(Fault::Forbidden)?;
-        let last = self.log_end(cx, author, document)?;
-        let previous = last.and_then(|last| self.stored_operation(cx, &last.id));
-        let before = self.latest(cx, &deps).max(previous.as_ref().map(|previous| previous.clock));
+        let grant = self
+            .replica
+            .members
+            .graph
+            .grant_for(&author, &path, cx.unix_ms(), Rights::WRITE)
+            .ok_or(Fault::Forbidden)?;
+        let last = self.replica.log_end(cx, author, document)?;
+        let previous = last.and_then(|last| self.replica.stored_operation(cx, &last.id));
+        let before = self.replica.latest(cx, &deps).max(previous.as_ref().map(|previous| previous.clock));
         let clock = before.map_or(clock, |before| clock.max(before + 1));
         let mut operation = Operation {
             space: self.id,
@@ -76,7 +80,7 @@ impl Space {
             deps,
             clock,
             grant,
-            control_heads: self.graph.heads(),
+            control_heads: self.replica.members.graph.heads(),
             epoch,
             sealed: Vec::new(),
         };
@@ -90,10 +94,5 @@ impl Space {
         self.keep_operation(cx, &signed, previous.as_ref(), Some(body))?;
         self.spread_operation(cx, signed.bytes());
         Ok(signed.id())
-    }
-
-    /// Returns the highest hybrid clock among these operations.
-    pub(crate) fn latest(&self, cx: &Context, operations: &[OpId]) -> Option<u64> {
-        operations.iter().filter_map(|id| self.stored_operation(cx, id)).map(|one| one.clock).max()
     }
 }

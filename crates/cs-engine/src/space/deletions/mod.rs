@@ -254,7 +254,7 @@ impl Space {
     /// Returns what the folder holds at a path.
     fn content_on_disk(&self, cx: &Context, path: &RelPath) -> Option<Content> {
         let version = self.tree.node(path)?.on_disk.first()?;
-        self.content_of(cx, version)
+        self.replica.content_of(cx, version)
     }
 
     /// Returns the deletions that are held back, for `deletions list`.

@@ -52,7 +52,7 @@ impl Space {
         let heads = self.tree.node(path).map(Node::heads).unwrap_or_default();
         let is_old_and_equal = |id: &OpId| {
             heads.iter().all(|head| head.id != *id)
-                && self.content_of(cx, id).is_some_and(|old| old.same_data(content))
+                && self.replica.content_of(cx, id).is_some_and(|old| old.same_data(content))
         };
         let is_replaced = heads.iter().all(|head| !head.content.same_data(content));
         matches!(content, Content::File { .. })

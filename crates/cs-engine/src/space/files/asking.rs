@@ -53,7 +53,7 @@ impl Space {
             let pairs = pairs.iter().flat_map(|(v, id)| [v.as_bytes().as_slice(), id.as_slice()]).flatten();
             let (pairs, has_others) = (pairs.copied().collect(), has_others.then_some(true));
             let message = Message::WantChunks { space: self.id.into(), pairs, has_others };
-            self.send(cx, peer, Lane::Normal, &message);
+            self.links.send(cx, peer, Lane::Normal, &message);
         }
     }
 
@@ -92,7 +92,7 @@ impl Space {
                 }
                 if self.files.fetch.arrived(cx.now, from, &id) {
                     self.files.bytes_received += data.len() as u64;
-                    if self.is_merged_from(&id) && self.keys.names_chunk(&id, &data) {
+                    if self.is_merged_from(&id) && self.replica.keys.names_chunk(&id, &data) {
                         self.take_read_chunk(cx, &id, Some(&data));
                     }
                     if !self.files.is_open() {

@@ -128,7 +128,7 @@ impl Space {
         if node.shows(&change.content) {
             return Compared::Version(node.winning());
         }
-        match self.version_with(cx, &change.path, &change.content, &[]) {
+        match self.replica.version_with(cx, &change.path, &change.content, &[]) {
             Some(version) => Compared::Version(vec![version]),
             None if node.is_gone() => Compared::New,
             None => Compared::Differs,
@@ -157,9 +157,10 @@ impl Space {
         };
         // Folders show the newest of concurrent versions. So the local file is dated just before
         // the space's version.
-        let blind = self.keys.blind(&change.path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
+        let blind =
+            self.replica.keys.blind(&change.path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
         let last = self.own_end(cx, document_id(KIND_FILE, &blind));
-        let last = last.and_then(|last| self.stored_operation(cx, &last.id));
+        let last = last.and_then(|last| self.replica.stored_operation(cx, &last.id));
         let before = winner.clock - 1;
         let is_newest = last.is_some_and(|last| last.clock >= before);
         let clock = if is_newest { cx.tick() } else { before };

@@ -103,7 +103,7 @@ impl Space {
             self.widen(cx, [BlindPath::root()]);
             self.forgot_past();
         }
-        if self.scope.is_growing() && self.waits_to_look(cx) {
+        if self.replica.scope.is_growing() && self.waits_to_look(cx) {
             return true;
         }
         let ignore_file = &self.files.joining.ignore_file;
@@ -124,7 +124,7 @@ impl Space {
     /// Returns the changes that can be compared now. The folder reports the others again in the
     /// next scan.
     pub(crate) fn comparable(&mut self, cx: &mut Context, changes: Vec<LocalChange>) -> Vec<LocalChange> {
-        let has_strays = !changes.iter().all(|change| self.is_in_scope(&change.path));
+        let has_strays = !changes.iter().all(|change| self.replica.is_in_scope(&change.path));
         let ignore_file = &mut self.files.joining.ignore_file;
         ignore_file.has_strays |= has_strays;
         if ignore_file.is_settled && !ignore_file.has_strays {

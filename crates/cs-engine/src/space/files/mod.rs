@@ -363,7 +363,7 @@ impl Space {
 
     /// Asks the driver to open the folder, if the space has one and its keys are known.
     pub(crate) fn open_folder(&self, cx: &mut Context, create: bool) {
-        if let (Some(dir), Some(chunk_key)) = (self.files.dir.clone(), self.keys.chunk_key()) {
+        if let (Some(dir), Some(chunk_key)) = (self.files.dir.clone(), self.replica.keys.chunk_key()) {
             cx.push(Output::OpenFolder { space: self.id, dir, chunk_key, create });
         }
     }
@@ -430,8 +430,8 @@ impl Space {
     }
 
     pub(crate) fn write_edit(&mut self, cx: &mut Context, change: &LocalChange) -> Result<OpId, Fault> {
-        let base = self.drafts.resolve(&self.merging.named_by_folder(&change.path, &change.base));
-        let is_here = |version: &OpId| cx.store.has(version) || self.drafts.get(version).is_some();
+        let base = self.replica.drafts.resolve(&self.merging.named_by_folder(&change.path, &change.base));
+        let is_here = |version: &OpId| cx.store.has(version) || self.replica.drafts.get(version).is_some();
         let mut deps: Vec<OpId> = base.into_iter().filter(is_here).collect();
         // An edit that equals the newest version replaces that version. New content at a deleted
         // path replaces the deletion.
@@ -460,10 +460,11 @@ impl Space {
         let decides = node.losers().any(|loser| change.base.contains(&loser.id));
         if node.shows(&change.content) && !decides {
             // A device that may only read keeps its own modification time.
-            let is_edit = self.is_new_meta(change) && self.rights_of(cx, &cx.me).contains(Rights::WRITE);
+            let is_edit = self.is_new_meta(change)
+                && self.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE);
             return (!is_edit).then(|| node.winning());
         }
-        let base = self.drafts.resolve(&change.base);
+        let base = self.replica.drafts.resolve(&change.base);
         if self.only_touches_old(cx, &change.path, &change.content, &base) {
             return Some(base);
         }
@@ -483,11 +484,12 @@ impl Space {
             // An edit survives a concurrent deletion, so only the user can have removed this file.
             return None;
         }
-        let path = self.keys.blind(&change.path)?.ok()?;
+        let path = self.replica.keys.blind(&change.path)?.ok()?;
         let versions = cx.store.document(&self.id, &document_id(KIND_FILE, &path));
         let signed = versions.iter().filter(|operation| base.contains(&operation.id())).map(|it| it.clock);
-        let remembered = signed.chain(base.iter().filter_map(|id| Some(self.drafts.get(id)?.clock))).max();
-        let says_the_same = |operation: &&Signed<Operation>| match self.open_body(operation) {
+        let remembered =
+            signed.chain(base.iter().filter_map(|id| Some(self.replica.drafts.get(id)?.clock))).max();
+        let says_the_same = |operation: &&Signed<Operation>| match self.replica.open_body(operation) {
             Some(Body::File(file)) => file.content == change.content,
             _ => false,
         };

@@ -107,10 +107,12 @@ impl Space {
     }
 
     pub(crate) fn may_read(&self, cx: &Context, who: &NodeId, version: &OpId) -> bool {
-        let may_read = |path: &BlindPath| self.graph.rights(who, path, cx.unix_ms()).contains(Rights::READ);
+        let may_read = |path: &BlindPath| {
+            self.replica.members.graph.rights(who, path, cx.unix_ms()).contains(Rights::READ)
+        };
         // Most members may read everything. Then the operation need not be read from the disk.
-        (may_read(&BlindPath::root()) && self.operations.contains(version.as_bytes()))
-            || self.stored_operation(cx, version).is_some_and(|operation| may_read(&operation.path))
+        (may_read(&BlindPath::root()) && self.replica.operations.contains(version.as_bytes()))
+            || self.replica.stored_operation(cx, version).is_some_and(|operation| may_read(&operation.path))
     }
 
     /// Refuses a chunk. The refusal uses the lane of summaries, so that a later summary cannot
@@ -119,7 +121,7 @@ impl Space {
         self.tell_what_is_pending(cx, to);
         let is_busy = is_busy.then_some(true);
         let message = Message::Chunk { space: self.id.into(), id: id.into(), data: None, is_busy };
-        self.send(cx, to, Lane::Control, &message);
+        self.links.send(cx, to, Lane::Control, &message);
     }
 
     /// Refuses the chunks that the folder was asked to read, after it failed or was opened again.
@@ -141,7 +143,7 @@ impl Space {
         self.files.bytes_sent += data.len() as u64;
         let message =
             Message::Chunk { space: self.id.into(), id: id.into(), data: Some(data), is_busy: None };
-        self.send(cx, to, Lane::Bulk, &message);
+        self.links.send(cx, to, Lane::Bulk, &message);
     }
 }
 

@@ -1,0 +1,103 @@
+//! What each member is: a device, a keeper, a recovery key, or a spare key of a device.
+
+use cs_identity::control::{Action, Statement};
+use cs_identity::{NodeId, OpId, Rights, Signed};
+
+use crate::keepers::is_keeper;
+use crate::members::Members;
+
+/// The kind of extension statement by which a member announces that it has left the space.
+pub(crate) const LEFT: u8 = 131;
+
+/// The kind of extension statement that marks a member as a recovery key. The body is the member's
+/// ID.
+pub(crate) const RECOVERY_KEY: u8 = 130;
+
+impl Members {
+    /// Returns the other members that hold content. Keepers and recovery keys do not.
+    pub(crate) fn other_devices(&self) -> impl Iterator<Item = NodeId> {
+        let (me, keys, gone) = (self.me, self.recovery_keys(), self.departed());
+        let is_device = move |node: &NodeId| *node != me && !keys.contains(node) && !gone.contains(node);
+        self.readers().into_iter().filter(is_device).filter(|node| !self.ending.has_ended(node))
+    }
+
+    /// Returns all members that store the space.
+    pub(crate) fn all_keepers(&self) -> Vec<NodeId> {
+        let members = self.graph.members().into_iter();
+        members.filter(|(_, rights)| is_keeper(*rights)).map(|(who, _)| who).collect()
+    }
+
+    /// Returns the members that managers name as recovery keys.
+    pub(crate) fn recovery_keys(&self) -> Vec<NodeId> {
+        let by_managers = self.marked_keys().filter(|(author, _)| self.managing_grant_of(author).is_ok());
+        by_managers.map(|(_, key)| key).collect()
+    }
+
+    /// Returns the recovery keys that can admit a device, the oldest first.
+    pub(crate) fn valid_recovery_keys(&self) -> Vec<NodeId> {
+        self.marked_keys().map(|(_, key)| key).filter(|key| self.managing_grant_of(key).is_ok()).collect()
+    }
+
+    /// Returns the author of each statement that marks a recovery key, and that key.
+    pub(crate) fn marked_keys(&self) -> impl Iterator<Item = (NodeId, NodeId)> {
+        self.graph.statements().filter_map(|statement| {
+            let Action::Extension { kind: RECOVERY_KEY, body } = &statement.action else { return None };
+            Some((statement.author, NodeId::from_bytes(body.as_slice().try_into().ok()?).ok()?))
+        })
+    }
+
+    /// Returns the authors of a member's grants.
+    pub(crate) fn granters_of(&self, member: &NodeId) -> Vec<NodeId> {
+        let grants = self.graph.grants_of(member).into_iter();
+        grants.filter_map(|(grant, _)| Some(self.graph.get(&grant)?.author)).collect()
+    }
+
+    /// Returns the members that have left, unless they were admitted again since.
+    pub(crate) fn departed(&self) -> Vec<NodeId> {
+        let said =
+            self.graph.statements().filter(|one| matches!(one.action, Action::Extension { kind: LEFT, .. }));
+        // The clocks of two devices may differ, so dates are compared only if the two statements
+        // are concurrent.
+        let knows = |one: &OpId, other: &OpId| self.graph.since(&[*one]).all(|new| new.id() != *other);
+        let is_newer = |grant: &OpId, farewell: &Signed<Statement>| {
+            let dated_later = || self.graph.get(grant).is_some_and(|grant| grant.unix_ms > farewell.unix_ms);
+            knows(grant, &farewell.id()) || !knows(&farewell.id(), grant) && dated_later()
+        };
+        let is_still_away = |farewell: &&Signed<Statement>| {
+            let grants = self.graph.grants_of(&farewell.author);
+            !grants.iter().any(|(grant, _)| is_newer(grant, farewell))
+        };
+        said.filter(is_still_away).map(|one| one.author).collect()
+    }
+
+    /// Whether a member has left the space, and its old rights are still to be revoked.
+    pub(crate) fn is_departing(&self, who: &NodeId) -> bool {
+        self.graph.root() != Some(*who) && self.is_member(who) && self.departed().contains(who)
+    }
+
+    /// Returns the device that owns a signing key, which may be a spare key.
+    pub(crate) fn device_of(&self, author: &NodeId) -> NodeId {
+        self.spare_keys.devices.get(author).copied().unwrap_or(*author)
+    }
+
+    pub(crate) fn is_spare_key(&self, member: &NodeId) -> bool {
+        self.spare_keys.devices.contains_key(member)
+    }
+
+    pub(crate) fn spare_keys_of(&self, device: &NodeId) -> Vec<NodeId> {
+        let owned = self.spare_keys.devices.iter().filter(|(_, owner)| *owner == device);
+        owned.map(|(key, _)| *key).collect()
+    }
+
+    /// Whether `author` is one of this device's own keys.
+    pub(crate) fn is_own(&self, author: &NodeId) -> bool {
+        *author == self.me || self.spare_keys.secrets.iter().any(|key| key.node_id() == *author)
+    }
+
+    /// Returns all members and their rights, without spare keys, and without members whose access
+    /// has ended.
+    pub(crate) fn members_without_spare_keys(&self) -> impl Iterator<Item = (NodeId, Rights)> {
+        let members = self.graph.members().into_iter();
+        members.filter(|(who, _)| !self.is_spare_key(who) && !self.ending.has_ended(who))
+    }
+}
