@@ -10,7 +10,6 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::context::Context;
-use crate::node::Node;
 use crate::space::Space;
 use crate::space::body::Span;
 use cs_proto::api::{Event, LogEntry, Reply};
@@ -95,16 +94,14 @@ impl Context {
     }
 }
 
-impl Node {
-    /// Returns the changes after a number, for `Request::Changes`. If `after` is `None`, only
-    /// returns the number of the last change.
-    pub(crate) fn changes(&mut self, after: Option<u64>) -> Reply {
-        let (unix_ms, until) = (self.cx.unix_ms(), self.cx.now + NOTED_AFTER);
-        let changes = &mut self.cx.changes;
-        changes.until = Some(until);
-        let events = changes.after(after.unwrap_or(changes.last), unix_ms);
-        Reply::Changes { last: changes.last, events }
-    }
+/// Returns the changes after a number, for `Request::Changes`. If `after` is `None`, only
+/// returns the number of the last change.
+pub(crate) fn changes(cx: &mut Context, after: Option<u64>) -> Reply {
+    let (unix_ms, until) = (cx.unix_ms(), cx.now + NOTED_AFTER);
+    let changes = &mut cx.changes;
+    changes.until = Some(until);
+    let events = changes.after(after.unwrap_or(changes.last), unix_ms);
+    Reply::Changes { last: changes.last, events }
 }
 
 #[cfg(test)]

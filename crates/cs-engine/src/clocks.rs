@@ -18,8 +18,9 @@ use cs_identity::NodeId;
 
 use crate::context::Context;
 use crate::health::healing::{Of, Trouble};
-use crate::node::Node;
+use crate::peers::Peers;
 use crate::space::Space;
+use crate::spaces::Spaces;
 use cs_proto::api::{Finding, Level, PathProblem};
 
 /// A clock that is ahead of all members' clocks by more than this is wrong. Other devices accept
@@ -36,7 +37,7 @@ pub(crate) const WAITS_FOR_CLOCK: &str =
     "this device's clock is more than 12 hours ahead of those of all connected devices";
 
 /// Connected members get the new time after the clock jumped by more than this.
-const JUMP_MS: u64 = 60 * 1000;
+pub(crate) const JUMP_MS: u64 = 60 * 1000;
 
 /// Another device's clock: its Unix time in milliseconds when [`Context::now`] was zero. This value
 /// stays right when this device's wall clock changes.
@@ -63,100 +64,78 @@ fn millis(span: Duration) -> i64 {
     i64::try_from(span.as_millis()).unwrap_or(i64::MAX)
 }
 
-impl Node {
-    /// Sets the wall clock to the system's time, and checks everything that depends on it.
-    pub(crate) fn set_wall_clock(&mut self, unix_ms: u64) {
-        let jumped = self.cx.unix_ms().abs_diff(unix_ms) > JUMP_MS;
-        self.cx.set_wall_clock(unix_ms);
-        self.discovery.dht.set_wall_clock(self.cx.now, unix_ms);
-        self.compare_clocks();
-        for space in self.spaces.values_mut() {
-            space.take_early(&mut self.cx);
-            space.end_access(&mut self.cx);
-        }
-        if jumped {
-            let peers: Vec<_> = self.peers.keys().copied().collect();
-            peers.into_iter().for_each(|peer| self.say_hello(peer));
-        }
+/// Checks whether this device's clock is ahead. When it is right again, waiting drafts are
+/// signed.
+pub(crate) fn compare_clocks(cx: &mut Context, spaces: &mut Spaces, peers: &Peers) {
+    let clocks = || peers.values().filter_map(|peer| peer.clock);
+    if clocks().any(|clock| clock.difference_ms(cx).abs() <= AHEAD_MS) {
+        cx.note_agreement();
     }
+    let passed = i64::try_from(cx.passed_ms()).unwrap_or(i64::MAX);
+    // Ignores clocks that are far behind a time that has certainly passed.
+    let sound = clocks().filter(|clock| clock.unix_ms(cx) + AHEAD_MS > passed);
+    let least = sound.map(|clock| clock.difference_ms(cx)).min();
+    let was_ahead = std::mem::replace(&mut cx.is_ahead, least.is_some_and(|least| least > AHEAD_MS));
+    if cx.is_ahead {
+        cx.trouble(Trouble::Clock, Of::Me);
+    } else {
+        cx.healed(Trouble::Clock, Of::Me);
+    }
+    if was_ahead && !cx.is_ahead {
+        spaces.values_mut().for_each(|space| space.sign_soon(cx));
+    }
+}
 
-    /// Checks whether this device's clock is ahead. When it is right again, waiting drafts are
-    /// signed.
-    pub(crate) fn compare_clocks(&mut self) {
-        let clocks = || self.peers.values().filter_map(|peer| peer.clock);
-        if clocks().any(|clock| clock.difference_ms(&self.cx).abs() <= AHEAD_MS) {
-            self.cx.note_agreement();
-        }
-        let passed = i64::try_from(self.cx.passed_ms()).unwrap_or(i64::MAX);
-        // Ignores clocks that are far behind a time that has certainly passed.
-        let sound = clocks().filter(|clock| clock.unix_ms(&self.cx) + AHEAD_MS > passed);
-        let least = sound.map(|clock| clock.difference_ms(&self.cx)).min();
-        let was_ahead = std::mem::replace(&mut self.cx.is_ahead, least.is_some_and(|least| least > AHEAD_MS));
-        if self.cx.is_ahead {
-            self.cx.trouble(Trouble::Clock, Of::Me);
-        } else {
-            self.cx.healed(Trouble::Clock, Of::Me);
-        }
-        if was_ahead && !self.cx.is_ahead {
-            self.spaces.values_mut().for_each(|space| space.sign_soon(&self.cx));
-        }
-    }
+/// Returns the largest difference between this clock and that of a connected member, in
+/// seconds.
+pub(crate) fn clock_difference_s(cx: &Context, peers: &Peers) -> Option<u64> {
+    let clocks = peers.values().filter_map(|peer| peer.clock);
+    clocks.map(|clock| clock.difference_ms(cx).unsigned_abs() / 1000).max()
+}
 
-    /// Returns the largest difference between this clock and that of a connected member, in
-    /// seconds.
-    pub(crate) fn clock_difference_s(&self) -> Option<u64> {
-        let clocks = self.peers.values().filter_map(|peer| peer.clock);
-        clocks.map(|clock| clock.difference_ms(&self.cx).unsigned_abs() / 1000).max()
+/// Returns what `doctor` reports about clocks.
+pub(crate) fn clock_findings(cx: &Context, peers: &Peers) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for id in peers.keys() {
+        let Some((finding, difference)) = clock_difference(cx, peers, id) else { continue };
+        findings.push(Finding {
+            level: if difference.abs() > AHEAD_MS { Level::Problem } else { Level::Waiting },
+            subject: "clock".to_owned(),
+            finding,
+            advice: Some("Correct the clock that is wrong. Automatic time (NTP) keeps it right.".to_owned()),
+        });
     }
+    if cx.is_ahead {
+        findings.push(Finding {
+            level: Level::Problem,
+            subject: "clock".to_owned(),
+            finding: format!("Changes made on this device are not shared yet: {WAITS_FOR_CLOCK}."),
+            advice: Some("Correct the clock that is wrong. The changes are then shared at once.".to_owned()),
+        });
+    }
+    findings
+}
 
-    /// Returns what `doctor` reports about clocks.
-    pub(crate) fn clock_findings(&self) -> Vec<Finding> {
-        let mut findings = Vec::new();
-        for id in self.peers.keys() {
-            let Some((finding, difference)) = self.clock_difference(id) else { continue };
-            findings.push(Finding {
-                level: if difference.abs() > AHEAD_MS { Level::Problem } else { Level::Waiting },
-                subject: "clock".to_owned(),
-                finding,
-                advice: Some(
-                    "Correct the clock that is wrong. Automatic time (NTP) keeps it right.".to_owned(),
-                ),
-            });
-        }
-        if self.cx.is_ahead {
-            findings.push(Finding {
-                level: Level::Problem,
-                subject: "clock".to_owned(),
-                finding: format!("Changes made on this device are not shared yet: {WAITS_FOR_CLOCK}."),
-                advice: Some(
-                    "Correct the clock that is wrong. The changes are then shared at once.".to_owned(),
-                ),
-            });
-        }
-        findings
-    }
+/// Returns a problem for `status` for each connected member whose clock differs by more than 12
+/// hours.
+pub(crate) fn clock_problems(cx: &Context, peers: &Peers, space: &Space) -> Vec<PathProblem> {
+    let differences = space.links.keys().filter_map(|peer| clock_difference(cx, peers, peer));
+    let large = differences.filter(|(_, difference)| difference.abs() > AHEAD_MS);
+    let problem = |(finding, _)| PathProblem {
+        path: String::new(),
+        why: format!("{finding} Correct the clock that is wrong."),
+    };
+    large.map(problem).collect()
+}
 
-    /// Returns a problem for `status` for each connected member whose clock differs by more than 12
-    /// hours.
-    pub(crate) fn clock_problems(&self, space: &Space) -> Vec<PathProblem> {
-        let differences = space.links.keys().filter_map(|peer| self.clock_difference(peer));
-        let large = differences.filter(|(_, difference)| difference.abs() > AHEAD_MS);
-        let problem = |(finding, _)| PathProblem {
-            path: String::new(),
-            why: format!("{finding} Correct the clock that is wrong."),
-        };
-        large.map(problem).collect()
-    }
-
-    /// Describes how the clock of a connected device differs from this device's clock. Also returns
-    /// the difference in milliseconds. `None` if it is too small for people to notice.
-    fn clock_difference(&self, peer: &NodeId) -> Option<(String, i64)> {
-        let difference = self.peers.get(peer)?.clock?.difference_ms(&self.cx);
-        let way = if difference > 0 { "ahead of" } else { "behind" };
-        let called = self.cx.called(peer);
-        let text = format!("The clock of this device is {} {way} that of {called}.", span(difference));
-        (difference.abs() >= TOLD_MS).then_some((text, difference))
-    }
+/// Describes how the clock of a connected device differs from this device's clock. Also returns
+/// the difference in milliseconds. `None` if it is too small for people to notice.
+fn clock_difference(cx: &Context, peers: &Peers, peer: &NodeId) -> Option<(String, i64)> {
+    let difference = peers.get(peer)?.clock?.difference_ms(cx);
+    let way = if difference > 0 { "ahead of" } else { "behind" };
+    let called = cx.called(peer);
+    let text = format!("The clock of this device is {} {way} that of {called}.", span(difference));
+    (difference.abs() >= TOLD_MS).then_some((text, difference))
 }
 
 /// Formats a difference in minutes, hours or days. It is rounded, so both devices show the same

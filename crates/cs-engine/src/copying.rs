@@ -10,9 +10,10 @@ use std::time::Duration;
 use cs_identity::{OpId, SpaceId};
 
 use crate::context::Context;
-use crate::node::Node;
-use crate::space::Space;
+use crate::replica::Replica;
 use crate::space::files::reader::{Reader, STALLED};
+use crate::space::files::tree::Tree;
+use crate::spaces::Spaces;
 use cs_folder::{ChunkId, ChunkKey, ChunkList, ChunkRef, Content, FolderCommand, FolderEvent, RelPath};
 
 /// If fewer bytes than this are missing, they are fetched, since searching other folders would not
@@ -95,24 +96,37 @@ impl Copy {
     }
 }
 
-impl Node {
+impl Copying {
     /// Plans a copy if another folder seems to have the chunks that a folder needs. Returns whether
     /// a copy was planned.
-    pub(crate) fn copy_instead(&mut self, into: SpaceId, event: &FolderEvent) -> bool {
+    pub(crate) fn copy_instead(
+        &mut self,
+        cx: &Context,
+        spaces: &Spaces,
+        into: SpaceId,
+        event: &FolderEvent,
+    ) -> bool {
         let FolderEvent::Needs { path, chunks } = event else { return false };
-        let copy = self.find_copy(into, path, chunks);
+        let copy = self.find_copy(cx, spaces, into, path, chunks);
         let is_found = copy.is_some();
-        self.copying.waiting.extend(copy);
+        self.waiting.extend(copy);
         is_found
     }
 
-    fn find_copy(&mut self, into: SpaceId, path: &RelPath, chunks: &[ChunkRef]) -> Option<Copy> {
-        let others = self.spaces.iter().filter(|(id, space)| **id != into && space.files.is_open());
+    fn find_copy(
+        &mut self,
+        cx: &Context,
+        spaces: &Spaces,
+        into: SpaceId,
+        path: &RelPath,
+        chunks: &[ChunkRef],
+    ) -> Option<Copy> {
+        let others = spaces.iter().filter(|(id, space)| **id != into && space.files.is_open());
         let wanted: u64 = chunks.iter().map(|chunk| u64::from(chunk.len)).sum();
         if others.count() == 0 || wanted < MIN_BYTES {
             return None;
         }
-        let space = self.spaces.get(&into)?;
+        let space = spaces.get(&into)?;
         let winner = space.tree.node(path)?.winner()?;
         let (version, content) = (winner.id, winner.content.clone());
         let Content::File { size, mtime_ns, chunks: list, .. } = &content else { return None };
@@ -121,8 +135,8 @@ impl Node {
             return None;
         }
         let key = space.replica.keys.cutting()?.clone();
-        let (from, source) = self.source(into, *size, *mtime_ns)?;
-        let found = self.spaces.get(&from)?.replica.content_of(&self.cx, &source)?;
+        let (from, source) = self.source(cx, spaces, into, *size, *mtime_ns)?;
+        let found = spaces.get(&from)?.replica.content_of(cx, &source)?;
         Some(Copy {
             into,
             path: path.clone(),
@@ -132,21 +146,28 @@ impl Node {
             wanted: chunks.iter().map(|chunk| chunk.id).collect(),
             found: BTreeSet::new(),
             from,
-            reader: Reader::new(self.cx.now, &found),
+            reader: Reader::new(cx.now, &found),
             rest: Vec::new(),
             patience: size.saturating_sub(wanted) + DOUBTS_MAX,
         })
     }
 
     /// Returns a file of this size and modification time in another folder.
-    fn source(&mut self, into: SpaceId, size: u64, mtime_ns: i64) -> Option<(SpaceId, OpId)> {
-        self.copying.sources.take_if(|sources| sources.until <= self.cx.now);
-        let sources = self.copying.sources.get_or_insert_with(|| {
-            let spaces = self.spaces.values().filter(|space| space.files.is_open());
+    fn source(
+        &mut self,
+        cx: &Context,
+        spaces: &Spaces,
+        into: SpaceId,
+        size: u64,
+        mtime_ns: i64,
+    ) -> Option<(SpaceId, OpId)> {
+        self.sources.take_if(|sources| sources.until <= cx.now);
+        let sources = self.sources.get_or_insert_with(|| {
+            let spaces = spaces.values().filter(|space| space.files.is_open());
             let files: u64 = spaces.clone().map(|space| space.tree.len() as u64).sum();
             Sources {
-                by_size: spaces.flat_map(|space| space.files_here(&self.cx)).collect(),
-                until: self.cx.now + Duration::from_millis(1 + files * 1_000 / FILES_A_SECOND),
+                by_size: spaces.flat_map(|space| files_here(cx, &space.replica, &space.tree)).collect(),
+                until: cx.now + Duration::from_millis(1 + files * 1_000 / FILES_A_SECOND),
             }
         });
         let key = |space| (size, mtime_ns, SpaceId::from_bytes(space));
@@ -156,33 +177,39 @@ impl Node {
     }
 
     /// Takes a chunk that a folder read for the copy that is under way.
-    pub(crate) fn take_copied(&mut self, from: SpaceId, event: &FolderEvent) {
+    pub(crate) fn take_copied(
+        &mut self,
+        cx: &mut Context,
+        spaces: &mut Spaces,
+        from: SpaceId,
+        event: &FolderEvent,
+    ) {
         let FolderEvent::ChunkRead { peer, id, data } = event else { return };
-        let Some(copy) = self.copying.waiting.front_mut().filter(|copy| copy.from == from) else { return };
-        if *peer != self.cx.me {
+        let Some(copy) = self.waiting.front_mut().filter(|copy| copy.from == from) else { return };
+        if *peer != cx.me {
             return;
         }
-        let Some(bytes) = copy.reader.take(self.cx.now, id, data.as_deref()) else { return };
+        let Some(bytes) = copy.reader.take(cx.now, id, data.as_deref()) else { return };
         let found = copy.cut(bytes);
-        let Some(space) = self.spaces.get_mut(&copy.into).filter(|_| !found.is_empty()) else { return };
+        let Some(space) = spaces.get_mut(&copy.into).filter(|_| !found.is_empty()) else { return };
         space.files.fetch.hand_over(found.iter().map(|(chunk, _)| u64::from(chunk.len)).sum());
-        let chunks = found.into_iter().map(|(chunk, bytes)| (self.cx.me, chunk.id, bytes)).collect();
-        space.tell_folder(&mut self.cx, FolderCommand::WriteChunks { chunks });
+        let chunks = found.into_iter().map(|(chunk, bytes)| (cx.me, chunk.id, bytes)).collect();
+        space.tell_folder(cx, FolderCommand::WriteChunks { chunks });
     }
 
     /// Continues the first copy. Ends copies that are complete or have failed.
-    pub(crate) fn copy_on(&mut self) {
-        while let Some(copy) = self.copying.waiting.front_mut() {
-            let is_stalled = copy.reader.read_at + STALLED <= self.cx.now;
-            let from = self.spaces.get(&copy.from).filter(|space| space.files.is_open());
+    pub(crate) fn copy_on(&mut self, cx: &mut Context, spaces: &mut Spaces) {
+        while let Some(copy) = self.waiting.front_mut() {
+            let is_stalled = copy.reader.read_at + STALLED <= cx.now;
+            let from = spaces.get(&copy.from).filter(|space| space.files.is_open());
             let (Some(from), false, false) = (from, copy.is_over(), is_stalled) else {
-                self.end_copy();
+                self.end_copy(cx, spaces);
                 continue;
             };
-            if self.spaces.get(&copy.into).is_some_and(|into| into.files.fetch.has_room()) {
-                let peer = self.cx.me;
+            if spaces.get(&copy.into).is_some_and(|into| into.files.fetch.has_room()) {
+                let peer = cx.me;
                 for id in copy.reader.take_wanted() {
-                    from.tell_folder(&mut self.cx, FolderCommand::ReadChunk { peer, id });
+                    from.tell_folder(cx, FolderCommand::ReadChunk { peer, id });
                 }
             }
             return;
@@ -190,12 +217,12 @@ impl Node {
     }
 
     /// Ends the first copy. Chunks that it did not find are fetched.
-    fn end_copy(&mut self) {
-        let Some(copy) = self.copying.waiting.pop_front() else { return };
-        if let Some(next) = self.copying.waiting.front_mut() {
-            next.reader.read_at = self.cx.now;
+    fn end_copy(&mut self, cx: &Context, spaces: &mut Spaces) {
+        let Some(copy) = self.waiting.pop_front() else { return };
+        if let Some(next) = self.waiting.front_mut() {
+            next.reader.read_at = cx.now;
         }
-        let Some(space) = self.spaces.get_mut(&copy.into) else { return };
+        let Some(space) = spaces.get_mut(&copy.into) else { return };
         let is_missing = |chunk: &ChunkRef| !copy.found.contains(&chunk.id);
         let missing: Vec<ChunkRef> = copy.chunks.into_iter().filter(is_missing).collect();
         if space
@@ -208,39 +235,37 @@ impl Node {
         }
     }
 
-    pub(crate) fn on_copying_timeout(&mut self) {
-        self.copying.sources.take_if(|sources| sources.until <= self.cx.now);
-        self.copy_on();
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context, spaces: &mut Spaces) {
+        self.sources.take_if(|sources| sources.until <= cx.now);
+        self.copy_on(cx, spaces);
     }
 }
 
-impl Space {
-    /// Returns the files that the folder has, and those that were deleted recently and may be among
-    /// its old versions.
-    fn files_here(&self, cx: &Context) -> Vec<((u64, i64, SpaceId), OpId)> {
-        let since = cx.unix_ms().saturating_sub(DELETED_SINCE_MS);
-        let mut sources = Vec::new();
-        let mut add = |version: OpId, content: &Content| match content {
-            Content::File { size, mtime_ns, .. } if *size >= MIN_BYTES => {
-                sources.push(((*size, *mtime_ns, self.id), version));
+/// Returns the files that the folder has, and those that were deleted recently and may be among
+/// its old versions.
+fn files_here(cx: &Context, replica: &Replica, tree: &Tree) -> Vec<((u64, i64, SpaceId), OpId)> {
+    let since = cx.unix_ms().saturating_sub(DELETED_SINCE_MS);
+    let mut sources = Vec::new();
+    let mut add = |version: OpId, content: &Content| match content {
+        Content::File { size, mtime_ns, .. } if *size >= MIN_BYTES => {
+            sources.push(((*size, *mtime_ns, replica.id), version));
+        }
+        _ => {}
+    };
+    for (_, node) in tree.iter() {
+        let Some(winner) = node.winner() else { continue };
+        if winner.content != Content::Deleted {
+            if node.has_content_here() {
+                add(winner.id, &winner.content);
             }
-            _ => {}
-        };
-        for (_, node) in self.tree.iter() {
-            let Some(winner) = node.winner() else { continue };
-            if winner.content != Content::Deleted {
-                if node.has_content_here() {
-                    add(winner.id, &winner.content);
-                }
-            } else if winner.unix_ms() >= since {
-                let deletion = self.replica.stored_operation(cx, &winner.id);
-                for before in deletion.iter().flat_map(|deletion| &deletion.deps) {
-                    if let Some(content) = self.replica.content_of(cx, before) {
-                        add(*before, &content);
-                    }
+        } else if winner.unix_ms() >= since {
+            let deletion = replica.stored_operation(cx, &winner.id);
+            for before in deletion.iter().flat_map(|deletion| &deletion.deps) {
+                if let Some(content) = replica.content_of(cx, before) {
+                    add(*before, &content);
                 }
             }
         }
-        sources
     }
+    sources
 }

@@ -1,10 +1,15 @@
-//! Stops the node. Before that, the node transfers the DHT records that it holds to other nodes,
+//! Stops the node. Before that, the node transfers the DHT records that it holds to other nodes, Also removes a space that this device has left.
 //! and then leaves the gossip of its spaces.
 
 use std::time::Duration;
 
+use crate::commands::counted;
+use crate::commands::done;
 use crate::node::Node;
 use crate::ports::Output;
+use crate::space::Space;
+use crate::space::settings;
+use cs_identity::SpaceId;
 use cs_proto::api::Reply;
 
 /// The time for transferring the records. A few round trips are enough on a good network. A user
@@ -32,5 +37,31 @@ impl Node {
             space.leave(&mut self.cx);
         }
         self.cx.push(Output::Stop);
+    }
+
+    /// Removes the spaces that this device has left.
+    pub(crate) fn end_spaces(&mut self) {
+        let is_over = |space: &&Space| space.ends_at.is_some_and(|at| at <= self.cx.now);
+        let over: Vec<SpaceId> = self.spaces.values().filter(is_over).map(|space| space.id).collect();
+        over.into_iter().for_each(|id| self.end_space(id));
+    }
+
+    /// Removes a space that this device has left, and answers the commands that wait for that.
+    pub(crate) fn end_space(&mut self, id: SpaceId) {
+        let Some(mut space) = self.spaces.remove(&id) else { return };
+        space.retain_links(&mut self.cx, |_| false);
+        self.cx.push(Output::CloseFolder { space: id });
+        settings::forget_settings(&mut self.cx, id);
+        self.spaces_changed();
+        // Makes `after` compute the wanted peers again.
+        self.statements_seen = usize::MAX;
+        let mut message = format!("This device has left `{}`. Its files stay where they are.", space.name);
+        if space.only_here_at_goodbye > 0 {
+            let files = counted(space.only_here_at_goodbye, "file", "files");
+            message += &format!(" The other devices may lack {files}: do not delete this folder yet.");
+        }
+        for command in space.leavers {
+            self.cx.push(Output::Answer { id: command, result: done(message.clone()) });
+        }
     }
 }

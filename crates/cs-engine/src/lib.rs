@@ -33,6 +33,7 @@ mod rendering;
 mod replica;
 mod shortening;
 mod space;
+mod spaces;
 
 pub use commands::check_ticket;
 pub use context::Entropy;

@@ -15,6 +15,7 @@ use cs_transport::net::{Rates, Relay};
 use crate::archive::Archive;
 use crate::health::healing::{Of, Trouble};
 use crate::node::Node;
+use crate::space::restored;
 use crate::{CommandId, Entropy, Input, Moved, Output};
 use cs_folder::{Access, FolderCommand, RelPath};
 
@@ -123,7 +124,7 @@ impl<D: Disk> NodeCore<D> {
     /// Returns the error if the store cannot be read. The node then stops.
     #[must_use]
     pub fn broken(&self) -> Option<StoreError> {
-        self.node.broken()
+        self.node.cx.store.broken()
     }
 
     /// Writes out the index of the store, so that the next start is quick.
@@ -188,7 +189,7 @@ impl<D: Disk> NodeCore<D> {
 
     /// Returns the directory of a space, for programs that embed a node.
     pub fn folder_of(&self, id: &SpaceId) -> Option<&PathBuf> {
-        self.node.folder_of(id)
+        self.node.spaces.folder_of(id)
     }
 
     /// Sets the name that members see until the user gives this device one: usually its host name.
@@ -229,23 +230,23 @@ impl<D: Disk> NodeCore<D> {
     /// Checks whether the state directory is a copy. `found` is its stamp at the start: bytes that
     /// differ in any copy. A copy signs no statement before it has met a member (NODE-43).
     pub fn check_stamp(&mut self, found: &[u8]) {
-        self.node.check_stamp(found);
+        restored::check_stamp(&mut self.node.cx, &mut self.node.spaces, found);
     }
 
     /// Gives the state directory a new stamp by `renew`, and stores it.
     pub fn keep_stamp(&mut self, renew: impl FnOnce() -> Vec<u8>) {
-        self.node.keep_stamp(renew);
+        restored::keep_stamp(&mut self.node.cx, renew);
     }
 
     /// Sets how many seconds local time is ahead of UTC. Rate limits for certain times of the day
     /// use local time. The default is UTC.
     pub fn set_utc_offset(&mut self, seconds: i32) {
-        self.node.set_utc_offset(seconds);
+        self.node.limits.set_utc_offset(&mut self.node.cx, &mut self.node.spaces, seconds);
     }
 
     /// Returns the space with this name, if its folder works.
     pub fn find_ready(&self, named: Option<&str>) -> Option<SpaceId> {
-        self.node.find_ready(named).ok()
+        self.node.spaces.find_ready(named).ok()
     }
 
     /// Sets how many idle sessions the transport has parked to save memory, for `doctor`.
@@ -267,7 +268,7 @@ impl<D: Disk> NodeCore<D> {
     /// Returns the rate limits for sending content and for receiving it, if they changed since the
     /// last call.
     pub fn take_rates(&mut self) -> Option<(Rates, Rates)> {
-        self.node.take_rates()
+        self.node.limits.take_rates(&mut self.node.cx)
     }
 
     /// Returns the peers for which the driver reports each connection attempt.

@@ -7,12 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use cs_dht::Contact;
 use cs_identity::{NodeId, OpId, SecretKey, SpaceId};
-use cs_store::StoreError;
 use cs_transport::wire::Lane;
 
 use crate::archive::Archive;
@@ -23,22 +21,28 @@ use crate::full_disk;
 use crate::health::Health;
 use crate::health::healing::{Of, Trouble};
 use crate::health::together::Together;
+use crate::health::upkeep;
 use crate::joining::invitations::Invitations;
 use crate::joining::recovery::Recovery;
+use crate::joining::recovery_keys;
 use crate::joining::{Joining, Means};
 use crate::keepers::OpenVault;
 use crate::limits::Limits;
-use crate::logs::Gathering;
+use crate::logs::Gatherings;
 use crate::network::Network;
 use crate::network::discovery::{Discovery, Found};
 use crate::network::public_hubs;
 use crate::network::relays;
 use crate::network::serving::Serving;
+use crate::overview;
 use crate::peers::Peer;
+use crate::peers::Peers;
 use crate::people::claims::Claims;
 use crate::ports::Moved;
 use crate::ports::{CommandId, Event, Input, Output};
+use crate::space::settings;
 use crate::space::{Fault, Space};
+use crate::spaces::Spaces;
 use crate::{Config, PeerFault};
 use cs_folder::{Access, FolderCommand, FolderEvent, RelPath};
 use cs_proto::api::{Problem, ProblemCode};
@@ -54,8 +58,8 @@ const MAX_ROUNDS: usize = 4;
 /// The state of a node.
 pub(crate) struct Node {
     pub(crate) cx: Context,
-    pub(crate) peers: BTreeMap<NodeId, Peer>,
-    pub(crate) spaces: BTreeMap<SpaceId, Space>,
+    pub(crate) peers: Peers,
+    pub(crate) spaces: Spaces,
     pub(crate) creating: BTreeMap<SpaceId, Creating>,
     pub(crate) joins: Vec<Joining>,
     pub(crate) recoveries: Vec<Recovery>,
@@ -85,7 +89,7 @@ pub(crate) struct Node {
     /// Unanswered commands that change nothing. They can be answered while the disk is full.
     pub(crate) questions: BTreeSet<CommandId>,
     pub(crate) deferred: Vec<Deferred>,
-    pub(crate) gatherings: Vec<Gathering>,
+    pub(crate) gatherings: Gatherings,
     pub(crate) copying: Copying,
     /// The deadline for the shutdown, once this node was asked to stop.
     pub(crate) leave_until: Option<Duration>,
@@ -112,7 +116,7 @@ impl Node {
             newcomers: BTreeSet::new(),
             cx,
             peers: BTreeMap::new(),
-            spaces: BTreeMap::new(),
+            spaces: Spaces::default(),
             creating: BTreeMap::new(),
             joins: Vec::new(),
             recoveries: Vec::new(),
@@ -130,13 +134,13 @@ impl Node {
             is_disk_full: false,
             questions: BTreeSet::new(),
             deferred: Vec::new(),
-            gatherings: Vec::new(),
+            gatherings: Gatherings::default(),
             copying: Copying::default(),
             leave_until: None,
             stopped: false,
         };
-        node.load_spaces();
-        node.renew_limits();
+        settings::load_spaces(&mut node.cx, &mut node.spaces);
+        node.limits.renew(&mut node.cx, &mut node.spaces);
         node.announce_codes();
         node.after();
         node
@@ -254,7 +258,7 @@ impl Node {
             Input::Network(network) => {
                 self.discovery.on_network(&mut self.cx, &network);
                 self.network = *network;
-                self.count_received();
+                self.health.count_received(&mut self.peers, &self.network);
                 relays::note_troubles(&mut self.cx, &self.network.nat.relays);
                 self.choose_member_hubs();
                 self.mind_role();
@@ -274,10 +278,10 @@ impl Node {
             }
             Input::WallClock { unix_ms } => {
                 self.set_wall_clock(unix_ms);
-                self.keep_store_small();
-                self.measure_health();
-                self.renew_limits();
-                self.keep_overview();
+                upkeep::keep_store_small(&mut self.cx, &self.spaces, self.is_disk_full);
+                self.health.measure(&mut self.cx, &self.spaces, &self.peers);
+                self.limits.renew(&mut self.cx, &mut self.spaces);
+                overview::keep_overview(&mut self.cx, &self.spaces, &self.discovery, &self.limits);
                 self.spaces.values_mut().for_each(Space::free_caches);
             }
         }
@@ -319,13 +323,20 @@ impl Node {
         }
         self.end_pauses();
         if self.limits.renew_at.is_some_and(|at| at <= now) {
-            self.renew_limits();
+            self.limits.renew(&mut self.cx, &mut self.spaces);
         }
-        self.on_health_timeout();
+        self.health.handle_timeout(&mut self.cx, &self.spaces, &self.peers);
         self.on_neighbours_timeout();
-        self.on_together_timeout();
-        self.end_gatherings();
-        self.on_copying_timeout();
+        self.together.handle_timeout(
+            &mut self.cx,
+            &self.spaces,
+            &self.peers,
+            &self.discovery,
+            &self.serving,
+            &self.health,
+        );
+        self.gatherings.handle_timeout(&mut self.cx, &self.spaces);
+        self.copying.handle_timeout(&mut self.cx, &mut self.spaces);
         self.end_spaces();
         if self.commit_retry_at.is_some_and(|at| at <= now) {
             self.commit_retry_at = None;
@@ -380,13 +391,9 @@ impl Node {
         output
     }
 
-    pub(crate) fn broken(&self) -> Option<StoreError> {
-        self.cx.store.broken()
-    }
-
     pub(crate) fn close(mut self) {
         self.cx.journal.save(&mut self.cx.store);
-        self.keep_overview();
+        overview::keep_overview(&mut self.cx, &self.spaces, &self.discovery, &self.limits);
         for space in self.spaces.values_mut() {
             space.seen.keep(Duration::MAX, &space.id, &mut self.cx);
         }
@@ -410,7 +417,7 @@ impl Node {
             .chain(self.limits.renew_at)
             .chain(self.pause_ends_at())
             .chain(self.deferred.iter().map(|one| one.until))
-            .chain(self.gatherings.iter().map(|gathering| gathering.until))
+            .chain(self.gatherings.timeout())
             .min()
     }
 
@@ -461,7 +468,7 @@ impl Node {
                 wanted.extend(self.discovery.remembered(&self.cx));
             }
             self.discovery.want(&mut self.cx, wanted, circles);
-            self.publish_for_recovery();
+            recovery_keys::publish_for_recovery(&self.cx, &self.spaces, &mut self.discovery);
             self.order_neighbours();
             self.mind_role();
         }
@@ -526,11 +533,11 @@ impl Node {
         if self.creating.contains_key(&id) {
             return self.on_created_folder(id, event);
         }
-        self.take_copied(id, &event);
-        if !self.copy_instead(id, &event) {
+        self.copying.take_copied(&mut self.cx, &mut self.spaces, id, &event);
+        if !self.copying.copy_instead(&self.cx, &self.spaces, id, &event) {
             self.tell_space(id, event);
         }
-        self.copy_on();
+        self.copying.copy_on(&mut self.cx, &mut self.spaces);
     }
 
     fn tell_space(&mut self, id: SpaceId, event: FolderEvent) {
@@ -549,10 +556,6 @@ impl Node {
         if opened || failed.is_some() {
             self.answer_join(id, failed);
         }
-    }
-
-    pub(crate) fn folder_of(&self, id: &SpaceId) -> Option<&PathBuf> {
-        self.spaces.get(id)?.files.dir.as_ref()
     }
 }
 

@@ -5,8 +5,13 @@
 use cs_store::{Disk, MAX_LOCAL_VALUE, Store};
 use serde::{Deserialize, Serialize};
 
-use crate::node::Node;
+use crate::commands::sharing;
+use crate::context::Context;
+use crate::limits::Limits;
+use crate::network::discovery::Discovery;
+use crate::pausing;
 use crate::space::{Space, settings_key};
+use crate::spaces::Spaces;
 use cs_proto::api::{self, Reply, Request, SpaceState};
 
 /// The key of the overview in the store.
@@ -35,37 +40,35 @@ impl Overview {
     }
 }
 
-impl Node {
-    /// Stores the overview, if the history is long. Costs no write if it has not changed.
-    pub(crate) fn keep_overview(&mut self) {
-        let is_long = self.spaces.values().map(|space| space.replica.count_operations()).sum::<usize>()
-            >= OPERATIONS_MIN;
-        let bytes = is_long.then(|| serde_json::to_vec(&self.overview()).ok()).flatten();
-        match bytes.filter(|bytes| bytes.len() <= MAX_LOCAL_VALUE) {
-            Some(bytes) => self.cx.store.put_local(OVERVIEW, &bytes),
-            None => self.cx.store.remove_local(OVERVIEW),
-        }
+/// Stores the overview, if the history is long. Costs no write if it has not changed.
+pub(crate) fn keep_overview(cx: &mut Context, spaces: &Spaces, discovery: &Discovery, limits: &Limits) {
+    let is_long =
+        spaces.values().map(|space| space.replica.count_operations()).sum::<usize>() >= OPERATIONS_MIN;
+    let bytes = is_long.then(|| serde_json::to_vec(&overview(cx, spaces, discovery, limits)).ok()).flatten();
+    match bytes.filter(|bytes| bytes.len() <= MAX_LOCAL_VALUE) {
+        Some(bytes) => cx.store.put_local(OVERVIEW, &bytes),
+        None => cx.store.remove_local(OVERVIEW),
     }
+}
 
-    fn overview(&self) -> Overview {
-        let starting = |space: &Space| api::Space {
-            state: if space.paused { SpaceState::Paused } else { SpaceState::Scanning },
-            bytes_wanted: 0,
-            bytes_received: 0,
-            bytes_sent: 0,
-            connected: 0,
-            in_sync_with: 0,
-            problems: Vec::new(),
-            devices: Vec::new(),
-            ..space.status(&self.cx)
-        };
-        let mut spaces: Vec<_> = self.spaces.values().map(starting).collect();
-        spaces.sort_by(|a, b| a.name.cmp(&b.name));
-        let answers = vec![
-            (Request::Pauses, self.pauses()),
-            (Request::ThisDevice, self.this_device()),
-            (Request::Limits, self.list_limits()),
-        ];
-        Overview { spaces, answers }
-    }
+fn overview(cx: &Context, spaces: &Spaces, discovery: &Discovery, limits: &Limits) -> Overview {
+    let starting = |space: &Space| api::Space {
+        state: if space.paused { SpaceState::Paused } else { SpaceState::Scanning },
+        bytes_wanted: 0,
+        bytes_received: 0,
+        bytes_sent: 0,
+        connected: 0,
+        in_sync_with: 0,
+        problems: Vec::new(),
+        devices: Vec::new(),
+        ..space.status(cx)
+    };
+    let mut listed: Vec<_> = spaces.values().map(starting).collect();
+    listed.sort_by(|a, b| a.name.cmp(&b.name));
+    let answers = vec![
+        (Request::Pauses, pausing::pauses(spaces)),
+        (Request::ThisDevice, sharing::this_device(cx, discovery)),
+        (Request::Limits, limits.list(cx)),
+    ];
+    Overview { spaces: listed, answers }
 }

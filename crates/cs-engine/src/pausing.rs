@@ -7,12 +7,14 @@ use cs_identity::SpaceId;
 use crate::commands::{Answer, done};
 use crate::node::Node;
 use crate::space::Space;
-use cs_proto::api::{Pause, Problem, Reply};
+use crate::space::settings;
+use crate::spaces::Spaces;
+use cs_proto::api::{Pause, Reply};
 
 impl Node {
     /// Pauses or resumes a space, or all of them, until the user decides otherwise.
     pub(crate) fn pause(&mut self, named: Option<&str>, paused: bool) -> Answer {
-        let mut changed = self.named_or_all(named)?;
+        let mut changed = self.spaces.named_or_all(named)?;
         changed.retain(|id| self.spaces[id].paused != paused || self.spaces[id].paused_until.is_some());
         self.set_pauses(&changed, paused, None);
         let now = if paused { "paused" } else { "synced again" };
@@ -27,21 +29,12 @@ impl Node {
     /// Pauses a space, or all of them, for some time. If no space is named, spaces that are paused
     /// without an end stay paused without an end.
     pub(crate) fn pause_for(&mut self, named: Option<&str>, seconds: u64) -> Answer {
-        let mut ids = self.named_or_all(named)?;
+        let mut ids = self.spaces.named_or_all(named)?;
         let has_no_end = |space: &Space| space.paused && space.paused_until.is_none();
         ids.retain(|id| named.is_some() || !has_no_end(&self.spaces[id]));
         let until = self.cx.unix_ms().saturating_add(seconds.saturating_mul(1000));
         self.set_pauses(&ids, true, Some(until));
-        Ok(self.pauses())
-    }
-
-    /// Lists the pauses that end by themselves.
-    pub(crate) fn pauses(&self) -> Reply {
-        let pause =
-            |space: &Space| Some(Pause::new(space.id.to_string(), space.name.clone(), space.paused_until?));
-        let mut pauses: Vec<Pause> = self.spaces.values().filter_map(pause).collect();
-        pauses.sort_by(|a, b| a.name.cmp(&b.name));
-        Reply::Pauses { pauses }
+        Ok(pauses(&self.spaces))
     }
 
     /// Returns when the next pause ends.
@@ -61,22 +54,24 @@ impl Node {
         }
     }
 
-    fn named_or_all(&self, named: Option<&str>) -> Result<Vec<SpaceId>, Problem> {
-        match named {
-            Some(_) => Ok(vec![self.find(named)?]),
-            None => Ok(self.spaces.keys().copied().collect()),
-        }
-    }
-
     fn set_pauses(&mut self, ids: &[SpaceId], paused: bool, until: Option<u64>) {
         for id in ids {
             if let Some(space) = self.spaces.get_mut(id) {
                 space.set_paused(&mut self.cx, paused, until);
             }
-            self.keep_settings(*id);
+            settings::keep_settings(&mut self.cx, &self.spaces, *id);
         }
         self.spaces_changed();
         // Makes `after` compute the wanted peers again.
         self.statements_seen = usize::MAX;
     }
+}
+
+/// Lists the pauses that end by themselves.
+pub(crate) fn pauses(spaces: &Spaces) -> Reply {
+    let pause =
+        |space: &Space| Some(Pause::new(space.id.to_string(), space.name.clone(), space.paused_until?));
+    let mut pauses: Vec<Pause> = spaces.values().filter_map(pause).collect();
+    pauses.sort_by(|a, b| a.name.cmp(&b.name));
+    Reply::Pauses { pauses }
 }

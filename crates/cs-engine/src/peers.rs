@@ -5,6 +5,7 @@
 //! about a space go to that space. This module handles the others: hellos, invitations, codes and
 //! joins.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use cs_identity::{NodeId, OpId, SpaceId};
@@ -12,10 +13,14 @@ use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
 
 use crate::PeerFault;
+use crate::clocks;
+use crate::clocks::JUMP_MS;
 use crate::clocks::TheirClock;
 use crate::joining::Joining;
 use crate::joining::entering::Entry;
 use crate::joining::invitations::Invitation;
+use crate::joining::recovery_keys;
+use crate::logs;
 use crate::network::serving::places;
 use crate::network::sparing::Need;
 use crate::node::Node;
@@ -44,6 +49,9 @@ pub(crate) struct Peer {
     pub(crate) received: u64,
     pub(crate) need: Need,
 }
+
+/// The connected peers.
+pub(crate) type Peers = BTreeMap<NodeId, Peer>;
 
 impl Node {
     pub(crate) fn session_up(
@@ -88,7 +96,7 @@ impl Node {
         self.forget_links(peer);
         self.invitations.peer_gone(&peer);
         self.discovery.disconnected(&mut self.cx, peer);
-        self.compare_clocks();
+        clocks::compare_clocks(&mut self.cx, &mut self.spaces, &self.peers);
         self.together.place_soon(self.cx.now);
         self.joins.iter_mut().for_each(|join| join.peer_failed(&peer));
         self.cx.event(Event::PeerDown(peer));
@@ -141,7 +149,7 @@ impl Node {
                 | ABILITY_RECOVERY,
         );
         let name = self.cx.name.clone().filter(|_| is_member);
-        let serves = (is_member && self.serves(&peer)).then_some(true);
+        let serves = (is_member && self.serving.serves(&self.discovery, &peer)).then_some(true);
         let is_spare = need.is_spare_here.then_some(true);
         let hello = Message::Hello {
             version: VERSION,
@@ -240,7 +248,7 @@ impl Node {
                     if let Some(known) = self.peers.get_mut(&peer) {
                         known.clock = unix_ms.map(|unix_ms| TheirClock::new(&self.cx, unix_ms));
                     }
-                    self.compare_clocks();
+                    clocks::compare_clocks(&mut self.cx, &mut self.spaces, &self.peers);
                     let [claim, heard] = [&claim, &heard].map(|bytes| bytes.as_ref().map(|bytes| &bytes[..]));
                     if self.claims.hear(&mut self.cx, peer, claim, heard)? {
                         let peers: Vec<NodeId> = self.peers.keys().copied().collect();
@@ -249,10 +257,14 @@ impl Node {
                 }
             }
             Message::AskLogs { space, since_ms, severity } => {
-                self.on_ask_logs(peer, space_of(space), since_ms, severity);
+                logs::on_ask_logs(&mut self.cx, &self.spaces, peer, space_of(space), since_ms, severity);
             }
-            Message::Logs { space, lines } => self.on_logs(peer, space_of(space), &lines),
-            Message::Health { space, report } => return self.on_report(peer, space_of(space), &report),
+            Message::Logs { space, lines } => {
+                self.gatherings.on_logs(&mut self.cx, &self.spaces, peer, space_of(space), &lines)
+            }
+            Message::Health { space, report } => {
+                return self.together.on_report(&mut self.cx, &self.peers, peer, space_of(space), &report);
+            }
             Message::Redeem { invitation, proof, purpose } => {
                 self.on_redeem(peer, &invitation, &proof, purpose);
             }
@@ -267,7 +279,14 @@ impl Node {
                     self.on_welcome(peer, space_of(space), name, &all, &proof);
                 }
             }
-            Message::Recover { space, proof } => self.on_recover(peer, space.map(space_of), &proof),
+            Message::Recover { space, proof } => recovery_keys::on_recover(
+                &mut self.cx,
+                &self.spaces,
+                &self.peers,
+                peer,
+                space.map(space_of),
+                &proof,
+            ),
             Message::Refused { why, has_other_purpose } => {
                 self.on_refused(peer, why, has_other_purpose == Some(true))
             }
@@ -424,6 +443,22 @@ impl Node {
         let codes = open.iter().map(|c| std::array::from_fn(|i| c[i])).collect();
         self.cx.push(Output::Announce { codes });
         self.discovery.codes_changed(self.cx.now);
+    }
+
+    /// Sets the wall clock to the system's time, and checks everything that depends on it.
+    pub(crate) fn set_wall_clock(&mut self, unix_ms: u64) {
+        let jumped = self.cx.unix_ms().abs_diff(unix_ms) > JUMP_MS;
+        self.cx.set_wall_clock(unix_ms);
+        self.discovery.dht.set_wall_clock(self.cx.now, unix_ms);
+        clocks::compare_clocks(&mut self.cx, &mut self.spaces, &self.peers);
+        for space in self.spaces.values_mut() {
+            space.take_early(&mut self.cx);
+            space.end_access(&mut self.cx);
+        }
+        if jumped {
+            let peers: Vec<_> = self.peers.keys().copied().collect();
+            peers.into_iter().for_each(|peer| self.say_hello(peer));
+        }
     }
 }
 

@@ -1,209 +1,208 @@
 //! Requests that show, compare, choose and merge versions of files.
 
-use cs_identity::{OpId, SpaceId};
+use cs_identity::OpId;
 use data_encoding::BASE64;
 
 use crate::commands::{Answer, done, no_such_side, not_found, rel_path, show, written};
+use crate::context::Context;
 use crate::merging::Rule;
-use crate::node::Node;
 use crate::ports::CommandId;
 use crate::space::files::tree::Head;
+use crate::spaces::Spaces;
 use cs_folder::{Content, FileVersion, RelPath};
 use cs_proto::api::{Problem, ProblemCode};
 
-impl Node {
-    /// Returns the content of a file, for `cat`. `None` means that the answer follows.
-    pub(crate) fn content(
-        &mut self,
-        command: CommandId,
-        named: Option<&str>,
-        path: String,
-        version: Option<&str>,
-    ) -> Option<Answer> {
-        let asked = self.locate(named, path).and_then(|(id, path)| {
-            let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
-            space.ask_content(&mut self.cx, command, &path, version)
-        });
-        asked.err().map(Err)
-    }
+/// Returns the content of a file, for `cat`. `None` means that the answer follows.
+pub(crate) fn content(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    command: CommandId,
+    named: Option<&str>,
+    path: String,
+    version: Option<&str>,
+) -> Option<Answer> {
+    let asked = spaces.locate(named, path).and_then(|(id, path)| {
+        let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+        space.ask_content(cx, command, &path, version)
+    });
+    asked.err().map(Err)
+}
 
-    /// Returns the difference of two versions, for `diff`. `None` means that the answer follows.
-    pub(crate) fn difference(
-        &mut self,
-        command: CommandId,
-        named: Option<&str>,
-        path: String,
-        versions: (Option<&str>, Option<&str>),
-    ) -> Option<Answer> {
-        let asked = self.locate(named, path).and_then(|(id, path)| {
-            let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
-            space.ask_difference(&mut self.cx, command, &path, versions)
-        });
-        asked.err().map(Err)
-    }
+/// Returns the difference of two versions, for `diff`. `None` means that the answer follows.
+pub(crate) fn difference(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    command: CommandId,
+    named: Option<&str>,
+    path: String,
+    versions: (Option<&str>, Option<&str>),
+) -> Option<Answer> {
+    let asked = spaces.locate(named, path).and_then(|(id, path)| {
+        let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+        space.ask_difference(cx, command, &path, versions)
+    });
+    asked.err().map(Err)
+}
 
-    /// Ends a conflict with content that the user wrote, for `conflicts resolve --edit`. `None`
-    /// means that the answer follows. Versions of a file that are not in `seen` stay in conflict.
-    pub(crate) fn settle_conflict(
-        &mut self,
-        command: CommandId,
-        named: Option<&str>,
-        path: String,
-        base64: &str,
-        seen: Option<&[String]>,
-    ) -> Option<Answer> {
-        let begun = self.locate(named, path).and_then(|(id, path)| {
-            let Ok(bytes) = BASE64.decode(base64.as_bytes()) else {
-                return Err(Problem::new(
-                    ProblemCode::Usage,
-                    "The content is not Base64.",
-                    "Encode it again.",
-                ));
-            };
-            let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
-            if space.documents.in_conflict.contains(&path) {
-                space.settle_document(&mut self.cx, &path, &bytes, seen)?;
-                return written(&show(&path), true).map(Some);
-            }
-            let node = space.tree.node(&path).filter(|node| node.in_conflict());
-            let Some((node, winner)) = node.and_then(|node| Some((node, node.winner()?))) else {
-                return Err(not_in_conflict(&path));
-            };
-            let exec = matches!(winner.content, Content::File { exec: true, .. });
-            let deps = decided(node.heads(), seen);
-            space.write_text(&mut self.cx, command, path, deps, (&bytes, exec)).map(|()| None)
-        });
-        begun.transpose()
-    }
-
-    pub(crate) fn locate(&self, named: Option<&str>, path: String) -> Result<(SpaceId, RelPath), Problem> {
-        Ok((self.find(named)?, rel_path(path)?))
-    }
-
-    /// Sets how files with a matching path are merged, for `policy set merge`.
-    pub(crate) fn set_merge_rule(
-        &mut self,
-        named: Option<&str>,
-        value: &str,
-        pattern: Option<&str>,
-    ) -> Answer {
-        let id = self.find(named)?;
-        let usage = |what, hint| Err(Problem::new(ProblemCode::Usage, what, hint));
-        let rule = match value {
-            "default" => None,
-            value => match Rule::ALL.into_iter().find(|rule| rule.word() == value) {
-                None => {
-                    return usage(
-                        format!("`{value}` is not a merge rule."),
-                        "Use `text`, `json`, `ask`, `newest`, `keep-both` or `default`.",
-                    );
-                }
-                rule => rule,
-            },
+/// Ends a conflict with content that the user wrote, for `conflicts resolve --edit`. `None`
+/// means that the answer follows. Versions of a file that are not in `seen` stay in conflict.
+pub(crate) fn settle_conflict(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    command: CommandId,
+    named: Option<&str>,
+    path: String,
+    base64: &str,
+    seen: Option<&[String]>,
+) -> Option<Answer> {
+    let begun = spaces.locate(named, path).and_then(|(id, path)| {
+        let Ok(bytes) = BASE64.decode(base64.as_bytes()) else {
+            return Err(Problem::new(ProblemCode::Usage, "The content is not Base64.", "Encode it again."));
         };
-        let pattern = pattern.unwrap_or_default();
-        if pattern.trim().is_empty() || pattern.starts_with(['#', '!']) || pattern.contains(['\n', '\r']) {
-            return usage(
-                format!("`{pattern}` is not a valid pattern of paths."),
-                "Write it as in the ignore file: `notes/**`, `*.md`, `/settings.json`.",
-            );
-        }
-        let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
-        space.set_merge_rule(&mut self.cx, pattern, rule)?;
-        done(match rule {
-            None => format!("All devices merge `{pattern}` by the name of the file again."),
-            Some(_) => format!("All devices merge `{pattern}` by `{value}` from now on."),
-        })
-    }
-
-    /// Decides a conflict. Versions of a file that are not in `seen` stay in conflict.
-    pub(crate) fn resolve(
-        &mut self,
-        named: Option<&str>,
-        path: String,
-        keep: &str,
-        seen: Option<&[String]>,
-    ) -> Answer {
-        let (id, path) = self.locate(named, path)?;
-        let me = self.cx.me;
-        let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
+        let space = spaces.get_mut(&id).expect("find returns spaces that are here");
         if space.documents.in_conflict.contains(&path) {
-            let kept = space.choose_side(&mut self.cx, &path, keep)?;
-            let others = if keep == "both" { " The other versions are documents next to it." } else { "" };
-            space.settle(&mut self.cx);
-            return done(format!(
-                "`{}` has the values of version {} now, on all devices.{others}",
-                show(&path),
-                kept.get(..12).unwrap_or(&kept)
-            ));
+            space.settle_document(cx, &path, &bytes, seen)?;
+            return written(&show(&path), true).map(Some);
         }
-        let in_conflict = space.tree.node(&path).filter(|node| node.in_conflict());
-        let node = in_conflict.ok_or_else(|| not_in_conflict(&path))?;
-        let chosen = match keep {
-            "mine" => node.heads().iter().filter(|h| h.author == me).max_by_key(|h| (h.clock, h.id)),
-            // After an edit of a file in conflict, this device may have written both versions.
-            "theirs" => {
-                let others = || node.heads().iter().filter(|h| h.author != me);
-                others().max_by_key(|h| (h.clock, h.id)).or_else(|| node.losers().next())
-            }
-            "newest" => node.edited_last(),
-            // The winner stays at this path, and the other versions get new paths next to it.
-            "both" => node.winner(),
-            prefix => {
-                node.heads().iter().find(|h| !prefix.is_empty() && h.id.to_string().starts_with(prefix))
-            }
+        let node = space.tree.node(&path).filter(|node| node.in_conflict());
+        let Some((node, winner)) = node.and_then(|node| Some((node, node.winner()?))) else {
+            return Err(not_in_conflict(&path));
         };
-        let chosen = chosen.ok_or_else(|| no_such_side(&path, keep))?;
-        let (content, kept) = (chosen.content.clone(), chosen.id);
-        let mut deps = decided(node.heads(), seen);
-        if !deps.contains(&kept) {
-            deps.push(kept);
-        }
-        let others =
-            if keep == "both" { space.keep_others(&mut self.cx, &path, &content)? } else { Vec::new() };
-        space.write(&mut self.cx, FileVersion::new(path.clone(), content), deps)?;
-        space.settle(&mut self.cx);
-        let beside = match others.as_slice() {
-            [] => String::new(),
-            others => format!(" The other versions are in {} now.", others.join(" and ")),
-        };
-        done(format!("`{}` gets version {} on all devices.{beside}", show(&path), kept.short()))
-    }
+        let exec = matches!(winner.content, Content::File { exec: true, .. });
+        let deps = decided(node.heads(), seen);
+        space.write_text(cx, command, path, deps, (&bytes, exec)).map(|()| None)
+    });
+    begun.transpose()
+}
 
-    pub(crate) fn restore(&mut self, named: Option<&str>, path: String, version: Option<&str>) -> Answer {
-        let id = self.find(named)?;
-        let path = rel_path(path)?;
-        if version == Some("") {
-            // An empty prefix matches every ID. So the newest version would be found, and nothing
-            // would change.
-            return Err(Problem::new(
-                ProblemCode::Usage,
-                format!("The ID of the version of `{}` is empty.", show(&path)),
-                "Give the beginning of an ID that `cosync log PATH` lists. Without an ID, the last change is undone.",
-            ));
-        }
-        let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
-        match space.restore(&mut self.cx, &path, version)? {
-            Some(version) => done(format!("`{}` is back at version {}.", show(&path), version.short())),
-            None => Err(not_found(
-                format!("`{}` has no such earlier version.", show(&path)),
-                "`cosync log PATH` lists its versions.",
-            )),
-        }
+/// Sets how files with a matching path are merged, for `policy set merge`.
+pub(crate) fn set_merge_rule(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    named: Option<&str>,
+    value: &str,
+    pattern: Option<&str>,
+) -> Answer {
+    let id = spaces.find(named)?;
+    let usage = |what, hint| Err(Problem::new(ProblemCode::Usage, what, hint));
+    let rule = match value {
+        "default" => None,
+        value => match Rule::ALL.into_iter().find(|rule| rule.word() == value) {
+            None => {
+                return usage(
+                    format!("`{value}` is not a merge rule."),
+                    "Use `text`, `json`, `ask`, `newest`, `keep-both` or `default`.",
+                );
+            }
+            rule => rule,
+        },
+    };
+    let pattern = pattern.unwrap_or_default();
+    if pattern.trim().is_empty() || pattern.starts_with(['#', '!']) || pattern.contains(['\n', '\r']) {
+        return usage(
+            format!("`{pattern}` is not a valid pattern of paths."),
+            "Write it as in the ignore file: `notes/**`, `*.md`, `/settings.json`.",
+        );
     }
+    let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+    space.set_merge_rule(cx, pattern, rule)?;
+    done(match rule {
+        None => format!("All devices merge `{pattern}` by the name of the file again."),
+        Some(_) => format!("All devices merge `{pattern}` by `{value}` from now on."),
+    })
+}
 
-    pub(crate) fn revert(&mut self, named: Option<&str>, path: String) -> Answer {
-        let id = self.find(named)?;
-        let path = rel_path(path)?;
-        let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
-        match space.revert(&mut self.cx, &path) {
-            0 => Err(not_found(
-                format!("`{}` has no change that stays on this device.", show(&path)),
-                "`cosync status` lists such changes; `cosync restore` undoes one that went to all devices.",
-            )),
-            1 => done(format!("The change of `{}` is dropped.", show(&path))),
-            count => done(format!("{count} changes below `{}` are dropped.", show(&path))),
+/// Decides a conflict. Versions of a file that are not in `seen` stay in conflict.
+pub(crate) fn resolve(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    named: Option<&str>,
+    path: String,
+    keep: &str,
+    seen: Option<&[String]>,
+) -> Answer {
+    let (id, path) = spaces.locate(named, path)?;
+    let me = cx.me;
+    let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+    if space.documents.in_conflict.contains(&path) {
+        let kept = space.choose_side(cx, &path, keep)?;
+        let others = if keep == "both" { " The other versions are documents next to it." } else { "" };
+        space.settle(cx);
+        return done(format!(
+            "`{}` has the values of version {} now, on all devices.{others}",
+            show(&path),
+            kept.get(..12).unwrap_or(&kept)
+        ));
+    }
+    let in_conflict = space.tree.node(&path).filter(|node| node.in_conflict());
+    let node = in_conflict.ok_or_else(|| not_in_conflict(&path))?;
+    let chosen = match keep {
+        "mine" => node.heads().iter().filter(|h| h.author == me).max_by_key(|h| (h.clock, h.id)),
+        // After an edit of a file in conflict, this device may have written both versions.
+        "theirs" => {
+            let others = || node.heads().iter().filter(|h| h.author != me);
+            others().max_by_key(|h| (h.clock, h.id)).or_else(|| node.losers().next())
         }
+        "newest" => node.edited_last(),
+        // The winner stays at this path, and the other versions get new paths next to it.
+        "both" => node.winner(),
+        prefix => node.heads().iter().find(|h| !prefix.is_empty() && h.id.to_string().starts_with(prefix)),
+    };
+    let chosen = chosen.ok_or_else(|| no_such_side(&path, keep))?;
+    let (content, kept) = (chosen.content.clone(), chosen.id);
+    let mut deps = decided(node.heads(), seen);
+    if !deps.contains(&kept) {
+        deps.push(kept);
+    }
+    let others = if keep == "both" { space.keep_others(cx, &path, &content)? } else { Vec::new() };
+    space.write(cx, FileVersion::new(path.clone(), content), deps)?;
+    space.settle(cx);
+    let beside = match others.as_slice() {
+        [] => String::new(),
+        others => format!(" The other versions are in {} now.", others.join(" and ")),
+    };
+    done(format!("`{}` gets version {} on all devices.{beside}", show(&path), kept.short()))
+}
+
+pub(crate) fn restore(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    named: Option<&str>,
+    path: String,
+    version: Option<&str>,
+) -> Answer {
+    let id = spaces.find(named)?;
+    let path = rel_path(path)?;
+    if version == Some("") {
+        // An empty prefix matches every ID. So the newest version would be found, and nothing
+        // would change.
+        return Err(Problem::new(
+            ProblemCode::Usage,
+            format!("The ID of the version of `{}` is empty.", show(&path)),
+            "Give the beginning of an ID that `cosync log PATH` lists. Without an ID, the last change is undone.",
+        ));
+    }
+    let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+    match space.restore(cx, &path, version)? {
+        Some(version) => done(format!("`{}` is back at version {}.", show(&path), version.short())),
+        None => Err(not_found(
+            format!("`{}` has no such earlier version.", show(&path)),
+            "`cosync log PATH` lists its versions.",
+        )),
+    }
+}
+
+pub(crate) fn revert(cx: &mut Context, spaces: &mut Spaces, named: Option<&str>, path: String) -> Answer {
+    let id = spaces.find(named)?;
+    let path = rel_path(path)?;
+    let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+    match space.revert(cx, &path) {
+        0 => Err(not_found(
+            format!("`{}` has no change that stays on this device.", show(&path)),
+            "`cosync status` lists such changes; `cosync restore` undoes one that went to all devices.",
+        )),
+        1 => done(format!("The change of `{}` is dropped.", show(&path))),
+        count => done(format!("{count} changes below `{}` are dropped.", show(&path))),
     }
 }
 

@@ -3,6 +3,7 @@
 
 use cs_identity::NodeId;
 
+use crate::clocks;
 use crate::commands::{Answer, not_found};
 use crate::health::healing;
 use crate::network::relays;
@@ -28,11 +29,11 @@ impl Node {
         if asked("net") {
             findings.push(self.network_finding());
             findings.extend(relays::findings(&self.network.nat.relays));
-            findings.extend(self.metered_finding());
+            findings.extend(self.limits.metered_finding());
             findings.extend(self.parked_finding());
         }
         if asked("clock") {
-            findings.extend(self.clock_findings());
+            findings.extend(clocks::clock_findings(&self.cx, &self.peers));
         }
         for (device, warning) in self.claims.warnings() {
             let subject = self.cx.called(&device);
@@ -50,7 +51,11 @@ impl Node {
         if subject == Some("healing") {
             findings.extend(healing::list());
         }
-        findings.extend(self.healing_findings().into_iter().filter(|finding| asked(&finding.subject)));
+        findings.extend(
+            healing::healing_findings(&self.cx, &self.spaces)
+                .into_iter()
+                .filter(|finding| asked(&finding.subject)),
+        );
         if findings.is_empty() {
             return Err(not_found(
                 format!("Nothing here is called `{}`.", subject.unwrap_or_default()),

@@ -5,181 +5,199 @@ use cs_identity::{Rights, SpaceId};
 use serde_json::{Map, Value};
 
 use crate::commands::{Answer, counted, done, not_found, rel_path, show};
+use crate::context::Context;
 use crate::json;
-use crate::node::Node;
 use crate::ports::CommandId;
 use crate::rendering::{Ask, Change, document};
 use crate::space::Fault;
+use crate::spaces::Spaces;
 use cs_folder::RelPath;
 use cs_proto::api::{MAX_PUT_EACH, Problem, ProblemCode, Reply};
 
-impl Node {
-    /// Returns the value at a path. `None` means that the answer follows, once the file is read.
-    pub(crate) fn value_of(
-        &mut self,
-        command: CommandId,
-        named: Option<String>,
-        path: String,
-        ask: Ask,
-    ) -> Option<Answer> {
-        let (id, rel) = match self.locate(named.as_deref(), path.clone()) {
-            Ok(located) => located,
-            Err(problem) => return Some(Err(problem)),
+/// Returns the value at a path. `None` means that the answer follows, once the file is read.
+pub(crate) fn value_of(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    command: CommandId,
+    named: Option<String>,
+    path: String,
+    ask: Ask,
+) -> Option<Answer> {
+    let (id, rel) = match spaces.locate(named.as_deref(), path.clone()) {
+        Ok(located) => located,
+        Err(problem) => return Some(Err(problem)),
+    };
+    if is_file(spaces, id, &rel) {
+        return ask_json(cx, spaces, command, id, &rel, ask);
+    }
+    Some(read(cx, spaces, id, &rel, path, matches!(ask, Ask::Read)))
+}
+
+/// Changes the value at a path. `None` means that the answer follows, once the file is written.
+pub(crate) fn change(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    command: CommandId,
+    named: Option<String>,
+    path: String,
+    change: Change,
+) -> Option<Answer> {
+    let checked = spaces.locate(named.as_deref(), path.clone()).and_then(|(id, rel)| {
+        let change = match change {
+            Change::Set(key, value) => Change::Set(pointer(&key)?, value),
+            other => other,
         };
-        if self.is_file(id, &rel) {
-            return self.ask_json(command, id, &rel, ask);
+        Ok((id, rel, change))
+    });
+    match checked {
+        Err(problem) => Some(Err(problem)),
+        Ok((id, rel, change)) if is_file(spaces, id, &rel) => {
+            ask_json(cx, spaces, command, id, &rel, Ask::Change(change))
         }
-        Some(self.read(id, &rel, path, matches!(ask, Ask::Read)))
+        Ok((id, rel, change)) => Some(change_document(cx, spaces, id, &rel, &path, &change)),
     }
+}
 
-    /// Changes the value at a path. `None` means that the answer follows, once the file is written.
-    pub(crate) fn change(
-        &mut self,
-        command: CommandId,
-        named: Option<String>,
-        path: String,
-        change: Change,
-    ) -> Option<Answer> {
-        let checked = self.locate(named.as_deref(), path.clone()).and_then(|(id, rel)| {
-            let change = match change {
-                Change::Set(key, value) => Change::Set(pointer(&key)?, value),
-                other => other,
-            };
-            Ok((id, rel, change))
-        });
-        match checked {
-            Err(problem) => Some(Err(problem)),
-            Ok((id, rel, change)) if self.is_file(id, &rel) => {
-                self.ask_json(command, id, &rel, Ask::Change(change))
-            }
-            Ok((id, rel, change)) => Some(self.change_document(id, &rel, &path, &change)),
-        }
+/// Writes many documents below a directory. Checks all names and values first.
+pub(crate) fn put_each(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    named: Option<&str>,
+    dir: &str,
+    values: &Map<String, Value>,
+) -> Answer {
+    let id = spaces.find(named)?;
+    if values.len() > MAX_PUT_EACH {
+        let what = format!("One request may write at most {MAX_PUT_EACH} documents.");
+        return Err(Problem::new(ProblemCode::Usage, what, "Nothing was changed. Send several requests."));
     }
-
-    /// Writes many documents below a directory. Checks all names and values first.
-    pub(crate) fn put_each(&mut self, named: Option<&str>, dir: &str, values: &Map<String, Value>) -> Answer {
-        let id = self.find(named)?;
-        if values.len() > MAX_PUT_EACH {
-            let what = format!("One request may write at most {MAX_PUT_EACH} documents.");
-            return Err(Problem::new(
-                ProblemCode::Usage,
-                what,
-                "Nothing was changed. Send several requests.",
-            ));
-        }
-        let mut checked = Vec::with_capacity(values.len());
-        for (name, value) in values {
-            checked.push((self.document_path(id, dir, name)?, document(value)?));
-        }
-        let space = self.spaces.get_mut(&id).expect("it was found");
-        for (path, value) in &checked {
-            space.check_size(&self.cx, path, "", value).map_err(|fault| problem_at(path, fault))?;
-        }
-        let written = checked.iter().try_for_each(|(path, value)| {
-            space.put(&mut self.cx, path, value).map(drop).map_err(|fault| problem_at(path, fault))
-        });
-        space.settle(&mut self.cx);
-        written?;
-        done(format!("{} written.", counted(values.len() as u64, "document is", "documents are")))
+    let mut checked = Vec::with_capacity(values.len());
+    for (name, value) in values {
+        checked.push((document_path(spaces, id, dir, name)?, document(value)?));
     }
-
-    /// Returns the path of a document in a directory. Fails if a file has that path.
-    fn document_path(&self, id: SpaceId, dir: &str, name: &str) -> Result<RelPath, Problem> {
-        let usage = |what: String, hint: &str| Err(Problem::new(ProblemCode::Usage, what, hint));
-        if name.is_empty() || name.starts_with('/') || name.ends_with('/') {
-            return usage(
-                format!("`{name}` is not the name of a document."),
-                "Use keys such as `milk.json`.",
-            );
-        }
-        let path = rel_path(format!("{}/{name}", dir.trim_matches('/')))?;
-        if self.is_file(id, &path) {
-            let what = format!("`{}` is a file or directory, and not a document.", show(&path));
-            return usage(what, "Leave it out. `cosync put` without `--each` changes a JSON file.");
-        }
-        let space = &self.spaces[&id];
-        if let (None, Some((hidden, _))) = (space.documents.entry(&path), space.left_without_file(&path)) {
-            let what = format!(
-                "With a document at `{}`, the folder could not show `{}`.",
-                show(&path),
-                show(&hidden)
-            );
-            return usage(
-                what,
-                "Choose another name. A name cannot be both a file and a directory, or `.cosync`.",
-            );
-        }
-        Ok(path)
+    let space = spaces.get_mut(&id).expect("it was found");
+    for (path, value) in &checked {
+        space.check_size(cx, path, "", value).map_err(|fault| problem_at(path, fault))?;
     }
+    let written = checked.iter().try_for_each(|(path, value)| {
+        space.put(cx, path, value).map(drop).map_err(|fault| problem_at(path, fault))
+    });
+    space.settle(cx);
+    written?;
+    done(format!("{} written.", counted(values.len() as u64, "document is", "documents are")))
+}
 
-    /// Whether a path is a file and not a document.
-    fn is_file(&self, id: SpaceId, path: &RelPath) -> bool {
-        let space = &self.spaces[&id];
-        space.documents.entry(path).is_none() && space.tree.has(path)
+/// Returns the path of a document in a directory. Fails if a file has that path.
+fn document_path(spaces: &Spaces, id: SpaceId, dir: &str, name: &str) -> Result<RelPath, Problem> {
+    let usage = |what: String, hint: &str| Err(Problem::new(ProblemCode::Usage, what, hint));
+    if name.is_empty() || name.starts_with('/') || name.ends_with('/') {
+        return usage(format!("`{name}` is not the name of a document."), "Use keys such as `milk.json`.");
     }
-
-    fn ask_json(&mut self, command: CommandId, id: SpaceId, path: &RelPath, ask: Ask) -> Option<Answer> {
-        let space = self.spaces.get_mut(&id).expect("it was located");
-        space.ask_json(&mut self.cx, command, path, ask).err().map(Err)
+    let path = rel_path(format!("{}/{name}", dir.trim_matches('/')))?;
+    if is_file(spaces, id, &path) {
+        let what = format!("`{}` is a file or directory, and not a document.", show(&path));
+        return usage(what, "Leave it out. `cosync put` without `--each` changes a JSON file.");
     }
-
-    fn read(&mut self, id: SpaceId, rel: &RelPath, path: String, with_version: bool) -> Answer {
-        let space = self.spaces.get_mut(&id).expect("it was located");
-        if space.documents.entry(rel).is_none() {
-            return Err(not_found(
-                format!("There is no document at `{path}`."),
-                "`cosync ls` lists what there is.",
-            ));
-        }
-        if space.documents.unfinished.contains_key(rel) {
-            return Err(Problem::new(
-                ProblemCode::Unreachable,
-                format!("Only a part of the last edit of `{path}` has arrived."),
-                "Try again when its device is connected. `cosync restore` undoes the edit.",
-            ));
-        }
-        let at = space.version_now(rel).to_string();
-        let document = space.document(&self.cx, rel)?;
-        let value = json::from_document(&document.to_json());
-        let conflicts = document.conflicts().iter().map(json::pointer).collect();
-        Ok(match with_version {
-            true => Reply::Version { path, value, conflicts, at },
-            false => Reply::Document { path, value, conflicts },
-        })
+    let space = &spaces[&id];
+    if let (None, Some((hidden, _))) = (space.documents.entry(&path), space.left_without_file(&path)) {
+        let what =
+            format!("With a document at `{}`, the folder could not show `{}`.", show(&path), show(&hidden));
+        return usage(
+            what,
+            "Choose another name. A name cannot be both a file and a directory, or `.cosync`.",
+        );
     }
+    Ok(path)
+}
 
-    fn change_document(&mut self, id: SpaceId, rel: &RelPath, path: &str, change: &Change) -> Answer {
-        let space = self.spaces.get_mut(&id).expect("it was located");
-        let is_new = space.documents.entry(rel).is_none();
-        let (place, value) = match change {
-            Change::Put(value) | Change::Merge(_, value) => ("", document(value)?),
-            Change::Set(place, value) => (place.as_str(), document(value)?),
-        };
-        space.check_size(&self.cx, rel, place, &value)?;
-        let changed = match change {
-            Change::Put(_) => space.put(&mut self.cx, rel, &value),
-            // Nothing has changed since that version, so the old version need not be rebuilt.
-            Change::Merge(base, _) if space.is_at_version(rel, base) => space.put(&mut self.cx, rel, &value),
-            Change::Merge(base, _) => {
-                let base = space.document_version(&self.cx, rel, base).ok_or_else(|| {
-                    not_found(
-                        format!("`{path}` has no version `{base}`."),
-                        "Give what `cosync get --json` calls `at`, or the beginning of an ID that `cosync log PATH` lists.",
-                    )
-                })?;
-                space.merge(&mut self.cx, rel, &base, &value)
-            }
-            Change::Set(..) => space.put_at(&mut self.cx, rel, place, &value),
-        };
-        // A revoked device lacks the newest key too, but waiting for it would not help.
-        let may_write = space.replica.members.rights_of(&self.cx, &self.cx.me).contains(Rights::WRITE);
-        let changed = changed
-            .map_err(|fault| if fault == Fault::NoKey && !may_write { Fault::Forbidden } else { fault })?;
-        space.settle(&mut self.cx);
-        match space.left_without_file(rel).filter(|_| is_new) {
-            Some((hidden, why)) => done(format!("`{path}` is written. Note on `{}`: {why}.", show(&hidden))),
-            None => written(path, changed),
+/// Whether a path is a file and not a document.
+fn is_file(spaces: &Spaces, id: SpaceId, path: &RelPath) -> bool {
+    let space = &spaces[&id];
+    space.documents.entry(path).is_none() && space.tree.has(path)
+}
+
+fn ask_json(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    command: CommandId,
+    id: SpaceId,
+    path: &RelPath,
+    ask: Ask,
+) -> Option<Answer> {
+    let space = spaces.get_mut(&id).expect("it was located");
+    space.ask_json(cx, command, path, ask).err().map(Err)
+}
+
+fn read(
+    cx: &Context,
+    spaces: &mut Spaces,
+    id: SpaceId,
+    rel: &RelPath,
+    path: String,
+    with_version: bool,
+) -> Answer {
+    let space = spaces.get_mut(&id).expect("it was located");
+    if space.documents.entry(rel).is_none() {
+        return Err(not_found(
+            format!("There is no document at `{path}`."),
+            "`cosync ls` lists what there is.",
+        ));
+    }
+    if space.documents.unfinished.contains_key(rel) {
+        return Err(Problem::new(
+            ProblemCode::Unreachable,
+            format!("Only a part of the last edit of `{path}` has arrived."),
+            "Try again when its device is connected. `cosync restore` undoes the edit.",
+        ));
+    }
+    let at = space.version_now(rel).to_string();
+    let document = space.document(cx, rel)?;
+    let value = json::from_document(&document.to_json());
+    let conflicts = document.conflicts().iter().map(json::pointer).collect();
+    Ok(match with_version {
+        true => Reply::Version { path, value, conflicts, at },
+        false => Reply::Document { path, value, conflicts },
+    })
+}
+
+fn change_document(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    id: SpaceId,
+    rel: &RelPath,
+    path: &str,
+    change: &Change,
+) -> Answer {
+    let space = spaces.get_mut(&id).expect("it was located");
+    let is_new = space.documents.entry(rel).is_none();
+    let (place, value) = match change {
+        Change::Put(value) | Change::Merge(_, value) => ("", document(value)?),
+        Change::Set(place, value) => (place.as_str(), document(value)?),
+    };
+    space.check_size(cx, rel, place, &value)?;
+    let changed = match change {
+        Change::Put(_) => space.put(cx, rel, &value),
+        // Nothing has changed since that version, so the old version need not be rebuilt.
+        Change::Merge(base, _) if space.is_at_version(rel, base) => space.put(cx, rel, &value),
+        Change::Merge(base, _) => {
+            let base = space.document_version(cx, rel, base).ok_or_else(|| {
+                not_found(
+                    format!("`{path}` has no version `{base}`."),
+                    "Give what `cosync get --json` calls `at`, or the beginning of an ID that `cosync log PATH` lists.",
+                )
+            })?;
+            space.merge(cx, rel, &base, &value)
         }
+        Change::Set(..) => space.put_at(cx, rel, place, &value),
+    };
+    // A revoked device lacks the newest key too, but waiting for it would not help.
+    let may_write = space.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE);
+    let changed = changed
+        .map_err(|fault| if fault == Fault::NoKey && !may_write { Fault::Forbidden } else { fault })?;
+    space.settle(cx);
+    match space.left_without_file(rel).filter(|_| is_new) {
+        Some((hidden, why)) => done(format!("`{path}` is written. Note on `{}`: {why}.", show(&hidden))),
+        None => written(path, changed),
     }
 }
 

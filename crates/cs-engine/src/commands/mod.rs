@@ -13,7 +13,7 @@ mod parts;
 mod places;
 mod policy;
 mod purging;
-mod sharing;
+pub(crate) mod sharing;
 mod widening;
 
 pub(crate) use documents::written;
@@ -25,15 +25,23 @@ use std::path::PathBuf;
 use cs_crypto::invite::{Code, CodeError};
 use cs_identity::{Rights, SpaceId};
 
+use crate::changes;
+use crate::clocks;
+use crate::guests;
 use crate::joining::entering::Entry;
 use crate::joining::recovery::Recovery;
+use crate::joining::recovery_keys;
 use crate::joining::{Joining, Means};
 use crate::keepers::Keeps;
 use crate::node::Node;
 use crate::parts::Parts;
+use crate::pausing;
+use crate::people::devices;
+use crate::people::trust;
 use crate::ports::{CommandId, Output};
 use crate::rendering::{Ask, Change};
 use crate::space::Space;
+use crate::space::restored;
 use cs_folder::RelPath;
 use cs_proto::api::{API_VERSION, Ours, Problem, ProblemCode, Reply, Request, Status};
 use cs_proto::ticket::{Ticket, TicketError};
@@ -65,35 +73,72 @@ impl Node {
             Request::Recoverable { key, limit_s } => {
                 self.begin_recovery(id, &key, None, limit_s).err().map(Err)
             }
-            Request::Dht(ask) => self.ask_dht(id, &ask),
-            Request::Logs { all, device, since_s, level } => {
-                self.logs(id, (since_s, level.as_deref()), (all, device))
+            Request::Dht(ask) => self.discovery.ask_dht(&self.cx, &self.spaces, id, &ask),
+            Request::Logs { all, device, since_s, level } => self.gatherings.logs(
+                &mut self.cx,
+                &self.spaces,
+                &self.peers,
+                id,
+                (since_s, level.as_deref()),
+                (all, device),
+            ),
+            Request::Settle { space, path, base64, seen } => conflicts::settle_conflict(
+                &mut self.cx,
+                &mut self.spaces,
+                id,
+                space.as_deref(),
+                path,
+                &base64,
+                seen.as_deref(),
+            ),
+            Request::Content { space, path, version } => conflicts::content(
+                &mut self.cx,
+                &mut self.spaces,
+                id,
+                space.as_deref(),
+                path,
+                version.as_deref(),
+            ),
+            Request::Chunk { space, version, chunk } => {
+                absent::chunk(&mut self.cx, &mut self.spaces, id, space.as_deref(), &version, &chunk)
             }
-            Request::Settle { space, path, base64, seen } => {
-                self.settle_conflict(id, space.as_deref(), path, &base64, seen.as_deref())
+            Request::Free { space, paths, copies } => {
+                parts::free(&mut self.cx, &mut self.spaces, id, space.as_deref(), &paths, copies)
             }
-            Request::Content { space, path, version } => {
-                self.content(id, space.as_deref(), path, version.as_deref())
+            Request::Leave { space } => {
+                places::leave_space(&mut self.cx, &mut self.spaces, id, space.as_deref())
             }
-            Request::Chunk { space, version, chunk } => self.chunk(id, space.as_deref(), &version, &chunk),
-            Request::Free { space, paths, copies } => self.free(id, space.as_deref(), &paths, copies),
-            Request::Leave { space } => self.leave_space(id, space.as_deref()),
-            Request::LeaveEmpty { space } => self.leave_empty(id, space.as_deref()),
-            Request::Difference { space, path, from, to } => {
-                self.difference(id, space.as_deref(), path, (from.as_deref(), to.as_deref()))
+            Request::LeaveEmpty { space } => {
+                parts::leave_empty(&mut self.cx, &mut self.spaces, id, space.as_deref())
             }
-            Request::Get { space, path } => self.value_of(id, space, path, Ask::Get),
-            Request::Read { space, path } => self.value_of(id, space, path, Ask::Read),
-            Request::Put { space, path, value } => self.change(id, space, path, Change::Put(value)),
+            Request::Difference { space, path, from, to } => conflicts::difference(
+                &mut self.cx,
+                &mut self.spaces,
+                id,
+                space.as_deref(),
+                path,
+                (from.as_deref(), to.as_deref()),
+            ),
+            Request::Get { space, path } => {
+                documents::value_of(&mut self.cx, &mut self.spaces, id, space, path, Ask::Get)
+            }
+            Request::Read { space, path } => {
+                documents::value_of(&mut self.cx, &mut self.spaces, id, space, path, Ask::Read)
+            }
+            Request::Put { space, path, value } => {
+                documents::change(&mut self.cx, &mut self.spaces, id, space, path, Change::Put(value))
+            }
             Request::Merge { space, path, base, value } => {
-                self.change(id, space, path, Change::Merge(base, value))
+                documents::change(&mut self.cx, &mut self.spaces, id, space, path, Change::Merge(base, value))
             }
-            Request::Set { space, path, key, value } => self.change(id, space, path, Change::Set(key, value)),
+            Request::Set { space, path, key, value } => {
+                documents::change(&mut self.cx, &mut self.spaces, id, space, path, Change::Set(key, value))
+            }
             other => Some(self.answer(other)),
         };
         if let Some(mut result) = answer {
             if let Ok(reply) = &mut result {
-                self.name_authors(reply);
+                trust::name_authors(&self.cx, reply);
             }
             self.cx.push(Output::Answer { id, result });
         }
@@ -104,76 +149,82 @@ impl Node {
         match request {
             Request::Status => Ok(Reply::Status(self.status())),
             Request::Invite { space, access, expires_s, history } => {
-                let id = self.find(space.as_deref())?;
+                let id = self.spaces.find(space.as_deref())?;
                 self.invite(id, Terms { access: Some(access), expires_s, history, until: None })
             }
             Request::InviteKeeper { space, expires_s } => {
-                let id = self.find(space.as_deref())?;
+                let id = self.spaces.find(space.as_deref())?;
                 self.invite(id, Terms { access: None, expires_s, history: None, until: None })
             }
             Request::Safe { ref space, ref path } | Request::SafeEach { ref space, ref path } => {
-                let space = self.space(self.find(space.as_deref())?);
+                let space = &self.spaces[&self.spaces.find(space.as_deref())?];
                 let path = path.clone().map(rel_path).transpose()?;
                 let mut safety = space.safety(&self.cx, path.as_ref());
                 if matches!(request, Request::SafeEach { .. }) {
                     safety.each = space.safety_of_each(&self.cx, path.as_ref());
                 }
                 safety.holdings = space.devices(&self.cx);
-                self.name_devices(safety.holdings.iter_mut());
-                self.name_keepers(&mut safety.keepers);
+                trust::name_devices(&self.cx, safety.holdings.iter_mut());
+                trust::name_keepers(&self.cx, &mut safety.keepers);
                 Ok(Reply::Safe(safety))
             }
             Request::Comparison { space } => {
-                let id = self.find(space.as_deref())?;
-                Ok(Reply::Comparison(self.space(id).comparison(&self.cx)))
+                let id = self.spaces.find(space.as_deref())?;
+                Ok(Reply::Comparison(self.spaces[&id].comparison(&self.cx)))
             }
             Request::SettleComparison { space, ours } => {
-                let id = self.find(space.as_deref())?;
+                let id = self.spaces.find(space.as_deref())?;
                 let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
                 space.settle_comparison(&mut self.cx, ours)?;
                 done("The folder joins the space.".to_owned())
             }
             Request::List { space, prefix } => {
-                let id = self.find(space.as_deref())?;
-                Ok(Reply::Entries { entries: self.space(id).entries(&prefix) })
+                let id = self.spaces.find(space.as_deref())?;
+                Ok(Reply::Entries { entries: self.spaces[&id].entries(&prefix) })
             }
             Request::Arriving { space } => {
-                let id = self.find(space.as_deref())?;
-                Ok(Reply::Entries { entries: self.space(id).arriving() })
+                let id = self.spaces.find(space.as_deref())?;
+                Ok(Reply::Entries { entries: self.spaces[&id].arriving() })
             }
-            Request::PutEach { space, path, values } => self.put_each(space.as_deref(), &path, &values),
-            Request::Absent { space, path } => self.absent(space.as_deref(), path),
-            Request::Layout { space, path } => self.layout(space.as_deref(), path),
+            Request::PutEach { space, path, values } => {
+                documents::put_each(&mut self.cx, &mut self.spaces, space.as_deref(), &path, &values)
+            }
+            Request::Absent { space, path } => absent::absent(&self.cx, &self.spaces, space.as_deref(), path),
+            Request::Layout { space, path } => absent::layout(&self.spaces, space.as_deref(), path),
             Request::Log { space, path, limit } => {
-                let id = self.find(space.as_deref())?;
+                let id = self.spaces.find(space.as_deref())?;
                 let path = path.map(rel_path).transpose()?;
                 Ok(Reply::Log { entries: self.spaces[&id].history(&self.cx, path.as_ref(), limit) })
             }
-            Request::Changes { after } => Ok(self.changes(after)),
+            Request::Changes { after } => Ok(changes::changes(&mut self.cx, after)),
             Request::Restore { space, path, version } => {
-                self.restore(space.as_deref(), path, version.as_deref())
+                conflicts::restore(&mut self.cx, &mut self.spaces, space.as_deref(), path, version.as_deref())
             }
-            Request::Revert { space, path } => self.revert(space.as_deref(), path),
+            Request::Revert { space, path } => {
+                conflicts::revert(&mut self.cx, &mut self.spaces, space.as_deref(), path)
+            }
             Request::Arrival { space, path } => {
-                let id = self.find(space.as_deref())?;
-                Ok(Reply::Arrival(self.space(id).arrival(&rel_path(path)?)))
+                let id = self.spaces.find(space.as_deref())?;
+                Ok(Reply::Arrival(self.spaces[&id].arrival(&rel_path(path)?)))
             }
             Request::Conflicts { space, path } => {
-                let id = self.find(space.as_deref())?;
+                let id = self.spaces.find(space.as_deref())?;
                 let path = path.map(rel_path).transpose()?;
                 Ok(Reply::Conflicts { conflicts: self.spaces[&id].conflicts(&self.cx, path.as_ref()) })
             }
-            Request::Resolve { space, path, keep } => self.resolve(space.as_deref(), path, &keep, None),
+            Request::Resolve { space, path, keep } => {
+                conflicts::resolve(&mut self.cx, &mut self.spaces, space.as_deref(), path, &keep, None)
+            }
             Request::Decide { space, path, keep, seen } => {
-                self.resolve(space.as_deref(), path, &keep, Some(&seen))
+                conflicts::resolve(&mut self.cx, &mut self.spaces, space.as_deref(), path, &keep, Some(&seen))
             }
             Request::Deletions { space, accept } => self.deletions(space.as_deref(), accept, None),
             Request::DecideDeletions { space, accept, paths } => {
                 self.deletions(space.as_deref(), accept, Some(paths))
             }
             Request::HeldDeletions { space } => {
-                let id = self.find(space.as_deref())?;
-                Ok(Reply::Deletions { deletions: self.space(id).list_held() })
+                let id = self.spaces.find(space.as_deref())?;
+                Ok(Reply::Deletions { deletions: self.spaces[&id].list_held() })
             }
             other => self.answer_about_devices(other),
         }
@@ -190,48 +241,79 @@ impl Node {
                 | Request::RecoveryKey
                 | Request::Trust { space: None, .. }
         ) {
-            self.check_none_restored()?;
+            restored::check_none_restored(&self.spaces)?;
         }
         match request {
-            Request::TakeOver => self.take_over(),
-            Request::Who { space } => self.who(space.as_deref()),
-            Request::Name { node, name } => self.set_petname(&node, name.as_deref()),
-            Request::Devices => self.devices(),
-            Request::DeviceConsent { person } => self.consent(&person),
-            Request::DeviceAdd { node, label, consent } => self.add_device(&node, label, &consent),
-            Request::DeviceRemove { node } => self.remove_device(&node),
-            Request::DeviceRecover { person, key } => self.recover(&person, &key),
-            Request::Policies { space } => self.policies(space.as_deref()),
-            Request::SetPolicy { space, name, value, path } => {
-                self.set_policy(space.as_deref(), &name, &value, path)
+            Request::TakeOver => restored::take_over(&mut self.cx, &mut self.spaces),
+            Request::Who { space } => trust::who(&self.cx, &self.spaces, &self.claims, space.as_deref()),
+            Request::Name { node, name } => {
+                trust::set_petname(&mut self.cx, &self.spaces, &node, name.as_deref())
             }
-            Request::Rename { space, name } => self.rename_space(space.as_deref(), &name),
-            Request::Move { space, folder } => self.move_folder(space.as_deref(), PathBuf::from(folder)),
+            Request::Devices => devices::devices(&self.cx, &self.spaces),
+            Request::DeviceConsent { person } => devices::consent(&self.cx, &person),
+            Request::DeviceAdd { node, label, consent } => {
+                devices::add_device(&mut self.cx, &mut self.spaces, &node, label, &consent)
+            }
+            Request::DeviceRemove { node } => devices::remove_device(&mut self.cx, &mut self.spaces, &node),
+            Request::DeviceRecover { person, key } => {
+                devices::recover(&mut self.cx, &mut self.spaces, &person, &key)
+            }
+            Request::Policies { space } => policy::policies(&self.cx, &mut self.spaces, space.as_deref()),
+            Request::SetPolicy { space, name, value, path } => {
+                policy::set_policy(&mut self.cx, &mut self.spaces, space.as_deref(), &name, &value, path)
+            }
+            Request::Rename { space, name } => {
+                places::rename_space(&mut self.cx, &mut self.spaces, space.as_deref(), &name)
+            }
+            Request::Move { space, folder } => {
+                places::move_folder(&mut self.cx, &mut self.spaces, space.as_deref(), PathBuf::from(folder))
+            }
             Request::Invitations { space } => self.list_invitations(space.as_deref()),
             Request::Withdraw { code } => self.withdraw_invitation(&code),
-            Request::RecoveryKey => self.make_recovery_key(),
-            Request::Trust { space, node, trust, name } => self.attest(space.as_deref(), &node, trust, name),
+            Request::RecoveryKey => recovery_keys::make_recovery_key(
+                &mut self.cx,
+                &mut self.spaces,
+                &self.peers,
+                &mut self.discovery,
+            ),
+            Request::Trust { space, node, trust, name } => {
+                trust::attest(&mut self.cx, &mut self.spaces, space.as_deref(), &node, trust, name)
+            }
             Request::Revoke { space, node } => self.revoke(space.as_deref(), &node),
             Request::Pause { space } => self.pause(space.as_deref(), true),
             Request::PauseFor { space, seconds } => self.pause_for(space.as_deref(), seconds),
-            Request::Pauses => Ok(self.pauses()),
-            Request::Limits => Ok(self.list_limits()),
-            Request::UseMetered { allowed } => self.use_metered(allowed),
+            Request::Pauses => Ok(pausing::pauses(&self.spaces)),
+            Request::Limits => Ok(self.limits.list(&self.cx)),
+            Request::UseMetered { allowed } => {
+                self.limits.use_metered(&mut self.cx, &mut self.spaces, allowed)
+            }
             Request::SetLimit { direction, rate, times, device } => {
-                self.set_limit(direction, rate, times, device.as_deref())
+                self.limits.set(&mut self.cx, &mut self.spaces, direction, rate, times, device.as_deref())
             }
             Request::Resume { space } => self.pause(space.as_deref(), false),
             Request::Doctor { subject } => self.doctor(subject.as_deref()),
-            Request::Health => self.health(),
-            Request::HealthOfAll => self.health_of_all(),
-            Request::Want { space, paths } => self.choose_parts(space.as_deref(), &paths, true),
-            Request::Skip { space, paths } => self.choose_parts(space.as_deref(), &paths, false),
-            Request::Delete { space, paths } => self.delete(space.as_deref(), &paths),
-            Request::Relocate { space, from, to } => self.relocate(space.as_deref(), from, to),
-            Request::Purge { space, path } => self.purge(space.as_deref(), path),
-            Request::Purges { space } => self.purges(space.as_deref()),
-            Request::Scan { space } => self.scan(space.as_deref()),
-            Request::ThisDevice => Ok(self.this_device()),
+            Request::Health => self.health.report(&self.cx, &self.spaces, &self.peers),
+            Request::HealthOfAll => {
+                self.together.health_of_all(&self.cx, &self.spaces, &self.peers, &self.health)
+            }
+            Request::Want { space, paths } => {
+                parts::choose_parts(&mut self.cx, &mut self.spaces, space.as_deref(), &paths, true)
+            }
+            Request::Skip { space, paths } => {
+                parts::choose_parts(&mut self.cx, &mut self.spaces, space.as_deref(), &paths, false)
+            }
+            Request::Delete { space, paths } => {
+                parts::delete(&mut self.cx, &mut self.spaces, space.as_deref(), &paths)
+            }
+            Request::Relocate { space, from, to } => {
+                absent::relocate(&mut self.cx, &mut self.spaces, space.as_deref(), from, to)
+            }
+            Request::Purge { space, path } => {
+                purging::purge(&mut self.cx, &mut self.spaces, space.as_deref(), path)
+            }
+            Request::Purges { space } => purging::purges(&self.cx, &self.spaces, space.as_deref()),
+            Request::Scan { space } => parts::scan(&mut self.cx, &self.spaces, space.as_deref()),
+            Request::ThisDevice => Ok(sharing::this_device(&self.cx, &self.discovery)),
             Request::Net => Ok(Reply::Net(Box::new(self.net()))),
             Request::Stop => Ok(self.leave()),
             Request::Share { .. }
@@ -251,45 +333,6 @@ impl Node {
         }
     }
 
-    fn space(&self, id: SpaceId) -> &Space {
-        &self.spaces[&id]
-    }
-
-    /// Returns the space with this name, or with this ID prefix. Without a name, returns the only
-    /// space.
-    pub(crate) fn find(&self, named: Option<&str>) -> Result<SpaceId, Problem> {
-        let is_name = self.spaces.values().any(|space| Some(space.name.as_str()) == named);
-        let fits = |space: &&Space| {
-            named.is_none_or(|n| if is_name { space.name == n } else { space.id.to_string().starts_with(n) })
-        };
-        let mut found = self.spaces.values().filter(fits);
-        match (found.next(), found.next(), named) {
-            (Some(space), None, _) => Ok(space.id),
-            (None, _, Some(name)) => Err(not_found(
-                format!("There is no space called `{name}`."),
-                "`cosync status` lists the spaces of this device.",
-            )),
-            (None, _, None) => Err(not_found(
-                "This device has no space yet.".to_owned(),
-                "`cosync share DIR` makes one, `cosync join CODE DIR` joins one.",
-            )),
-            (Some(_), Some(_), Some(name)) => Err(Problem::new(
-                ProblemCode::Usage,
-                format!("`{name}` means more than one space."),
-                "Name it by more characters of its ID: `cosync status --json` shows them.",
-            )),
-            (Some(_), Some(_), None) => {
-                let mut names: Vec<&str> = self.spaces.values().map(|space| space.name.as_str()).collect();
-                names.sort_unstable();
-                Err(Problem::new(
-                    ProblemCode::Usage,
-                    format!("This device has more than one space: {}.", names.join(", ")),
-                    "Say which: `--space NAME`, or go to its folder.",
-                ))
-            }
-        }
-    }
-
     fn status(&self) -> Status {
         let peers = self.peers.iter().map(|(node, peer)| cs_proto::api::Peer {
             name: None,
@@ -304,13 +347,13 @@ impl Node {
         });
         let status = |space: &Space| {
             let mut status = space.status(&self.cx);
-            status.problems.extend(self.clock_problems(space));
-            status.problems.extend(self.guest_problems(space));
+            status.problems.extend(clocks::clock_problems(&self.cx, &self.peers, space));
+            status.problems.extend(guests::guest_problems(&self.spaces, space));
             status
         };
         let mut spaces: Vec<_> = self.spaces.values().map(status).collect();
         spaces.sort_by(|a, b| a.name.cmp(&b.name));
-        self.name_devices(spaces.iter_mut().flat_map(|space| &mut space.devices));
+        trust::name_devices(&self.cx, spaces.iter_mut().flat_map(|space| &mut space.devices));
         Status {
             version: API_VERSION,
             node: self.cx.me.to_string(),
@@ -344,10 +387,11 @@ impl Node {
             Ok(means) => means,
             Err(problem) => return Some(Err(problem)),
         };
-        let again = folder.as_ref().and_then(|(dir, _)| self.space_in(dir));
+        let again = folder.as_ref().and_then(|(dir, _)| self.spaces.space_in(dir));
         let taken = folder.as_ref().filter(|_| !again.is_some_and(|id| self.may_be_for(id, &means)));
-        if let Some(problem) =
-            taken.and_then(|(dir, _)| self.overlap(dir)).or_else(|| self.own_invitation(&means))
+        if let Some(problem) = taken
+            .and_then(|(dir, _)| guests::overlap(&self.cx, &self.spaces, dir))
+            .or_else(|| self.own_invitation(&means))
         {
             return Some(Err(problem));
         }
@@ -406,7 +450,7 @@ impl Node {
     /// Carries out the user's decision about deletions that are held back: all of them, or those at
     /// and below some paths.
     fn deletions(&mut self, named: Option<&str>, accept: bool, paths: Option<Vec<String>>) -> Answer {
-        let id = self.find(named)?;
+        let id = self.spaces.find(named)?;
         let only: Option<Vec<RelPath>> =
             paths.map(|paths| paths.into_iter().map(rel_path).collect::<Result<_, _>>()).transpose()?;
         let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
@@ -425,8 +469,9 @@ impl Node {
     }
 
     fn revoke(&mut self, named: Option<&str>, node: &str) -> Answer {
-        let id = self.find(named)?;
-        let who = self.device(Some(&id.to_string()), node, &self.cx.petnames())?;
+        let id = self.spaces.find(named)?;
+        let who =
+            trust::find_device(&self.cx, &self.spaces, Some(&id.to_string()), node, &self.cx.petnames())?;
         if who == self.cx.me {
             return Err(Problem::new(
                 ProblemCode::Usage,
@@ -468,7 +513,7 @@ pub fn check_ticket(ticket: &str) -> Result<(), Problem> {
 }
 
 /// The length of a code without its dash.
-const CODE: usize = 10;
+pub(crate) const CODE: usize = 10;
 
 /// Reads a code or an invitation.
 pub(crate) fn parse_means(ticket: &str) -> Result<Means, Problem> {

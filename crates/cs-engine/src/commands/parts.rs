@@ -3,163 +3,174 @@
 
 use cs_identity::SpaceId;
 
+use crate::commands::places;
 use crate::commands::{Answer, counted, done, not_found, rel_path, show};
-use crate::node::Node;
+use crate::context::Context;
+use crate::guests;
 use crate::parts::jobs::Goal;
 use crate::ports::CommandId;
 use crate::space::{FolderState, Space};
+use crate::spaces::Spaces;
 use cs_folder::{FolderCommand, RelPath, is_reserved};
 use cs_proto::api::{Problem, ProblemCode};
 
-impl Node {
-    /// Sets whether paths are kept on this device, for `want` and `skip`.
-    pub(crate) fn choose_parts(&mut self, named: Option<&str>, paths: &[String], is_kept: bool) -> Answer {
-        let (id, paths) = self.existing(named, paths)?;
-        if !is_kept {
-            self.may_remove(id, &paths)?;
+/// Sets whether paths are kept on this device, for `want` and `skip`.
+pub(crate) fn choose_parts(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    named: Option<&str>,
+    paths: &[String],
+    is_kept: bool,
+) -> Answer {
+    let (id, paths) = existing(spaces, named, paths)?;
+    if !is_kept {
+        guests::may_remove(spaces, id, &paths)?;
+    }
+    let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+    let mut parts = space.tree.parts().clone();
+    paths.iter().for_each(|path| parts.set(path, is_kept));
+    if !parts.fits() {
+        return Err(too_many());
+    }
+    if is_kept {
+        paths.iter().for_each(|path| space.want_moved(path));
+    }
+    space.keep_parts(cx, parts);
+    let has_some = |path: &RelPath| space.tree.below(path).any(|(_, node)| !node.on_disk.is_empty());
+    let is_dir = |path: &RelPath| space.tree.below(path).nth(1).is_some();
+    let message = match (is_kept, paths.iter().any(has_some)) {
+        (true, _) if paths.is_empty() => "`cosync ls` now lists the whole space.",
+        (true, _) => "Its content is on its way.",
+        (false, true) if paths.iter().any(is_dir) => {
+            "New files in it are not fetched. Those in the folder stay in sync."
         }
-        let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
+        (false, true) => "It is in the folder, and stays in sync. `cosync free` removes it here.",
+        (false, false) => "It is not fetched to this device.",
+    };
+    space.keep_settings(cx);
+    done(message.to_owned())
+}
+
+/// Removes content from this device only, for `free`. `None` means that the answer follows.
+pub(crate) fn free(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    command: CommandId,
+    named: Option<&str>,
+    paths: &[String],
+    copies: u32,
+) -> Option<Answer> {
+    let begun = existing(spaces, named, paths).and_then(|(id, paths)| {
+        guests::may_remove(spaces, id, &paths)?;
+        let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+        if copies == 0 {
+            return Err(Problem::new(
+                ProblemCode::Usage,
+                "Without another copy the content would be lost.",
+                "Say how many other devices must have it: `--copies 1` or more.",
+            ));
+        }
+        space.folder_is_ready()?;
         let mut parts = space.tree.parts().clone();
-        paths.iter().for_each(|path| parts.set(path, is_kept));
+        paths.iter().for_each(|path| parts.set(path, false));
         if !parts.fits() {
             return Err(too_many());
         }
-        if is_kept {
-            paths.iter().for_each(|path| space.want_moved(path));
+        space.free(cx, command, Goal::Paths(paths, copies as usize));
+        Ok(())
+    });
+    begun.err().map(Err)
+}
+
+/// Deletes the files here and leaves the space, for `leave --delete-files`. `None` means that
+/// the answer follows.
+pub(crate) fn leave_empty(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    command: CommandId,
+    named: Option<&str>,
+) -> Option<Answer> {
+    let begun = spaces.find(named).and_then(|id| {
+        guests::may_remove_all(spaces, id)?;
+        places::may_leave(cx, spaces, id)?;
+        let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+        space.folder_is_ready()?;
+        let safety = space.safety(cx, None);
+        if let Some(warning) = safety.warning.clone().filter(|_| safety.files > 0) {
+            let hint = "Nothing was deleted, and the device stays in the space.";
+            return Err(Problem::new(ProblemCode::Forbidden, warning, hint));
         }
-        space.keep_parts(&mut self.cx, parts);
-        let has_some = |path: &RelPath| space.tree.below(path).any(|(_, node)| !node.on_disk.is_empty());
-        let is_dir = |path: &RelPath| space.tree.below(path).nth(1).is_some();
-        let message = match (is_kept, paths.iter().any(has_some)) {
-            (true, _) if paths.is_empty() => "`cosync ls` now lists the whole space.",
-            (true, _) => "Its content is on its way.",
-            (false, true) if paths.iter().any(is_dir) => {
-                "New files in it are not fetched. Those in the folder stay in sync."
-            }
-            (false, true) => "It is in the folder, and stays in sync. `cosync free` removes it here.",
-            (false, false) => "It is not fetched to this device.",
-        };
-        space.keep_settings(&mut self.cx);
-        done(message.to_owned())
-    }
-
-    /// Removes content from this device only, for `free`. `None` means that the answer follows.
-    pub(crate) fn free(
-        &mut self,
-        command: CommandId,
-        named: Option<&str>,
-        paths: &[String],
-        copies: u32,
-    ) -> Option<Answer> {
-        let begun = self.existing(named, paths).and_then(|(id, paths)| {
-            self.may_remove(id, &paths)?;
-            let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
-            if copies == 0 {
-                return Err(Problem::new(
-                    ProblemCode::Usage,
-                    "Without another copy the content would be lost.",
-                    "Say how many other devices must have it: `--copies 1` or more.",
-                ));
-            }
-            space.folder_is_ready()?;
-            let mut parts = space.tree.parts().clone();
-            paths.iter().for_each(|path| parts.set(path, false));
-            if !parts.fits() {
-                return Err(too_many());
-            }
-            space.free(&mut self.cx, command, Goal::Paths(paths, copies as usize));
-            Ok(())
-        });
-        begun.err().map(Err)
-    }
-
-    /// Deletes the files here and leaves the space, for `leave --delete-files`. `None` means that
-    /// the answer follows.
-    pub(crate) fn leave_empty(&mut self, command: CommandId, named: Option<&str>) -> Option<Answer> {
-        let begun = self.find(named).and_then(|id| {
-            self.may_remove_all(id)?;
-            self.may_leave(id)?;
-            let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
-            space.folder_is_ready()?;
-            let safety = space.safety(&self.cx, None);
-            if let Some(warning) = safety.warning.clone().filter(|_| safety.files > 0) {
-                let hint = "Nothing was deleted, and the device stays in the space.";
-                return Err(Problem::new(ProblemCode::Forbidden, warning, hint));
-            }
-            if let Some(path) = space.tree.conflicts().first().filter(|_| !safety.is_safe()) {
-                let what = format!("`{}` is in conflict, and one of its versions may exist only here.", show(path));
-                let hint = "Nothing was deleted. Decide the conflicts first: `cosync conflicts`.";
-                return Err(Problem::new(ProblemCode::Forbidden, what, hint));
-            }
-            if !safety.is_safe() {
-                return Err(Problem::new(
-                    ProblemCode::Forbidden,
-                    format!(
-                        "No other device is known to have {}. So nothing is deleted, and the device stays in the space.",
-                        counted(safety.only_here + safety.unaccounted, "file", "files")
-                    ),
-                    "Connect another device and wait until it has everything; or leave without `--delete-files`.",
-                ));
-            }
-            let mine = space.summary();
-            if safety.files > 0 && !space.linked_members().any(|link| link.is_level(&mine)) {
-                return Err(Problem::new(
-                    ProblemCode::Forbidden,
-                    "No connected device or keeper has all changes. So nothing is deleted, and the device stays in the space.",
-                    "Connect another device and wait until it has everything; or leave without `--delete-files`.",
-                ));
-            }
-            space.free(&mut self.cx, command, Goal::Leave);
-            Ok(())
-        });
-        begun.err().map(Err)
-    }
-
-    /// Returns the space with this name, if its folder works.
-    pub(crate) fn find_ready(&self, named: Option<&str>) -> Result<SpaceId, Problem> {
-        let id = self.find(named)?;
-        self.spaces[&id].folder_is_ready().map(|()| id)
-    }
-
-    /// Begins a scan and answers at once. In a running node, the driver handles this request
-    /// instead, and answers when the scan has ended.
-    pub(crate) fn scan(&mut self, named: Option<&str>) -> Answer {
-        let id = self.find_ready(named)?;
-        self.spaces[&id].tell_folder(&mut self.cx, FolderCommand::Scan { scope: None });
-        done("The folder is being scanned.".to_owned())
-    }
-
-    /// Deletes paths on all devices, for `rm`.
-    pub(crate) fn delete(&mut self, named: Option<&str>, paths: &[String]) -> Answer {
-        let (id, paths) = self.existing(named, paths)?;
-        let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
-        let (gone, is_held) = space.delete(&mut self.cx, &paths)?;
-        let named = if let [path] = paths.as_slice() { show(path) } else { "PATH...".to_owned() };
-        let what = match (paths.as_slice(), gone) {
-            ([_], 0 | 1) => format!("`{named}` is deleted on all devices."),
-            (_, files) => format!("{} deleted on all devices.", counted(files, "file is", "files are")),
-        };
-        let back = format!("`cosync restore {named}` brings back what a device still keeps.");
-        let held = "Other devices hold back so many deletions, until `cosync deletions accept` there.";
-        done(if is_held { format!("{what} {held} {back}") } else { format!("{what} {back}") })
-    }
-
-    /// Returns the space with this name, and the paths. Each path must exist.
-    fn existing(&self, named: Option<&str>, paths: &[String]) -> Result<(SpaceId, Vec<RelPath>), Problem> {
-        let id = self.find(named)?;
-        let space = &self.spaces[&id];
-        let paths: Vec<RelPath> = paths.iter().cloned().map(rel_path).collect::<Result<_, _>>()?;
-        for path in &paths {
-            let has_file = space.tree.below(path).any(|(_, node)| !node.is_gone());
-            let has_document = || space.documents.within(path).any(|(_, entry)| !entry.is_gone());
-            if has_file || !is_reserved(path) && has_document() {
-                continue;
-            }
-            let what = format!("There is nothing at `{}`.", show(path));
-            return Err(not_found(what, "`cosync ls` lists what there is."));
+        if let Some(path) = space.tree.conflicts().first().filter(|_| !safety.is_safe()) {
+            let what = format!("`{}` is in conflict, and one of its versions may exist only here.", show(path));
+            let hint = "Nothing was deleted. Decide the conflicts first: `cosync conflicts`.";
+            return Err(Problem::new(ProblemCode::Forbidden, what, hint));
         }
-        Ok((id, paths))
+        if !safety.is_safe() {
+            return Err(Problem::new(
+                ProblemCode::Forbidden,
+                format!(
+                    "No other device is known to have {}. So nothing is deleted, and the device stays in the space.",
+                    counted(safety.only_here + safety.unaccounted, "file", "files")
+                ),
+                "Connect another device and wait until it has everything; or leave without `--delete-files`.",
+            ));
+        }
+        let mine = space.summary();
+        if safety.files > 0 && !space.linked_members().any(|link| link.is_level(&mine)) {
+            return Err(Problem::new(
+                ProblemCode::Forbidden,
+                "No connected device or keeper has all changes. So nothing is deleted, and the device stays in the space.",
+                "Connect another device and wait until it has everything; or leave without `--delete-files`.",
+            ));
+        }
+        space.free(cx, command, Goal::Leave);
+        Ok(())
+    });
+    begun.err().map(Err)
+}
+
+/// Begins a scan and answers at once. In a running node, the driver handles this request
+/// instead, and answers when the scan has ended.
+pub(crate) fn scan(cx: &mut Context, spaces: &Spaces, named: Option<&str>) -> Answer {
+    let id = spaces.find_ready(named)?;
+    spaces[&id].tell_folder(cx, FolderCommand::Scan { scope: None });
+    done("The folder is being scanned.".to_owned())
+}
+
+/// Deletes paths on all devices, for `rm`.
+pub(crate) fn delete(cx: &mut Context, spaces: &mut Spaces, named: Option<&str>, paths: &[String]) -> Answer {
+    let (id, paths) = existing(spaces, named, paths)?;
+    let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+    let (gone, is_held) = space.delete(cx, &paths)?;
+    let named = if let [path] = paths.as_slice() { show(path) } else { "PATH...".to_owned() };
+    let what = match (paths.as_slice(), gone) {
+        ([_], 0 | 1) => format!("`{named}` is deleted on all devices."),
+        (_, files) => format!("{} deleted on all devices.", counted(files, "file is", "files are")),
+    };
+    let back = format!("`cosync restore {named}` brings back what a device still keeps.");
+    let held = "Other devices hold back so many deletions, until `cosync deletions accept` there.";
+    done(if is_held { format!("{what} {held} {back}") } else { format!("{what} {back}") })
+}
+
+/// Returns the space with this name, and the paths. Each path must exist.
+fn existing(
+    spaces: &Spaces,
+    named: Option<&str>,
+    paths: &[String],
+) -> Result<(SpaceId, Vec<RelPath>), Problem> {
+    let id = spaces.find(named)?;
+    let space = &spaces[&id];
+    let paths: Vec<RelPath> = paths.iter().cloned().map(rel_path).collect::<Result<_, _>>()?;
+    for path in &paths {
+        let has_file = space.tree.below(path).any(|(_, node)| !node.is_gone());
+        let has_document = || space.documents.within(path).any(|(_, entry)| !entry.is_gone());
+        if has_file || !is_reserved(path) && has_document() {
+            continue;
+        }
+        let what = format!("There is nothing at `{}`.", show(path));
+        return Err(not_found(what, "`cosync ls` lists what there is."));
     }
+    Ok((id, paths))
 }
 
 fn too_many() -> Problem {

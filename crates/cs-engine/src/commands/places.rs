@@ -8,154 +8,106 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use cs_identity::control::Action;
-use cs_identity::{NodeId, Rights, SpaceId};
+use cs_identity::{NodeId, SpaceId};
 
-use crate::commands::{Answer, counted, done, not_found};
+use crate::commands::{Answer, done};
 use crate::context::Context;
-use crate::joining::invitations::Invitation;
+use crate::guests;
 use crate::members::LEFT;
-use crate::node::Node;
-use crate::ports::{CommandId, Output};
-use crate::space::{Space, access_name};
-use cs_proto::api::{self, Access, Problem, ProblemCode, Reply};
+use crate::ports::CommandId;
+use crate::space::Space;
+use crate::space::settings;
+use crate::spaces::Spaces;
+use cs_proto::api::{Problem, ProblemCode};
 
 /// The delay between `leave` and the removal of the space here. It lets the announcement reach the
 /// other devices.
 const FAREWELL: Duration = Duration::from_secs(1);
 
-impl Node {
-    /// Gives a space another name on this device, for `rename`.
-    pub(crate) fn rename_space(&mut self, named: Option<&str>, name: &str) -> Answer {
-        let id = self.find(named)?;
-        let name = self.own_name(name, Some(id))?;
-        if let Some(space) = self.spaces.get_mut(&id) {
-            space.name.clone_from(&name);
-        }
-        self.keep_settings(id);
-        done(format!("The space is called `{name}` on this device."))
+/// Gives a space another name on this device, for `rename`.
+pub(crate) fn rename_space(cx: &mut Context, spaces: &mut Spaces, named: Option<&str>, name: &str) -> Answer {
+    let id = spaces.find(named)?;
+    let name = own_name(spaces, name, Some(id))?;
+    if let Some(space) = spaces.get_mut(&id) {
+        space.name.clone_from(&name);
     }
+    settings::keep_settings(cx, spaces, id);
+    done(format!("The space is called `{name}` on this device."))
+}
 
-    /// Returns the name that a user chose for a space, trimmed. Fails if it is empty, or if another
-    /// space here has it.
-    pub(crate) fn own_name(&self, name: &str, own: Option<SpaceId>) -> Result<String, Problem> {
-        let name: String = name.trim().chars().filter(|c| !c.is_control()).collect();
-        if name.is_empty() || self.spaces.values().any(|space| Some(space.id) != own && space.name == name) {
-            return Err(Problem::new(
-                ProblemCode::Usage,
-                format!("The space cannot be called `{name}` here."),
-                "Choose a name that no other space of this device has: `cosync status` lists them.",
-            ));
-        }
-        Ok(name)
+/// Returns the name that a user chose for a space, trimmed. Fails if it is empty, or if another
+/// space here has it.
+pub(crate) fn own_name(spaces: &Spaces, name: &str, own: Option<SpaceId>) -> Result<String, Problem> {
+    let name: String = name.trim().chars().filter(|c| !c.is_control()).collect();
+    if name.is_empty() || spaces.values().any(|space| Some(space.id) != own && space.name == name) {
+        return Err(Problem::new(
+            ProblemCode::Usage,
+            format!("The space cannot be called `{name}` here."),
+            "Choose a name that no other space of this device has: `cosync status` lists them.",
+        ));
     }
+    Ok(name)
+}
 
-    /// Notes that the folder of a space is at another place now, for `move`.
-    pub(crate) fn move_folder(&mut self, named: Option<&str>, dir: PathBuf) -> Answer {
-        let id = self.find(named)?;
-        if let Some(problem) = self.cannot_move(id, &dir) {
-            return Err(problem);
-        }
-        let shown = dir.display().to_string();
-        let former = self.folder_of(&id).cloned();
-        self.put_folder(id, dir.clone(), true);
-        if let Some(former) = former {
-            self.move_inner_folders(id, &former, &dir);
-        }
-        done(format!("The space is in {shown} now."))
+/// Notes that the folder of a space is at another place now, for `move`.
+pub(crate) fn move_folder(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    named: Option<&str>,
+    dir: PathBuf,
+) -> Answer {
+    let id = spaces.find(named)?;
+    if let Some(problem) = guests::cannot_move(spaces, id, &dir) {
+        return Err(problem);
     }
-
-    /// Returns the invitations that can still be used, for `invitations`.
-    pub(crate) fn list_invitations(&self, named: Option<&str>) -> Answer {
-        let only = named.map(|_| self.find(named)).transpose()?;
-        let open = self.invitations.open(self.cx.unix_ms()).into_iter();
-        let open = open.filter(|one| only.is_none_or(|only| only == one.space()));
-        let shown = |one: &Invitation| {
-            let space = self.spaces.get(&one.space())?;
-            let rights = one.access().map_or(Rights::RELAY, Access::rights);
-            Some(api::Invitation {
-                space: space.name.clone(),
-                code: one.code.clone(),
-                access: access_name(rights).to_owned(),
-                expires_unix_ms: one.expires_unix_ms,
-            })
-        };
-        Ok(Reply::Invitations { invitations: open.filter_map(shown).collect() })
+    let shown = dir.display().to_string();
+    let former = spaces.folder_of(&id).cloned();
+    guests::put_folder(cx, spaces, id, dir.clone(), true);
+    if let Some(former) = former {
+        guests::move_inner_folders(cx, spaces, id, &former, &dir);
     }
+    done(format!("The space is in {shown} now."))
+}
 
-    /// Withdraws an invitation, for `invitations --withdraw`.
-    pub(crate) fn withdraw_invitation(&mut self, code: &str) -> Answer {
-        if !self.invitations.withdraw(&mut self.cx, code.trim()) {
-            let what = format!("No invitation that can still be used has the code `{code}`.");
-            return Err(not_found(what, "`cosync invitations` lists those that can."));
-        }
-        self.announce_codes();
-        done(format!("Nobody can use {code} any more."))
-    }
-
-    /// Leaves a space, for `leave`. The files stay where they are. `None` means that the answer
-    /// follows when the space is removed.
-    pub(crate) fn leave_space(&mut self, command: CommandId, named: Option<&str>) -> Option<Answer> {
-        let begun = self.find(named).and_then(|id| {
-            self.may_leave(id)?;
-            let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
-            space.say_goodbye(&mut self.cx);
-            space.leavers.push(command);
-            Ok(())
-        });
-        begun.err().map(Err)
-    }
-
-    /// Returns a problem if the other devices still need this one.
-    pub(crate) fn may_leave(&self, id: SpaceId) -> Result<(), Problem> {
-        let space = &self.spaces[&id];
-        if let Some(device) = space.promises.any() {
-            return Err(Problem::new(
-                ProblemCode::Forbidden,
-                format!("{} is removing files, and relies on the copies here.", self.cx.called(&device)),
-                "Try again in a minute.",
-            ));
-        }
-        let others: Vec<NodeId> = space.replica.members.other_devices().collect();
-        let manages = |who: &NodeId| space.replica.members.managing_grant_of(who).is_ok();
-        if !others.is_empty()
-            && space.replica.members.may_invite(&self.cx).is_ok()
-            && !others.iter().any(manages)
-        {
-            return Err(Problem::new(
-                ProblemCode::Forbidden,
-                "This device is the only manager: without it, nobody could invite or remove devices.",
-                "Make another device a manager first: `cosync invite --manage`, and `cosync join` there. Or end the \
-                 access of the others: `cosync revoke DEVICE`.",
-            ));
-        }
+/// Leaves a space, for `leave`. The files stay where they are. `None` means that the answer
+/// follows when the space is removed.
+pub(crate) fn leave_space(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    command: CommandId,
+    named: Option<&str>,
+) -> Option<Answer> {
+    let begun = spaces.find(named).and_then(|id| {
+        may_leave(cx, spaces, id)?;
+        let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+        space.say_goodbye(cx);
+        space.leavers.push(command);
         Ok(())
-    }
+    });
+    begun.err().map(Err)
+}
 
-    /// Removes the spaces that this device has left.
-    pub(crate) fn end_spaces(&mut self) {
-        let is_over = |space: &&Space| space.ends_at.is_some_and(|at| at <= self.cx.now);
-        let over: Vec<SpaceId> = self.spaces.values().filter(is_over).map(|space| space.id).collect();
-        over.into_iter().for_each(|id| self.end_space(id));
+/// Returns a problem if the other devices still need this one.
+pub(crate) fn may_leave(cx: &Context, spaces: &Spaces, id: SpaceId) -> Result<(), Problem> {
+    let space = &spaces[&id];
+    if let Some(device) = space.promises.any() {
+        return Err(Problem::new(
+            ProblemCode::Forbidden,
+            format!("{} is removing files, and relies on the copies here.", cx.called(&device)),
+            "Try again in a minute.",
+        ));
     }
-
-    /// Removes a space that this device has left, and answers the commands that wait for that.
-    pub(crate) fn end_space(&mut self, id: SpaceId) {
-        let Some(mut space) = self.spaces.remove(&id) else { return };
-        space.retain_links(&mut self.cx, |_| false);
-        self.cx.push(Output::CloseFolder { space: id });
-        self.forget_settings(id);
-        self.spaces_changed();
-        // Makes `after` compute the wanted peers again.
-        self.statements_seen = usize::MAX;
-        let mut message = format!("This device has left `{}`. Its files stay where they are.", space.name);
-        if space.only_here_at_goodbye > 0 {
-            let files = counted(space.only_here_at_goodbye, "file", "files");
-            message += &format!(" The other devices may lack {files}: do not delete this folder yet.");
-        }
-        for command in space.leavers {
-            self.cx.push(Output::Answer { id: command, result: done(message.clone()) });
-        }
+    let others: Vec<NodeId> = space.replica.members.other_devices().collect();
+    let manages = |who: &NodeId| space.replica.members.managing_grant_of(who).is_ok();
+    if !others.is_empty() && space.replica.members.may_invite(cx).is_ok() && !others.iter().any(manages) {
+        return Err(Problem::new(
+            ProblemCode::Forbidden,
+            "This device is the only manager: without it, nobody could invite or remove devices.",
+            "Make another device a manager first: `cosync invite --manage`, and `cosync join` there. Or end the \
+             access of the others: `cosync revoke DEVICE`.",
+        ));
     }
+    Ok(())
 }
 
 impl Space {

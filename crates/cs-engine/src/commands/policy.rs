@@ -5,13 +5,16 @@ use std::collections::BTreeSet;
 
 use cs_identity::control::{Action, Policy, Redundancy};
 
+use crate::commands::conflicts;
 use crate::commands::{Answer, done, rel_path};
 use crate::context::Context;
 use crate::merging::Rule;
-use crate::node::Node;
+use crate::replica::Replica;
 use crate::shortening::LEAST_DAYS;
+use crate::space::Fault;
+use crate::space::files::tree::Tree;
 use crate::space::report::show;
-use crate::space::{Fault, Space};
+use crate::spaces::Spaces;
 use cs_folder::RelPath;
 use cs_proto::api::{PathPolicy, Problem, ProblemCode, Reply};
 
@@ -24,117 +27,112 @@ const SHORTENED: &str = "Versions of files that were replaced before that time a
                          Files in an older copy of the folder then count as new ones. Devices with the first \
                          released version of cosync cannot join any more.";
 
-impl Node {
-    /// Returns all policies of a space, for `policy`.
-    pub(crate) fn policies(&mut self, named: Option<&str>) -> Answer {
-        let id = self.find(named)?;
-        let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
-        let merge = |(path, rule): (String, Rule)| PathPolicy {
-            path,
-            name: "merge".to_owned(),
-            value: rule.word().to_owned(),
-        };
-        let merging = space.merge_rules(&self.cx).into_iter().map(merge);
-        Ok(Reply::Policies { policies: space.policies().into_iter().chain(merging).collect() })
-    }
-
-    /// Sets a policy, for `policy set`.
-    pub(crate) fn set_policy(
-        &mut self,
-        named: Option<&str>,
-        name: &str,
-        value: &str,
-        path: Option<String>,
-    ) -> Answer {
-        if name == "merge" {
-            return self.set_merge_rule(named, value, path.as_deref());
-        }
-        let id = self.find(named)?;
-        let path = path.map(rel_path).transpose()?;
-        let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
-        let change: Box<dyn FnOnce(&mut Policy)> = match name {
-            "redundancy" => {
-                let redundancy = redundancy(value)?;
-                Box::new(move |policy| policy.redundancy = Some(redundancy))
-            }
-            "history" => {
-                let given = yes_or_no(value)?;
-                Box::new(move |policy| policy.history_for_newcomers = Some(given))
-            }
-            "retention" => {
-                let days = retention_days(value)?;
-                Box::new(move |policy| policy.retention_days = Some(days))
-            }
-            _ => {
-                let what = format!("There is no policy called `{name}`.");
-                return Err(Problem::new(
-                    ProblemCode::Usage,
-                    what,
-                    "There are `redundancy`, `retention`, `history` and `merge`.",
-                ));
-            }
-        };
-        space.change_policy(&mut self.cx, path.as_ref(), change)?;
-        space.renew_now(&mut self.cx);
-        let of = path.map_or_else(|| "the space".to_owned(), |path| format!("`{}`", show(&path)));
-        let notices = match name {
-            "redundancy" => vec![space.too_few_keepers_notice()],
-            "retention" if retention_days(value)? > 0 => {
-                // The issuer is admitted now. If this device is restored later, and has forgotten
-                // other statements, admitting it by itself would be a fork.
-                let _ = space.issuer(&mut self.cx);
-                vec![Some(SHORTENED.to_owned()), space.shortening_notice(&self.cx)]
-            }
-            _ => Vec::new(),
-        };
-        let notice: String = notices.into_iter().flatten().map(|notice| format!(" {notice}")).collect();
-        done(format!("The {name} of {of} is {value} from now on.{notice}"))
-    }
+/// Returns all policies of a space, for `policy`.
+pub(crate) fn policies(cx: &Context, spaces: &mut Spaces, named: Option<&str>) -> Answer {
+    let id = spaces.find(named)?;
+    let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+    let merge = |(path, rule): (String, Rule)| PathPolicy {
+        path,
+        name: "merge".to_owned(),
+        value: rule.word().to_owned(),
+    };
+    let merging = space.merge_rules(cx).into_iter().map(merge);
+    Ok(Reply::Policies {
+        policies: known_policies(&space.replica, &space.tree).into_iter().chain(merging).collect(),
+    })
 }
 
-impl Space {
-    /// Changes the policy of a path and everything below it.
-    fn change_policy(
-        &mut self,
-        cx: &mut Context,
-        path: Option<&RelPath>,
-        change: impl FnOnce(&mut Policy),
-    ) -> Result<(), Fault> {
-        let prefix = self.replica.blind_or_root(path)?;
-        let mut policy = self.replica.members.stated_policies().remove(&prefix).unwrap_or_default();
-        change(&mut policy);
-        let mut body = Vec::new();
-        policy.encode(&mut body);
-        self.state(cx, Action::Policy { prefix, body })
+/// Sets a policy, for `policy set`.
+pub(crate) fn set_policy(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    named: Option<&str>,
+    name: &str,
+    value: &str,
+    path: Option<String>,
+) -> Answer {
+    if name == "merge" {
+        return conflicts::set_merge_rule(cx, spaces, named, value, path.as_deref());
     }
+    let id = spaces.find(named)?;
+    let path = path.map(rel_path).transpose()?;
+    let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+    let change: Box<dyn FnOnce(&mut Policy)> = match name {
+        "redundancy" => {
+            let redundancy = redundancy(value)?;
+            Box::new(move |policy| policy.redundancy = Some(redundancy))
+        }
+        "history" => {
+            let given = yes_or_no(value)?;
+            Box::new(move |policy| policy.history_for_newcomers = Some(given))
+        }
+        "retention" => {
+            let days = retention_days(value)?;
+            Box::new(move |policy| policy.retention_days = Some(days))
+        }
+        _ => {
+            let what = format!("There is no policy called `{name}`.");
+            return Err(Problem::new(
+                ProblemCode::Usage,
+                what,
+                "There are `redundancy`, `retention`, `history` and `merge`.",
+            ));
+        }
+    };
+    space.state(cx, changed_policy(&space.replica, path.as_ref(), change)?)?;
+    space.renew_now(cx);
+    let of = path.map_or_else(|| "the space".to_owned(), |path| format!("`{}`", show(&path)));
+    let notices = match name {
+        "redundancy" => vec![space.too_few_keepers_notice()],
+        "retention" if retention_days(value)? > 0 => {
+            // The issuer is admitted now. If this device is restored later, and has forgotten
+            // other statements, admitting it by itself would be a fork.
+            let _ = space.issuer(cx);
+            vec![Some(SHORTENED.to_owned()), space.shortening_notice(cx)]
+        }
+        _ => Vec::new(),
+    };
+    let notice: String = notices.into_iter().flatten().map(|notice| format!(" {notice}")).collect();
+    done(format!("The {name} of {of} is {value} from now on.{notice}"))
+}
 
-    /// Returns the policies of the space, and of the paths that this device knows.
-    fn policies(&self) -> Vec<PathPolicy> {
-        let (stated, mut policies) = (self.replica.members.stated_policies(), Vec::new());
-        let mut paths = BTreeSet::from([None]);
-        for (path, _) in self.tree.iter() {
-            paths.extend(path.ancestors().map(Some));
-            paths.insert(Some(path));
-        }
-        for path in paths {
-            let Ok(prefix) = self.replica.blind_or_root(path.as_ref()) else { continue };
-            let Some(policy) = stated.get(&prefix) else { continue };
-            let path = path.as_ref().map(show).unwrap_or_default();
-            let mut say = |name: &str, value: Option<String>| {
-                let row = |value| PathPolicy { path: path.clone(), name: name.to_owned(), value };
-                policies.extend(value.map(row));
-            };
-            say(
-                "redundancy",
-                policy.redundancy.map(|Redundancy { data, parity }| format!("{data}+{parity}")),
-            );
-            let time = |days| if days == 0 { FOR_EVER.to_owned() } else { format!("{days}d") };
-            say("retention", policy.retention_days.map(time));
-            let word = |yes: bool| if yes { "yes" } else { "no" }.to_owned();
-            say("history", policy.history_for_newcomers.map(word));
-        }
-        policies
+/// Returns the statement that changes the policy of a path and everything below it.
+fn changed_policy(
+    replica: &Replica,
+    path: Option<&RelPath>,
+    change: impl FnOnce(&mut Policy),
+) -> Result<Action, Fault> {
+    let prefix = replica.blind_or_root(path)?;
+    let mut policy = replica.members.stated_policies().remove(&prefix).unwrap_or_default();
+    change(&mut policy);
+    let mut body = Vec::new();
+    policy.encode(&mut body);
+    Ok(Action::Policy { prefix, body })
+}
+
+/// Returns the policies of the space, and of the paths that this device knows.
+fn known_policies(replica: &Replica, tree: &Tree) -> Vec<PathPolicy> {
+    let (stated, mut policies) = (replica.members.stated_policies(), Vec::new());
+    let mut paths = BTreeSet::from([None]);
+    for (path, _) in tree.iter() {
+        paths.extend(path.ancestors().map(Some));
+        paths.insert(Some(path));
     }
+    for path in paths {
+        let Ok(prefix) = replica.blind_or_root(path.as_ref()) else { continue };
+        let Some(policy) = stated.get(&prefix) else { continue };
+        let path = path.as_ref().map(show).unwrap_or_default();
+        let mut say = |name: &str, value: Option<String>| {
+            let row = |value| PathPolicy { path: path.clone(), name: name.to_owned(), value };
+            policies.extend(value.map(row));
+        };
+        say("redundancy", policy.redundancy.map(|Redundancy { data, parity }| format!("{data}+{parity}")));
+        let time = |days| if days == 0 { FOR_EVER.to_owned() } else { format!("{days}d") };
+        say("retention", policy.retention_days.map(time));
+        let word = |yes: bool| if yes { "yes" } else { "no" }.to_owned();
+        say("history", policy.history_for_newcomers.map(word));
+    }
+    policies
 }
 
 /// Reads a redundancy such as `4+2`: four shards hold the data, and two more may be lost.

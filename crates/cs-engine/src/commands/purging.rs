@@ -1,37 +1,36 @@
 //! Requests to purge a path, and to list what was purged.
 
 use crate::commands::{Answer, not_found, rel_path, show};
-use crate::node::Node;
+use crate::context::Context;
+use crate::spaces::Spaces;
 use cs_proto::api::{Problem, ProblemCode, Reply};
 
-impl Node {
-    pub(crate) fn purge(&mut self, named: Option<&str>, path: String) -> Answer {
-        let id = self.find(named)?;
-        let path = rel_path(path)?;
-        let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
-        if let Some((document, _)) = space.documents.within(&path).next() {
-            return Err(Problem::new(
-                ProblemCode::Usage,
-                format!(
-                    "`{}` is a document. Its values are in the signed history, which nothing can leave.",
-                    show(document)
-                ),
-                "`cosync rm` deletes it, but other devices can still read its history.",
-            ));
-        }
-        if space.tree.below(&path).next().is_none() {
-            let what = format!("There never was anything at `{}`.", show(&path));
-            return Err(not_found(what, "`cosync log` lists what was changed."));
-        }
-        space.order_purge(&mut self.cx, &path)?;
-        let mut purges = space.list_purges(&self.cx);
-        if let Some(purge) = purges.iter_mut().find(|purge| purge.path == show(&path)) {
-            purge.also_at = space.other_places(&self.cx, &path).iter().take(20).map(show).collect();
-        }
-        Ok(Reply::Purges { purges })
+pub(crate) fn purge(cx: &mut Context, spaces: &mut Spaces, named: Option<&str>, path: String) -> Answer {
+    let id = spaces.find(named)?;
+    let path = rel_path(path)?;
+    let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+    if let Some((document, _)) = space.documents.within(&path).next() {
+        return Err(Problem::new(
+            ProblemCode::Usage,
+            format!(
+                "`{}` is a document. Its values are in the signed history, which nothing can leave.",
+                show(document)
+            ),
+            "`cosync rm` deletes it, but other devices can still read its history.",
+        ));
     }
+    if space.tree.below(&path).next().is_none() {
+        let what = format!("There never was anything at `{}`.", show(&path));
+        return Err(not_found(what, "`cosync log` lists what was changed."));
+    }
+    space.order_purge(cx, &path)?;
+    let mut purges = space.list_purges(cx);
+    if let Some(purge) = purges.iter_mut().find(|purge| purge.path == show(&path)) {
+        purge.also_at = space.other_places(cx, &path).iter().take(20).map(show).collect();
+    }
+    Ok(Reply::Purges { purges })
+}
 
-    pub(crate) fn purges(&self, named: Option<&str>) -> Answer {
-        Ok(Reply::Purges { purges: self.spaces[&self.find(named)?].list_purges(&self.cx) })
-    }
+pub(crate) fn purges(cx: &Context, spaces: &Spaces, named: Option<&str>) -> Answer {
+    Ok(Reply::Purges { purges: spaces[&spaces.find(named)?].list_purges(cx) })
 }

@@ -1,17 +1,29 @@
 //! Shares a folder as a new space, and invites devices to spaces.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use cs_identity::control::{Draft, Statement};
 use cs_identity::{Signed, SpaceId, TIME_END_MS};
 
+use crate::commands::not_found;
+use crate::commands::places;
+use crate::commands::rel_path;
 use crate::commands::{Answer, done, folder_problem};
 use crate::context::Context;
+use crate::guests;
+use crate::joining::invitations::Invitation;
+use crate::joining::recovery_keys;
+use crate::network::discovery::Discovery;
 use crate::node::Node;
 use crate::ports::{CommandId, Output};
 use crate::space::Space;
+use crate::space::access_name;
 use crate::space::keys::Keyring;
+use crate::space::settings;
 use cs_folder::FolderEvent;
+use cs_identity::Rights;
+use cs_proto::api;
+use cs_proto::api::InviteWith;
 use cs_proto::api::{Access, Invited, Problem, ProblemCode, Reply};
 use cs_proto::ticket::Ticket;
 
@@ -91,8 +103,8 @@ impl Node {
         name: Option<String>,
         terms: Terms,
     ) -> Option<Answer> {
-        let name = match name.map(|name| self.own_name(&name, None)).transpose() {
-            Ok(name) => name.unwrap_or_else(|| self.free_name(&dir)),
+        let name = match name.map(|name| places::own_name(&self.spaces, &name, None)).transpose() {
+            Ok(name) => name.unwrap_or_else(|| self.spaces.free_name(&dir)),
             Err(problem) => return Some(Err(problem)),
         };
         let mut nonce = [0; 16];
@@ -105,13 +117,6 @@ impl Node {
         self.creating.insert(id, Creating { command, genesis, keys, name, dir: dir.clone(), terms });
         self.cx.push(Output::OpenFolder { space: id, dir, chunk_key, create: false });
         None
-    }
-
-    fn free_name(&self, dir: &Path) -> String {
-        let base = dir.file_name().map_or_else(|| "space".to_owned(), |n| n.to_string_lossy().into_owned());
-        let taken = |name: &str| self.spaces.values().any(|s| s.name == name);
-        let numbered = (2..).map(|n| format!("{base}-{n}"));
-        std::iter::once(base.clone()).chain(numbered).find(|n| !taken(n)).unwrap_or(base)
     }
 
     /// Takes the events of a folder that is being opened for a new space.
@@ -145,8 +150,8 @@ impl Node {
             space.state(&mut self.cx, epoch)?;
         }
         self.spaces.insert(id, space);
-        self.keep_settings(id);
-        self.entrust_to_recovery_key(id);
+        settings::keep_settings(&mut self.cx, &self.spaces, id);
+        recovery_keys::entrust_to_recovery_key(&mut self.cx, &mut self.spaces, id);
         self.spaces_changed();
         Ok(())
     }
@@ -158,13 +163,6 @@ impl Node {
             space.give_history(&mut self.cx, given)?;
         }
         self.invite(id, Terms { history: None, ..terms })
-    }
-
-    pub(crate) fn this_device(&self) -> Reply {
-        let discovery = &self.discovery;
-        let is_found_by_code =
-            discovery.is_on_lan || discovery.serves || !discovery.bootstrap_nodes().is_empty();
-        Reply::ThisDevice { name: self.cx.name_of(&self.cx.me), is_found_by_code }
     }
 
     pub(crate) fn invite(&mut self, id: SpaceId, terms: Terms) -> Answer {
@@ -187,4 +185,57 @@ impl Node {
             expires_unix_ms,
         }))
     }
+
+    /// Invites a device to a space or to a part of it, for `invite`.
+    pub(crate) fn invite_with(&mut self, command: CommandId, invite: InviteWith) -> Option<Answer> {
+        let InviteWith { space, path, access, expires_s, history, until_unix_ms: until } = invite;
+        let terms = Terms { access: Some(access), expires_s, history, until };
+        let part = self.spaces.find(space.as_deref()).and_then(|id| {
+            terms.check(&self.cx)?;
+            let path = path.filter(|path| !path.trim_matches('/').is_empty()).map(rel_path).transpose()?;
+            Ok((id, path.map(|path| guests::invited_part(&self.cx, &self.spaces, id, &path)).transpose()?))
+        });
+        match part {
+            Err(problem) => Some(Err(problem)),
+            Ok((id, None)) => Some(self.invite(id, terms)),
+            Ok((_, Some(dir))) => match self.spaces.space_in(&dir) {
+                Some(inner) => Some(self.invite(inner, terms)),
+                None => self.share_new(command, dir, None, terms),
+            },
+        }
+    }
+
+    /// Returns the invitations that can still be used, for `invitations`.
+    pub(crate) fn list_invitations(&self, named: Option<&str>) -> Answer {
+        let only = named.map(|_| self.spaces.find(named)).transpose()?;
+        let open = self.invitations.open(self.cx.unix_ms()).into_iter();
+        let open = open.filter(|one| only.is_none_or(|only| only == one.space()));
+        let shown = |one: &Invitation| {
+            let space = self.spaces.get(&one.space())?;
+            let rights = one.access().map_or(Rights::RELAY, Access::rights);
+            Some(api::Invitation {
+                space: space.name.clone(),
+                code: one.code.clone(),
+                access: access_name(rights).to_owned(),
+                expires_unix_ms: one.expires_unix_ms,
+            })
+        };
+        Ok(Reply::Invitations { invitations: open.filter_map(shown).collect() })
+    }
+
+    /// Withdraws an invitation, for `invitations --withdraw`.
+    pub(crate) fn withdraw_invitation(&mut self, code: &str) -> Answer {
+        if !self.invitations.withdraw(&mut self.cx, code.trim()) {
+            let what = format!("No invitation that can still be used has the code `{code}`.");
+            return Err(not_found(what, "`cosync invitations` lists those that can."));
+        }
+        self.announce_codes();
+        done(format!("Nobody can use {code} any more."))
+    }
+}
+
+pub(crate) fn this_device(cx: &Context, discovery: &Discovery) -> Reply {
+    let discovery = discovery;
+    let is_found_by_code = discovery.is_on_lan || discovery.serves || !discovery.bootstrap_nodes().is_empty();
+    Reply::ThisDevice { name: cx.name_of(&cx.me), is_found_by_code }
 }

@@ -73,7 +73,7 @@ impl Node {
     /// Asks for the operations that a request needs. Returns whether some may still be missing.
     fn widen_for(&mut self, request: &Request) -> bool {
         let Some((named, paths)) = needs(request) else { return false };
-        let space = self.find(named).ok().and_then(|id| self.spaces.get_mut(&id));
+        let space = self.spaces.find(named).ok().and_then(|id| self.spaces.get_mut(&id));
         let Some(space) = space.filter(|space| !space.replica.scope.known.is_whole()) else { return false };
         let named =
             paths.iter().filter_map(|path| Some(space.replica.prefix_of(&rel_path(path.clone()).ok()?)));

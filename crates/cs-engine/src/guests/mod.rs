@@ -18,187 +18,174 @@ use std::path::{Path, PathBuf};
 
 use cs_identity::{Rights, SpaceId};
 
-use crate::commands::{Answer, Terms, not_found, rel_path, show};
+use crate::commands::{not_found, show};
 use crate::context::Context;
-use crate::node::Node;
-use crate::ports::{CommandId, Output};
+use crate::ports::Output;
 use crate::rendering::Rendering;
 use crate::space::files::Files;
+use crate::space::settings;
 use crate::space::{FolderState, Space};
+use crate::spaces::Spaces;
 use cs_folder::{Content, RelPath};
-use cs_proto::api::{InviteWith, PathProblem, Problem, ProblemCode};
+use cs_proto::api::{PathProblem, Problem, ProblemCode};
 
-impl Node {
-    /// Invites a device to a space or to a part of it, for `invite`.
-    pub(crate) fn invite_with(&mut self, command: CommandId, invite: InviteWith) -> Option<Answer> {
-        let InviteWith { space, path, access, expires_s, history, until_unix_ms: until } = invite;
-        let terms = Terms { access: Some(access), expires_s, history, until };
-        let part = self.find(space.as_deref()).and_then(|id| {
-            terms.check(&self.cx)?;
-            let path = path.filter(|path| !path.trim_matches('/').is_empty()).map(rel_path).transpose()?;
-            Ok((id, path.map(|path| self.part(id, &path)).transpose()?))
-        });
-        match part {
-            Err(problem) => Some(Err(problem)),
-            Ok((id, None)) => Some(self.invite(id, terms)),
-            Ok((_, Some(dir))) => match self.space_in(&dir) {
-                Some(inner) => Some(self.invite(inner, terms)),
-                None => self.share_new(command, dir, None, terms),
-            },
+/// Returns the place on disk of a directory that can be shared as a space of its own.
+pub(crate) fn invited_part(
+    cx: &Context,
+    spaces: &Spaces,
+    id: SpaceId,
+    path: &RelPath,
+) -> Result<PathBuf, Problem> {
+    let space = &spaces[&id];
+    space.replica.members.may_invite(cx)?;
+    let name = show(path);
+    let folder = |what: String, hint: &str| Err(Problem::new(ProblemCode::Folder, what, hint));
+    let Some(dir) = &space.files.dir else {
+        let what =
+            format!("`{}` has no folder on this device, from which guests could get files.", space.name);
+        return folder(what, "`cosync move DIR` gives it one. Or run this on a device that has one.");
+    };
+    let dir = dir.join(OsStr::from_bytes(path.as_bytes()));
+    if spaces.space_in(&dir).is_some() {
+        return Ok(dir);
+    }
+    match space.tree.node(path).and_then(|node| node.winner()).map(|winner| &winner.content) {
+        Some(Content::Dir) => {}
+        None | Some(Content::Deleted) => {
+            let what = format!("There is no directory `{name}` in `{}`.", space.name);
+            return Err(not_found(what, "`cosync ls` lists what there is."));
+        }
+        Some(_) => {
+            let what = format!("`{name}` is not a directory.");
+            return folder(
+                what,
+                "Guests get a directory: move the file into one of its own, and share that.",
+            );
         }
     }
-
-    /// Returns the place on disk of a directory that can be shared as a space of its own.
-    fn part(&self, id: SpaceId, path: &RelPath) -> Result<PathBuf, Problem> {
-        let space = &self.spaces[&id];
-        space.replica.members.may_invite(&self.cx)?;
-        let name = show(path);
-        let folder = |what: String, hint: &str| Err(Problem::new(ProblemCode::Folder, what, hint));
-        let Some(dir) = &space.files.dir else {
-            let what =
-                format!("`{}` has no folder on this device, from which guests could get files.", space.name);
-            return folder(what, "`cosync move DIR` gives it one. Or run this on a device that has one.");
+    let is_away = |(path, _): &(&RelPath, _)| space.tree.is_elsewhere(path);
+    let away = space.tree.below(path).filter(is_away).count() as u64;
+    if away > 0 || !space.tree.parts().keeps_all(path) {
+        let what = match away {
+            0 => format!("This device does not keep all of `{name}`."),
+            1 => format!("1 file in `{name}` is only on other devices."),
+            _ => format!("{away} files in `{name}` are only on other devices."),
         };
-        let dir = dir.join(OsStr::from_bytes(path.as_bytes()));
-        if self.space_in(&dir).is_some() {
-            return Ok(dir);
-        }
-        match space.tree.node(path).and_then(|node| node.winner()).map(|winner| &winner.content) {
-            Some(Content::Dir) => {}
-            None | Some(Content::Deleted) => {
-                let what = format!("There is no directory `{name}` in `{}`.", space.name);
-                return Err(not_found(what, "`cosync ls` lists what there is."));
+        let hint = format!("Guests get them from this device: run `cosync fetch {name}` first.");
+        return folder(what, &hint);
+    }
+    Ok(dir)
+}
+
+/// Returns a problem if the folder for a joined space is inside or around the folder of another
+/// space. A folder that has failed, or in whose space this device may not write, may be used
+/// again: the invitation may give it more rights there.
+pub(crate) fn overlap(cx: &Context, spaces: &Spaces, dir: &Path) -> Option<Problem> {
+    let is_taken = |space: &&Space| {
+        let theirs = space.files.dir.as_deref();
+        let may_write = space.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE);
+        overlaps(theirs, dir) && (theirs != Some(dir) || may_write && !space.files.has_failed())
+    };
+    let other = spaces.values().find(is_taken)?;
+    if other.files.dir.as_deref() == Some(dir) {
+        return Some(Problem::new(
+            ProblemCode::Folder,
+            format!("{} is the folder of the space `{}` already.", dir.display(), other.name),
+            "Choose a folder of its own. If the invitation is to the same space, leave the folder out.",
+        ));
+    }
+    Some(overlapping(dir, other))
+}
+
+/// Returns a problem if a folder may not move to `dir`, since it would newly overlap with
+/// another space.
+pub(crate) fn cannot_move(spaces: &Spaces, id: SpaceId, dir: &Path) -> Option<Problem> {
+    let former = spaces[&id].files.dir.as_deref();
+    let meets_newly = |other: &&Space| {
+        let theirs = other.files.dir.as_deref();
+        let is_known = former.is_some_and(|former| overlaps(theirs, former));
+        other.id != id && overlaps(theirs, dir) && !is_known
+    };
+    spaces.values().find(meets_newly).map(|other| overlapping(dir, other))
+}
+
+/// Opens the folders inside `from` at their new places, after `from` has moved to `to`.
+pub(crate) fn move_inner_folders(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    outer: SpaceId,
+    from: &Path,
+    to: &Path,
+) {
+    let moved = |space: &Space| {
+        let inside = space.files.dir.as_deref()?.strip_prefix(from).ok()?;
+        (space.id != outer && !inside.as_os_str().is_empty()).then(|| (space.id, to.join(inside)))
+    };
+    let moved: Vec<(SpaceId, PathBuf)> = spaces.values().filter_map(moved).collect();
+    for (id, dir) in moved {
+        put_folder(cx, spaces, id, dir, false);
+    }
+}
+
+/// Opens the folder of a space at another place. With `is_named`, the user named the directory,
+/// so it is used even without the marker of the space.
+pub(crate) fn put_folder(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, dir: PathBuf, is_named: bool) {
+    let Some(space) = spaces.get_mut(&id) else { return };
+    space.change_folder(cx, Some(dir));
+    space.open_folder(cx, is_named);
+    settings::keep_settings(cx, spaces, id);
+}
+
+/// Returns a problem if these paths must stay in the folder, since another space has the same
+/// files. That space would treat their absence as a deletion.
+pub(crate) fn may_remove(spaces: &Spaces, id: SpaceId, paths: &[RelPath]) -> Result<(), Problem> {
+    let Some(dir) = spaces.folder_of(&id) else { return Ok(()) };
+    let place = |path: &RelPath| dir.join(OsStr::from_bytes(path.as_bytes()));
+    may_empty(spaces, id, &paths.iter().map(place).collect::<Vec<_>>())
+}
+
+/// The same as [`Node::may_remove`] for the whole folder.
+pub(crate) fn may_remove_all(spaces: &Spaces, id: SpaceId) -> Result<(), Problem> {
+    spaces.folder_of(&id).map_or(Ok(()), |dir| may_empty(spaces, id, std::slice::from_ref(dir)))
+}
+
+fn may_empty(spaces: &Spaces, id: SpaceId, places: &[PathBuf]) -> Result<(), Problem> {
+    let has_one = |other: &&Space| {
+        let theirs = other.files.dir.as_deref();
+        other.id != id && places.iter().any(|place| overlaps(theirs, place))
+    };
+    let Some(other) = spaces.values().find(has_one) else { return Ok(()) };
+    Err(Problem::new(
+        ProblemCode::Forbidden,
+        format!("The same files are in the space `{}`, which gets them from this device.", other.name),
+        "Keep them here, or first leave one of the two spaces: `cosync leave -s NAME`.",
+    ))
+}
+
+/// Returns a problem if another device of the outer space has deleted or renamed the directory
+/// of the inner space.
+pub(crate) fn guest_problems(spaces: &Spaces, inner: &Space) -> Vec<PathProblem> {
+    let is_there = |state: &FolderState| !matches!(state, FolderState::Failed(_));
+    let Some(dir) = inner.files.dir.as_deref().filter(|_| is_there(&inner.files.state)) else {
+        return Vec::new();
+    };
+    let problem = |outer: &Space| {
+        let path = inside(outer.files.dir.as_deref()?, dir)?;
+        let is_gone = outer.tree.node(&path).is_some_and(|node| node.is_gone());
+        let is_ready = outer.files.state == FolderState::Ready;
+        (is_gone && is_ready && !outer.tree.below(&path).any(|(_, node)| !node.is_gone())).then(|| {
+            let (name, outer) = (show(&path), &outer.name);
+            PathProblem {
+                path: String::new(),
+                why: format!(
+                    "Another device of `{outer}` deleted or renamed `{name}`, so the files are gone here too. After a \
+                     renaming, `cosync move DIR` continues with the new directory. `cosync restore {name} -s {outer}` \
+                     brings it back."
+                ),
             }
-            Some(_) => {
-                let what = format!("`{name}` is not a directory.");
-                return folder(
-                    what,
-                    "Guests get a directory: move the file into one of its own, and share that.",
-                );
-            }
-        }
-        let is_away = |(path, _): &(&RelPath, _)| space.tree.is_elsewhere(path);
-        let away = space.tree.below(path).filter(is_away).count() as u64;
-        if away > 0 || !space.tree.parts().keeps_all(path) {
-            let what = match away {
-                0 => format!("This device does not keep all of `{name}`."),
-                1 => format!("1 file in `{name}` is only on other devices."),
-                _ => format!("{away} files in `{name}` are only on other devices."),
-            };
-            let hint = format!("Guests get them from this device: run `cosync fetch {name}` first.");
-            return folder(what, &hint);
-        }
-        Ok(dir)
-    }
-
-    pub(crate) fn space_in(&self, dir: &Path) -> Option<SpaceId> {
-        self.spaces.values().find(|space| space.files.dir.as_deref() == Some(dir)).map(|space| space.id)
-    }
-
-    /// Returns a problem if the folder for a joined space is inside or around the folder of another
-    /// space. A folder that has failed, or in whose space this device may not write, may be used
-    /// again: the invitation may give it more rights there.
-    pub(crate) fn overlap(&self, dir: &Path) -> Option<Problem> {
-        let is_taken = |space: &&Space| {
-            let theirs = space.files.dir.as_deref();
-            let may_write = space.replica.members.rights_of(&self.cx, &self.cx.me).contains(Rights::WRITE);
-            overlaps(theirs, dir) && (theirs != Some(dir) || may_write && !space.files.has_failed())
-        };
-        let other = self.spaces.values().find(is_taken)?;
-        if other.files.dir.as_deref() == Some(dir) {
-            return Some(Problem::new(
-                ProblemCode::Folder,
-                format!("{} is the folder of the space `{}` already.", dir.display(), other.name),
-                "Choose a folder of its own. If the invitation is to the same space, leave the folder out.",
-            ));
-        }
-        Some(overlapping(dir, other))
-    }
-
-    /// Returns a problem if a folder may not move to `dir`, since it would newly overlap with
-    /// another space.
-    pub(crate) fn cannot_move(&self, id: SpaceId, dir: &Path) -> Option<Problem> {
-        let former = self.spaces[&id].files.dir.as_deref();
-        let meets_newly = |other: &&Space| {
-            let theirs = other.files.dir.as_deref();
-            let is_known = former.is_some_and(|former| overlaps(theirs, former));
-            other.id != id && overlaps(theirs, dir) && !is_known
-        };
-        self.spaces.values().find(meets_newly).map(|other| overlapping(dir, other))
-    }
-
-    /// Opens the folders inside `from` at their new places, after `from` has moved to `to`.
-    pub(crate) fn move_inner_folders(&mut self, outer: SpaceId, from: &Path, to: &Path) {
-        let moved = |space: &Space| {
-            let inside = space.files.dir.as_deref()?.strip_prefix(from).ok()?;
-            (space.id != outer && !inside.as_os_str().is_empty()).then(|| (space.id, to.join(inside)))
-        };
-        let moved: Vec<(SpaceId, PathBuf)> = self.spaces.values().filter_map(moved).collect();
-        for (id, dir) in moved {
-            self.put_folder(id, dir, false);
-        }
-    }
-
-    /// Opens the folder of a space at another place. With `is_named`, the user named the directory,
-    /// so it is used even without the marker of the space.
-    pub(crate) fn put_folder(&mut self, id: SpaceId, dir: PathBuf, is_named: bool) {
-        let Some(space) = self.spaces.get_mut(&id) else { return };
-        space.change_folder(&mut self.cx, Some(dir));
-        space.open_folder(&mut self.cx, is_named);
-        self.keep_settings(id);
-    }
-
-    /// Returns a problem if these paths must stay in the folder, since another space has the same
-    /// files. That space would treat their absence as a deletion.
-    pub(crate) fn may_remove(&self, id: SpaceId, paths: &[RelPath]) -> Result<(), Problem> {
-        let Some(dir) = self.folder_of(&id) else { return Ok(()) };
-        let place = |path: &RelPath| dir.join(OsStr::from_bytes(path.as_bytes()));
-        self.may_empty(id, &paths.iter().map(place).collect::<Vec<_>>())
-    }
-
-    /// The same as [`Node::may_remove`] for the whole folder.
-    pub(crate) fn may_remove_all(&self, id: SpaceId) -> Result<(), Problem> {
-        self.folder_of(&id).map_or(Ok(()), |dir| self.may_empty(id, std::slice::from_ref(dir)))
-    }
-
-    fn may_empty(&self, id: SpaceId, places: &[PathBuf]) -> Result<(), Problem> {
-        let has_one = |other: &&Space| {
-            let theirs = other.files.dir.as_deref();
-            other.id != id && places.iter().any(|place| overlaps(theirs, place))
-        };
-        let Some(other) = self.spaces.values().find(has_one) else { return Ok(()) };
-        Err(Problem::new(
-            ProblemCode::Forbidden,
-            format!("The same files are in the space `{}`, which gets them from this device.", other.name),
-            "Keep them here, or first leave one of the two spaces: `cosync leave -s NAME`.",
-        ))
-    }
-
-    /// Returns a problem if another device of the outer space has deleted or renamed the directory
-    /// of the inner space.
-    pub(crate) fn guest_problems(&self, inner: &Space) -> Vec<PathProblem> {
-        let is_there = |state: &FolderState| !matches!(state, FolderState::Failed(_));
-        let Some(dir) = inner.files.dir.as_deref().filter(|_| is_there(&inner.files.state)) else {
-            return Vec::new();
-        };
-        let problem = |outer: &Space| {
-            let path = inside(outer.files.dir.as_deref()?, dir)?;
-            let is_gone = outer.tree.node(&path).is_some_and(|node| node.is_gone());
-            let is_ready = outer.files.state == FolderState::Ready;
-            (is_gone && is_ready && !outer.tree.below(&path).any(|(_, node)| !node.is_gone())).then(|| {
-                let (name, outer) = (show(&path), &outer.name);
-                PathProblem {
-                    path: String::new(),
-                    why: format!(
-                        "Another device of `{outer}` deleted or renamed `{name}`, so the files are gone here too. After a \
-                         renaming, `cosync move DIR` continues with the new directory. `cosync restore {name} -s {outer}` \
-                         brings it back."
-                    ),
-                }
-            })
-        };
-        self.spaces.values().filter_map(problem).collect()
-    }
+        })
+    };
+    spaces.values().filter_map(problem).collect()
 }
 
 impl Space {

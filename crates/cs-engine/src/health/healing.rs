@@ -15,8 +15,9 @@ use std::time::Duration;
 use cs_identity::{NodeId, SpaceId};
 
 use crate::context::Context;
-use crate::node::Node;
+use crate::health::upkeep;
 use crate::ports::Event;
+use crate::spaces::Spaces;
 use cs_proto::api::{Finding, Level};
 
 /// `doctor` shows a trouble for this long after its end.
@@ -236,47 +237,43 @@ impl Context {
     }
 }
 
-impl Node {
-    /// Returns what was healed in the last day, and what is being healed.
-    pub(crate) fn healing_findings(&self) -> Vec<Finding> {
-        let is_shown =
-            |case: &Case| case.healed_at.is_none_or(|at| self.cx.now.saturating_sub(at) < SHOWN_AFTER);
-        let finding = |(&(trouble, of), case): (&(Trouble, Of), &Case)| {
-            let subject = match of {
-                Of::Me => "healing".to_owned(),
-                Of::Space(id) => self.spaces.get(&id)?.name.clone(),
-                Of::Peer(peer) | Of::Member(_, peer) => self.cx.called(&peer),
-            };
-            let Healing { found, remedy, .. } = trouble.healing();
-            let mut text = format!("{found} {} ago", span(self.cx.now.saturating_sub(case.since)));
-            let level = match case.healed_at {
-                Some(at) => {
-                    let took = at.saturating_sub(case.since);
-                    let took =
-                        if took.is_zero() { "at once".to_owned() } else { format!("after {}", span(took)) };
-                    text += &format!(". It was healed {took}");
-                    Level::Fine
-                }
-                None => {
-                    text += &format!(", and it is not over. What cosync does: {remedy}");
-                    Level::Waiting
-                }
-            };
-            text.push('.');
-            if case.times > 1 {
-                text += &format!(" This happened {} times since the start.", case.times);
-            }
-            Some(Finding { level, subject, finding: text, advice: None })
+/// Returns what was healed in the last day, and what is being healed.
+pub(crate) fn healing_findings(cx: &Context, spaces: &Spaces) -> Vec<Finding> {
+    let is_shown = |case: &Case| case.healed_at.is_none_or(|at| cx.now.saturating_sub(at) < SHOWN_AFTER);
+    let finding = |(&(trouble, of), case): (&(Trouble, Of), &Case)| {
+        let subject = match of {
+            Of::Me => "healing".to_owned(),
+            Of::Space(id) => spaces.get(&id)?.name.clone(),
+            Of::Peer(peer) | Of::Member(_, peer) => cx.called(&peer),
         };
-        self.cx
-            .troubles
-            .0
-            .iter()
-            .filter(|(_, case)| is_shown(case))
-            .filter_map(finding)
-            .chain(self.upkeep_findings())
-            .collect()
-    }
+        let Healing { found, remedy, .. } = trouble.healing();
+        let mut text = format!("{found} {} ago", span(cx.now.saturating_sub(case.since)));
+        let level = match case.healed_at {
+            Some(at) => {
+                let took = at.saturating_sub(case.since);
+                let took =
+                    if took.is_zero() { "at once".to_owned() } else { format!("after {}", span(took)) };
+                text += &format!(". It was healed {took}");
+                Level::Fine
+            }
+            None => {
+                text += &format!(", and it is not over. What cosync does: {remedy}");
+                Level::Waiting
+            }
+        };
+        text.push('.');
+        if case.times > 1 {
+            text += &format!(" This happened {} times since the start.", case.times);
+        }
+        Some(Finding { level, subject, finding: text, advice: None })
+    };
+    cx.troubles
+        .0
+        .iter()
+        .filter(|(_, case)| is_shown(case))
+        .filter_map(finding)
+        .chain(upkeep::upkeep_findings(cx))
+        .collect()
 }
 
 /// Returns the whole list, for `doctor healing`.

@@ -1,6 +1,9 @@
 //! The list of indicators: what each measures, its target, and how devices add it up.
 
-use crate::node::Node;
+use crate::clocks::clock_difference_s;
+use crate::context::Context;
+use crate::health::Health;
+use crate::peers::Peers;
 use crate::space::Space;
 use crate::space::report::{FOLDER_FAILED, FULL_DISK};
 use cs_proto::api::Indicator;
@@ -9,6 +12,13 @@ use cs_proto::build;
 /// A device that was not connected for this time is reported as away.
 const AWAY_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
+/// What indicators measure besides the spaces.
+pub(crate) struct Device<'a> {
+    pub(crate) cx: &'a Context,
+    pub(crate) health: &'a Health,
+    pub(crate) peers: &'a Peers,
+}
+
 /// An indicator without its value.
 pub(crate) struct Definition {
     pub(crate) name: &'static str,
@@ -16,7 +26,7 @@ pub(crate) struct Definition {
     pub(crate) target: u64,
     pub(crate) total: Total,
     /// Returns the value of this device for some of its spaces. `None` if nothing was measured.
-    pub(crate) measure: fn(&Node, &[&Space]) -> Option<u64>,
+    pub(crate) measure: fn(&Device<'_>, &[&Space]) -> Option<u64>,
 }
 
 /// How the values of several devices are combined.
@@ -51,14 +61,14 @@ pub(crate) const LIST: [Definition; 11] = [
         text: "Files without a second copy",
         target: 0,
         total: Total::Sum,
-        measure: |node, spaces| sum(spaces, |space| space.risk(&node.cx).files_only_here),
+        measure: |device, spaces| sum(spaces, |space| space.risk(device.cx).files_only_here),
     },
     Definition {
         name: "to-repair-bytes",
         text: "Content with too few copies at keepers after an hour",
         target: 0,
         total: Total::Worst,
-        measure: |node, spaces| sum(spaces, |space| space.risk(&node.cx).bytes_to_repair),
+        measure: |device, spaces| sum(spaces, |space| space.risk(device.cx).bytes_to_repair),
     },
     Definition {
         name: "files-wanted",
@@ -88,28 +98,28 @@ pub(crate) const LIST: [Definition; 11] = [
         text: "Devices and keepers that were not reached for a week",
         target: 0,
         total: Total::Mean,
-        measure: |node, spaces| sum(spaces, |space| away(space, node.cx.unix_ms())),
+        measure: |device, spaces| sum(spaces, |space| away(space, device.cx.unix_ms())),
     },
     Definition {
         name: "relayed-percent",
         text: "Bytes that came through relays in this hour",
         target: 50,
         total: Total::Mean,
-        measure: |node, _| node.health.received.relayed_percent(),
+        measure: |device, _| device.health.received.relayed_percent(),
     },
     Definition {
         name: "clock-difference-s",
         text: "Clocks differ by at most",
         target: 2,
         total: Total::Worst,
-        measure: |node, _| node.clock_difference_s(),
+        measure: |device, _| clock_difference_s(device.cx, device.peers),
     },
     Definition {
         name: "faults",
         text: "Errors and invalid messages in this hour",
         target: 0,
         total: Total::Sum,
-        measure: |node, _| Some(node.cx.errors),
+        measure: |device, _| Some(device.cx.errors),
     },
 ];
 

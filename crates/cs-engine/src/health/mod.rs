@@ -17,9 +17,14 @@ use minicbor::{Decode, Encode};
 
 use crate::commands::Answer;
 use crate::context::Context;
-use crate::node::Node;
+use crate::health::indicators::Device;
+use crate::network::Network;
+use crate::peers::Peers;
 use crate::ports::Event;
-use crate::space::{Link, Space};
+use crate::space::Link;
+use crate::space::scope::Scope;
+use crate::space::{Links, Summary};
+use crate::spaces::Spaces;
 use cs_proto::api::{Health as Report, HealthHour, Reply};
 use cs_proto::build;
 
@@ -47,6 +52,23 @@ impl Delays {
     pub(crate) fn begin(&mut self, now: Duration, operations: [u8; 16]) {
         if self.open.len() < DELAYS {
             self.open.push_back((now, operations));
+        }
+    }
+
+    /// Records the delays of the edits that all connected devices have, with their content.
+    pub(crate) fn note_arrivals(&mut self, cx: &Context, scope: &Scope, links: &Links, mine: &Summary) {
+        let open = &self.open;
+        let arrived = |link: &Link| match link.theirs.filter(|theirs| theirs.pending == 0) {
+            Some(theirs) if theirs.operations == mine.operations => open.len(),
+            Some(theirs) => {
+                open.iter().position(|(_, after)| *after == theirs.operations).map_or(0, |at| at + 1)
+            }
+            None => 0,
+        };
+        let wants_all = |link: &&Link| link.rights.contains(Rights::READ) && scope.is_within(link);
+        match links.values().filter(wants_all).map(arrived).min() {
+            Some(edits) => self.end(cx.now, edits),
+            None => self.forget(),
         }
     }
 
@@ -127,75 +149,69 @@ impl Received {
     }
 }
 
-impl Node {
-    pub(crate) fn on_health_timeout(&mut self) {
-        if self.health.keep_at.is_some_and(|at| at > self.cx.now) {
+impl Health {
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context, spaces: &Spaces, peers: &Peers) {
+        if self.keep_at.is_some_and(|at| at > cx.now) {
             return;
         }
-        self.health.keep_at = Some(self.cx.now + Duration::from_millis(HOUR_MS));
-        self.measure_health();
-        self.cx.journal.save(&mut self.cx.store);
-        (self.cx.errors, self.health.received) = (0, Received::default());
+        self.keep_at = Some(cx.now + Duration::from_millis(HOUR_MS));
+        self.measure(cx, spaces, peers);
+        cx.journal.save(&mut cx.store);
+        (cx.errors, self.received) = (0, Received::default());
     }
 
     /// Adds the present values to those of this hour. Logs a target that is missed twice in a row,
     /// since every edit misses some of them for a moment.
-    pub(crate) fn measure_health(&mut self) {
-        let now = self.present_hour();
-        for ((indicator, value), missed) in
-            indicators::LIST.iter().zip(&now.values).zip(&mut self.health.missed)
-        {
+    pub(crate) fn measure(&mut self, cx: &mut Context, spaces: &Spaces, peers: &Peers) {
+        let now = self.present_hour(cx, spaces, peers);
+        for ((indicator, value), missed) in indicators::LIST.iter().zip(&now.values).zip(&mut self.missed) {
             *missed = if *value > Some(indicator.target) { missed.saturating_add(1) } else { 0 };
             if let (2, Some(value)) = (*missed, *value) {
-                self.cx.event(Event::TargetMissed { name: indicator.name, value, target: indicator.target });
+                cx.event(Event::TargetMissed { name: indicator.name, value, target: indicator.target });
             }
         }
-        let stored = now.stored(&self.cx);
+        let stored = now.stored(cx);
         let hour = now.at_least(stored.as_ref());
         if stored.as_ref() != Some(&hour) {
             let bytes = minicbor::to_vec(&hour).expect("writing to a vector cannot fail");
-            self.cx.store.put_local(&hour.key(), &bytes);
+            cx.store.put_local(&hour.key(), &bytes);
         }
     }
 
     /// Counts the bytes received since the last report of the transport. They count as relayed if
     /// their session uses a relay now.
-    pub(crate) fn count_received(&mut self) {
-        for peer in self.peers.values_mut() {
-            let mut paths = self.network.paths.get(&peer.session).into_iter().flatten();
+    pub(crate) fn count_received(&mut self, peers: &mut Peers, network: &Network) {
+        for peer in peers.values_mut() {
+            let mut paths = network.paths.get(&peer.session).into_iter().flatten();
             let is_relayed = paths.any(|path| path.in_use && path.kind != PathKind::Direct);
             let bytes = std::mem::take(&mut peer.received);
-            self.health.received.all += bytes;
-            self.health.received.relayed += if is_relayed { bytes } else { 0 };
+            self.received.all += bytes;
+            self.received.relayed += if is_relayed { bytes } else { 0 };
         }
     }
 
-    /// Returns the spaces of which this device is not a keeper.
-    fn own_spaces(&self) -> Vec<&Space> {
-        self.spaces.values().filter(|space| space.keeps.is_none()).collect()
-    }
-
-    fn present_hour(&self) -> Hour {
-        let spaces = self.own_spaces();
+    fn present_hour(&self, cx: &Context, spaces: &Spaces, peers: &Peers) -> Hour {
+        let spaces = spaces.readable();
         let running = || spaces.iter().filter(|space| !space.paused);
+        let device = Device { cx, health: self, peers };
         Hour {
-            number: self.cx.unix_ms() / HOUR_MS,
+            number: cx.unix_ms() / HOUR_MS,
             members: running().map(|space| space.replica.members.other_devices().count() as u64).sum(),
             connected: running().map(|space| space.links.connected_devices() as u64).sum(),
-            values: indicators::LIST.iter().map(|indicator| (indicator.measure)(self, &spaces)).collect(),
+            values: indicators::LIST.iter().map(|indicator| (indicator.measure)(&device, &spaces)).collect(),
         }
     }
 
     /// Returns the indicators and the last week, for `health`.
-    pub(crate) fn health(&self) -> Answer {
-        let now = self.present_hour();
+    pub(crate) fn report(&self, cx: &Context, spaces: &Spaces, peers: &Peers) -> Answer {
+        let now = self.present_hour(cx, spaces, peers);
         let indicators =
             indicators::LIST.iter().zip(&now.values).map(|(one, value)| one.with(*value)).collect();
         let (connected, devices) = (now.connected, now.members);
-        let kept = self.cx.store.local_prefix(HOUR).into_iter();
+        let kept = cx.store.local_prefix(HOUR).into_iter();
         let mut hours: Vec<Hour> = kept.filter_map(|(_, bytes)| minicbor::decode(&bytes).ok()).collect();
         hours.retain(|hour| now.number.abs_diff(hour.number) < HOURS && hour.number != now.number);
-        let stored = now.stored(&self.cx);
+        let stored = now.stored(cx);
         hours.push(now.at_least(stored.as_ref()));
         hours.sort_by_key(|hour| hour.number);
         Ok(Reply::Health(build!(Report {
@@ -214,25 +230,5 @@ impl From<Hour> for HealthHour {
             .zip(values)
             .filter_map(|(one, value)| Some((one.name.to_owned(), value?)));
         build!(Self { unix_ms: number * HOUR_MS, devices: members, connected, indicators: named.collect() })
-    }
-}
-
-impl Space {
-    /// Records the delays of the edits that all connected devices have, with their content.
-    pub(crate) fn note_delay(&mut self, cx: &Context) {
-        let (mine, open) = (self.summary(), &self.delays.open);
-        let arrived = |link: &Link| match link.theirs.filter(|theirs| theirs.pending == 0) {
-            Some(theirs) if theirs.operations == mine.operations => open.len(),
-            Some(theirs) => {
-                open.iter().position(|(_, after)| *after == theirs.operations).map_or(0, |at| at + 1)
-            }
-            None => 0,
-        };
-        let wants_all =
-            |link: &&Link| link.rights.contains(Rights::READ) && self.replica.scope.is_within(link);
-        match self.links.values().filter(wants_all).map(arrived).min() {
-            Some(edits) => self.delays.end(cx.now, edits),
-            None => self.delays.forget(),
-        }
     }
 }

@@ -15,9 +15,18 @@ use cs_shard::{Digest, Limits, Metric, Summary, Tree, TreeConfig, TreeFault, Tre
 use cs_transport::wire::Lane;
 
 use crate::commands::Answer;
+use crate::context::Context;
+use crate::health::Health;
+use crate::health::indicators::Device;
 use crate::health::indicators::{LIST, Total};
-use crate::node::Node;
-use crate::space::{Fault, Space};
+use crate::members::Members;
+use crate::network::discovery::Discovery;
+use crate::network::serving::Serving;
+use crate::peers::Peers;
+use crate::people::devices;
+use crate::space::Fault;
+use crate::space::Links;
+use crate::spaces::Spaces;
 use cs_proto::api::{Indicator, Reply, SpaceHealth};
 use cs_proto::build;
 use cs_proto::wire::{ABILITY_HEALTH, Message};
@@ -91,30 +100,45 @@ impl Place {
     }
 }
 
-impl Node {
-    pub(crate) fn on_together_timeout(&mut self) {
-        let now = self.cx.now;
-        if self.together.place_at.is_some_and(|at| at <= now) {
-            self.together.place_at = None;
-            self.place_in_trees();
+impl Together {
+    pub(crate) fn handle_timeout(
+        &mut self,
+        cx: &mut Context,
+        spaces: &Spaces,
+        peers: &Peers,
+        discovery: &Discovery,
+        serving: &Serving,
+        health: &Health,
+    ) {
+        let now = cx.now;
+        if self.place_at.is_some_and(|at| at <= now) {
+            self.place_at = None;
+            self.place_in_trees(cx, spaces, peers, discovery, serving);
         }
         let due = |(_, tree): &(&SpaceId, &Tree)| tree.poll_timeout().is_some_and(|at| at <= now);
-        let due: Vec<SpaceId> = self.together.trees.iter().filter(due).map(|(id, _)| *id).collect();
+        let due: Vec<SpaceId> = self.trees.iter().filter(due).map(|(id, _)| *id).collect();
         for id in due {
-            let local = self.own_health(&id);
-            if let Some(tree) = self.together.trees.get_mut(&id) {
+            let local = self.own_health(cx, spaces, peers, health, &id);
+            if let Some(tree) = self.trees.get_mut(&id) {
                 tree.set_local(now, local);
                 tree.handle_timeout(now);
             }
-            self.send_reports(id);
+            self.send_reports(cx, peers, id);
         }
     }
 
     /// Handles a message of the tree.
-    pub(crate) fn on_report(&mut self, peer: NodeId, id: SpaceId, bytes: &[u8]) -> Result<(), Fault> {
-        let Some(tree) = self.together.trees.get_mut(&id) else { return Ok(()) };
-        let taken = tree.handle_input(self.cx.now, TreeInput::Message { from: peer, bytes });
-        self.send_reports(id);
+    pub(crate) fn on_report(
+        &mut self,
+        cx: &mut Context,
+        peers: &Peers,
+        peer: NodeId,
+        id: SpaceId,
+        bytes: &[u8],
+    ) -> Result<(), Fault> {
+        let Some(tree) = self.trees.get_mut(&id) else { return Ok(()) };
+        let taken = tree.handle_input(cx.now, TreeInput::Message { from: peer, bytes });
+        self.send_reports(cx, peers, id);
         match taken {
             // The sender may have another place in the tree by now, or not know ours yet.
             Ok(()) | Err(TreeFault::NotAChild | TreeFault::NotTheParent) => Ok(()),
@@ -122,67 +146,80 @@ impl Node {
         }
     }
 
-    fn place_in_trees(&mut self) {
-        let (now, me) = (self.cx.now, self.cx.me);
-        let mut hubs: BTreeSet<NodeId> = self.discovery.hubs.members().collect();
-        if self.role_name() != "member" {
+    fn place_in_trees(
+        &mut self,
+        cx: &mut Context,
+        spaces: &Spaces,
+        peers: &Peers,
+        discovery: &Discovery,
+        serving: &Serving,
+    ) {
+        let (now, me) = (cx.now, cx.me);
+        let mut hubs: BTreeSet<NodeId> = discovery.hubs.members().collect();
+        if serving.role_name(discovery) != "member" {
             hubs.insert(me);
         }
-        let spaces = self.own_spaces().into_iter();
-        let mut peers: BTreeMap<SpaceId, _> =
-            spaces.map(|space| (space.id, space.reporting_devices())).collect();
-        let (person, mut own) = self.own_devices();
+        let readable = spaces.readable().into_iter();
+        let mut groups: BTreeMap<SpaceId, _> = readable
+            .map(|space| (space.id, reporting_devices(&space.replica.members, &space.links)))
+            .collect();
+        let (person, mut own) = devices::own_devices(cx, spaces);
         let person = SpaceId::from_bytes(*person.as_bytes());
-        self.together.person = (own.len() > 1).then_some((person, own.len() as u64));
-        self.together.own_devices.clone_from(&own);
-        own.retain(|device| peers.values().any(|reporting| reporting.contains(device)));
-        peers.insert(person, own);
-        peers.retain(|_, peers| !peers.is_empty());
-        self.together.trees.retain(|id, _| peers.contains_key(id));
-        for (id, peers) in peers {
+        self.person = (own.len() > 1).then_some((person, own.len() as u64));
+        self.own_devices.clone_from(&own);
+        own.retain(|device| groups.values().any(|reporting| reporting.contains(device)));
+        groups.insert(person, own);
+        groups.retain(|_, peers| !peers.is_empty());
+        self.trees.retain(|id, _| groups.contains_key(id));
+        for (id, devices) in groups {
             // In a large space, only the anchor (see `space::neighbours`) is connected to all
             // devices.
-            let anchor = self
-                .spaces
+            let anchor = spaces
                 .get(&id)
                 .and_then(|space| space.neighbours.anchor)
                 .map(|anchor| BTreeSet::from([anchor]));
-            let place = Place::of(me, &peers, anchor.as_ref().unwrap_or(&hubs));
-            let new = || new_tree(self.cx.unix_ms(), me, now, self.cx.random());
-            let tree = self.together.trees.entry(id).or_insert_with(new);
+            let place = Place::of(me, &devices, anchor.as_ref().unwrap_or(&hubs));
+            let new = || new_tree(cx.unix_ms(), me, now, cx.random());
+            let tree = self.trees.entry(id).or_insert_with(new);
             let gone: Vec<NodeId> =
                 tree.children().filter(|child| !place.children.contains_key(child)).collect();
             gone.into_iter().for_each(|child| tree.dismiss(now, child));
             tree.set_place(now, place.level, place.parent);
             place.children.iter().for_each(|(child, level)| tree.admit(now, *child, *level));
-            self.send_reports(id);
+            self.send_reports(cx, peers, id);
         }
     }
 
-    fn send_reports(&mut self, id: SpaceId) {
-        let Some(tree) = self.together.trees.get_mut(&id) else { return };
+    fn send_reports(&mut self, cx: &mut Context, peers: &Peers, id: SpaceId) {
+        let Some(tree) = self.trees.get_mut(&id) else { return };
         while let Some(output) = tree.poll_output() {
             if let TreeOutput::Send { to, bytes } = output
-                && let Some(peer) = self.peers.get(&to)
+                && let Some(peer) = peers.get(&to)
             {
                 let message = Message::Health { space: id.into(), report: bytes.into() };
-                self.cx.send(peer.session, Lane::Normal, &message);
+                cx.send(peer.session, Lane::Normal, &message);
             }
         }
     }
 
     /// Returns the totals of each space and of the user's own devices, for `health --all`.
-    pub(crate) fn health_of_all(&mut self) -> Answer {
-        let running = self.own_spaces().into_iter().filter(|space| !space.paused);
-        let spaces = running.map(|space| {
+    pub(crate) fn health_of_all(
+        &mut self,
+        cx: &Context,
+        spaces: &Spaces,
+        peers: &Peers,
+        health: &Health,
+    ) -> Answer {
+        let running = spaces.readable().into_iter().filter(|space| !space.paused);
+        let running = running.map(|space| {
             (space.id, space.name.clone(), space.replica.members.other_devices().count() as u64 + 1)
         });
-        let person = self.together.person.map(|(id, devices)| (id, "Your own devices".to_owned(), devices));
-        let groups: Vec<(SpaceId, String, u64)> = spaces.chain(person).collect();
+        let person = self.person.map(|(id, devices)| (id, "Your own devices".to_owned(), devices));
+        let groups: Vec<(SpaceId, String, u64)> = running.chain(person).collect();
         let totals = |(id, name, devices)| {
-            let (now, local) = (self.cx.now, self.own_health(&id));
-            let mut alone = new_tree(0, self.cx.me, now, [0; 32]);
-            let tree = self.together.trees.get_mut(&id).unwrap_or(&mut alone);
+            let (now, local) = (cx.now, self.own_health(cx, spaces, peers, health, &id));
+            let mut alone = new_tree(0, cx.me, now, [0; 32]);
+            let tree = self.trees.get_mut(&id).unwrap_or(&mut alone);
             tree.set_local(now, local);
             let digest = tree.view(now);
             let (covered, age_s) = (digest.nodes, digest.age_ms / 1000);
@@ -199,13 +236,21 @@ impl Node {
     }
 
     /// Returns the numbers of this device alone, for the tree of a space or person.
-    fn own_health(&self, id: &SpaceId) -> Summary {
-        let is_person = self.together.person.is_some_and(|(person, _)| person == *id);
-        let mut spaces = self.own_spaces();
+    fn own_health(
+        &self,
+        cx: &Context,
+        spaces: &Spaces,
+        peers: &Peers,
+        health: &Health,
+        id: &SpaceId,
+    ) -> Summary {
+        let is_person = self.person.is_some_and(|(person, _)| person == *id);
+        let mut spaces = spaces.readable();
         spaces.retain(|space| is_person || space.id == *id);
+        let device = Device { cx, health, peers };
         let mut summary = Summary::of_one();
         for (metric, indicator) in (FIRST..).zip(&LIST) {
-            match ((indicator.measure)(self, &spaces), indicator.total) {
+            match ((indicator.measure)(&device, &spaces), indicator.total) {
                 (Some(value), Total::Sum | Total::Mean) => _ = summary.sums.insert(metric, value.min(MOST)),
                 (Some(value), Total::Worst) => summary.quantiles.entry(metric).or_default().insert(value),
                 (None, _) => {}
@@ -243,13 +288,11 @@ fn totals(digest: &Digest) -> Vec<Indicator> {
     (FIRST..).zip(&LIST).map(|(metric, indicator)| indicator.with(total(metric, indicator.total))).collect()
 }
 
-impl Space {
-    /// Returns the connected devices that send health reports.
-    fn reporting_devices(&self) -> BTreeSet<NodeId> {
-        let devices: BTreeSet<NodeId> = self.replica.members.other_devices().collect();
-        let links = self.links.iter().filter(|(_, link)| link.can(ABILITY_HEALTH));
-        links.map(|(peer, _)| *peer).filter(|peer| devices.contains(peer)).collect()
-    }
+/// Returns the connected devices that send health reports.
+fn reporting_devices(members: &Members, links: &Links) -> BTreeSet<NodeId> {
+    let devices: BTreeSet<NodeId> = members.other_devices().collect();
+    let links = links.iter().filter(|(_, link)| link.can(ABILITY_HEALTH));
+    links.map(|(peer, _)| *peer).filter(|peer| devices.contains(peer)).collect()
 }
 
 #[cfg(test)]

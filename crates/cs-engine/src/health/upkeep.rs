@@ -12,7 +12,7 @@ use cs_identity::{OpId, SpaceId};
 
 use crate::context::Context;
 use crate::health::healing::{Of, SHOWN_AFTER, Trouble, span};
-use crate::node::Node;
+use crate::spaces::Spaces;
 use cs_folder::text::size;
 use cs_proto::api::{Finding, Level};
 
@@ -62,52 +62,48 @@ impl Context {
     }
 }
 
-impl Node {
-    /// Compacts the store if most of it is unused, and no folder is busy. The log is read only when
-    /// it has doubled since the last check, so the cost is proportional to the bytes written.
-    pub(crate) fn keep_store_small(&mut self) {
-        let cx = &mut self.cx;
-        let (before, examined) = (cx.store.log_bytes(), cx.store.count(EXAMINED));
-        let is_busy =
-            self.spaces.values().any(|space| space.files.is_scanning() || space.files.under_way() > 0);
-        if !is_busy && cx.store.pending_bytes() > MOST_PENDING {
-            // A failure loses nothing, and this is tried again.
-            let _ = cx.store.checkpoint();
-        }
-        if before < LEAST_LOG.max(2 * examined) || is_busy || self.is_disk_full {
-            return;
-        }
-        let in_use: BTreeMap<_, _> = self.spaces.iter().map(|(id, it)| (id, it.removed_in_use())).collect();
-        let is_obsolete = |space: &SpaceId, id: &OpId| {
-            let in_use = in_use.get(space).and_then(Option::as_ref);
-            in_use.is_some_and(|it| !it.contains(id) && self.spaces[space].replica.fates.removed.contains(id))
-        };
-        if cx.store.live_bytes(&is_obsolete).is_some_and(|live| 2 * live < before) {
-            cx.trouble(Trouble::Garbage, Of::Me);
-            if cx.store.compact(&is_obsolete) {
-                cx.healed(Trouble::Garbage, Of::Me);
-                cx.improved(Improved::Store, before, cx.store.log_bytes());
-            }
-        }
-        cx.store.put_local(EXAMINED, &cx.store.log_bytes().to_le_bytes());
+/// Compacts the store if most of it is unused, and no folder is busy. The log is read only when
+/// it has doubled since the last check, so the cost is proportional to the bytes written.
+pub(crate) fn keep_store_small(cx: &mut Context, spaces: &Spaces, is_disk_full: bool) {
+    let (before, examined) = (cx.store.log_bytes(), cx.store.count(EXAMINED));
+    let is_busy = spaces.values().any(|space| space.files.is_scanning() || space.files.under_way() > 0);
+    if !is_busy && cx.store.pending_bytes() > MOST_PENDING {
+        // A failure loses nothing, and this is tried again.
+        let _ = cx.store.checkpoint();
     }
+    if before < LEAST_LOG.max(2 * examined) || is_busy || is_disk_full {
+        return;
+    }
+    let in_use: BTreeMap<_, _> = spaces.iter().map(|(id, it)| (id, it.removed_in_use())).collect();
+    let is_obsolete = |space: &SpaceId, id: &OpId| {
+        let in_use = in_use.get(space).and_then(Option::as_ref);
+        in_use.is_some_and(|it| !it.contains(id) && spaces[space].replica.fates.removed.contains(id))
+    };
+    if cx.store.live_bytes(&is_obsolete).is_some_and(|live| 2 * live < before) {
+        cx.trouble(Trouble::Garbage, Of::Me);
+        if cx.store.compact(&is_obsolete) {
+            cx.healed(Trouble::Garbage, Of::Me);
+            cx.improved(Improved::Store, before, cx.store.log_bytes());
+        }
+    }
+    cx.store.put_local(EXAMINED, &cx.store.log_bytes().to_le_bytes());
+}
 
-    /// Returns the improvements of the last day.
-    pub(crate) fn upkeep_findings(&self) -> impl Iterator<Item = Finding> {
-        self.cx.improvements.iter().filter_map(|(what, (at, values))| {
-            let ago = span(Some(self.cx.now - *at).filter(|ago| *ago < SHOWN_AFTER)?);
-            let (sizes, times) = (values.map(size), values.map(|ms| format!("{ms} ms")));
-            let (text, [before, after], end) = match what {
-                Improved::Hub => ("A nearer hub was chosen", times, ""),
-                Improved::Neighbour => ("A nearer neighbour was chosen", times, ""),
-                Improved::NeighbourUndone => {
-                    ("Another neighbour was tried", times, " That did not help, and was undone.")
-                }
-                Improved::Segments => ("Content at keepers was packed again", sizes, ""),
-                Improved::Store => ("The store was compacted", sizes, ""),
-            };
-            let finding = format!("{text} {ago} ago: {before} before, {after} after.{end}");
-            Some(Finding { level: Level::Fine, subject: "healing".to_owned(), finding, advice: None })
-        })
-    }
+/// Returns the improvements of the last day.
+pub(crate) fn upkeep_findings(cx: &Context) -> impl Iterator<Item = Finding> {
+    cx.improvements.iter().filter_map(|(what, (at, values))| {
+        let ago = span(Some(cx.now - *at).filter(|ago| *ago < SHOWN_AFTER)?);
+        let (sizes, times) = (values.map(size), values.map(|ms| format!("{ms} ms")));
+        let (text, [before, after], end) = match what {
+            Improved::Hub => ("A nearer hub was chosen", times, ""),
+            Improved::Neighbour => ("A nearer neighbour was chosen", times, ""),
+            Improved::NeighbourUndone => {
+                ("Another neighbour was tried", times, " That did not help, and was undone.")
+            }
+            Improved::Segments => ("Content at keepers was packed again", sizes, ""),
+            Improved::Store => ("The store was compacted", sizes, ""),
+        };
+        let finding = format!("{text} {ago} ago: {before} before, {after} after.{end}");
+        Some(Finding { level: Level::Fine, subject: "healing".to_owned(), finding, advice: None })
+    })
 }

@@ -12,6 +12,7 @@ use crate::node::Node;
 use crate::parts::Parts;
 use crate::ports::{CommandId, Output};
 use crate::space::keys::Keyring;
+use crate::space::settings;
 use crate::space::{Files, Space};
 use cs_folder::RelPath;
 use cs_proto::api::{Ours, Problem, ProblemCode, Reply};
@@ -87,7 +88,7 @@ impl Node {
             space.open_folder(&mut self.cx, true);
         }
         self.spaces.insert(id, space);
-        self.keep_settings(id);
+        settings::keep_settings(&mut self.cx, &self.spaces, id);
         self.spaces_changed();
         stores.map(|()| opens)
     }
@@ -107,7 +108,7 @@ impl Node {
                 "Ask for a new invitation, and join with another folder.",
             ));
         }
-        match self.folder_of(&id).filter(|_| !self.spaces[&id].files.has_failed()) {
+        match self.spaces.folder_of(&id).filter(|_| !self.spaces[&id].files.has_failed()) {
             None => Ok(folder),
             Some(own) if own == dir => Ok(None),
             Some(own) => Err(Problem::new(

@@ -19,6 +19,7 @@ use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
 
 use crate::context::Context;
+use crate::guests;
 use crate::joining::entering::Entry;
 use crate::joining::recovery_keys::meeting_point;
 use crate::joining::{MAX_WELCOME, time_limit};
@@ -190,7 +191,9 @@ impl Node {
             let hint = "The request `recoverable` lists the spaces of a key.";
             Problem::new(ProblemCode::NotFound, "This is not the full ID of a space.", hint)
         })?;
-        match self.overlap(&folder).filter(|_| self.folder_of(&id) != Some(&folder)) {
+        match guests::overlap(&self.cx, &self.spaces, &folder)
+            .filter(|_| self.spaces.folder_of(&id) != Some(&folder))
+        {
             Some(problem) => Err(problem),
             None => self.begin_recovery(command, key, Some((id, folder)), limit_s),
         }
@@ -315,7 +318,7 @@ impl Node {
                         space: id.to_string(),
                         name: recovery.name_of(id),
                         found: found.contains(id),
-                        folder: self.folder_of(id).map(|dir| dir.display().to_string()),
+                        folder: self.spaces.folder_of(id).map(|dir| dir.display().to_string()),
                     })
                 };
                 Ok(Reply::Recoverable { spaces: all.iter().map(row).collect() })

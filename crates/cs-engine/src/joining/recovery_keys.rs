@@ -14,10 +14,12 @@ use cs_transport::wire::Lane;
 use crate::commands::Answer;
 use crate::context::Context;
 use crate::members::RECOVERY_KEY;
-use crate::node::Node;
+use crate::network::discovery::Discovery;
 use crate::peers::Peer;
+use crate::peers::Peers;
 use crate::space::keys::Keyring;
 use crate::space::{Fault, Space};
+use crate::spaces::Spaces;
 use cs_proto::api::{Access, Problem, ProblemCode, Reply};
 use cs_proto::ticket::{MAX_ADDRS, RecoveryKey, RecoveryProof};
 use cs_proto::wire::{Message, Refusal};
@@ -39,109 +41,115 @@ pub(crate) fn meeting_point(key: &NodeId) -> [u8; 32] {
     blake3::derive_key("cosmic-sync 2026 keepers of a recovery key 1", key.as_bytes())
 }
 
-impl Node {
-    /// Makes a key that brings back all spaces that this device manages.
-    pub(crate) fn make_recovery_key(&mut self) -> Answer {
-        let secret = SecretKey::from_bytes(self.cx.random());
-        let id = secret.node_id();
-        let managed = self.spaces_for_recovery_key()?;
-        let keepers: BTreeSet<NodeId> =
-            managed.iter().flat_map(|id| self.spaces[id].replica.members.all_keepers()).collect();
-        let addr = |keeper: NodeId| Some((keeper, self.peers.get(&keeper)?.addr));
-        let keepers: Vec<_> = keepers.into_iter().filter_map(addr).take(MAX_ADDRS).collect();
-        if keepers.is_empty() {
-            return Err(Problem::new(
-                ProblemCode::NotFound,
-                "No connected machine keeps a space that this device manages, so there is nothing to recover from.",
-                "Have one keep it first: `cosync invite --keeper`.",
-            ));
-        }
-        let named: Vec<u8> = keepers.iter().flat_map(|(keeper, _)| *keeper.as_bytes()).collect();
-        let mut spaces = Vec::new();
-        for space in managed {
-            let space = self.spaces.get_mut(&space).expect("it was listed");
-            space.add_recovery_key(&mut self.cx, id)?;
-            self.cx.store.put_local(&[NAMED, space.id.as_bytes()].concat(), &named);
-            spaces.push((space.id, space.name.clone()));
-        }
-        self.cx.store.put_local(KEPT, id.as_bytes());
-        self.cx.store.put_local(&[NAMED, self.cx.me.as_bytes()].concat(), &named);
-        let (maker, bootstrap) = (Some(self.cx.me), self.discovery.bootstrap_nodes());
-        let count = spaces.len() as u64;
-        let key = RecoveryKey { secret, spaces, keepers, bootstrap, maker };
-        Ok(Reply::RecoveryKey { spaces: count, key: key.to_string() })
+/// Makes a key that brings back all spaces that this device manages.
+pub(crate) fn make_recovery_key(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    peers: &Peers,
+    discovery: &mut Discovery,
+) -> Answer {
+    let secret = SecretKey::from_bytes(cx.random());
+    let id = secret.node_id();
+    let managed = spaces_for_recovery_key(cx, spaces)?;
+    let keepers: BTreeSet<NodeId> =
+        managed.iter().flat_map(|id| spaces[id].replica.members.all_keepers()).collect();
+    let addr = |keeper: NodeId| Some((keeper, peers.get(&keeper)?.addr));
+    let keepers: Vec<_> = keepers.into_iter().filter_map(addr).take(MAX_ADDRS).collect();
+    if keepers.is_empty() {
+        return Err(Problem::new(
+            ProblemCode::NotFound,
+            "No connected machine keeps a space that this device manages, so there is nothing to recover from.",
+            "Have one keep it first: `cosync invite --keeper`.",
+        ));
     }
+    let named: Vec<u8> = keepers.iter().flat_map(|(keeper, _)| *keeper.as_bytes()).collect();
+    let mut opened = Vec::new();
+    for space in managed {
+        let space = spaces.get_mut(&space).expect("it was listed");
+        space.add_recovery_key(cx, id)?;
+        cx.store.put_local(&[NAMED, space.id.as_bytes()].concat(), &named);
+        opened.push((space.id, space.name.clone()));
+    }
+    cx.store.put_local(KEPT, id.as_bytes());
+    cx.store.put_local(&[NAMED, cx.me.as_bytes()].concat(), &named);
+    let (maker, bootstrap) = (Some(cx.me), discovery.bootstrap_nodes());
+    let count = opened.len() as u64;
+    let key = RecoveryKey { secret, spaces: opened, keepers, bootstrap, maker };
+    Ok(Reply::RecoveryKey { spaces: count, key: key.to_string() })
+}
 
-    /// Returns the spaces that this device manages. Fails if a key would not open all of them.
-    fn spaces_for_recovery_key(&self) -> Result<Vec<SpaceId>, Problem> {
-        let managed: Vec<&Space> =
-            self.spaces.values().filter(|space| space.replica.members.may_invite(&self.cx).is_ok()).collect();
-        // The key takes one step in the chain of managers, and the device that it admits another.
-        let is_last =
-            |space: &&&Space| matches!(space.replica.members.managing_grant_of(&self.cx.me), Ok((_, ..2)));
-        let what = match managed.iter().find(is_last) {
-            Some(space) => {
-                format!("The right to manage `{}` was passed on too often for a new key.", space.name)
-            }
-            None if managed.len() > RecoveryKey::MAX_SPACES => {
-                format!(
-                    "This device manages more than the {} spaces that a key can name.",
-                    RecoveryKey::MAX_SPACES
-                )
-            }
-            None => return Ok(managed.iter().map(|space| space.id).collect()),
-        };
-        Err(Problem::new(
-            ProblemCode::Forbidden,
-            what,
-            "Keep the key that you have, or make one on another device.",
-        ))
-    }
-
-    /// Admits the newest recovery key to a new space.
-    pub(crate) fn entrust_to_recovery_key(&mut self, id: SpaceId) {
-        let key = self.cx.store.local(KEPT).and_then(|id| NodeId::from_bytes(&id.try_into().ok()?).ok());
-        // A key that was revoked anywhere may be stolen.
-        let key = key.filter(|key| {
-            self.spaces.values().all(|space| {
-                space.replica.members.is_member(key) || !space.replica.members.ever_had(key, Rights::MANAGE)
-            })
-        });
-        if let (Some(key), Some(space)) = (key, self.spaces.get_mut(&id)) {
-            // If this fails, the space gets no recovery key until the user makes a new one.
-            let _ = space.add_recovery_key(&mut self.cx, key);
-            let named = self.cx.store.local(&[NAMED, self.cx.me.as_bytes()].concat()).unwrap_or_default();
-            self.cx.store.put_local(&[NAMED, id.as_bytes()].concat(), &named);
+/// Returns the spaces that this device manages. Fails if a key would not open all of them.
+fn spaces_for_recovery_key(cx: &Context, spaces: &Spaces) -> Result<Vec<SpaceId>, Problem> {
+    let managed: Vec<&Space> =
+        spaces.values().filter(|space| space.replica.members.may_invite(cx).is_ok()).collect();
+    // The key takes one step in the chain of managers, and the device that it admits another.
+    let is_last = |space: &&&Space| matches!(space.replica.members.managing_grant_of(&cx.me), Ok((_, ..2)));
+    let what = match managed.iter().find(is_last) {
+        Some(space) => {
+            format!("The right to manage `{}` was passed on too often for a new key.", space.name)
         }
-    }
-
-    /// Publishes the addresses of this node for the recovery keys of the spaces that it keeps.
-    pub(crate) fn publish_for_recovery(&mut self) {
-        let kept = self
-            .spaces
-            .values()
-            .filter(|space| space.keeps.is_some() && space.replica.members.is_member(&self.cx.me));
-        let keys = kept.flat_map(|space| {
-            space.replica.members.valid_recovery_keys().into_iter().rev().take(MOST_PUBLISHED)
-        });
-        self.discovery.publish_at(self.cx.now, keys.map(|key| meeting_point(&key)).collect());
-    }
-
-    /// Handles a device that shows a recovery key. It gets the control statements of each space
-    /// that the key manages, or only those of one.
-    pub(crate) fn on_recover(&mut self, peer: NodeId, only: Option<SpaceId>, proof: &[u8]) {
-        let Some(Peer { exporter, session, .. }) = self.peers.get(&peer) else { return };
-        let proof = Signed::<RecoveryProof>::from_bytes(proof).ok();
-        let key = proof.filter(|proof| proof.device == peer && proof.exporter == *exporter).map(|it| it.key);
-        let asked = self.spaces.values().filter(|space| only.is_none_or(|only| only == space.id));
-        let opened = asked
-            .filter(|space| key.is_some_and(|key| space.replica.members.managing_grant_of(&key).is_ok()));
-        let mut answer: Vec<Message> = opened.flat_map(|space| space.welcome("", &[])).collect();
-        if answer.is_empty() {
-            answer.push(Message::Refused { why: Refusal::Unknown, has_other_purpose: None });
+        None if managed.len() > RecoveryKey::MAX_SPACES => {
+            format!(
+                "This device manages more than the {} spaces that a key can name.",
+                RecoveryKey::MAX_SPACES
+            )
         }
-        answer.iter().for_each(|message| self.cx.send(*session, Lane::Control, message));
+        None => return Ok(managed.iter().map(|space| space.id).collect()),
+    };
+    Err(Problem::new(
+        ProblemCode::Forbidden,
+        what,
+        "Keep the key that you have, or make one on another device.",
+    ))
+}
+
+/// Admits the newest recovery key to a new space.
+pub(crate) fn entrust_to_recovery_key(cx: &mut Context, spaces: &mut Spaces, id: SpaceId) {
+    let key = cx.store.local(KEPT).and_then(|id| NodeId::from_bytes(&id.try_into().ok()?).ok());
+    // A key that was revoked anywhere may be stolen.
+    let key = key.filter(|key| {
+        spaces.values().all(|space| {
+            space.replica.members.is_member(key) || !space.replica.members.ever_had(key, Rights::MANAGE)
+        })
+    });
+    if let (Some(key), Some(space)) = (key, spaces.get_mut(&id)) {
+        // If this fails, the space gets no recovery key until the user makes a new one.
+        let _ = space.add_recovery_key(cx, key);
+        let named = cx.store.local(&[NAMED, cx.me.as_bytes()].concat()).unwrap_or_default();
+        cx.store.put_local(&[NAMED, id.as_bytes()].concat(), &named);
     }
+}
+
+/// Publishes the addresses of this node for the recovery keys of the spaces that it keeps.
+pub(crate) fn publish_for_recovery(cx: &Context, spaces: &Spaces, discovery: &mut Discovery) {
+    let kept =
+        spaces.values().filter(|space| space.keeps.is_some() && space.replica.members.is_member(&cx.me));
+    let keys = kept
+        .flat_map(|space| space.replica.members.valid_recovery_keys().into_iter().rev().take(MOST_PUBLISHED));
+    discovery.publish_at(cx.now, keys.map(|key| meeting_point(&key)).collect());
+}
+
+/// Handles a device that shows a recovery key. It gets the control statements of each space
+/// that the key manages, or only those of one.
+pub(crate) fn on_recover(
+    cx: &mut Context,
+    spaces: &Spaces,
+    peers: &Peers,
+    peer: NodeId,
+    only: Option<SpaceId>,
+    proof: &[u8],
+) {
+    let Some(Peer { exporter, session, .. }) = peers.get(&peer) else { return };
+    let proof = Signed::<RecoveryProof>::from_bytes(proof).ok();
+    let key = proof.filter(|proof| proof.device == peer && proof.exporter == *exporter).map(|it| it.key);
+    let asked = spaces.values().filter(|space| only.is_none_or(|only| only == space.id));
+    let opened =
+        asked.filter(|space| key.is_some_and(|key| space.replica.members.managing_grant_of(&key).is_ok()));
+    let mut answer: Vec<Message> = opened.flat_map(|space| space.welcome("", &[])).collect();
+    if answer.is_empty() {
+        answer.push(Message::Refused { why: Refusal::Unknown, has_other_purpose: None });
+    }
+    answer.iter().for_each(|message| cx.send(*session, Lane::Control, message));
 }
 
 impl Space {

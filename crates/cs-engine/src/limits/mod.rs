@@ -18,8 +18,9 @@ use cs_transport::net::Rates;
 
 use crate::commands::{Answer, done};
 use crate::context::Context;
-use crate::node::Node;
+use crate::people::trust;
 use crate::space::files::fetch::WINDOW;
+use crate::spaces::Spaces;
 use cs_proto::api::{self, Direction, Finding, Level, Problem, ProblemCode, Reply, Times};
 use rules::{MAX_RULES, Rule, Rules};
 
@@ -78,66 +79,59 @@ impl Context {
     }
 }
 
-impl Node {
-    pub(crate) fn set_utc_offset(&mut self, seconds: i32) {
-        self.limits.utc_offset_s = seconds;
-        self.renew_limits();
-    }
-
-    pub(crate) fn set_metered(&mut self, is_metered: bool) {
-        self.limits.is_metered = is_metered;
-        self.mind_role();
-        self.renew_limits();
+impl Limits {
+    pub(crate) fn set_utc_offset(&mut self, cx: &mut Context, spaces: &mut Spaces, seconds: i32) {
+        self.utc_offset_s = seconds;
+        self.renew(cx, spaces);
     }
 
     /// Sets whether content is also exchanged on metered networks, for `limit metered`.
-    pub(crate) fn use_metered(&mut self, is_used: bool) -> Answer {
-        self.limits.rules.uses_metered = Some(is_used);
-        self.keep_limits();
+    pub(crate) fn use_metered(&mut self, cx: &mut Context, spaces: &mut Spaces, is_used: bool) -> Answer {
+        self.rules.uses_metered = Some(is_used);
+        self.save(cx, spaces);
         done(match is_used {
             true => "Content is also exchanged on metered networks.".to_owned(),
             false => "On metered networks, content waits.".to_owned(),
         })
     }
 
-    fn keep_limits(&mut self) {
-        let bytes = minicbor::to_vec(&self.limits.rules).expect("writing to a vector cannot fail");
-        self.cx.store.put_local(LIMITS, &bytes);
-        self.renew_limits();
+    fn save(&mut self, cx: &mut Context, spaces: &mut Spaces) {
+        let bytes = minicbor::to_vec(&self.rules).expect("writing to a vector cannot fail");
+        cx.store.put_local(LIMITS, &bytes);
+        self.renew(cx, spaces);
     }
 
     /// Applies the limits that hold now.
-    pub(crate) fn renew_limits(&mut self) {
-        let (cx, limits) = (&mut self.cx, &mut self.limits);
-        let left = limits.rules.changes_in(limits.ms_of_day(cx));
-        limits.renew_at = left.map(|ms| cx.now + Duration::from_millis(ms));
-        let minute = limits.minute(cx);
+    pub(crate) fn renew(&mut self, cx: &mut Context, spaces: &mut Spaces) {
+        let left = self.rules.changes_in(self.ms_of_day(cx));
+        self.renew_at = left.map(|ms| cx.now + Duration::from_millis(ms));
+        let minute = self.minute(cx);
         let [sending, receiving] = [Direction::Up, Direction::Down].map(|direction| {
-            let rates = limits.rules.rates(direction, minute);
-            if limits.waits() { Rates { all: Some(0), ..rates } } else { rates }
+            let rates = self.rules.rates(direction, minute);
+            if self.waits() { Rates { all: Some(0), ..rates } } else { rates }
         });
         if (&sending, &receiving) == (&cx.sending, &cx.receiving) {
             return;
         }
         let has_waited = cx.sending.all == Some(0);
         (cx.sending, cx.receiving) = (sending, receiving);
-        limits.is_new = true;
-        for space in self.spaces.values_mut().filter(|space| !space.paused) {
-            space.ask_for_chunks(&mut self.cx);
+        self.is_new = true;
+        for space in spaces.values_mut().filter(|space| !space.paused) {
+            space.ask_for_chunks(cx);
             if has_waited {
-                space.store_soon(self.cx.now);
+                space.store_soon(cx.now);
             }
         }
     }
 
-    pub(crate) fn take_rates(&mut self) -> Option<(Rates, Rates)> {
-        let is_new = std::mem::take(&mut self.limits.is_new);
-        is_new.then(|| (self.cx.sending.clone(), self.cx.receiving.clone()))
+    pub(crate) fn take_rates(&mut self, cx: &mut Context) -> Option<(Rates, Rates)> {
+        let is_new = std::mem::take(&mut self.is_new);
+        is_new.then(|| (cx.sending.clone(), cx.receiving.clone()))
     }
 
     /// Reports a metered network, for `doctor`.
     pub(crate) fn metered_finding(&self) -> Option<Finding> {
-        self.limits.waits().then(|| Finding {
+        self.waits().then(|| Finding {
             level: Level::Waiting,
             subject: "net".to_owned(),
             finding: "This network is metered, so the content of files waits for another one.".to_owned(),
@@ -146,24 +140,26 @@ impl Node {
     }
 
     /// Lists the limits, for `limit`.
-    pub(crate) fn list_limits(&self) -> Reply {
-        let minute = self.limits.minute(&self.cx);
+    pub(crate) fn list(&self, cx: &Context) -> Reply {
+        let minute = self.minute(cx);
         let limit = |rule: &Rule| {
             let device = rule.device();
             let id = device.map(|device| device.to_string());
             let mut limit = api::Limit::new(rule.direction(), rule.rate, rule.times(), id);
-            limit.name = device.and_then(|device| self.cx.name_of(&device));
-            limit.active = self.limits.rules.is_active(rule, minute);
+            limit.name = device.and_then(|device| cx.name_of(&device));
+            limit.active = self.rules.is_active(rule, minute);
             limit
         };
-        let mut limits: Vec<api::Limit> = self.limits.rules.iter().map(limit).collect();
+        let mut limits: Vec<api::Limit> = self.rules.iter().map(limit).collect();
         limits.sort_by(|a, b| (a.direction, &a.device).cmp(&(b.direction, &b.device)));
-        Reply::Limits { limits, is_metered: self.limits.is_metered, waits: self.limits.waits() }
+        Reply::Limits { limits, is_metered: self.is_metered, waits: self.waits() }
     }
 
     /// Sets or removes a limit, for `limit up` and `limit down`.
-    pub(crate) fn set_limit(
+    pub(crate) fn set(
         &mut self,
+        cx: &mut Context,
+        spaces: &mut Spaces,
         direction: Direction,
         rate: Option<u64>,
         times: Option<Times>,
@@ -176,16 +172,17 @@ impl Node {
                 "Choose a higher rate, or stop the sync for some time: `cosync pause 2h`.",
             ));
         }
-        let device = device.map(|device| self.device(None, device, &self.cx.petnames())).transpose()?;
-        if !self.limits.rules.set(Rule::new(direction, rate, times, device)) {
+        let device =
+            device.map(|device| trust::find_device(cx, spaces, None, device, &cx.petnames())).transpose()?;
+        if !self.rules.set(Rule::new(direction, rate, times, device)) {
             return Err(Problem::new(
                 ProblemCode::Usage,
                 format!("There are {MAX_RULES} limits already."),
                 "Remove those that you do not need: `cosync limit` lists them, `cosync limit up none` removes.",
             ));
         }
-        self.keep_limits();
-        Ok(self.list_limits())
+        self.save(cx, spaces);
+        Ok(self.list(cx))
     }
 }
 

@@ -17,8 +17,10 @@ use cs_transport::wire::Lane;
 use crate::archive::Archive;
 use crate::commands::Answer;
 use crate::context::Context;
-use crate::node::Node;
+use crate::peers::Peers;
+use crate::people::trust;
 use crate::ports::{CommandId, Event, Output, Severity};
+use crate::spaces::Spaces;
 use cs_proto::api::{LogLine, Logs, Problem, ProblemCode, Reply};
 use cs_proto::build;
 use cs_proto::wire::{ABILITY_LOGS, MAX_LINES, Message, Noted};
@@ -98,12 +100,12 @@ impl Journal {
 
 /// A `logs` command that waits for other devices, and the lines so far.
 #[derive(Debug)]
-pub(crate) struct Gathering {
+struct Gathering {
     command: CommandId,
     only: Option<String>,
     logs: Logs,
     waiting: BTreeSet<(NodeId, SpaceId)>,
-    pub(crate) until: Duration,
+    until: Duration,
 }
 
 impl Gathering {
@@ -130,10 +132,23 @@ impl Gathering {
     }
 }
 
-impl Node {
+/// The `logs` commands that wait for other devices.
+#[derive(Default)]
+pub(crate) struct Gatherings {
+    open: Vec<Gathering>,
+}
+
+impl Gatherings {
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        self.open.iter().map(|gathering| gathering.until).min()
+    }
+
     /// Handles the command `logs`. `None` means that the answer follows as an output.
     pub(crate) fn logs(
         &mut self,
+        cx: &mut Context,
+        spaces: &Spaces,
+        peers: &Peers,
         command: CommandId,
         (since_s, level): (Option<u64>, Option<&str>),
         (all, device): (bool, Option<String>),
@@ -142,82 +157,50 @@ impl Node {
             let what = format!("There is no level `{}`.", level.unwrap_or_default());
             return Some(Err(Problem::new(ProblemCode::Usage, what, "Say `info`, `warn` or `error`.")));
         };
-        let since_ms =
-            since_s.map_or(0, |since_s| self.cx.unix_ms().saturating_sub(since_s.saturating_mul(1000)));
-        let me = self.cx.me.to_string();
-        let own = self.cx.journal.since(since_ms, severity);
+        let since_ms = since_s.map_or(0, |since_s| cx.unix_ms().saturating_sub(since_s.saturating_mul(1000)));
+        let me = cx.me.to_string();
+        let own = cx.journal.since(since_ms, severity);
         let own = own.map(|line| {
-            let space = line.space.and_then(|id| self.spaces.get(&id));
+            let space = line.space.and_then(|id| spaces.get(&id));
             let text = space.map_or(line.text.clone(), |space| format!("{}: {}", space.name, line.text));
             LogLine::new(line.unix_ms, line.severity.name(), &me, &text)
         });
         let logs = build!(Logs { lines: own.collect() });
-        let until = self.cx.now + PATIENCE;
+        let until = cx.now + PATIENCE;
         let mut gathering = Gathering { command, only: device, logs, waiting: BTreeSet::new(), until };
         if all || gathering.only.is_some() {
-            gathering.waiting = self.ask_for_logs(since_ms, severity);
+            gathering.waiting = ask_for_logs(cx, spaces, since_ms, severity);
             gathering.logs.asked = gathering.silent_devices();
         }
-        let named =
-            gathering.only.as_ref().and_then(|only| self.device(None, only, &self.cx.petnames()).ok());
+        let named = gathering
+            .only
+            .as_ref()
+            .and_then(|only| trust::find_device(cx, spaces, None, only, &cx.petnames()).ok());
         let is_asked = |device: &NodeId| gathering.waiting.iter().any(|(peer, _)| peer == device);
-        if let Some(device) = named.filter(|device| *device != self.cx.me && !is_asked(device)) {
-            let (code, why) = match self.peers.contains_key(&device) {
+        if let Some(device) = named.filter(|device| *device != cx.me && !is_asked(device)) {
+            let (code, why) = match peers.contains_key(&device) {
                 true => (ProblemCode::Forbidden, "does not show its log to this device"),
                 false => (ProblemCode::Unreachable, "is not connected"),
             };
             let hint = "Logs come from connected devices that are yours, or are in a space that you manage.";
-            return Some(Err(Problem::new(code, format!("{} {why}.", self.cx.called(&device)), hint)));
+            return Some(Err(Problem::new(code, format!("{} {why}.", cx.called(&device)), hint)));
         }
-        self.gatherings.push(gathering);
-        self.end_gatherings();
+        self.open.push(gathering);
+        self.handle_timeout(cx, spaces);
         None
     }
 
-    /// Asks this person's devices, and all devices in the spaces that this device manages.
-    fn ask_for_logs(&mut self, since_ms: u64, severity: Severity) -> BTreeSet<(NodeId, SpaceId)> {
-        let mut asked = BTreeSet::new();
-        for space in self.spaces.values() {
-            let manages = space.replica.members.rights_of(&self.cx, &self.cx.me).contains(Rights::MANAGE);
-            let may_ask = |peer: &NodeId| manages || self.is_same_person(peer);
-            let links = space.links.iter().filter(|(_, link)| link.can(ABILITY_LOGS));
-            asked.extend(links.map(|(peer, _)| *peer).filter(may_ask).map(|peer| (peer, space.id)));
-        }
-        for (peer, space) in &asked {
-            let ask = Message::AskLogs { space: (*space).into(), since_ms, severity: severity as u8 };
-            self.spaces[space].links.send(&mut self.cx, *peer, Lane::Normal, &ask);
-        }
-        asked
-    }
-
-    fn is_same_person(&self, peer: &NodeId) -> bool {
-        let people = self.web_of_trust();
-        let person = |node: &NodeId| people.people().speaks_for(node, self.cx.unix_ms());
-        person(peer).is_some_and(|person_of_peer| person(&self.cx.me) == Some(person_of_peer))
-    }
-
-    /// Sends a member the lines of this device that it may read.
-    pub(crate) fn on_ask_logs(&mut self, peer: NodeId, id: SpaceId, since_ms: u64, severity: u8) {
-        let is_own = self.is_same_person(&peer);
-        let Some(space) = self.spaces.get(&id) else { return };
-        let manages = space.links.get(&peer).is_some_and(|link| link.rights.contains(Rights::MANAGE));
-        let is_for_them = |line: &&Line| is_own || manages && line.space == Some(id);
-        let severity = Severity::numbered(severity);
-        let lines = self.cx.journal.since(since_ms, severity).filter(is_for_them);
-        let noted = |line: &Line| Noted {
-            unix_ms: line.unix_ms,
-            severity: line.severity as u8,
-            text: line.text.clone(),
-        };
-        let mut lines: Vec<Noted> = lines.map(noted).collect();
-        let lines = lines.split_off(lines.len().saturating_sub(MAX_LINES));
-        space.links.send(&mut self.cx, peer, Lane::Normal, &Message::Logs { space: id.into(), lines });
-    }
-
     /// Takes the lines of a member. Lines that this device did not ask for are ignored.
-    pub(crate) fn on_logs(&mut self, peer: NodeId, space: SpaceId, lines: &[Noted]) {
+    pub(crate) fn on_logs(
+        &mut self,
+        cx: &mut Context,
+        spaces: &Spaces,
+        peer: NodeId,
+        space: SpaceId,
+        lines: &[Noted],
+    ) {
         let device = peer.to_string();
-        for gathering in &mut self.gatherings {
+        for gathering in &mut self.open {
             if gathering.waiting.remove(&(peer, space)) {
                 let line = |noted: &Noted| {
                     LogLine::new(
@@ -230,38 +213,89 @@ impl Node {
                 gathering.logs.lines.extend(lines.iter().map(line));
             }
         }
-        self.end_gatherings();
+        self.handle_timeout(cx, spaces);
     }
 
     /// Answers the commands for which all devices have answered, or whose time is over.
-    pub(crate) fn end_gatherings(&mut self) {
-        let now = self.cx.now;
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context, spaces: &Spaces) {
+        let now = cx.now;
         let is_over = |gathering: &mut Gathering| gathering.waiting.is_empty() || gathering.until <= now;
-        let over: Vec<Gathering> = self.gatherings.extract_if(.., is_over).collect();
+        let over: Vec<Gathering> = self.open.extract_if(.., is_over).collect();
         if over.is_empty() {
             return;
         }
-        let names = self.names_by_id();
+        let names = names_by_id(cx, spaces);
         for gathering in over {
             let only = gathering.only.clone();
-            let (id, mut logs) = (gathering.command, gathering.finish(&self.cx));
+            let (id, mut logs) = (gathering.command, gathering.finish(cx));
             for line in &mut logs.lines {
                 names.iter().for_each(|(id, name)| line.text = line.text.replace(id, name));
             }
             let result = match only.filter(|_| logs.lines.is_empty()) {
                 // Fails if no device has that name.
-                Some(only) => self.device(None, &only, &self.cx.petnames()).map(|_| Reply::Logs(logs)),
+                Some(only) => {
+                    trust::find_device(cx, spaces, None, &only, &cx.petnames()).map(|_| Reply::Logs(logs))
+                }
                 None => Ok(Reply::Logs(logs)),
             };
-            self.cx.push(Output::Answer { id, result });
+            cx.push(Output::Answer { id, result });
         }
     }
+}
 
-    /// Returns the names of all members, by the short form of their IDs that log lines use. The
-    /// lines themselves have no names: other devices must not learn the user's name for a device.
-    fn names_by_id(&self) -> BTreeMap<String, String> {
-        let members = self.spaces.values().flat_map(|space| space.replica.members.graph.members());
-        let named = |(who, _): (NodeId, Rights)| Some((who.short().to_string(), self.cx.name_of(&who)?));
-        members.filter_map(named).collect()
+/// Asks this person's devices, and all devices in the spaces that this device manages.
+fn ask_for_logs(
+    cx: &mut Context,
+    spaces: &Spaces,
+    since_ms: u64,
+    severity: Severity,
+) -> BTreeSet<(NodeId, SpaceId)> {
+    let mut asked = BTreeSet::new();
+    for space in spaces.values() {
+        let manages = space.replica.members.rights_of(cx, &cx.me).contains(Rights::MANAGE);
+        let may_ask = |peer: &NodeId| manages || is_same_person(cx, spaces, peer);
+        let links = space.links.iter().filter(|(_, link)| link.can(ABILITY_LOGS));
+        asked.extend(links.map(|(peer, _)| *peer).filter(may_ask).map(|peer| (peer, space.id)));
     }
+    for (peer, space) in &asked {
+        let ask = Message::AskLogs { space: (*space).into(), since_ms, severity: severity as u8 };
+        spaces[space].links.send(cx, *peer, Lane::Normal, &ask);
+    }
+    asked
+}
+
+fn is_same_person(cx: &Context, spaces: &Spaces, peer: &NodeId) -> bool {
+    let people = trust::web_of_trust(cx, spaces);
+    let person = |node: &NodeId| people.people().speaks_for(node, cx.unix_ms());
+    person(peer).is_some_and(|person_of_peer| person(&cx.me) == Some(person_of_peer))
+}
+
+/// Sends a member the lines of this device that it may read.
+pub(crate) fn on_ask_logs(
+    cx: &mut Context,
+    spaces: &Spaces,
+    peer: NodeId,
+    id: SpaceId,
+    since_ms: u64,
+    severity: u8,
+) {
+    let is_own = is_same_person(cx, spaces, &peer);
+    let Some(space) = spaces.get(&id) else { return };
+    let manages = space.links.get(&peer).is_some_and(|link| link.rights.contains(Rights::MANAGE));
+    let is_for_them = |line: &&Line| is_own || manages && line.space == Some(id);
+    let severity = Severity::numbered(severity);
+    let lines = cx.journal.since(since_ms, severity).filter(is_for_them);
+    let noted =
+        |line: &Line| Noted { unix_ms: line.unix_ms, severity: line.severity as u8, text: line.text.clone() };
+    let mut lines: Vec<Noted> = lines.map(noted).collect();
+    let lines = lines.split_off(lines.len().saturating_sub(MAX_LINES));
+    space.links.send(cx, peer, Lane::Normal, &Message::Logs { space: id.into(), lines });
+}
+
+/// Returns the names of all members, by the short form of their IDs that log lines use. The
+/// lines themselves have no names: other devices must not learn the user's name for a device.
+fn names_by_id(cx: &Context, spaces: &Spaces) -> BTreeMap<String, String> {
+    let members = spaces.values().flat_map(|space| space.replica.members.graph.members());
+    let named = |(who, _): (NodeId, Rights)| Some((who.short().to_string(), cx.name_of(&who)?));
+    members.filter_map(named).collect()
 }

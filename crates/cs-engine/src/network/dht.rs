@@ -8,8 +8,9 @@ use cs_dht::{Effort, Event, Key, LookupId, Mode, Outcome, ProviderRecord, Refuse
 use crate::commands::{Answer, counted};
 use crate::context::Context;
 use crate::network::discovery::Discovery;
-use crate::node::Node;
+use crate::people::trust;
 use crate::ports::{CommandId, Output};
+use crate::spaces::Spaces;
 use cs_proto::api::{
     DhtAsk, DhtFound, DhtLookup, DhtRecord, DhtStep, DhtView, Finding, Level, Problem, ProblemCode, Reply,
 };
@@ -59,30 +60,36 @@ impl Asked {
     }
 }
 
-impl Node {
+impl Discovery {
     /// Starts the lookup for a `cosync dht` command. Returns a problem if it cannot start. `None`
     /// means that the answer follows.
-    pub(crate) fn ask_dht(&mut self, id: CommandId, ask: &DhtAsk) -> Option<Answer> {
-        match self.begin_asking(ask) {
+    pub(crate) fn ask_dht(
+        &mut self,
+        cx: &Context,
+        spaces: &Spaces,
+        id: CommandId,
+        ask: &DhtAsk,
+    ) -> Option<Answer> {
+        match self.begin_asking(cx, spaces, ask) {
             Ok(lookup) => {
-                self.discovery.asked.commands.insert(lookup, id);
+                self.asked.commands.insert(lookup, id);
                 None
             }
             Err(problem) => Some(Err(problem)),
         }
     }
 
-    fn begin_asking(&mut self, ask: &DhtAsk) -> Result<LookupId, Problem> {
+    fn begin_asking(&mut self, cx: &Context, spaces: &Spaces, ask: &DhtAsk) -> Result<LookupId, Problem> {
         let sought = match ask {
             DhtAsk::Find { node } => {
-                let found = self.device(None, node, &self.cx.petnames());
+                let found = trust::find_device(cx, spaces, None, node, &cx.petnames());
                 Some(found.map_err(|_| {
                     usage("No device here has this name, and it is not an ID: `cosync id` prints one, of 52 characters.")
                 })?)
             }
             _ => None,
         };
-        let (now, dht) = (self.cx.now, &mut self.discovery.dht);
+        let (now, dht) = (cx.now, &mut self.dht);
         let begun = match ask {
             DhtAsk::Find { .. } => dht.find_peer(now, sought.expect("found above")),
             DhtAsk::Providers { key } => dht.find_providers(now, key_of(key)?),
@@ -104,7 +111,7 @@ impl Node {
 
     /// Returns the state of the DHT, for `net`.
     pub(crate) fn dht_view(&self) -> DhtView {
-        let dht = &self.discovery.dht;
+        let dht = &self.dht;
         let (counters, (records, bytes)) = (dht.counters(), dht.records_held());
         DhtView {
             table: dht.table_len() as u64,
@@ -119,7 +126,7 @@ impl Node {
             asked: counters.requests_sent,
             unanswered: counters.lost,
             served: counters.requests_served,
-            lookups: self.discovery.asked.lookups(),
+            lookups: self.asked.lookups(),
         }
     }
 }

@@ -119,8 +119,13 @@ impl Node {
         Net {
             holders: holders.collect(),
             network: self.discovery.public.count(self.cx.now),
-            serves: self.peers.keys().filter(|peer| self.serves(peer)).map(ToString::to_string).collect(),
-            role: self.role_name().to_owned(),
+            serves: self
+                .peers
+                .keys()
+                .filter(|peer| self.serving.serves(&self.discovery, peer))
+                .map(ToString::to_string)
+                .collect(),
+            role: self.serving.role_name(&self.discovery).to_owned(),
             reachable: !self.discovery.hubs.hidden || self.network.is_open(),
             mapping: mapping_name(*mapping).to_owned(),
             filtering: filtering_name(*filtering).to_owned(),
@@ -143,7 +148,7 @@ impl Node {
                 .collect(),
             hubs: hubs.collect(),
             sessions: sessions.collect(),
-            dht: self.dht_view(),
+            dht: self.discovery.dht_view(),
         }
     }
 

@@ -11,6 +11,7 @@ use std::net::SocketAddr;
 use cs_identity::NodeId;
 use cs_transport::mapping::is_global;
 
+use crate::network::discovery::Discovery;
 use crate::node::Node;
 
 /// The state of this node as a hub for members.
@@ -59,14 +60,22 @@ impl Node {
         }
     }
 
+    pub(crate) fn set_metered(&mut self, is_metered: bool) {
+        self.limits.is_metered = is_metered;
+        self.mind_role();
+        self.limits.renew(&mut self.cx, &mut self.spaces);
+    }
+}
+
+impl Serving {
     /// Whether a peer may use this node as its hub.
-    pub(crate) fn serves(&self, peer: &NodeId) -> bool {
-        self.discovery.serves || self.serving.members.contains(peer)
+    pub(crate) fn serves(&self, discovery: &Discovery, peer: &NodeId) -> bool {
+        discovery.serves || self.members.contains(peer)
     }
 
     /// Returns the role of this node, as `net` shows it.
-    pub(crate) fn role_name(&self) -> &'static str {
-        match (self.discovery.serves, self.serving.members.is_empty()) {
+    pub(crate) fn role_name(&self, discovery: &Discovery) -> &'static str {
+        match (discovery.serves, self.members.is_empty()) {
             (true, _) => "hub",
             (false, false) => "hub-for-members",
             (false, true) => "member",

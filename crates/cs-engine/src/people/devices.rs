@@ -15,193 +15,190 @@ use cs_identity::{NodeId, SecretKey, Signable, Signature, Signed};
 use data_encoding::HEXLOWER;
 
 use crate::commands::{Answer, done};
-use crate::node::Node;
+use crate::context::Context;
+use crate::people::trust;
+use crate::spaces::Spaces;
 use cs_proto::api::{Device, Problem, ProblemCode, Reply};
 
 /// The key in the store for the log of this device's person.
 const PERSON: &[u8] = b"person";
 
-impl Node {
-    /// Returns the devices of the person that this device belongs to, for `device`.
-    pub(crate) fn devices(&self) -> Answer {
-        let (person, state) = self.own_person();
-        let is_frozen = state.as_ref().is_some_and(|state| state.is_frozen);
-        Ok(Reply::Devices { person: person.to_string(), is_frozen, devices: self.listed(state.as_ref()) })
-    }
+/// Returns the devices of the person that this device belongs to, for `device`.
+pub(crate) fn devices(cx: &Context, spaces: &Spaces) -> Answer {
+    let (person, state) = own_person(cx, spaces);
+    let is_frozen = state.as_ref().is_some_and(|state| state.is_frozen);
+    Ok(Reply::Devices { person: person.to_string(), is_frozen, devices: listed(cx, state.as_ref()) })
+}
 
-    /// Returns the person that this device belongs to, and all devices of that person.
-    pub(crate) fn own_devices(&self) -> (NodeId, BTreeSet<NodeId>) {
-        let (person, state) = self.own_person();
-        let state = state.iter().filter(|state| !state.is_frozen);
-        let devices =
-            state.flat_map(|state| state.certificates().map(|(one, _)| one.device).chain([state.primary]));
-        (person, devices.collect())
-    }
+/// Returns the person that this device belongs to, and all devices of that person.
+pub(crate) fn own_devices(cx: &Context, spaces: &Spaces) -> (NodeId, BTreeSet<NodeId>) {
+    let (person, state) = own_person(cx, spaces);
+    let state = state.iter().filter(|state| !state.is_frozen);
+    let devices =
+        state.flat_map(|state| state.certificates().map(|(one, _)| one.device).chain([state.primary]));
+    (person, devices.collect())
+}
 
-    fn own_person(&self) -> (NodeId, Option<PersonState>) {
-        let person = self.web_of_trust().people().speaks_for(&self.cx.me, self.cx.unix_ms());
-        let person = person.unwrap_or(self.cx.me);
-        (person, self.log_of(&person).map(|log| log.state()))
-    }
+fn own_person(cx: &Context, spaces: &Spaces) -> (NodeId, Option<PersonState>) {
+    let person = trust::web_of_trust(cx, spaces).people().speaks_for(&cx.me, cx.unix_ms());
+    let person = person.unwrap_or(cx.me);
+    (person, log_of(cx, spaces, &person).map(|log| log.state()))
+}
 
-    /// Returns the log of this device's person, to add a statement. `None` if there is no log yet.
-    fn own_log(&self) -> Result<Option<PersonLog>, Problem> {
-        let (person, state) = self.own_person();
-        match state.filter(|state| state.primary != self.cx.me) {
-            Some(state) => Err(wrong(
-                &format!("Only {} can add and remove your devices.", self.cx.called(&state.primary)),
-                "Run the command there. If that device is lost, run `cosync device recover` here.",
-            )),
-            None => Ok(self.log_of(&person)),
+/// Returns the log of this device's person, to add a statement. `None` if there is no log yet.
+fn own_log(cx: &Context, spaces: &Spaces) -> Result<Option<PersonLog>, Problem> {
+    let (person, state) = own_person(cx, spaces);
+    match state.filter(|state| state.primary != cx.me) {
+        Some(state) => Err(wrong(
+            &format!("Only {} can add and remove your devices.", cx.called(&state.primary)),
+            "Run the command there. If that device is lost, run `cosync device recover` here.",
+        )),
+        None => Ok(log_of(cx, spaces, &person)),
+    }
+}
+
+fn listed(cx: &Context, state: Option<&PersonState>) -> Vec<Device> {
+    let device = |node: NodeId, label: &str, speaks| Device {
+        node: node.to_string(),
+        label: if label.is_empty() { cx.name_of(&node).unwrap_or_default() } else { label.to_owned() },
+        me: node == cx.me,
+        speaks,
+    };
+    let Some(state) = state else { return vec![device(cx.me, "", true)] };
+    let certified = state.certificates().map(|(one, _)| device(one.device, &one.label, false));
+    std::iter::once(device(state.primary, "", true)).chain(certified).collect()
+}
+
+/// Signs this device's consent to belong to a person, for `device consent`.
+pub(crate) fn consent(cx: &Context, person: &str) -> Answer {
+    let person: NodeId = parse(person)?;
+    let consent = Consent::sign(&cx.secret, &person);
+    Ok(Reply::Consent { consent: HEXLOWER.encode(consent.signature().as_bytes()) })
+}
+
+/// Certifies a device that has consented, for `device add`. The first call creates the person's
+/// log, and also returns a recovery key.
+pub(crate) fn add_device(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    node: &str,
+    label: String,
+    consent: &str,
+) -> Answer {
+    let device: NodeId = parse(node)?;
+    let bytes = HEXLOWER.decode(consent.trim().as_bytes()).ok();
+    let bytes: Option<[u8; Signature::LEN]> = bytes.and_then(|bytes| bytes.try_into().ok());
+    let Some(bytes) = bytes else { return Err(wrong("This consent is not valid.", CONSENT_HINT)) };
+    let consent = Consent::from_signature(Signature::from_bytes(bytes));
+    let (mut log, recovery) = match own_log(cx, spaces)? {
+        Some(log) => (log, None),
+        None => found(cx)?,
+    };
+    let until_ms = u64::MAX;
+    let action = PersonAction::Certify(Certificate { device, label, until_ms, consent });
+    let draft = log.next_draft(action, cx.unix_ms());
+    say(cx, &mut log, draft)?;
+    keep_and_tell(cx, spaces, &log)?;
+    Ok(Reply::Recovery { message: format!("{} is a device of yours.", cx.called(&device)), recovery })
+}
+
+/// Withdraws the certificate of a device, for `device remove`.
+pub(crate) fn remove_device(cx: &mut Context, spaces: &mut Spaces, node: &str) -> Answer {
+    let Some(mut log) = own_log(cx, spaces)? else {
+        return Err(wrong("This device cannot remove others: none was added here.", LIST_HINT));
+    };
+    let fits = |one: &&Certificate| one.device.to_string().starts_with(node) || one.label == node;
+    let state = log.state();
+    let mut found = state.certificates().map(|(one, _)| one).filter(fits);
+    let (Some(one), None) = (found.next(), found.next()) else {
+        return Err(wrong("That is not one of your devices.", LIST_HINT));
+    };
+    let draft = log.next_draft(PersonAction::Withdraw { device: one.device }, cx.unix_ms());
+    say(cx, &mut log, draft)?;
+    keep_and_tell(cx, spaces, &log)?;
+    done(format!(
+        "{} is no longer your device. `cosync revoke` takes away its access.",
+        cx.called(&one.device)
+    ))
+}
+
+/// Makes this device speak for a person, for `device recover`. The device that did so before
+/// can no longer do it.
+pub(crate) fn recover(cx: &mut Context, spaces: &mut Spaces, person: &str, key: &str) -> Answer {
+    let person: NodeId = parse(person)?;
+    let seed = HEXLOWER.decode(key.trim().as_bytes()).ok();
+    let seed: Option<[u8; 32]> = seed.and_then(|bytes| bytes.try_into().ok());
+    let (Some(seed), Some(mut log)) = (seed, log_of(cx, spaces, &person)) else {
+        return Err(wrong("No person known here has this key.", "First join a space of that person."));
+    };
+    let kept = SecretKey::from_bytes(seed);
+    // The recovery key takes over first. Then it hands over to this device, which names the
+    // hash of a new recovery key in its statement.
+    let over = log.succession(kept.node_id(), Some(Commitment::to(&cx.me)), None);
+    let draft = log.next_draft(over, cx.unix_ms());
+    sign_into(&mut log, &kept, draft)?;
+    let seed = cx.random();
+    let next = Commitment::to(&SecretKey::from_bytes(seed).node_id());
+    let on = log.succession(cx.me, Some(next), None);
+    let draft = log.next_draft(on, cx.unix_ms());
+    say(cx, &mut log, draft)?;
+    keep_and_tell(cx, spaces, &log)?;
+    let message = format!("This device now speaks for the person {}.", person.short());
+    Ok(Reply::Recovery { message, recovery: Some(HEXLOWER.encode(&seed)) })
+}
+
+fn found(cx: &mut Context) -> Result<(PersonLog, Option<String>), Problem> {
+    let seed = cx.random();
+    let next = Commitment::to(&SecretKey::from_bytes(seed).node_id());
+    let draft = PersonDraft::founding(Some(next), cx.unix_ms());
+    let founding = PersonStatement::sign(&cx.secret, draft).map_err(|_| refused())?;
+    let log = PersonLog::new(founding).map_err(|_| refused())?;
+    Ok((log, Some(HEXLOWER.encode(&seed))))
+}
+
+fn say(cx: &Context, log: &mut PersonLog, draft: PersonDraft) -> Result<(), Problem> {
+    sign_into(log, &cx.secret, draft)
+}
+
+/// Returns the log of a person, as far as this node or its spaces have it.
+fn log_of(cx: &Context, spaces: &Spaces, person: &NodeId) -> Option<PersonLog> {
+    let web = trust::web_of_trust(cx, spaces);
+    let mut log = web.people().log(person).cloned();
+    for statement in kept_statements(cx) {
+        match &mut log {
+            Some(log) => drop(log.insert(statement)),
+            None => log = PersonLog::new(statement).ok().filter(|log| log.person() == *person),
         }
     }
+    log
+}
 
-    fn listed(&self, state: Option<&PersonState>) -> Vec<Device> {
-        let device = |node: NodeId, label: &str, speaks| Device {
-            node: node.to_string(),
-            label: if label.is_empty() {
-                self.cx.name_of(&node).unwrap_or_default()
-            } else {
-                label.to_owned()
-            },
-            me: node == self.cx.me,
-            speaks,
-        };
-        let Some(state) = state else { return vec![device(self.cx.me, "", true)] };
-        let certified = state.certificates().map(|(one, _)| device(one.device, &one.label, false));
-        std::iter::once(device(state.primary, "", true)).chain(certified).collect()
+pub(crate) fn kept_statements(cx: &Context) -> Vec<Signed<PersonStatement>> {
+    let kept = cx.store.local(PERSON).unwrap_or_default();
+    let (mut rest, mut statements) = (&kept[..], Vec::new());
+    while let Ok(bytes) = take_bytes(&mut rest, PersonStatement::MAX_LEN + Signature::LEN) {
+        statements.extend(Signed::from_bytes(bytes));
     }
+    statements
+}
 
-    /// Signs this device's consent to belong to a person, for `device consent`.
-    pub(crate) fn consent(&self, person: &str) -> Answer {
-        let person: NodeId = parse(person)?;
-        let consent = Consent::sign(&self.cx.secret, &person);
-        Ok(Reply::Consent { consent: HEXLOWER.encode(consent.signature().as_bytes()) })
-    }
-
-    /// Certifies a device that has consented, for `device add`. The first call creates the person's
-    /// log, and also returns a recovery key.
-    pub(crate) fn add_device(&mut self, node: &str, label: String, consent: &str) -> Answer {
-        let device: NodeId = parse(node)?;
-        let bytes = HEXLOWER.decode(consent.trim().as_bytes()).ok();
-        let bytes: Option<[u8; Signature::LEN]> = bytes.and_then(|bytes| bytes.try_into().ok());
-        let Some(bytes) = bytes else { return Err(wrong("This consent is not valid.", CONSENT_HINT)) };
-        let consent = Consent::from_signature(Signature::from_bytes(bytes));
-        let (mut log, recovery) = match self.own_log()? {
-            Some(log) => (log, None),
-            None => self.found()?,
-        };
-        let until_ms = u64::MAX;
-        let action = PersonAction::Certify(Certificate { device, label, until_ms, consent });
-        let draft = log.next_draft(action, self.cx.unix_ms());
-        self.say(&mut log, draft)?;
-        self.keep_and_tell(&log)?;
-        Ok(Reply::Recovery {
-            message: format!("{} is a device of yours.", self.cx.called(&device)),
-            recovery,
-        })
-    }
-
-    /// Withdraws the certificate of a device, for `device remove`.
-    pub(crate) fn remove_device(&mut self, node: &str) -> Answer {
-        let Some(mut log) = self.own_log()? else {
-            return Err(wrong("This device cannot remove others: none was added here.", LIST_HINT));
-        };
-        let fits = |one: &&Certificate| one.device.to_string().starts_with(node) || one.label == node;
-        let state = log.state();
-        let mut found = state.certificates().map(|(one, _)| one).filter(fits);
-        let (Some(one), None) = (found.next(), found.next()) else {
-            return Err(wrong("That is not one of your devices.", LIST_HINT));
-        };
-        let draft = log.next_draft(PersonAction::Withdraw { device: one.device }, self.cx.unix_ms());
-        self.say(&mut log, draft)?;
-        self.keep_and_tell(&log)?;
-        done(format!(
-            "{} is no longer your device. `cosync revoke` takes away its access.",
-            self.cx.called(&one.device)
-        ))
-    }
-
-    /// Makes this device speak for a person, for `device recover`. The device that did so before
-    /// can no longer do it.
-    pub(crate) fn recover(&mut self, person: &str, key: &str) -> Answer {
-        let person: NodeId = parse(person)?;
-        let seed = HEXLOWER.decode(key.trim().as_bytes()).ok();
-        let seed: Option<[u8; 32]> = seed.and_then(|bytes| bytes.try_into().ok());
-        let (Some(seed), Some(mut log)) = (seed, self.log_of(&person)) else {
-            return Err(wrong("No person known here has this key.", "First join a space of that person."));
-        };
-        let kept = SecretKey::from_bytes(seed);
-        // The recovery key takes over first. Then it hands over to this device, which names the
-        // hash of a new recovery key in its statement.
-        let over = log.succession(kept.node_id(), Some(Commitment::to(&self.cx.me)), None);
-        let draft = log.next_draft(over, self.cx.unix_ms());
-        sign_into(&mut log, &kept, draft)?;
-        let seed = self.cx.random();
-        let next = Commitment::to(&SecretKey::from_bytes(seed).node_id());
-        let on = log.succession(self.cx.me, Some(next), None);
-        let draft = log.next_draft(on, self.cx.unix_ms());
-        self.say(&mut log, draft)?;
-        self.keep_and_tell(&log)?;
-        let message = format!("This device now speaks for the person {}.", person.short());
-        Ok(Reply::Recovery { message, recovery: Some(HEXLOWER.encode(&seed)) })
-    }
-
-    fn found(&mut self) -> Result<(PersonLog, Option<String>), Problem> {
-        let seed = self.cx.random();
-        let next = Commitment::to(&SecretKey::from_bytes(seed).node_id());
-        let draft = PersonDraft::founding(Some(next), self.cx.unix_ms());
-        let founding = PersonStatement::sign(&self.cx.secret, draft).map_err(|_| refused())?;
-        let log = PersonLog::new(founding).map_err(|_| refused())?;
-        Ok((log, Some(HEXLOWER.encode(&seed))))
-    }
-
-    fn say(&self, log: &mut PersonLog, draft: PersonDraft) -> Result<(), Problem> {
-        sign_into(log, &self.cx.secret, draft)
-    }
-
-    /// Returns the log of a person, as far as this node or its spaces have it.
-    fn log_of(&self, person: &NodeId) -> Option<PersonLog> {
-        let web = self.web_of_trust();
-        let mut log = web.people().log(person).cloned();
-        for statement in self.kept_statements() {
-            match &mut log {
-                Some(log) => drop(log.insert(statement)),
-                None => log = PersonLog::new(statement).ok().filter(|log| log.person() == *person),
+/// Stores the log, and publishes in each space the statements that the space lacks.
+fn keep_and_tell(cx: &mut Context, spaces: &mut Spaces, log: &PersonLog) -> Result<(), Problem> {
+    let mut bytes = Vec::new();
+    log.statements().for_each(|statement| put_bytes(&mut bytes, statement.bytes()));
+    cx.store.put_local(PERSON, &bytes);
+    for space in spaces.values_mut() {
+        for statement in log.statements() {
+            let action = statement.carried();
+            let is_there =
+                space.replica.members.graph.statements().any(|known| known.value().action == action);
+            // This device can publish only in spaces of which it is a member.
+            if !is_there && space.replica.members.graph.members().iter().any(|(member, _)| *member == cx.me) {
+                space.state(cx, action)?;
             }
         }
-        log
     }
-
-    pub(crate) fn kept_statements(&self) -> Vec<Signed<PersonStatement>> {
-        let kept = self.cx.store.local(PERSON).unwrap_or_default();
-        let (mut rest, mut statements) = (&kept[..], Vec::new());
-        while let Ok(bytes) = take_bytes(&mut rest, PersonStatement::MAX_LEN + Signature::LEN) {
-            statements.extend(Signed::from_bytes(bytes));
-        }
-        statements
-    }
-
-    /// Stores the log, and publishes in each space the statements that the space lacks.
-    fn keep_and_tell(&mut self, log: &PersonLog) -> Result<(), Problem> {
-        let mut bytes = Vec::new();
-        log.statements().for_each(|statement| put_bytes(&mut bytes, statement.bytes()));
-        self.cx.store.put_local(PERSON, &bytes);
-        for space in self.spaces.values_mut() {
-            for statement in log.statements() {
-                let action = statement.carried();
-                let is_there =
-                    space.replica.members.graph.statements().any(|known| known.value().action == action);
-                // This device can publish only in spaces of which it is a member.
-                if !is_there
-                    && space.replica.members.graph.members().iter().any(|(member, _)| *member == self.cx.me)
-                {
-                    space.state(&mut self.cx, action)?;
-                }
-            }
-        }
-        Ok(())
-    }
+    Ok(())
 }
 
 fn sign_into(log: &mut PersonLog, key: &SecretKey, draft: PersonDraft) -> Result<(), Problem> {

@@ -5,5 +5,5 @@
 //! - `claims` finds keys that two machines use.
 
 pub(crate) mod claims;
-mod devices;
-mod trust;
+pub(crate) mod devices;
+pub(crate) mod trust;

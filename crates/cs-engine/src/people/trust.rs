@@ -15,8 +15,12 @@ use cs_identity::{NodeId, Rights, SpaceId};
 
 use crate::commands::{Answer, done, not_found};
 use crate::context::Context;
-use crate::node::Node;
-use crate::space::{Link, Space};
+use crate::members::Members;
+use crate::people::claims::Claims;
+use crate::people::devices;
+use crate::space::Link;
+use crate::space::Links;
+use crate::spaces::Spaces;
 use cs_proto::api::{DeviceHolding, Keeper, Member, Problem, ProblemCode, RECOVERY_KEY, Reply, Trust};
 use cs_proto::wire::{DeviceName, MAX_IDS, MAX_NAME};
 
@@ -80,219 +84,205 @@ impl Context {
     }
 }
 
-impl Space {
-    /// Returns the names that members gave themselves and that a peer has not got yet.
-    pub(crate) fn untold_names(&mut self, cx: &Context, peer: &NodeId) -> Option<Vec<DeviceName>> {
-        let is_due =
-            |link: &&Link| link.rights.contains(Rights::READ) && link.told_names != Some(cx.names_heard);
-        let told = &self.links.get(peer).filter(is_due)?.named;
-        let others = self
-            .replica
-            .members
-            .members_without_spare_keys()
-            .filter(|(who, _)| who != peer && !told.contains(who));
-        let names: Vec<(NodeId, String)> =
-            others.filter_map(|(who, _)| Some((who, cx.own_name_of(&who)?))).take(MAX_IDS).collect();
-        let link = self.links.get_mut(peer)?;
-        link.told_names = Some(cx.names_heard);
-        link.named.extend(names.iter().map(|(who, _)| who));
-        Some(
-            names
-                .into_iter()
-                .map(|(who, name)| DeviceName { node: (*who.as_bytes()).into(), name })
-                .collect(),
-        )
-    }
+/// Returns the names that members gave themselves and that a peer has not got yet.
+pub(crate) fn untold_names(
+    cx: &Context,
+    members: &Members,
+    links: &mut Links,
+    peer: &NodeId,
+) -> Option<Vec<DeviceName>> {
+    let is_due = |link: &&Link| link.rights.contains(Rights::READ) && link.told_names != Some(cx.names_heard);
+    let told = &links.get(peer).filter(is_due)?.named;
+    let others = members.members_without_spare_keys().filter(|(who, _)| who != peer && !told.contains(who));
+    let names: Vec<(NodeId, String)> =
+        others.filter_map(|(who, _)| Some((who, cx.own_name_of(&who)?))).take(MAX_IDS).collect();
+    let link = links.get_mut(peer)?;
+    link.told_names = Some(cx.names_heard);
+    link.named.extend(names.iter().map(|(who, _)| who));
+    Some(names.into_iter().map(|(who, name)| DeviceName { node: (*who.as_bytes()).into(), name }).collect())
+}
 
-    /// Takes names that a peer passed on. Only members without a known name get one, since a name
-    /// from the member itself is more reliable.
-    pub(crate) fn hear_names(&self, cx: &mut Context, names: Vec<DeviceName>) {
-        for DeviceName { node, name } in names.into_iter().take(MAX_IDS) {
-            let who = NodeId::from_bytes(&node.0)
-                .ok()
-                .filter(|who| *who != cx.me && self.replica.members.is_member(who));
-            if let Some(who) = who.filter(|who| cx.own_name_of(who).is_none()) {
-                cx.hear_name(&who, &name);
-            }
+/// Takes names that a peer passed on. Only members without a known name get one, since a name
+/// from the member itself is more reliable.
+pub(crate) fn hear_names(cx: &mut Context, members: &Members, names: Vec<DeviceName>) {
+    for DeviceName { node, name } in names.into_iter().take(MAX_IDS) {
+        let who = NodeId::from_bytes(&node.0).ok().filter(|who| *who != cx.me && members.is_member(who));
+        if let Some(who) = who.filter(|who| cx.own_name_of(who).is_none()) {
+            cx.hear_name(&who, &name);
         }
     }
 }
 
-impl Node {
-    /// Returns the members of a space with their names, and whether they are trusted, for `who`.
-    pub(crate) fn who(&self, named: Option<&str>) -> Answer {
-        let id = self.find(named)?;
-        let (names, mut web) = (self.cx.petnames(), self.web_of_trust());
-        let mut members = self.spaces[&id].members(&self.cx);
-        let (warnings, keys) = (self.claims.warnings(), self.spaces[&id].replica.members.recovery_keys());
-        for member in &mut members {
-            if let Ok(node) = member.node.parse() {
-                describe(&self.cx, member, &node, &names, &mut web);
-                let is_key = keys.contains(&node);
-                member.called = self.cx.name_of(&node).or_else(|| is_key.then(|| RECOVERY_KEY.to_owned()));
-                let warning = warnings.get(&node).map(|&warning| warning.to_owned());
-                member.warning = member.warning.take().or(warning);
+/// Returns the members of a space with their names, and whether they are trusted, for `who`.
+pub(crate) fn who(cx: &Context, spaces: &Spaces, claims: &Claims, named: Option<&str>) -> Answer {
+    let id = spaces.find(named)?;
+    let (names, mut web) = (cx.petnames(), web_of_trust(cx, spaces));
+    let mut members = spaces[&id].members(cx);
+    let (warnings, keys) = (claims.warnings(), spaces[&id].replica.members.recovery_keys());
+    for member in &mut members {
+        if let Ok(node) = member.node.parse() {
+            describe(cx, member, &node, &names, &mut web);
+            let is_key = keys.contains(&node);
+            member.called = cx.name_of(&node).or_else(|| is_key.then(|| RECOVERY_KEY.to_owned()));
+            let warning = warnings.get(&node).map(|&warning| warning.to_owned());
+            member.warning = member.warning.take().or(warning);
+        }
+    }
+    name_devices(cx, members.iter_mut().filter_map(|member| member.has.as_mut()));
+    Ok(Reply::Members { members })
+}
+
+/// Adds the names of authors to a reply.
+pub(crate) fn name_authors(cx: &Context, reply: &mut Reply) {
+    let mut name = cx.namer();
+    match reply {
+        Reply::Entries { entries } => entries.iter_mut().for_each(|one| name(&one.author, &mut one.by)),
+        Reply::Log { entries } => entries.iter_mut().for_each(|one| name(&one.author, &mut one.by)),
+        Reply::Deletions { deletions } => deletions.iter_mut().for_each(|one| name(&one.author, &mut one.by)),
+        Reply::Conflicts { conflicts } => {
+            let versions = conflicts.iter_mut().flat_map(|conflict| &mut conflict.versions);
+            versions.for_each(|one| name(&one.author, &mut one.by));
+        }
+        Reply::Status(status) => status.peers.iter_mut().for_each(|one| name(&one.node, &mut one.name)),
+        _ => {}
+    }
+}
+
+/// Adds the names of devices.
+pub(crate) fn name_devices<'a>(cx: &Context, devices: impl Iterator<Item = &'a mut DeviceHolding>) {
+    let mut name = cx.namer();
+    devices.for_each(|device| name(&device.node, &mut device.name));
+}
+
+pub(crate) fn name_keepers(cx: &Context, keepers: &mut [Keeper]) {
+    let mut name = cx.namer();
+    keepers.iter_mut().for_each(|keeper| name(&keeper.node, &mut keeper.name));
+}
+
+/// Gives a device a name that only this device uses, or removes it. For `name`.
+pub(crate) fn set_petname(cx: &mut Context, spaces: &Spaces, node: &str, name: Option<&str>) -> Answer {
+    let mut names = cx.petnames();
+    let who = find_device(cx, spaces, None, node, &names)?;
+    let (before, given) = (cx.called(&who), names.name(&who).map(str::to_owned));
+    match name {
+        Some(name) => names.set(who, name).map_err(|error| refusal(name, error))?,
+        None => drop(names.remove(&who)),
+    }
+    let mut bytes = Vec::new();
+    names.encode(&mut bytes);
+    cx.store.put_local(PETNAMES, &bytes);
+    done(match name {
+        Some(name) => format!("{before} is called {name} on this device."),
+        None => match given {
+            Some(given) => {
+                let own = cx.called(&who);
+                format!("`{given}` is called {own} again. `cosync name {own} {given}` undoes this.")
             }
-        }
-        self.name_devices(members.iter_mut().filter_map(|member| member.has.as_mut()));
-        Ok(Reply::Members { members })
-    }
+            None => format!("{before} has no name from you: `cosync name {before} NAME` gives it one."),
+        },
+    })
+}
 
-    /// Adds the names of authors to a reply.
-    pub(crate) fn name_authors(&self, reply: &mut Reply) {
-        let mut name = self.cx.namer();
-        match reply {
-            Reply::Entries { entries } => entries.iter_mut().for_each(|one| name(&one.author, &mut one.by)),
-            Reply::Log { entries } => entries.iter_mut().for_each(|one| name(&one.author, &mut one.by)),
-            Reply::Deletions { deletions } => {
-                deletions.iter_mut().for_each(|one| name(&one.author, &mut one.by))
-            }
-            Reply::Conflicts { conflicts } => {
-                let versions = conflicts.iter_mut().flat_map(|conflict| &mut conflict.versions);
-                versions.for_each(|one| name(&one.author, &mut one.by));
-            }
-            Reply::Status(status) => status.peers.iter_mut().for_each(|one| name(&one.node, &mut one.name)),
-            _ => {}
+/// Vouches for a device, for `trust`. The members of all common spaces learn it.
+pub(crate) fn attest(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    named: Option<&str>,
+    node: &str,
+    trust: Trust,
+    name: Option<String>,
+) -> Answer {
+    let subject = find_device(cx, spaces, named, node, &cx.petnames())?;
+    if subject == cx.me {
+        return Err(Problem::new(
+            ProblemCode::Usage,
+            "This device cannot vouch for itself.",
+            "Run the command on another device of yours.",
+        ));
+    }
+    let web = web_of_trust(cx, spaces);
+    let said = web.said_by(&cx.me).filter(|one| one.subject == subject).last();
+    let attestation = Attestation {
+        issuer: cx.me,
+        subject,
+        claim: Attested::Person,
+        level: trust.into(),
+        seq: said.map_or(0, |said| said.seq + 1),
+        unix_ms: cx.unix_ms(),
+        until_ms: u64::MAX,
+        name,
+    };
+    let signed = Attestation::sign(&cx.secret, attestation).map_err(|_| {
+        let hint = "A name has 1 to 64 bytes, without control characters or doubled blanks.";
+        Problem::new(ProblemCode::Usage, "The attestation cannot be signed.", hint)
+    })?;
+    let shared: Vec<SpaceId> = match named {
+        Some(_) => vec![spaces.find(named)?],
+        None => {
+            spaces.values().filter(|s| is_member(&s.replica.members.graph, &subject)).map(|s| s.id).collect()
+        }
+    };
+    let mut told = 0;
+    for id in shared {
+        if let Some(space) = spaces.get_mut(&id) {
+            space.state(cx, signed.carried())?;
+            told += 1;
         }
     }
+    let what = if trust == Trust::Withdrawn { "No longer vouched for" } else { "Vouched for" };
+    done(format!(
+        "{what} {} in {}.",
+        cx.called(&subject),
+        if told == 1 { "one space".to_owned() } else { format!("{told} spaces") }
+    ))
+}
 
-    /// Adds the names of devices.
-    pub(crate) fn name_devices<'a>(&self, devices: impl Iterator<Item = &'a mut DeviceHolding>) {
-        let mut name = self.cx.namer();
-        devices.for_each(|device| name(&device.node, &mut device.name));
+/// Computes trust from all attestations in the spaces of this node. This device is the root.
+pub(crate) fn web_of_trust(cx: &Context, spaces: &Spaces) -> WebOfTrust {
+    let mut web = WebOfTrust::new(Policy::flow(), MAX_PEOPLE, MAX_ATTESTATIONS);
+    web.set_time(cx.unix_ms());
+    web.set_root(cx.me, true);
+    for statement in devices::kept_statements(cx) {
+        // The spaces may hold the same statements. They are added below.
+        let _ = web.insert_person(statement);
     }
-
-    pub(crate) fn name_keepers(&self, keepers: &mut [Keeper]) {
-        let mut name = self.cx.namer();
-        keepers.iter_mut().for_each(|keeper| name(&keeper.node, &mut keeper.name));
+    for space in spaces.values() {
+        web.gather(&space.replica.members.graph);
     }
+    web
+}
 
-    /// Gives a device a name that only this device uses, or removes it. For `name`.
-    pub(crate) fn set_petname(&mut self, node: &str, name: Option<&str>) -> Answer {
-        let mut names = self.cx.petnames();
-        let who = self.device(None, node, &names)?;
-        let (before, given) = (self.cx.called(&who), names.name(&who).map(str::to_owned));
-        match name {
-            Some(name) => names.set(who, name).map_err(|error| refusal(name, error))?,
-            None => drop(names.remove(&who)),
-        }
-        let mut bytes = Vec::new();
-        names.encode(&mut bytes);
-        self.cx.store.put_local(PETNAMES, &bytes);
-        done(match name {
-            Some(name) => format!("{before} is called {name} on this device."),
-            None => match given {
-                Some(given) => {
-                    let own = self.cx.called(&who);
-                    format!("`{given}` is called {own} again. `cosync name {own} {given}` undoes this.")
-                }
-                None => format!("{before} has no name from you: `cosync name {before} NAME` gives it one."),
-            },
-        })
+/// Returns the device that a name, an ID, or the beginning of a member's ID stands for.
+pub(crate) fn find_device(
+    cx: &Context,
+    spaces: &Spaces,
+    named: Option<&str>,
+    node: &str,
+    names: &Petnames,
+) -> Result<NodeId, Problem> {
+    if let Some(who) = names.find(node).or_else(|| node.parse().ok()) {
+        return Ok(who);
     }
-
-    /// Vouches for a device, for `trust`. The members of all common spaces learn it.
-    pub(crate) fn attest(
-        &mut self,
-        named: Option<&str>,
-        node: &str,
-        trust: Trust,
-        name: Option<String>,
-    ) -> Answer {
-        let subject = self.device(named, node, &self.cx.petnames())?;
-        if subject == self.cx.me {
-            return Err(Problem::new(
-                ProblemCode::Usage,
-                "This device cannot vouch for itself.",
-                "Run the command on another device of yours.",
-            ));
-        }
-        let web = self.web_of_trust();
-        let said = web.said_by(&self.cx.me).filter(|one| one.subject == subject).last();
-        let attestation = Attestation {
-            issuer: self.cx.me,
-            subject,
-            claim: Attested::Person,
-            level: trust.into(),
-            seq: said.map_or(0, |said| said.seq + 1),
-            unix_ms: self.cx.unix_ms(),
-            until_ms: u64::MAX,
-            name,
-        };
-        let signed = Attestation::sign(&self.cx.secret, attestation).map_err(|_| {
-            let hint = "A name has 1 to 64 bytes, without control characters or doubled blanks.";
-            Problem::new(ProblemCode::Usage, "The attestation cannot be signed.", hint)
-        })?;
-        let shared: Vec<SpaceId> = match named {
-            Some(_) => vec![self.find(named)?],
-            None => self
-                .spaces
-                .values()
-                .filter(|s| is_member(&s.replica.members.graph, &subject))
-                .map(|s| s.id)
-                .collect(),
-        };
-        let mut told = 0;
-        for id in shared {
-            if let Some(space) = self.spaces.get_mut(&id) {
-                space.state(&mut self.cx, signed.carried())?;
-                told += 1;
-            }
-        }
-        let what = if trust == Trust::Withdrawn { "No longer vouched for" } else { "Vouched for" };
-        done(format!(
-            "{what} {} in {}.",
-            self.cx.called(&subject),
-            if told == 1 { "one space".to_owned() } else { format!("{told} spaces") }
-        ))
-    }
-
-    /// Computes trust from all attestations in the spaces of this node. This device is the root.
-    pub(crate) fn web_of_trust(&self) -> WebOfTrust {
-        let mut web = WebOfTrust::new(Policy::flow(), MAX_PEOPLE, MAX_ATTESTATIONS);
-        web.set_time(self.cx.unix_ms());
-        web.set_root(self.cx.me, true);
-        for statement in self.kept_statements() {
-            // The spaces may hold the same statements. They are added below.
-            let _ = web.insert_person(statement);
-        }
-        for space in self.spaces.values() {
-            web.gather(&space.replica.members.graph);
-        }
-        web
-    }
-
-    /// Returns the device that a name, an ID, or the beginning of a member's ID stands for.
-    pub(crate) fn device(
-        &self,
-        named: Option<&str>,
-        node: &str,
-        names: &Petnames,
-    ) -> Result<NodeId, Problem> {
-        if let Some(who) = names.find(node).or_else(|| node.parse().ok()) {
-            return Ok(who);
-        }
-        let only = named.map(|_| self.find(named)).transpose()?;
-        let spaces = self.spaces.values().filter(|space| only.is_none_or(|only| only == space.id));
-        let fits = |who: &NodeId| !node.is_empty() && who.to_string().starts_with(node);
-        let all = spaces.flat_map(|space| space.replica.members.graph.members()).map(|(who, _)| who);
-        let (called, others): (Vec<NodeId>, Vec<NodeId>) =
-            all.partition(|who| self.cx.names_of(who).any(|name| name.eq_ignore_ascii_case(node)));
-        let mut members = if called.is_empty() { others.into_iter().filter(fits).collect() } else { called };
-        members.sort_unstable();
-        members.dedup();
-        match members[..] {
-            [who] => Ok(who),
-            [] => Err(not_found(
-                format!("No device here has the name or ID `{node}`."),
-                "`cosync who` lists the devices.",
-            )),
-            _ => Err(Problem::new(
-                ProblemCode::Usage,
-                format!("`{node}` means more than one device."),
-                "Give the beginning of its ID, which `cosync who` shows.",
-            )),
-        }
+    let only = named.map(|_| spaces.find(named)).transpose()?;
+    let spaces = spaces.values().filter(|space| only.is_none_or(|only| only == space.id));
+    let fits = |who: &NodeId| !node.is_empty() && who.to_string().starts_with(node);
+    let all = spaces.flat_map(|space| space.replica.members.graph.members()).map(|(who, _)| who);
+    let (called, others): (Vec<NodeId>, Vec<NodeId>) =
+        all.partition(|who| cx.names_of(who).any(|name| name.eq_ignore_ascii_case(node)));
+    let mut members = if called.is_empty() { others.into_iter().filter(fits).collect() } else { called };
+    members.sort_unstable();
+    members.dedup();
+    match members[..] {
+        [who] => Ok(who),
+        [] => Err(not_found(
+            format!("No device here has the name or ID `{node}`."),
+            "`cosync who` lists the devices.",
+        )),
+        _ => Err(Problem::new(
+            ProblemCode::Usage,
+            format!("`{node}` means more than one device."),
+            "Give the beginning of its ID, which `cosync who` shows.",
+        )),
     }
 }
 

@@ -7,6 +7,7 @@ use cs_identity::NodeId;
 
 use crate::context::Context;
 use crate::parts::interest::Interest;
+use crate::people::trust::hear_names;
 use crate::space::{Fault, Space, Summary};
 use cs_proto::wire::Message;
 
@@ -31,7 +32,7 @@ impl Space {
             }
             Message::Summary { control, operations, pending, scanning, holding, names, .. } => {
                 let is_member = self.links.get(&peer).is_some_and(|link| !link.rights.is_empty());
-                self.hear_names(cx, names.filter(|_| is_member).unwrap_or_default());
+                hear_names(cx, &self.replica.members, names.filter(|_| is_member).unwrap_or_default());
                 self.on_summary(cx, peer, Summary { control, operations, pending, scanning, holding });
             }
             Message::Reconcile { set, session, initiator, body, .. } => {

@@ -56,7 +56,7 @@ pub(crate) mod report;
 pub(crate) mod restored;
 pub(crate) mod scope;
 pub(crate) mod seen;
-mod settings;
+pub(crate) mod settings;
 mod signed_drafts;
 mod snapshots;
 pub(crate) mod spare_keys;

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use crate::commands::{Answer, done};
 use crate::context::Context;
-use crate::node::Node;
 use crate::space::{Fault, Space};
+use crate::spaces::Spaces;
 
 /// The key in the store for the stamp that the state directory had when the store was written.
 const STAMP: &[u8] = b"stamp";
@@ -28,46 +28,44 @@ const CAUTION_MS: u64 = 30 * 24 * 60 * 60 * 1000;
 pub(crate) const ADVICE: &str = "Start cosync on another device of the space, and let both connect. If all others \
                                  are gone for good, run `cosync device take-over`.";
 
-impl Node {
-    /// Compares the stamp that the state directory has at the start with the stored one. A copy of
-    /// the directory has another stamp.
-    pub(crate) fn check_stamp(&mut self, found: &[u8]) {
-        if self.cx.store.local(STAMP).is_none_or(|stored| stored == found) {
-            return;
-        }
-        for space in self.spaces.values_mut() {
-            let has_others = !space.knows_past(&self.cx);
-            space.set_restored(&mut self.cx, has_others);
-        }
+/// Compares the stamp that the state directory has at the start with the stored one. A copy of
+/// the directory has another stamp.
+pub(crate) fn check_stamp(cx: &mut Context, spaces: &mut Spaces, found: &[u8]) {
+    if cx.store.local(STAMP).is_none_or(|stored| stored == found) {
+        return;
     }
+    for space in spaces.values_mut() {
+        let has_others = !space.knows_past(cx);
+        space.set_restored(cx, has_others);
+    }
+}
 
-    /// Renews the stamp and stores it at once, or the next start would take the directory for a
-    /// copy. So the stamp stays as it is while the store cannot be written.
-    pub(crate) fn keep_stamp(&mut self, renew: impl FnOnce() -> Vec<u8>) {
-        if self.broken().is_none() && self.cx.store.commit().is_ok() {
-            self.cx.store.put_local(STAMP, &renew());
-            // If this fails, it is tried again before the next output.
-            let _ = self.cx.store.commit();
-        }
+/// Renews the stamp and stores it at once, or the next start would take the directory for a
+/// copy. So the stamp stays as it is while the store cannot be written.
+pub(crate) fn keep_stamp(cx: &mut Context, renew: impl FnOnce() -> Vec<u8>) {
+    if cx.store.broken().is_none() && cx.store.commit().is_ok() {
+        cx.store.put_local(STAMP, &renew());
+        // If this fails, it is tried again before the next output.
+        let _ = cx.store.commit();
     }
+}
 
-    /// Fails if this device may not sign statements in one of its spaces, since it was restored.
-    pub(crate) fn check_none_restored(&self) -> Result<(), Fault> {
-        self.spaces.values().try_for_each(Space::check_not_restored)
-    }
+/// Fails if this device may not sign statements in one of its spaces, since it was restored.
+pub(crate) fn check_none_restored(spaces: &Spaces) -> Result<(), Fault> {
+    spaces.values().try_for_each(Space::check_not_restored)
+}
 
-    /// Lets this device sign statements in all spaces, without waiting for another member.
-    pub(crate) fn take_over(&mut self) -> Answer {
-        if self.check_none_restored().is_ok() {
-            return done("This device does not wait for another one, so nothing was changed.".to_owned());
-        }
-        self.spaces.values_mut().for_each(|space| space.set_restored(&mut self.cx, false));
-        done(
-            "This device can invite and revoke again. If an old device comes back and knows of changes to members \
-             that the backup lacks, this one loses that right."
-                .to_owned(),
-        )
+/// Lets this device sign statements in all spaces, without waiting for another member.
+pub(crate) fn take_over(cx: &mut Context, spaces: &mut Spaces) -> Answer {
+    if check_none_restored(spaces).is_ok() {
+        return done("This device does not wait for another one, so nothing was changed.".to_owned());
     }
+    spaces.values_mut().for_each(|space| space.set_restored(cx, false));
+    done(
+        "This device can invite and revoke again. If an old device comes back and knows of changes to members \
+         that the backup lacks, this one loses that right."
+            .to_owned(),
+    )
 }
 
 impl Space {

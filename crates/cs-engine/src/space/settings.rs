@@ -9,10 +9,10 @@ use minicbor::{Decode, Encode};
 use crate::Event;
 use crate::context::Context;
 use crate::keepers::Keeps;
-use crate::node::Node;
 use crate::parts::Parts;
 use crate::space::Space;
 use crate::space::keys::Keyring;
+use crate::spaces::Spaces;
 
 /// The key prefix of the settings of spaces in the store.
 const SPACE: &[u8] = b"space/";
@@ -53,49 +53,47 @@ impl Settings {
     }
 }
 
-impl Node {
-    /// Reads the spaces from the store when the node starts, and opens their folders.
-    pub(crate) fn load_spaces(&mut self) {
-        let kept = self.cx.store.local_prefix(SPACE);
-        for (key, bytes) in kept {
-            let Some(id) = key.get(SPACE.len()..).and_then(|id| <[u8; 32]>::try_from(id).ok()) else {
-                continue;
-            };
-            let id = SpaceId::from_bytes(id);
-            let Ok(settings) = minicbor::decode::<Settings>(&bytes) else {
-                self.cx.event(Event::SpaceUnreadable { space: id });
-                continue;
-            };
-            let dir = settings.folder_path();
-            let mut space = Space::new(&mut self.cx, id, settings.name, dir, Keyring::default());
-            space.paused = settings.paused;
-            space.paused_until = settings.paused_until;
-            space.is_restored = settings.is_restored.unwrap_or_default();
-            space.keeps = settings.keeps;
-            space.moved.load(settings.wanted.unwrap_or_default());
-            space.tree.keep_parts(settings.parts.unwrap_or_default());
-            space.load(&mut self.cx);
-            space.load_joining(&self.cx);
-            space.load_deletions(&self.cx);
-            space.load_confirmed(&self.cx);
-            space.load_distrusted(&self.cx);
-            space.load_promises(&mut self.cx);
-            space.load_purging(&self.cx);
-            space.seen.load(&id, &self.cx);
-            space.open_folder(&mut self.cx, false);
-            self.spaces.insert(id, space);
-        }
+/// Reads the spaces from the store when the node starts, and opens their folders.
+pub(crate) fn load_spaces(cx: &mut Context, spaces: &mut Spaces) {
+    let kept = cx.store.local_prefix(SPACE);
+    for (key, bytes) in kept {
+        let Some(id) = key.get(SPACE.len()..).and_then(|id| <[u8; 32]>::try_from(id).ok()) else {
+            continue;
+        };
+        let id = SpaceId::from_bytes(id);
+        let Ok(settings) = minicbor::decode::<Settings>(&bytes) else {
+            cx.event(Event::SpaceUnreadable { space: id });
+            continue;
+        };
+        let dir = settings.folder_path();
+        let mut space = Space::new(cx, id, settings.name, dir, Keyring::default());
+        space.paused = settings.paused;
+        space.paused_until = settings.paused_until;
+        space.is_restored = settings.is_restored.unwrap_or_default();
+        space.keeps = settings.keeps;
+        space.moved.load(settings.wanted.unwrap_or_default());
+        space.tree.keep_parts(settings.parts.unwrap_or_default());
+        space.load(cx);
+        space.load_joining(cx);
+        space.load_deletions(cx);
+        space.load_confirmed(cx);
+        space.load_distrusted(cx);
+        space.load_promises(cx);
+        space.load_purging(cx);
+        space.seen.load(&id, cx);
+        space.open_folder(cx, false);
+        spaces.insert(id, space);
     }
+}
 
-    pub(crate) fn forget_settings(&mut self, id: SpaceId) {
-        self.cx.store.remove_local(&settings_key(&id));
-    }
+pub(crate) fn forget_settings(cx: &mut Context, id: SpaceId) {
+    cx.store.remove_local(&settings_key(&id));
+}
 
-    /// Stores the settings of a space.
-    pub(crate) fn keep_settings(&mut self, id: SpaceId) {
-        if let Some(space) = self.spaces.get(&id) {
-            space.keep_settings(&mut self.cx);
-        }
+/// Stores the settings of a space.
+pub(crate) fn keep_settings(cx: &mut Context, spaces: &Spaces, id: SpaceId) {
+    if let Some(space) = spaces.get(&id) {
+        space.keep_settings(cx);
     }
 }
 

@@ -17,6 +17,7 @@ use cs_transport::wire::Lane;
 use crate::context::Context;
 use crate::health::healing::{Of, Trouble};
 use crate::parts::interest::Interest;
+use crate::people::trust::untold_names;
 use crate::space::link::{Link, Reconciling, Summary};
 use crate::space::pulling::ANSWER_LIMIT;
 use crate::space::{Fault, Space};
@@ -147,7 +148,7 @@ impl Space {
             return;
         }
         link.told = Some((summary, cx.now));
-        let names = self.untold_names(cx, &peer);
+        let names = untold_names(cx, &self.replica.members, &mut self.links, &peer);
         let message = Message::Summary {
             space: self.id.into(),
             control: summary.control,
@@ -186,7 +187,7 @@ impl Space {
                 self.fetch_again(cx);
             }
         }
-        self.note_delay(cx);
+        self.delays.note_arrivals(cx, &self.replica.scope, &self.links, &self.summary());
         self.compare(cx, peer, self.summary());
     }
 
