@@ -7,6 +7,7 @@ mod clocks;
 mod commands;
 mod commented;
 mod context;
+mod copies;
 mod copying;
 mod full_disk;
 mod guests;

@@ -96,11 +96,6 @@ impl Auditing {
 }
 
 impl Space {
-    /// Whether a keeper has failed audits, so that its shards do not count.
-    pub(crate) fn distrusts(&self, keeper: &NodeId) -> bool {
-        self.keepers.auditing.doubts.get(keeper).is_some_and(|doubt| doubt.probation.is_some())
-    }
-
     fn distrusted_key(&self, keeper: &[u8]) -> Vec<u8> {
         [DISTRUSTED, self.id.as_bytes(), keeper].concat()
     }
@@ -262,5 +257,12 @@ impl Space {
         if self.keeps.is_none() {
             self.forget_confirmed(cx);
         }
+    }
+}
+
+impl super::Keepers {
+    /// Whether a keeper has failed audits, so that its shards do not count.
+    pub(crate) fn distrusts(&self, keeper: &NodeId) -> bool {
+        self.auditing.doubts.get(keeper).is_some_and(|doubt| doubt.probation.is_some())
     }
 }

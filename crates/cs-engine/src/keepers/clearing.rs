@@ -185,7 +185,7 @@ impl Space {
             return;
         }
         let orders = self.purging.orders().filter(|order| order.by == cx.me);
-        let connected = self.connected_keepers().into_iter();
+        let connected = self.keepers.connected(&self.links).into_iter();
         let able: Vec<NodeId> = connected.filter(|id| self.links[id].can(ABILITY_PURGING)).collect();
         let unclear = |order: &OpId| -> BTreeSet<NodeId> {
             able.iter().filter(|keeper| !self.is_cleared(cx, order, keeper)).copied().collect()
@@ -254,7 +254,7 @@ impl Space {
         ids.retain(|id| !sweep.shared.contains(id));
         self.replace_purged_chunks(cx, order, &ids);
         let segments: Vec<Segment> = sweep.emptied.iter().copied().collect();
-        for keeper in self.connected_keepers() {
+        for keeper in self.keepers.connected(&self.links) {
             for some in segments.chunks(MAX_NAMES).filter(|_| self.links[&keeper].can(ABILITY_PURGING)) {
                 let segments = some.concat().into();
                 self.say_keeping(cx, keeper, Lane::Normal, Keeping::Purge { segments });

@@ -114,11 +114,6 @@ impl Space {
         self.keepers.confirmed.records = rows.into_iter().filter_map(record).collect();
     }
 
-    /// Returns the record of a file's newest content. `None` if keepers may not have all of it.
-    pub(crate) fn confirmation(&self, node: &Node) -> Option<Record> {
-        self.keepers.confirmed.records.get(&Listed::short(&node.winner()?.id)).copied()
-    }
-
     /// Takes the answer of the keepers about a version. `margin` is `None` if they lack a chunk.
     pub(crate) fn note_answer(&mut self, cx: &mut Context, version: &OpId, margin: Option<Margin>) {
         let key = self.record_key(Listed::short(version));
@@ -230,5 +225,12 @@ impl Space {
     fn possible_spare(&self) -> usize {
         let keepers = self.replica.members.all_keepers().len();
         AnyCode::for_nodes(keepers).losses_survived().min(keepers.saturating_sub(1))
+    }
+}
+
+impl super::Keepers {
+    /// Returns the record of a file's newest content. `None` if keepers may not have all of it.
+    pub(crate) fn confirmation(&self, node: &Node) -> Option<Record> {
+        self.confirmed.records.get(&Listed::short(&node.winner()?.id)).copied()
     }
 }

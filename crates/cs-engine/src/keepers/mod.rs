@@ -74,7 +74,8 @@ pub(crate) use reading::KEEPERS;
 pub(crate) use shelf::Shelf;
 
 use crate::context::Context;
-use crate::space::{Fault, Space};
+use crate::replica::Replica;
+use crate::space::{Fault, Links, Space};
 use auditing::Auditing;
 use clearing::Clearing;
 use confirmed::Confirmed;
@@ -93,7 +94,7 @@ const OTHERS_LIMIT: Duration = Duration::from_secs(5);
 
 /// A keeper counts as lost after twice its usual absence, but within these limits.
 const LEAST_PATIENCE_MS: u64 = 60 * 60 * 1000;
-const MOST_PATIENCE_MS: u64 = 7 * 24 * 60 * 60 * 1000;
+pub(crate) const MOST_PATIENCE_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
 /// What a keeper offers to a space.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -232,6 +233,20 @@ pub(crate) struct Keepers {
 }
 
 impl Keepers {
+    /// Returns the connected members that store the space, and whose vault is open.
+    pub(crate) fn connected(&self, links: &Links) -> Vec<NodeId> {
+        self.offers
+            .keys()
+            .copied()
+            .filter(|peer| links.get(peer).is_some_and(|link| is_keeper(link.rights)))
+            .collect()
+    }
+
+    /// Returns [`KEEPERS`] if a keeper is connected.
+    pub(crate) fn as_peer(&self, replica: &Replica, links: &Links) -> Option<NodeId> {
+        (!self.connected(links).is_empty() && replica.keys.storage().is_some()).then_some(*KEEPERS)
+    }
+
     pub(crate) fn timeout(&self) -> Option<Duration> {
         let Self { questions, storing, sending, reading, auditing, mending, scrubbing, .. } = self;
         let waits = [
@@ -265,11 +280,6 @@ impl Space {
         self.on_scrubbing_timeout(cx);
     }
 
-    /// Returns the connected members that store the space, and whose vault is open.
-    pub(crate) fn connected_keepers(&self) -> Vec<NodeId> {
-        self.keepers.offers.keys().copied().filter(|peer| self.is_linked_keeper(peer)).collect()
-    }
-
     fn is_linked_keeper(&self, peer: &NodeId) -> bool {
         self.links.get(peer).is_some_and(|link| is_keeper(link.rights))
     }
@@ -277,7 +287,7 @@ impl Space {
     /// Returns the offers of the connected keepers that this member trusts.
     fn offers(&self) -> impl Iterator<Item = (NodeId, Offer)> {
         let offers = self.keepers.offers.iter().map(|(peer, offer)| (*peer, *offer));
-        offers.filter(|(peer, _)| self.is_linked_keeper(peer) && !self.distrusts(peer))
+        offers.filter(|(peer, _)| self.is_linked_keeper(peer) && !self.keepers.distrusts(peer))
     }
 
     /// Returns the same, and the offer of this member if it is a keeper.
@@ -305,7 +315,7 @@ impl Space {
                 cx.unix_ms().saturating_sub(seen.unix_ms) < patience
             })
         };
-        away.filter(|id| is_expected(id) && !self.distrusts(id)).collect()
+        away.filter(|id| is_expected(id) && !self.keepers.distrusts(id)).collect()
     }
 
     fn say_keeping(&self, cx: &mut Context, peer: NodeId, lane: Lane, what: Keeping) {

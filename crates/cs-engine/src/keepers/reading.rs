@@ -156,11 +156,6 @@ impl Reading {
 }
 
 impl Space {
-    /// Returns [`KEEPERS`] if a keeper is connected.
-    pub(crate) fn keepers_as_peer(&self) -> Option<NodeId> {
-        (!self.connected_keepers().is_empty() && self.replica.keys.storage().is_some()).then_some(*KEEPERS)
-    }
-
     /// Fetches chunks. Each comes with a version that needs it.
     pub(crate) fn read_from_keepers(&mut self, cx: &mut Context, pairs: &[(OpId, ChunkId)]) {
         self.pass_over_silent(cx);
@@ -180,7 +175,7 @@ impl Space {
         for wanted in wanted.chunks(MAX_NAMES) {
             let chunks: BTreeSet<ChunkId> = wanted.iter().map(|(_, chunk)| *chunk).collect();
             let names: Vec<u8> = wanted.iter().flat_map(|(name, _)| *name).collect();
-            for keeper in self.connected_keepers() {
+            for keeper in self.keepers.connected(&self.links) {
                 for chunk in &chunks {
                     if let Some(sought) = self.keepers.reading.chunks.get_mut(chunk) {
                         sought.unanswered += 1;

@@ -63,7 +63,8 @@ impl Space {
     /// device.
     pub(crate) fn has_everything(&self) -> bool {
         let mine = self.summary();
-        let is_level = self.connected_keepers().iter().all(|keeper| self.links[keeper].is_level(&mine));
+        let is_level =
+            self.keepers.connected(&self.links).iter().all(|keeper| self.links[keeper].is_level(&mine));
         is_level
             && self.replica.has_opened_all()
             && self.tree.lacking().files == 0

@@ -10,7 +10,6 @@ use std::collections::BTreeMap;
 use cs_identity::NodeId;
 
 use crate::context::Context;
-use crate::keepers::MOST_PATIENCE_MS;
 use crate::keepers::confirmed::Record;
 use crate::space::files::tree::{Head, Node, Totals};
 use crate::space::report::show;
@@ -64,7 +63,8 @@ impl Space {
         let mut own = self.own_changes();
         own.retain(|path, _| is_asked(path));
         (safety.files, safety.bytes) = (own.len() as u64, own.values().map(|size| size.bytes).sum());
-        let keepers_count = self.has_recent_keeper(cx);
+        let keepers_count =
+            crate::copies::has_recent_keeper(cx, &self.replica.members, &self.links, &self.seen);
         let (keepers_are_level, lacking) =
             (keepers_count && !self.level_keepers().is_empty(), self.least_lacking());
         safety.examples = own.keys().take(Safety::EXAMPLES).map(|path| show(path)).collect();
@@ -108,7 +108,10 @@ impl Space {
     pub(crate) fn safety_of_each(&self, cx: &Context, only: Option<&RelPath>) -> Vec<FileSafety> {
         let is_asked = |path: &RelPath| only.is_none_or(|only| only.holds(path));
         let (own, devices) = (self.own_changes(), Vec::from_iter(self.held_until()));
-        let (keepers_count, level) = (self.has_recent_keeper(cx), self.level_keepers());
+        let (keepers_count, level) = (
+            crate::copies::has_recent_keeper(cx, &self.replica.members, &self.links, &self.seen),
+            self.level_keepers(),
+        );
         let as_operation = level.iter().min().map(|seen| (level.len() as u64, level.len() as u64 - 1, *seen));
         let shared = self.contents().filter(|item| is_asked(&item.path) && !own.contains_key(&item.path));
         let shared = shared.map(|item| {
@@ -132,13 +135,6 @@ impl Space {
         each
     }
 
-    /// Whether a keeper was connected in the last week. Otherwise their confirmations do not count.
-    pub(crate) fn has_recent_keeper(&self, cx: &Context) -> bool {
-        let is_recent =
-            |id| self.seen.of(id).is_some_and(|seen| seen.unix_ms + MOST_PATIENCE_MS > cx.unix_ms());
-        self.replica.members.all_keepers().iter().any(|id| self.links.contains_key(id) || is_recent(id))
-    }
-
     /// Returns all files and documents.
     fn contents(&self) -> impl Iterator<Item = Item> {
         let files = self.tree.iter().filter_map(|(path, node)| {
@@ -150,7 +146,7 @@ impl Space {
                 is_here: node.is_settled() && !node.is_elsewhere(),
                 size,
                 clock,
-                record: self.confirmation(&node),
+                record: self.keepers.confirmation(&node),
             })
         });
         files.chain(self.documents.list.of_users().map(|(path, entry)| Item {
@@ -175,7 +171,7 @@ impl Space {
     /// Returns when each keeper was last seen, if it had all operations then and passes its audits.
     fn level_keepers(&self) -> Vec<u64> {
         let mine = self.summary();
-        let trusted = self.replica.members.all_keepers().into_iter().filter(|id| !self.distrusts(id));
+        let trusted = self.replica.members.all_keepers().into_iter().filter(|id| !self.keepers.distrusts(id));
         let seen = trusted.filter_map(|id| self.seen.of(&id));
         seen.filter(|seen| seen.summary().is_level_with(&mine)).map(|seen| seen.unix_ms).collect()
     }
@@ -184,7 +180,12 @@ impl Space {
     pub(crate) fn risk(&self, cx: &Context) -> Risk {
         let state = State {
             summary: self.summary(),
-            has_recent_keeper: self.has_recent_keeper(cx),
+            has_recent_keeper: crate::copies::has_recent_keeper(
+                cx,
+                &self.replica.members,
+                &self.links,
+                &self.seen,
+            ),
             others: (!self.level_keepers().is_empty(), self.least_lacking(), self.held_by_any_until()),
             own_changes: self.own_changes().len(),
             answers: self.keepers.confirmed.changes,
@@ -201,8 +202,9 @@ impl Space {
 
     fn bytes_to_repair(&self, cx: &Context) -> u64 {
         let Some(others) = self.replica.members.all_keepers().len().checked_sub(1) else { return 0 };
-        let is_weak =
-            |node: &Node| self.confirmation(node).is_none_or(|record| others > 0 && record.margin.spare == 0);
+        let is_weak = |node: &Node| {
+            self.keepers.confirmation(node).is_none_or(|record| others > 0 && record.margin.spare == 0)
+        };
         let weak = self.tree.iter().map(|(_, node)| node).filter(is_weak).filter(|node| node.is_settled());
         let is_old = |head: &&Head| head.unix_ms() + HOUR_MS < cx.unix_ms();
         weak.filter_map(|node| Some(node.winner().filter(is_old)?.content.size())).sum()
@@ -259,7 +261,7 @@ impl Space {
         let (room, free) = self.keepers.offers.get(id).map(|offer| (offer.room, offer.free)).unzip();
         let (connected, seen_unix_ms) =
             (self.links.contains_key(id), self.seen.of(id).map(|seen| seen.unix_ms));
-        let distrusted = self.distrusts(id);
+        let distrusted = self.keepers.distrusts(id);
         build!(Keeper { node: id.to_string(), name: None, connected, room, free, seen_unix_ms, distrusted })
     }
 }

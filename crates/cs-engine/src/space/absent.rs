@@ -83,10 +83,11 @@ impl Space {
             summary
                 .is_some_and(|it| it.lacking() == 0 && it.holding.is_none_or(|holding| holding.trouble == 0))
         };
-        let keepers_count = self.has_recent_keeper(cx);
+        let keepers_count =
+            crate::copies::has_recent_keeper(cx, &self.replica.members, &self.links, &self.seen);
         let is_stored = |node: &Node| {
             let is_empty = node.winner().is_none_or(|head| head.content.size() == 0);
-            is_empty || !node.on_disk.is_empty() || keepers_count && self.confirmation(node).is_some()
+            is_empty || !node.on_disk.is_empty() || keepers_count && self.keepers.confirmation(node).is_some()
         };
         self.replica.members.other_devices().any(keeps_all)
             || self.tree.below(path).all(|(_, node)| is_stored(node))

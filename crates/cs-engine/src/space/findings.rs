@@ -200,7 +200,9 @@ impl Space {
     }
 
     fn peer_findings(&self, cx: &Context, findings: &mut Findings) {
-        for keeper in self.replica.members.all_keepers().iter().filter(|keeper| self.distrusts(keeper)) {
+        for keeper in
+            self.replica.members.all_keepers().iter().filter(|keeper| self.keepers.distrusts(keeper))
+        {
             let finding = format!(
                 "{} is a keeper, and cannot show content that it claims to have. It does not count, and gets \
                  nothing new.",
@@ -213,10 +215,10 @@ impl Space {
         let summary = self.summary();
         for (peer, link) in self.links.iter() {
             let is_keeper = is_keeper(link.rights);
-            if is_keeper && self.distrusts(peer) {
+            if is_keeper && self.keepers.distrusts(peer) {
                 continue;
             }
-            if is_keeper && !self.connected_keepers().contains(peer) {
+            if is_keeper && !self.keepers.connected(&self.links).contains(peer) {
                 let finding = format!("{} is a keeper, and offers no storage.", cx.called(peer));
                 findings.say(Level::Waiting, finding, Some("`cosync doctor` on that machine says why."));
                 continue;

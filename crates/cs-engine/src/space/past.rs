@@ -45,7 +45,8 @@ impl Space {
 
     /// Returns how much of a path, and of everything below it, is in the folder.
     pub(crate) fn arrival(&self, path: &RelPath) -> api::Arrival {
-        let has_source = self.links.connected_devices() > 0 || self.keepers_as_peer().is_some();
+        let has_source =
+            self.links.connected_devices() > 0 || self.keepers.as_peer(&self.replica, &self.links).is_some();
         let mut arrival = api::Arrival::default();
         for (below, node) in self.tree.below(path) {
             let Some(Content::File { size, mtime_ns, .. }) = node.winner().map(|winner| &winner.content)

@@ -32,7 +32,7 @@ impl Space {
         let may_serve = |(peer, link): &(&NodeId, &Link)| {
             link.rights.contains(Rights::READ) && !self.files.distrusted.contains(*peer)
         };
-        let keepers = self.keepers_as_peer();
+        let keepers = self.keepers.as_peer(&self.replica, &self.links);
         let devices = self.links.iter().filter(may_serve).map(|(peer, _)| *peer);
         let peers: Vec<NodeId> = devices.chain(keepers).collect();
         self.files.fetch.holders.seed_with(|| cx.random());
