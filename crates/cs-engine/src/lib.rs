@@ -24,15 +24,15 @@ mod merging;
 mod network;
 mod node;
 mod overview;
-mod parts;
 mod pausing;
 mod peers;
 mod people;
 mod ports;
+mod pruning;
 mod purging;
 mod rendering;
 mod replica;
-mod shortening;
+mod selective_sync;
 mod space;
 mod spaces;
 

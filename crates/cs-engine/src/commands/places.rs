@@ -90,7 +90,7 @@ pub(crate) fn leave_space(
 /// Returns a problem if the other devices still need this one.
 pub(crate) fn may_leave(cx: &Context, spaces: &Spaces, id: SpaceId) -> Result<(), Problem> {
     let space = &spaces[&id];
-    if let Some(device) = space.promises.any() {
+    if let Some(device) = space.leases.any() {
         return Err(Problem::new(
             ProblemCode::Forbidden,
             format!("{} is removing files, and relies on the copies here.", cx.called(&device)),

@@ -8,7 +8,7 @@ use cs_gossip::reconcile;
 use cs_identity::{NodeId, OpId, SpaceId};
 
 use crate::members::Members;
-use crate::shortening::Fates;
+use crate::pruning::Fates;
 use crate::space::drafts::Drafts;
 use crate::space::history;
 use crate::space::keys::Keyring;

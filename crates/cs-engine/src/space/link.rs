@@ -12,8 +12,8 @@ use cs_gossip::reconcile;
 use cs_identity::{NodeId, OpId, Rights};
 
 use crate::context::Context;
-use crate::parts::interest::Interest;
 use crate::ports::SessionId;
+use crate::selective_sync::interest::Interest;
 use crate::space::scope::Overlap;
 use cs_proto::wire::{Holding, Message, Set};
 use cs_transport::wire::Lane;

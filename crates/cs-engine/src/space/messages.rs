@@ -6,8 +6,8 @@
 use cs_identity::NodeId;
 
 use crate::context::Context;
-use crate::parts::interest::Interest;
 use crate::people::trust::hear_names;
+use crate::selective_sync::interest::Interest;
 use crate::space::{Fault, Space, Summary};
 use cs_proto::wire::Message;
 

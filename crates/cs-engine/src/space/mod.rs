@@ -83,12 +83,12 @@ use crate::health::Delays;
 use crate::keepers::{Keepers, Keeps, Shelf};
 use crate::merging::Merging;
 
-use crate::parts::{Freeing, Moved, Promises};
 use crate::ports::CommandId;
+use crate::pruning::Pruning;
 use crate::purging::Purging;
 use crate::rendering::Rendering;
 use crate::replica::Replica;
-use crate::shortening::Shortening;
+use crate::selective_sync::{Freeing, Leases, Moved};
 use crate::space::documents::Documents;
 use crate::space::files::tree::Tree;
 use crate::space::forks::Vouching;
@@ -160,10 +160,10 @@ pub(crate) struct Space {
     pub(crate) delays: Delays,
     pub(crate) merging: Merging,
     pub(crate) freeing: Freeing,
-    pub(crate) promises: Promises,
+    pub(crate) leases: Leases,
     pub(crate) moved: Moved,
     pub(crate) purging: Purging,
-    pub(crate) shortening: Shortening,
+    pub(crate) pruning: Pruning,
     pub(crate) rendering: Rendering,
     /// When this device next tries to sign its drafts.
     sign_at: Option<Duration>,
@@ -223,10 +223,10 @@ impl Space {
             delays: Delays::default(),
             merging: Merging::default(),
             freeing: Freeing::default(),
-            promises: Promises::default(),
+            leases: Leases::default(),
             moved: Moved::default(),
             purging: Purging::default(),
-            shortening: Shortening::default(),
+            pruning: Pruning::default(),
             rendering: Rendering::default(),
             sign_at: None,
             vouching: Vouching::default(),
@@ -291,10 +291,10 @@ impl Space {
             self.keepers.timeout(),
             self.merging.timeout(),
             self.freeing.timeout(),
-            self.promises.timeout(),
+            self.leases.timeout(),
             self.moved.look_at,
             self.purging.look_at,
-            self.shortening.look_at,
+            self.pruning.look_at,
             self.rendering.timeout(),
             self.shelf.as_ref().and_then(Shelf::timeout),
         ]

@@ -290,7 +290,7 @@ impl Space {
         self.documents = Documents::default();
         self.rendering.doubt_all();
         self.replica.sealed.clear();
-        self.shortening.gaps.clear();
+        self.pruning.gaps.clear();
         self.replica.is_unjudged = false;
         self.rebuild_at = None;
         self.vouching.documents.clear();

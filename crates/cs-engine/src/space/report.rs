@@ -9,7 +9,7 @@ use cs_identity::{NodeId, Rights};
 
 use crate::commands::counted;
 use crate::context::Context;
-use crate::parts::Parts;
+use crate::selective_sync::Parts;
 use crate::space::files::tree::{Head, Node};
 use crate::space::link::Link;
 use crate::space::{FolderState, Space, Summary, access_name, restored};

@@ -13,7 +13,7 @@ use cs_identity::{BlindPath, NodeId, Rights, Signed};
 use cs_store::Operation;
 
 use crate::context::Context;
-use crate::parts::interest::Interest;
+use crate::selective_sync::interest::Interest;
 use crate::space::{Link, Space};
 use cs_folder::{Content, IGNORE_FILE, LocalChange, RESERVED, RelPath};
 use cs_proto::wire::{ABILITY_INTEREST, Set};

@@ -9,7 +9,7 @@ use minicbor::{Decode, Encode};
 use crate::Event;
 use crate::context::Context;
 use crate::keepers::Keeps;
-use crate::parts::Parts;
+use crate::selective_sync::Parts;
 use crate::space::Space;
 use crate::space::keys::Keyring;
 use crate::spaces::Spaces;

@@ -16,8 +16,8 @@ use cs_transport::wire::Lane;
 
 use crate::context::Context;
 use crate::health::healing::{Of, Trouble};
-use crate::parts::interest::Interest;
 use crate::people::trust::untold_names;
+use crate::selective_sync::interest::Interest;
 use crate::space::link::{Link, Reconciling, Summary};
 use crate::space::pulling::ANSWER_LIMIT;
 use crate::space::{Fault, Space};

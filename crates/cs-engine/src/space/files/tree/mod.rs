@@ -15,7 +15,7 @@ use std::ops::Bound;
 
 use cs_identity::{NodeId, OpId};
 
-use crate::parts::Parts;
+use crate::selective_sync::Parts;
 use crate::space::pages::Pages;
 use cs_folder::{Access, Content, RelPath};
 

@@ -1,7 +1,7 @@
 //! Carries out the commands that free content, one after the other.
 //!
 //! A job first changes which parts this device keeps, so that nothing is fetched again. Then it
-//! hands its files to [`Freeing`](crate::parts::Freeing), a few at a time. At the end it
+//! hands its files to [`Freeing`](crate::selective_sync::Freeing), a few at a time. At the end it
 //! answers the command. The answer has the number of freed files, and the reason for each file that
 //! stays.
 
@@ -10,9 +10,9 @@ use std::collections::{BTreeSet, VecDeque};
 use cs_identity::{OpId, Rights};
 
 use crate::context::Context;
-use crate::parts::Parts;
-use crate::parts::freeing::File;
 use crate::ports::{CommandId, Output};
+use crate::selective_sync::Parts;
+use crate::selective_sync::freeing::File;
 use crate::space::Space;
 use crate::space::files::ignoring::is_ignore_file;
 use crate::space::files::tree::Node;

@@ -22,8 +22,8 @@ use cs_crypto::holding::Holding;
 use cs_identity::{NodeId, OpId, Rights};
 
 use crate::context::Context;
-use crate::parts::jobs::Jobs;
-use crate::parts::pass::Pass;
+use crate::selective_sync::jobs::Jobs;
+use crate::selective_sync::pass::Pass;
 use crate::space::Space;
 use crate::space::files::reader::STALLED;
 use cs_folder::{ChunkId, Content, FolderCommand, FolderEvent, RelPath};
@@ -270,7 +270,7 @@ impl Space {
     fn ask_promises(&mut self, cx: &mut Context, version: OpId) -> bool {
         let number = self.freeing.next_number();
         let Some(file) = self.freeing.files.get_mut(&version) else { return false };
-        if let Some(rival) = self.promises.relies_on(&file.path) {
+        if let Some(rival) = self.leases.relies_on(&file.path) {
             file.holders.insert(rival, Holder::Busy);
             return self.rest(cx, version);
         }
@@ -483,7 +483,7 @@ impl Space {
     /// Forgets what a device has, after it disconnected. A file that is being removed still relies
     /// on that device's promise.
     pub(crate) fn holder_gone(&mut self, cx: &mut Context, peer: NodeId) {
-        self.promises.peer_gone(&peer);
+        self.leases.peer_gone(&peer);
         let mut is_concerned = false;
         for file in self.freeing.files.values_mut() {
             if !matches!(file.stage, Stage::Removing(_)) {

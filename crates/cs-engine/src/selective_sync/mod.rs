@@ -23,9 +23,9 @@ mod following;
 pub(crate) mod freeing;
 pub(crate) mod interest;
 pub(crate) mod jobs;
+pub(crate) mod leases;
 mod moved;
 mod pass;
-pub(crate) mod promises;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -33,9 +33,9 @@ use std::ops::Bound;
 use minicbor::bytes::{ByteSlice, ByteVec};
 use minicbor::{Decode, Encode};
 
-pub(crate) use crate::parts::freeing::Freeing;
-pub(crate) use crate::parts::moved::Moved;
-pub(crate) use crate::parts::promises::Promises;
+pub(crate) use crate::selective_sync::freeing::Freeing;
+pub(crate) use crate::selective_sync::leases::Leases;
+pub(crate) use crate::selective_sync::moved::Moved;
 
 use crate::context::Context;
 use crate::space::Space;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cs_identity::{NodeId, Rights};
 
 use crate::context::Context;
-use crate::parts::freeing::Holder;
+use crate::selective_sync::freeing::Holder;
 use crate::space::Space;
 use cs_proto::wire::ABILITY_FREEING;
 

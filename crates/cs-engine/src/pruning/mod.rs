@@ -61,7 +61,7 @@ const MANY: usize = 100_000;
 
 /// The state of the shortening of a space's history.
 #[derive(Debug, Default)]
-pub(crate) struct Shortening {
+pub(crate) struct Pruning {
     /// The lists from which `fates` was made.
     lists: Lists,
     /// For each file, the clock of the newest version that names a missing one of a void list.
@@ -74,14 +74,14 @@ impl Space {
     /// Reads the lists of managers again. Returns whether they have changed.
     pub(crate) fn review_fates(&mut self, cx: &mut Context) -> bool {
         if self.replica.members.may_invite(cx).is_ok() && self.retention().values().any(|days| *days > 0) {
-            at_the_latest(&mut self.shortening.look_at, cx.now + SOON);
+            at_the_latest(&mut self.pruning.look_at, cx.now + SOON);
         }
         let lists = Lists::of(&self.replica.members.graph);
-        if lists == self.shortening.lists {
+        if lists == self.pruning.lists {
             return false;
         }
         let fates = Fates::new(&self.replica.members.graph, &lists);
-        self.shortening.lists = lists;
+        self.pruning.lists = lists;
         let has_changed = fates != self.replica.fates;
         if has_changed {
             cx.store.hide(self.id, fates.removed.clone());
@@ -98,13 +98,13 @@ impl Space {
 
     /// Lists the versions that are older than their retention time, if there are enough of them.
     pub(crate) fn on_shortening_timeout(&mut self, cx: &mut Context) {
-        if self.shortening.look_at.take_if(|at| *at <= cx.now).is_none()
+        if self.pruning.look_at.take_if(|at| *at <= cx.now).is_none()
             || self.replica.members.may_invite(cx).is_err()
         {
             return;
         }
         if !self.may_shorten(cx) {
-            self.shortening.look_at = Some(cx.now + AGAIN_AFTER);
+            self.pruning.look_at = Some(cx.now + AGAIN_AFTER);
             return;
         }
         let least = LEAST_ENTRIES.max(self.replica.count_operations() / SHARE).min(MOST_ENTRIES / 2);
@@ -115,8 +115,7 @@ impl Space {
             let _ =
                 self.issuer(cx).and_then(|key| self.state_all(cx, &key, list.chunks(MAX_LISTED).map(action)));
         }
-        self.shortening.look_at =
-            Some(cx.now + if list.len() > MOST_ENTRIES / 2 { AGAIN_AFTER } else { DAY });
+        self.pruning.look_at = Some(cx.now + if list.len() > MOST_ENTRIES / 2 { AGAIN_AFTER } else { DAY });
     }
 
     /// Whether a connected member passes `test`, or there is no other member.

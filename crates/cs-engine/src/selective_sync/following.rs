@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use crate::context::Context;
-use crate::parts::Parts;
+use crate::selective_sync::Parts;
 use crate::space::Space;
 use crate::space::files::tree::Node;
 use cs_folder::{Content, LocalChange, RelPath};

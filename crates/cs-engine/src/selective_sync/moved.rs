@@ -13,7 +13,7 @@ use cs_identity::OpId;
 use minicbor::bytes::ByteVec;
 
 use crate::context::Context;
-use crate::parts::following::Deleted;
+use crate::selective_sync::following::Deleted;
 use crate::space::Space;
 use crate::space::files::tree::{Head, Node};
 use cs_folder::{ChunkId, Content, RelPath};

@@ -12,7 +12,7 @@ use cs_identity::{OpId, Signed};
 use cs_store::Operation;
 
 use crate::context::Context;
-use crate::shortening::{DAY, LEAST_DAYS};
+use crate::pruning::{DAY, LEAST_DAYS};
 use crate::space::files::tree::Node;
 use crate::space::{FolderState, Space};
 use cs_folder::{Content, KeptVersion, RelPath};
@@ -63,7 +63,7 @@ impl Space {
     /// replaces the earlier versions in that list.
     pub(crate) fn replaced_by(&mut self, operation: &Signed<Operation>, path: &RelPath) -> Option<Vec<OpId>> {
         let (fates, mut replaced) = (&self.replica.fates, operation.deps.clone());
-        let gap = self.shortening.gaps.get(&operation.document).copied().unwrap_or(0);
+        let gap = self.pruning.gaps.get(&operation.document).copied().unwrap_or(0);
         if operation.clock < gap && fates.is_said_replaced(&operation.id()) {
             return None;
         }
@@ -72,7 +72,7 @@ impl Space {
             let earlier =
                 heads.filter(|head| head.clock < operation.clock && fates.is_said_replaced(&head.id));
             replaced.extend(earlier.map(|head| head.id));
-            self.shortening.gaps.insert(operation.document, gap.max(operation.clock));
+            self.pruning.gaps.insert(operation.document, gap.max(operation.clock));
         }
         Some(replaced)
     }

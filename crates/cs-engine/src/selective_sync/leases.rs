@@ -10,7 +10,7 @@ use cs_identity::{NodeId, OpId};
 use cs_transport::wire::Lane;
 
 use crate::context::Context;
-use crate::parts::pass::Pass;
+use crate::selective_sync::pass::Pass;
 use crate::space::files::reader::STALLED;
 use crate::space::{Body, Fault, Space};
 use cs_folder::{ChunkId, Content, RelPath};
@@ -32,7 +32,7 @@ const TELL_EVERY: Duration = Duration::from_secs(5);
 
 /// The promises to other devices, and the proofs that they wait for.
 #[derive(Debug, Default)]
-pub(crate) struct Promises {
+pub(crate) struct Leases {
     proving: BTreeMap<NodeId, Proving>,
     given: BTreeMap<(NodeId, OpId), Given>,
 }
@@ -59,7 +59,7 @@ struct Proving {
     told_at: Duration,
 }
 
-impl Promises {
+impl Leases {
     /// Returns a device that relies on this one to keep the content of a path.
     pub(crate) fn relies_on(&self, path: &RelPath) -> Option<NodeId> {
         self.given.iter().find(|(_, given)| given.path == *path).map(|((device, _), _)| *device)
@@ -70,7 +70,7 @@ impl Promises {
         self.given.keys().next().map(|(device, _)| *device)
     }
 
-    /// Forgets the questions of a device that disconnected. Promises to it stay, since it may still
+    /// Forgets the questions of a device that disconnected. Leases to it stay, since it may still
     /// free the files.
     pub(crate) fn peer_gone(&mut self, peer: &NodeId) {
         self.proving.remove(peer);
@@ -91,7 +91,7 @@ impl Space {
     pub(crate) fn on_freeing(&mut self, cx: &mut Context, peer: NodeId, what: Freeing) -> Result<(), Fault> {
         match what {
             Freeing::Prove { version, number, nonce } => {
-                let proving = self.promises.proving.entry(peer).or_default();
+                let proving = self.leases.proving.entry(peer).or_default();
                 if proving.waiting.len() >= MAX_ASKED {
                     return Err(Fault::Flood);
                 }
@@ -107,7 +107,7 @@ impl Space {
             Freeing::Done { version } => {
                 let version = OpId::from_bytes(version.0);
                 self.end_promise(cx, peer, version);
-                if let Some(proving) = self.promises.proving.get_mut(&peer) {
+                if let Some(proving) = self.leases.proving.get_mut(&peer) {
                     proving.waiting.retain(|question| question.version != version);
                     proving.pass.take_if(|(question, _)| question.version == version);
                     self.prove_on(cx, peer);
@@ -148,12 +148,12 @@ impl Space {
         }
         // Like every output, the promise is sent only after this row is on disk.
         cx.store.put_local(&self.promise_key(&peer, &version), &[]);
-        self.promises.given.insert((peer, version), Given { path, until: cx.now + LASTS });
+        self.leases.given.insert((peer, version), Given { path, until: cx.now + LASTS });
         Promise::Given
     }
 
     fn end_promise(&mut self, cx: &mut Context, peer: NodeId, version: OpId) {
-        if self.promises.given.remove(&(peer, version)).is_some() {
+        if self.leases.given.remove(&(peer, version)).is_some() {
             cx.store.remove_local(&self.promise_key(&peer, &version));
         }
     }
@@ -179,7 +179,7 @@ impl Space {
             });
             match (promise, path) {
                 (Some(promise), Some(path)) => {
-                    self.promises.given.insert(promise, Given { path, until: cx.now + LASTS });
+                    self.leases.given.insert(promise, Given { path, until: cx.now + LASTS });
                 }
                 _ => cx.store.remove_local(&key),
             }
@@ -189,14 +189,14 @@ impl Space {
     /// Works on the questions of one device.
     fn prove_on(&mut self, cx: &mut Context, peer: NodeId) {
         loop {
-            let Some(proving) = self.promises.proving.get_mut(&peer) else { return };
+            let Some(proving) = self.leases.proving.get_mut(&peer) else { return };
             let Some((question, pass)) = &mut proving.pass else {
                 let Some(question) = proving.waiting.pop_front() else {
-                    self.promises.proving.remove(&peer);
+                    self.leases.proving.remove(&peer);
                     return;
                 };
                 let content = self.has_for(cx, &peer, &question.version).map(|(_, content)| content);
-                match (content, self.promises.proving.get_mut(&peer)) {
+                match (content, self.leases.proving.get_mut(&peer)) {
                     (Some(content), Some(proving)) => {
                         proving.pass = Some((question, Pass::new(cx.now, &question.nonce, &content)));
                     }
@@ -229,7 +229,7 @@ impl Space {
         let now = cx.now;
         let takes =
             |proving: &mut Proving| proving.pass.as_mut().is_some_and(|(_, pass)| pass.take(now, id, data));
-        let proving = self.promises.proving.iter_mut();
+        let proving = self.leases.proving.iter_mut();
         let took: Vec<NodeId> = proving.filter_map(|(peer, one)| takes(one).then_some(*peer)).collect();
         took.into_iter().for_each(|peer| self.prove_on(cx, peer));
         self.take_freed_chunk(cx, id, data);
@@ -239,10 +239,10 @@ impl Space {
     pub(crate) fn on_promises_timeout(&mut self, cx: &mut Context) {
         let is_over = |given: &Given| given.until <= cx.now;
         let over: Vec<(NodeId, OpId)> =
-            self.promises.given.iter().filter(|(_, given)| is_over(given)).map(|(key, _)| *key).collect();
+            self.leases.given.iter().filter(|(_, given)| is_over(given)).map(|(key, _)| *key).collect();
         over.into_iter().for_each(|(peer, version)| self.end_promise(cx, peer, version));
         let mut lost = Vec::new();
-        for (peer, proving) in &mut self.promises.proving {
+        for (peer, proving) in &mut self.leases.proving {
             if let Some((question, _)) =
                 proving.pass.take_if(|(_, pass)| pass.reader.read_at + STALLED <= cx.now)
             {
