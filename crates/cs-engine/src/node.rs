@@ -444,7 +444,7 @@ impl Node {
             space.keep_in_network(self.cx.now, || self.discovery.public_network());
         }
         // Continues `leave --delete-files`, which may wait for keepers or for files of documents.
-        for space in self.spaces.values_mut().filter(|space| space.freeing.jobs.is_leaving()) {
+        for space in self.spaces.values_mut().filter(|space| space.freeing.is_leaving()) {
             space.free_on(&mut self.cx);
         }
         let statements =

@@ -12,6 +12,7 @@ use cs_identity::{OpId, SpaceId};
 
 use crate::context::Context;
 use crate::health::healing::{Of, SHOWN_AFTER, Trouble, span};
+use crate::pruning;
 use crate::spaces::Spaces;
 use cs_folder::text::size;
 use cs_proto::api::{Finding, Level};
@@ -74,7 +75,10 @@ pub(crate) fn keep_store_small(cx: &mut Context, spaces: &Spaces, is_disk_full: 
     if before < LEAST_LOG.max(2 * examined) || is_busy || is_disk_full {
         return;
     }
-    let in_use: BTreeMap<_, _> = spaces.iter().map(|(id, it)| (id, it.removed_in_use())).collect();
+    let in_use: BTreeMap<_, _> = spaces
+        .iter()
+        .map(|(id, it)| (id, pruning::removed_in_use(&it.replica, &it.tree, &it.files.state)))
+        .collect();
     let is_obsolete = |space: &SpaceId, id: &OpId| {
         let in_use = in_use.get(space).and_then(Option::as_ref);
         in_use.is_some_and(|it| !it.contains(id) && spaces[space].replica.fates.removed.contains(id))

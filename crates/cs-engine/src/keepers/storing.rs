@@ -242,7 +242,7 @@ impl Space {
     /// Makes a batch of the next files of the search.
     fn take_files_after(&mut self, cx: &mut Context, last: Option<RelPath>) {
         let (mut batch, mut later) = (Batch::default(), None);
-        let needs_all = self.keepers.storing.sweep.is_some() || self.freeing.jobs.is_leaving();
+        let needs_all = self.keepers.storing.sweep.is_some() || self.freeing.is_leaving();
         for (path, node) in self.tree.after(last.as_ref()) {
             let Some(head) = self.unconfirmed(&node) else { continue };
             let age = Duration::from_millis(cx.unix_ms().abs_diff(head.unix_ms()));

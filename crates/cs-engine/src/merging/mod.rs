@@ -142,6 +142,11 @@ impl Merging {
         cases.chain(questions).chain(self.look_at).min()
     }
 
+    /// Returns the rule by which a path is merged.
+    pub(crate) fn rule(&self, path: &RelPath) -> Rule {
+        self.rules.of(path)
+    }
+
     /// Whether the folder must leave a path as it is for now.
     pub(crate) fn holds(&self, path: &RelPath) -> bool {
         let holds = |case: &Case| case.hold_until.is_some() || matches!(case.stage, Stage::Placing { .. });

@@ -14,11 +14,9 @@ use crate::merging::reading::Reading;
 use crate::merging::rules::Rule;
 use crate::ports::{CommandId, Output};
 use crate::rendering::{Ask, Asked, Change};
-use crate::space::body::KIND_FILE;
 use crate::space::files::tree::Head;
-use crate::space::keys::document_id;
 use crate::space::report::{show, version};
-use crate::space::{Body, Link, Space};
+use crate::space::{Link, Space};
 use cs_folder::{ChunkList, ChunkRef, Content, RelPath};
 use cs_proto::api::{
     COMMON_VERSION, Difference, DifferentPlace, FileContent, Problem, ProblemCode, Reply, Version,
@@ -167,7 +165,7 @@ impl Space {
         let versions = vec![readable(path, &from)?, readable(path, &to)?];
         let side = |head: &Head| Version { by: cx.name_of(&head.author), ..version(cx, head) };
         let difference = Difference::new(show(path), side(&from), side(&to));
-        let what = What::Difference(Box::new(difference), self.merge_rule(path));
+        let what = What::Difference(Box::new(difference), self.merging.rule(path));
         self.ask_versions(cx, command, what, versions);
         Ok(())
     }
@@ -263,7 +261,9 @@ impl Space {
         let sides = node.and_then(|node| Some((node.winner()?.id, node.losers().next()?.id)));
         let common = sides.and_then(|(a, b)| self.common_version(cx, path, &a, &b));
         common
-            .and_then(|(id, _)| self.file_versions(cx, path).into_iter().find(|head| head.id == id))
+            .and_then(|(id, _)| {
+                self.replica.file_versions(cx, &self.tree, path).into_iter().find(|head| head.id == id)
+            })
             .ok_or_else(|| {
                 not_found(
                     format!("The versions of `{}` have none in common.", show(path)),
@@ -274,7 +274,7 @@ impl Space {
 
     fn version_named(&self, cx: &Context, path: &RelPath, name: &str) -> Result<Head, Problem> {
         let fits = |head: &Head| !name.is_empty() && head.id.to_string().starts_with(name);
-        self.file_versions(cx, path).into_iter().rev().find(fits).ok_or_else(|| {
+        self.replica.file_versions(cx, &self.tree, path).into_iter().rev().find(fits).ok_or_else(|| {
             not_found(
                 format!("`{}` has no version `{name}`.", show(path)),
                 "`cosync log PATH` lists its versions.",
@@ -289,28 +289,7 @@ impl Space {
                 && !head.content.same_data(&version.content)
                 && matches!(head.content, Content::File { .. })
         };
-        self.file_versions(cx, path).into_iter().rev().find(is_before)
-    }
-
-    /// Returns all versions of a file that can be decrypted here, the oldest first.
-    pub(crate) fn file_versions(&self, cx: &Context, path: &RelPath) -> Vec<Head> {
-        let Some(Ok(blind)) = self.replica.keys.blind(path) else { return Vec::new() };
-        let stored = cx.store.document(&self.id, &document_id(KIND_FILE, &blind));
-        let opened = stored.iter().filter_map(|operation| match self.replica.open_body(operation)? {
-            Body::File(file) => {
-                let (id, author, clock) =
-                    (operation.id(), self.replica.members.device_of(&operation.author), operation.clock);
-                Some(Head { id, author, clock, content: file.content })
-            }
-            Body::Json { .. } => None,
-        });
-        let mut versions: Vec<Head> = self.replica.orphans_of(path).cloned().chain(opened).collect();
-        // Drafts are only in the tree.
-        let heads = self.tree.node(path).map(|node| node.heads().to_vec()).unwrap_or_default();
-        let drafts: Vec<Head> =
-            heads.into_iter().filter(|head| versions.iter().all(|known| known.id != head.id)).collect();
-        versions.extend(drafts);
-        versions
+        self.replica.file_versions(cx, &self.tree, path).into_iter().rev().find(is_before)
     }
 }
 

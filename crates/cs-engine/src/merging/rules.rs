@@ -131,11 +131,6 @@ impl Rules {
 }
 
 impl Space {
-    /// Returns the rule by which a path is merged.
-    pub(crate) fn merge_rule(&self, path: &RelPath) -> Rule {
-        self.merging.rules.of(path)
-    }
-
     /// Returns the rules that were set, for `policy`. The first rule that matches a path decides.
     pub(crate) fn merge_rules(&mut self, cx: &Context) -> Vec<(String, Rule)> {
         self.read_rules(cx);

@@ -28,7 +28,7 @@ impl Space {
         if let Some(content) = self.only_change(cx, path) {
             return Some(Settled { content, keeps_others: false });
         }
-        let (content, keeps_others) = match self.merge_rule(path) {
+        let (content, keeps_others) = match self.merging.rule(path) {
             _ if node.heads().iter().any(|head| head.content == Content::Dir) => (Content::Dir, true),
             Rule::Newest => (node.edited_last()?.content.clone(), false),
             Rule::KeepBoth => (node.winner()?.content.clone(), true),

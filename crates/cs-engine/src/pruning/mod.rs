@@ -20,18 +20,18 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cs_identity::control::{Action, DocumentId, MAX_STATEMENTS, Verdict};
-use cs_identity::{BlindPath, NodeId, OpId, Signed};
+use cs_identity::{BlindPath, NodeId, Signed};
 use cs_store::Operation;
 
 use fates::Lists;
 pub(crate) use fates::{Fates, Versions};
+pub(crate) use remains::{is_expired, kept_if_replaced, removed_in_use, removed_on_disk, stating_access};
 
 use crate::context::{Context, at_the_latest};
 use crate::space::body::KIND_FILE;
 use crate::space::keys::document_id;
 use crate::space::{Body, Link, Space};
 use choice::{Age, Version};
-use cs_folder::{Access, FileVersion};
 use cs_proto::wire::{Listed, MAX_LISTED, SHORTENING};
 
 /// The shortest retention time. Folders keep the content of old versions this long.
@@ -181,18 +181,6 @@ impl Space {
         };
         let fate = self.replica.fates.of(&id);
         Version { id, author: operation.author, deps: operation.deps.clone(), fate, age }
-    }
-
-    /// Makes a new version state its readers if it inherits restricted ones, since the versions
-    /// before it may be removed. An edit of a removed version gets the readers of the present one.
-    pub(crate) fn stating_access(&self, file: FileVersion, deps: &[OpId]) -> FileVersion {
-        let fates = &self.replica.fates;
-        let is_late = fates.gone() > 0 && deps.iter().all(|dep| fates.is_replaced(dep));
-        let access = match self.tree.node(&file.path) {
-            Some(node) if is_late => self.tree.inherited_access(&node.winning()),
-            _ => self.tree.inherited_access(deps),
-        };
-        if file.access().is_none() && access != Access::default() { file.with_access(access) } else { file }
     }
 
     /// Reports a long history without a retention time, or why the history is not shortened.

@@ -12,67 +12,107 @@ use cs_identity::{OpId, Signed};
 use cs_store::Operation;
 
 use crate::context::Context;
-use crate::pruning::{DAY, LEAST_DAYS};
-use crate::space::files::tree::Node;
-use crate::space::{FolderState, Space};
-use cs_folder::{Content, KeptVersion, RelPath};
+use crate::pruning::{DAY, LEAST_DAYS, Pruning};
+use crate::replica::Replica;
+use crate::space::FolderState;
+use crate::space::files::tree::{Node, Tree};
+use cs_folder::{Access, Content, FileVersion, KeptVersion, RelPath};
 
-impl Space {
-    /// Returns the removed versions whose operations this device still needs. `None` if it does not
-    /// know what its folder holds.
-    pub(crate) fn removed_in_use(&self) -> Option<BTreeSet<OpId>> {
-        let held = self.tree.iter().flat_map(|(_, node)| node.on_disk);
-        let used = held.chain(self.replica.drafts.iter().flat_map(|(_, draft)| &draft.deps).copied());
-        let removed = used.filter(|id| self.replica.fates.removed.contains(id));
-        matches!(self.files.state, FolderState::None | FolderState::Ready).then(|| removed.collect())
+/// Returns the removed versions whose operations this device still needs. `None` if it does not
+/// know what its folder holds.
+pub(crate) fn removed_in_use(replica: &Replica, tree: &Tree, folder: &FolderState) -> Option<BTreeSet<OpId>> {
+    let held = tree.iter().flat_map(|(_, node)| node.on_disk);
+    let used = held.chain(replica.drafts.iter().flat_map(|(_, draft)| &draft.deps).copied());
+    let removed = used.filter(|id| replica.fates.removed.contains(id));
+    matches!(folder, FolderState::None | FolderState::Ready).then(|| removed.collect())
+}
+
+/// Returns the removed versions that the folder holds at a path.
+pub(crate) fn removed_on_disk(
+    cx: &Context,
+    replica: &Replica,
+    tree: &Tree,
+    path: &RelPath,
+) -> Vec<(OpId, Content)> {
+    let held = tree.node(path).into_iter().flat_map(|node| &node.on_disk);
+    let removed = held.filter(|id| replica.fates.removed.contains(id));
+    removed.filter_map(|id| Some((*id, replica.content_of(cx, id)?))).collect()
+}
+
+/// Returns the removed versions that become old versions when the folder replaces the file at a
+/// path. They can still be restored.
+pub(crate) fn kept_if_replaced(
+    cx: &Context,
+    replica: &Replica,
+    tree: &Tree,
+    path: &RelPath,
+) -> Vec<KeptVersion> {
+    if replica.fates.gone() == 0 {
+        return Vec::new();
     }
+    let files = removed_on_disk(cx, replica, tree, path)
+        .into_iter()
+        .filter(|(_, it)| matches!(it, Content::File { .. }));
+    let kept = |(id, content)| KeptVersion {
+        path: path.clone(),
+        content,
+        versions: vec![id],
+        kept_unix_ms: cx.unix_ms(),
+    };
+    files.map(kept).collect()
+}
 
-    /// Returns the removed versions that the folder holds at a path.
-    pub(crate) fn removed_on_disk(&self, cx: &Context, path: &RelPath) -> Vec<(OpId, Content)> {
-        let held = self.tree.node(path).into_iter().flat_map(|node| &node.on_disk);
-        let removed = held.filter(|id| self.replica.fates.removed.contains(id));
-        removed.filter_map(|id| Some((*id, self.replica.content_of(cx, id)?))).collect()
-    }
+/// Whether an old version in the folder was removed from the history, and is about to be deleted.
+pub(crate) fn is_expired(cx: &Context, replica: &Replica, id: &OpId, kept_unix_ms: u64) -> bool {
+    let age = Duration::from_millis(cx.unix_ms().saturating_sub(kept_unix_ms));
+    replica.fates.removed.contains(id) && age >= DAY * LEAST_DAYS
+}
 
-    /// Notes that the folder has replaced the file at a path. If that was a removed version, it can
-    /// still be restored from the old versions.
-    pub(crate) fn note_removed_replaced(&mut self, cx: &Context, path: &RelPath) {
-        if self.replica.fates.gone() == 0 {
-            return;
-        }
-        let files =
-            self.removed_on_disk(cx, path).into_iter().filter(|(_, it)| matches!(it, Content::File { .. }));
-        let kept = |(id, content)| KeptVersion {
-            path: path.clone(),
-            content,
-            versions: vec![id],
-            kept_unix_ms: cx.unix_ms(),
-        };
-        self.take_kept(cx, files.map(kept).collect());
-    }
+/// Makes a new version state its readers if it inherits restricted ones, since the versions
+/// before it may be removed. An edit of a removed version gets the readers of the present one.
+pub(crate) fn stating_access(
+    replica: &Replica,
+    tree: &Tree,
+    file: FileVersion,
+    deps: &[OpId],
+) -> FileVersion {
+    let fates = &replica.fates;
+    let is_late = fates.gone() > 0 && deps.iter().all(|dep| fates.is_replaced(dep));
+    let access = match tree.node(&file.path) {
+        Some(node) if is_late => tree.inherited_access(&node.winning()),
+        _ => tree.inherited_access(deps),
+    };
+    if file.access().is_none() && access != Access::default() { file.with_access(access) } else { file }
+}
 
-    /// Whether an old version in the folder was removed from the history, and is about to be deleted.
-    pub(crate) fn is_expired(&self, cx: &Context, id: &OpId, kept_unix_ms: u64) -> bool {
-        let age = Duration::from_millis(cx.unix_ms().saturating_sub(kept_unix_ms));
-        self.replica.fates.removed.contains(id) && age >= DAY * LEAST_DAYS
+impl Pruning {
+    /// Forgets the gaps, before all operations are judged again.
+    pub(crate) fn forget_gaps(&mut self) {
+        self.gaps.clear();
     }
 
     /// Returns the versions that a version of a file replaces. `None` if it was replaced itself.
     ///
     /// A void list is believed only where the history has a gap: a version that names a missing one
     /// replaces the earlier versions in that list.
-    pub(crate) fn replaced_by(&mut self, operation: &Signed<Operation>, path: &RelPath) -> Option<Vec<OpId>> {
-        let (fates, mut replaced) = (&self.replica.fates, operation.deps.clone());
-        let gap = self.pruning.gaps.get(&operation.document).copied().unwrap_or(0);
+    pub(crate) fn replaced_by(
+        &mut self,
+        replica: &Replica,
+        tree: &Tree,
+        operation: &Signed<Operation>,
+        path: &RelPath,
+    ) -> Option<Vec<OpId>> {
+        let (fates, mut replaced) = (&replica.fates, operation.deps.clone());
+        let gap = self.gaps.get(&operation.document).copied().unwrap_or(0);
         if operation.clock < gap && fates.is_said_replaced(&operation.id()) {
             return None;
         }
-        if replaced.iter().any(|dep| fates.is_said_replaced(dep) && !self.replica.knows(dep)) {
-            let heads = self.tree.node(path).map(Node::heads).unwrap_or_default().iter();
+        if replaced.iter().any(|dep| fates.is_said_replaced(dep) && !replica.knows(dep)) {
+            let heads = tree.node(path).map(Node::heads).unwrap_or_default().iter();
             let earlier =
                 heads.filter(|head| head.clock < operation.clock && fates.is_said_replaced(&head.id));
             replaced.extend(earlier.map(|head| head.id));
-            self.pruning.gaps.insert(operation.document, gap.max(operation.clock));
+            self.gaps.insert(operation.document, gap.max(operation.clock));
         }
         Some(replaced)
     }

@@ -300,7 +300,7 @@ impl Space {
         let has_room = self.check_room(path);
         let shown = self.rendering.shown.get(path);
         // A file that exists stays in sync, unless this device leaves the space.
-        let stays = shown.is_some() && !self.freeing.jobs.is_leaving();
+        let stays = shown.is_some() && !self.freeing.is_leaving();
         let is_kept = stays || self.tree.parts().keeps(path);
         let entry = self.documents.entry(path).filter(|_| is_kept && has_room);
         let (Some(_), Some(shown)) = (entry, shown) else {

@@ -150,7 +150,7 @@ impl Space {
                 .and_then(|entry| entry.author)
                 .is_some_and(|author| self.replica.members.is_own(&author))
         };
-        let choice = |path: &RelPath| match self.merge_rule(path) {
+        let choice = |path: &RelPath| match self.merging.rule(path) {
             Rule::Newest => Some((path.clone(), "newest")),
             Rule::KeepBoth => Some((path.clone(), "both")),
             _ => None,

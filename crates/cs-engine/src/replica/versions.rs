@@ -10,7 +10,7 @@ use crate::context::Context;
 use crate::replica::Replica;
 use crate::space::body::KIND_FILE;
 use crate::space::drafts::{Draft, Edit, past_of};
-use crate::space::files::tree::Head;
+use crate::space::files::tree::{Head, Tree};
 use crate::space::keys::document_id;
 use crate::space::{Body, Fault, tag_of};
 
@@ -89,6 +89,27 @@ impl Replica {
             seen.iter().all(|id| past.contains(id))
         });
         version.map(|version| version.id())
+    }
+
+    /// Returns all versions of a file that can be decrypted here, the oldest first.
+    pub(crate) fn file_versions(&self, cx: &Context, tree: &Tree, path: &RelPath) -> Vec<Head> {
+        let Some(Ok(blind)) = self.keys.blind(path) else { return Vec::new() };
+        let stored = cx.store.document(&self.id, &document_id(KIND_FILE, &blind));
+        let opened = stored.iter().filter_map(|operation| match self.open_body(operation)? {
+            Body::File(file) => {
+                let (id, author, clock) =
+                    (operation.id(), self.members.device_of(&operation.author), operation.clock);
+                Some(Head { id, author, clock, content: file.content })
+            }
+            Body::Json { .. } => None,
+        });
+        let mut versions: Vec<Head> = self.orphans_of(path).cloned().chain(opened).collect();
+        // Drafts are only in the tree.
+        let heads = tree.node(path).map(|node| node.heads().to_vec()).unwrap_or_default();
+        let drafts: Vec<Head> =
+            heads.into_iter().filter(|head| versions.iter().all(|known| known.id != head.id)).collect();
+        versions.extend(drafts);
+        versions
     }
 
     /// Returns the drafts of a path, oldest first. Documents are left out, since their change is

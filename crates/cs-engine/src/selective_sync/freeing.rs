@@ -138,6 +138,11 @@ impl File {
 }
 
 impl Freeing {
+    /// Whether this device is freeing everything, to leave the space.
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.jobs.is_leaving()
+    }
+
     /// Whether this device is about to remove the content of a path, and relies on others to keep
     /// it.
     pub(crate) fn relies_on_others(&self, path: &RelPath) -> bool {
@@ -242,7 +247,7 @@ impl Space {
     /// Asks `lacking` more devices for proofs. If fewer are available, asks none, since their
     /// proofs would not be enough.
     fn ask_proofs(&mut self, cx: &mut Context, version: OpId, lacking: usize) {
-        let (provers, is_leaving) = (self.provers(), self.freeing.jobs.is_leaving());
+        let (provers, is_leaving) = (self.provers(), self.freeing.is_leaving());
         let number = self.freeing.next_number();
         let Some(file) = self.freeing.files.get_mut(&version) else { return };
         let new = provers.into_iter().filter(|device| !file.holders.contains_key(device));

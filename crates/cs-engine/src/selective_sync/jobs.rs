@@ -144,7 +144,7 @@ impl Space {
         paths.retain(|path| self.tree.node(path).is_some_and(Node::has_content_here));
         self.keep_parts(cx, after.clone());
         self.keep_settings(cx);
-        if self.freeing.jobs.is_leaving() {
+        if self.freeing.is_leaving() {
             self.render_all();
             self.render_documents(cx);
         }
@@ -216,7 +216,7 @@ impl Space {
 
     /// Answers the first job if it is done.
     pub(crate) fn end_job(&mut self, cx: &mut Context) -> bool {
-        if self.freeing.jobs.is_leaving() && self.is_rendering() {
+        if self.freeing.is_leaving() && self.is_rendering() {
             return false;
         }
         let job = self.freeing.jobs.0.pop_front_if(|job| job.parts.is_some() && job.left.is_empty());

@@ -262,7 +262,11 @@ impl Space {
         };
         match body {
             Body::File(version) => {
-                let Some(replaced) = self.replaced_by(operation, &version.path) else { return };
+                let Some(replaced) =
+                    self.pruning.replaced_by(&self.replica, &self.tree, operation, &version.path)
+                else {
+                    return;
+                };
                 self.tree.set_access(operation.id(), &operation.deps, version.access());
                 self.tree.set_rollback(&version.path, version.is_rollback().then(|| operation.id()));
                 let FileVersion { path, content, .. } = version;
@@ -290,7 +294,7 @@ impl Space {
         self.documents = Documents::default();
         self.rendering.doubt_all();
         self.replica.sealed.clear();
-        self.pruning.gaps.clear();
+        self.pruning.forget_gaps();
         self.replica.is_unjudged = false;
         self.rebuild_at = None;
         self.vouching.documents.clear();

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cs_identity::OpId;
 
 use crate::context::Context;
+use crate::pruning;
 use crate::space::Space;
 use crate::space::files::tree::{Head, Node};
 use cs_folder::{KeptVersion, RelPath, shows_document};
@@ -59,10 +60,10 @@ impl Space {
                 versions.iter().copied().filter(|id| !self.replica.is_known_version(id)).collect();
             let Some(&first) = unknown.first().filter(|_| !shows_document(&versions)) else { continue };
             // The last copy of a deleted file stays longer, after a warning that names `restore`.
-            if self.tree.has(&path) && self.is_expired(cx, &first, kept_unix_ms) {
+            if self.tree.has(&path) && pruning::is_expired(cx, &self.replica, &first, kept_unix_ms) {
                 continue;
             }
-            let equal = self.file_versions(cx, &path).into_iter();
+            let equal = self.replica.file_versions(cx, &self.tree, &path).into_iter();
             let equal: Vec<OpId> =
                 equal.filter(|head| head.content.same_bytes(&content)).map(|head| head.id).collect();
             if !equal.is_empty() {

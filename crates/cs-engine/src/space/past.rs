@@ -7,6 +7,7 @@ use cs_identity::control::Verdict;
 use cs_identity::{NodeId, OpId};
 
 use crate::context::Context;
+use crate::pruning;
 use crate::space::body::{KIND_FILE, KIND_JSON, Span};
 use crate::space::document_list::Entry;
 use crate::space::files::tree::Node;
@@ -196,7 +197,10 @@ impl Space {
         }
         let lost = self.replica.orphans_of(path).map(|orphan| (orphan.id, orphan.content.clone()));
         let version = |(id, content)| (id, Body::File(FileVersion::new(path.clone(), content)));
-        let orphans = lost.chain(self.removed_on_disk(cx, path)).filter(|_| kind == KIND_FILE).map(version);
+        let orphans = lost
+            .chain(pruning::removed_on_disk(cx, &self.replica, &self.tree, path))
+            .filter(|_| kind == KIND_FILE)
+            .map(version);
         let signed = operations
             .into_iter()
             .filter_map(|operation| Some((operation.id(), self.replica.open_body(&operation)?)));

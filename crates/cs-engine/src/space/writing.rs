@@ -9,6 +9,7 @@ use cs_identity::{OpId, Rights};
 use cs_store::{MAX_SEALED, Operation};
 
 use crate::context::Context;
+use crate::pruning;
 use crate::space::body::Body;
 use crate::space::drafts::Edit;
 use crate::space::keys::document_id;
@@ -49,7 +50,7 @@ impl Space {
         clock: u64,
     ) -> Result<OpId, Fault> {
         let body = match body {
-            Body::File(file) => Body::File(self.stating_access(file, &deps)),
+            Body::File(file) => Body::File(pruning::stating_access(&self.replica, &self.tree, file, &deps)),
             body => body,
         };
         let path = self.replica.keys.blind(body.path()).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;

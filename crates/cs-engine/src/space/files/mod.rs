@@ -32,6 +32,7 @@ use cs_store::Operation;
 use crate::context::Context;
 use crate::health::healing::{Of, Trouble};
 use crate::ports::{Event, Output};
+use crate::pruning;
 use crate::space::body::KIND_FILE;
 use crate::space::deletions::Deletions;
 use crate::space::files::comparison::Joining;
@@ -350,7 +351,7 @@ impl Space {
             self.files.replaced.insert(path.clone());
         }
         self.files.deletions.accepted.remove(path);
-        self.note_removed_replaced(cx, path);
+        self.take_kept(cx, pruning::kept_if_replaced(cx, &self.replica, &self.tree, path));
         self.tree.set_on_disk(path, versions);
         self.heed_ignore_file(cx, path);
         if self.tree.lacking().files == 0 {
@@ -381,7 +382,7 @@ impl Space {
         cx: &mut Context,
         changes: Vec<LocalChange>,
     ) -> Result<(), Fault> {
-        if self.freeing.jobs.is_leaving() || self.ends_at.is_some() {
+        if self.freeing.is_leaving() || self.ends_at.is_some() {
             // Nobody could fetch these files, and the ignore file may be gone already.
             changes.iter().for_each(|change| self.read_again(cx, &change.path));
             return Ok(());

@@ -39,7 +39,12 @@ impl Space {
         };
         let present = self.tree.node(&change.path).and_then(|node| time(&node.winner()?.content));
         let is_older = time(&change.content).zip(present).is_some_and(|(new, present)| new < present);
-        is_older && self.file_versions(cx, &change.path).iter().any(|old| old.content == change.content)
+        is_older
+            && self
+                .replica
+                .file_versions(cx, &self.tree, &change.path)
+                .iter()
+                .any(|old| old.content == change.content)
     }
 
     /// Names the files that last returned to earlier versions together, and were not changed since.
