@@ -8,7 +8,7 @@ use crate::commands::{Answer, counted, done, not_found, rel_path, show};
 use crate::context::Context;
 use crate::json;
 use crate::ports::CommandId;
-use crate::rendering::{Ask, Change, document};
+use crate::projection::{Ask, Change, document};
 use crate::space::Fault;
 use crate::spaces::Spaces;
 use cs_folder::RelPath;
@@ -150,8 +150,8 @@ fn read(
             "Try again when its device is connected. `cosync restore` undoes the edit.",
         ));
     }
-    let at = space.version_now(rel).to_string();
-    let document = space.document(cx, rel)?;
+    let at = space.documents.version_now(&space.replica, rel).to_string();
+    let document = space.documents.document(cx, &space.replica, rel)?;
     let value = json::from_document(&document.to_json());
     let conflicts = document.conflicts().iter().map(json::pointer).collect();
     Ok(match with_version {
@@ -178,9 +178,11 @@ fn change_document(
     let changed = match change {
         Change::Put(_) => space.put(cx, rel, &value),
         // Nothing has changed since that version, so the old version need not be rebuilt.
-        Change::Merge(base, _) if space.is_at_version(rel, base) => space.put(cx, rel, &value),
+        Change::Merge(base, _) if space.documents.is_at_version(&space.replica, rel, base) => {
+            space.put(cx, rel, &value)
+        }
         Change::Merge(base, _) => {
-            let base = space.document_version(cx, rel, base).ok_or_else(|| {
+            let base = space.documents.document_version(cx, &space.replica, rel, base).ok_or_else(|| {
                 not_found(
                     format!("`{path}` has no version `{base}`."),
                     "Give what `cosync get --json` calls `at`, or the beginning of an ID that `cosync log PATH` lists.",

@@ -38,7 +38,7 @@ use crate::pausing;
 use crate::people::devices;
 use crate::people::trust;
 use crate::ports::{CommandId, Output};
-use crate::rendering::{Ask, Change};
+use crate::projection::{Ask, Change};
 use crate::selective_sync::Parts;
 use crate::space::Space;
 use crate::space::restored;

@@ -21,7 +21,7 @@ use cs_identity::{Rights, SpaceId};
 use crate::commands::{not_found, show};
 use crate::context::Context;
 use crate::ports::Output;
-use crate::rendering::Rendering;
+use crate::projection::Projection;
 use crate::space::files::Files;
 use crate::space::settings;
 use crate::space::{FolderState, Space};
@@ -194,7 +194,7 @@ impl Space {
         cx.push(Output::CloseFolder { space: self.id });
         self.files = Files::new(dir);
         self.tree.forget_disk();
-        self.rendering = Rendering::default();
+        self.projection = Projection::default();
     }
 }
 

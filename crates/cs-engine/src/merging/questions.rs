@@ -13,7 +13,7 @@ use crate::json;
 use crate::merging::reading::Reading;
 use crate::merging::rules::Rule;
 use crate::ports::{CommandId, Output};
-use crate::rendering::{Ask, Asked, Change};
+use crate::projection::{Ask, Asked, Change};
 use crate::space::files::tree::Head;
 use crate::space::report::{show, version};
 use crate::space::{Link, Space};
@@ -117,8 +117,8 @@ impl Space {
         path: &RelPath,
         named: Option<&str>,
     ) -> Result<(), Problem> {
-        if self.is_document(path) {
-            let (version, text) = self.document_text(cx, path, named)?;
+        if self.documents.is_document(&self.tree, path) {
+            let (version, text) = self.documents.document_text(cx, &self.replica, path, named)?;
             let reply = Reply::Content(FileContent::new(show(path), version.id, &text));
             cx.push(Output::Answer { id: command, result: Ok(reply) });
             return Ok(());
@@ -145,10 +145,13 @@ impl Space {
     ) -> Result<(), Problem> {
         let single =
             || not_found(format!("`{}` has one version only.", show(path)), "`cosync cat` prints it.");
-        if self.is_document(path) {
-            let (to, new) = self.document_text(cx, path, to)?;
-            let before = from.map(str::to_owned).or_else(|| self.document_before(cx, path, &to.id));
-            let (from, old) = self.document_text(cx, path, Some(&before.ok_or_else(single)?))?;
+        if self.documents.is_document(&self.tree, path) {
+            let (to, new) = self.documents.document_text(cx, &self.replica, path, to)?;
+            let before = from
+                .map(str::to_owned)
+                .or_else(|| crate::documents::document_before(cx, &self.replica, path, &to.id));
+            let (from, old) =
+                self.documents.document_text(cx, &self.replica, path, Some(&before.ok_or_else(single)?))?;
             let reply = compared(Difference::new(show(path), from, to), Rule::Json, &old, &new);
             cx.push(Output::Answer { id: command, result: Ok(reply) });
             return Ok(());

@@ -146,7 +146,7 @@ impl Space {
     ) -> Result<bool, Fault> {
         let path = document();
         let mut value = match self.documents.entry(&path) {
-            Some(_) => json::from_document(&self.document(cx, &path)?.to_json()),
+            Some(_) => json::from_document(&self.documents.document(cx, &self.replica, &path)?.to_json()),
             None => Value::Null,
         };
         if !value.is_object() {
@@ -177,7 +177,10 @@ impl Space {
             return;
         }
         // A document that cannot be read counts as empty.
-        let value = self.document(cx, &path).map(|document| json::from_document(&document.to_json()));
+        let value = self
+            .documents
+            .document(cx, &self.replica, &path)
+            .map(|document| json::from_document(&document.to_json()));
         self.merging.rules = Rules::read(&value.unwrap_or_default(), clock);
         self.examine_all();
     }

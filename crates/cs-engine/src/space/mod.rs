@@ -29,13 +29,11 @@
 mod absent;
 pub(crate) mod body;
 pub(crate) mod deletions;
-pub(crate) mod document_list;
-pub(crate) mod documents;
+mod documents;
 pub(crate) mod drafts;
 pub(crate) mod ending;
 pub(crate) mod files;
 mod findings;
-mod first_changes;
 mod forks;
 pub(crate) mod history;
 pub(crate) mod holders;
@@ -46,7 +44,6 @@ pub(crate) mod logs;
 pub(crate) mod members;
 mod messages;
 pub(crate) mod neighbours;
-mod open_document;
 mod operations;
 pub(crate) mod orphans;
 pub(crate) mod pages;
@@ -58,11 +55,9 @@ pub(crate) mod scope;
 pub(crate) mod seen;
 pub(crate) mod settings;
 mod signed_drafts;
-mod snapshots;
 pub(crate) mod spare_keys;
 mod statements;
 mod sync;
-pub(crate) mod version;
 pub(crate) mod waiting;
 mod writing;
 
@@ -83,13 +78,13 @@ use crate::health::Delays;
 use crate::keepers::{Keepers, Keeps, Shelf};
 use crate::merging::Merging;
 
+use crate::documents::Documents;
 use crate::ports::CommandId;
+use crate::projection::Projection;
 use crate::pruning::Pruning;
 use crate::purging::Purging;
-use crate::rendering::Rendering;
 use crate::replica::Replica;
 use crate::selective_sync::{Freeing, Leases, Moved};
-use crate::space::documents::Documents;
 use crate::space::files::tree::Tree;
 use crate::space::forks::Vouching;
 use crate::space::keys::Keyring;
@@ -164,7 +159,7 @@ pub(crate) struct Space {
     pub(crate) moved: Moved,
     pub(crate) purging: Purging,
     pub(crate) pruning: Pruning,
-    pub(crate) rendering: Rendering,
+    pub(crate) projection: Projection,
     /// When this device next tries to sign its drafts.
     sign_at: Option<Duration>,
     pub(crate) vouching: Vouching,
@@ -227,7 +222,7 @@ impl Space {
             moved: Moved::default(),
             purging: Purging::default(),
             pruning: Pruning::default(),
-            rendering: Rendering::default(),
+            projection: Projection::default(),
             sign_at: None,
             vouching: Vouching::default(),
             seen: Seen::default(),
@@ -246,14 +241,14 @@ impl Space {
     pub(crate) fn limit_memory(&mut self) {
         self.tree.limit_memory();
         self.documents.list.limit_memory();
-        self.rendering.shown.limit_memory();
+        self.projection.shown.limit_memory();
     }
 
     /// Frees all memory that only speeds up the next reads.
     pub(crate) fn free_caches(&mut self) {
         self.tree.rest();
         self.documents.list.rest();
-        self.rendering.shown.rest();
+        self.projection.shown.rest();
     }
 
     /// Pauses or resumes the sync. A paused space has no links, so no peer waits for an answer
@@ -295,7 +290,7 @@ impl Space {
             self.moved.look_at,
             self.purging.look_at,
             self.pruning.look_at,
-            self.rendering.timeout(),
+            self.projection.timeout(),
             self.shelf.as_ref().and_then(Shelf::timeout),
         ]
         .into_iter()

@@ -18,8 +18,8 @@ use cs_identity::{OpId, Signed, Unverified};
 use cs_store::Operation;
 
 use crate::context::Context;
+use crate::documents::Documents;
 use crate::space::body::Body;
-use crate::space::documents::Documents;
 use crate::space::files::tree::Head;
 use crate::space::{Fault, Space};
 use cs_folder::{Content, FileVersion};
@@ -292,7 +292,7 @@ impl Space {
         // The versions that these paths wait for may no longer count.
         self.files.call_off_stranded();
         self.documents = Documents::default();
-        self.rendering.doubt_all();
+        self.projection.doubt_all();
         self.replica.sealed.clear();
         self.pruning.forget_gaps();
         self.replica.is_unjudged = false;

@@ -7,9 +7,10 @@ use cs_identity::control::Verdict;
 use cs_identity::{NodeId, OpId};
 
 use crate::context::Context;
+use crate::documents::before_last_edit;
+use crate::documents::list::Entry;
 use crate::pruning;
-use crate::space::body::{KIND_FILE, KIND_JSON, Span};
-use crate::space::document_list::Entry;
+use crate::space::body::{KIND_FILE, KIND_JSON};
 use crate::space::files::tree::Node;
 use crate::space::keys::document_id;
 use crate::space::{Body, Fault, FolderState, Space};
@@ -166,18 +167,11 @@ impl Space {
             return Ok(changes.first().filter(|_| is_undone).map(|(id, _)| *id));
         };
         let last = changes[last].0;
-        match self.document_until(cx, path, last)?.value(cs_crdt::Path::root()) {
+        match self.documents.document_until(cx, &self.replica, path, last)?.value(cs_crdt::Path::root()) {
             Some(then) => self.put(cx, path, &then)?,
             None => self.delete_document(cx, path)?,
         };
         Ok(Some(last))
-    }
-
-    /// Returns the last change of a document before the edit that `version` belongs to.
-    pub(crate) fn document_before(&self, cx: &Context, path: &RelPath, version: &str) -> Option<String> {
-        let changes = self.past(cx, KIND_JSON, path, false).ok()?;
-        let at = changes.iter().position(|(id, _)| id.to_string() == version)?;
-        Some(changes[before_last_edit(&changes[..=at])?].0.to_string())
     }
 
     /// Returns the changes of a path in order: all that can be decrypted, or only those that count.
@@ -206,15 +200,4 @@ impl Space {
             .filter_map(|operation| Some((operation.id(), self.replica.open_body(&operation)?)));
         Ok(orphans.chain(signed).chain(self.replica.drafts_of(kind, path)).collect())
     }
-}
-
-/// Returns the last change before the last edit. An edit may be several changes.
-fn before_last_edit(changes: &[(OpId, Body)]) -> Option<usize> {
-    let spans: Vec<Option<Span>> = changes.iter().map(|(_, body)| body.span()).collect();
-    let goes_on = |pair: &[Option<Span>]| match pair {
-        [Some(before), Some(span)] => span.continues(before),
-        _ => false,
-    };
-    let parts = spans.windows(2).rev().take_while(|pair| goes_on(pair)).count();
-    changes.len().checked_sub(parts + 2)
 }

@@ -393,7 +393,12 @@ impl Space {
         };
         let documents = self.documents.in_conflict.iter().filter(wanted).map(|path| api::Conflict {
             path: show(path),
-            versions: self.sides(cx, path).into_iter().map(|side| side.version).collect(),
+            versions: self
+                .documents
+                .sides(cx, &self.replica, path)
+                .into_iter()
+                .map(|side| side.version)
+                .collect(),
         });
         self.tree.conflicts().iter().filter(wanted).filter_map(conflict).chain(documents).collect()
     }

@@ -20,7 +20,7 @@ impl Space {
         if let Some(merged) = self.merging.placing(path) {
             return Some(self.tree.inherited_access(merged));
         }
-        self.rendering
+        self.projection
             .readers_of(path)
             .or_else(|| Some(self.tree.access(&self.tree.node(path)?.winner()?.id)))
     }

@@ -187,7 +187,7 @@ impl Space {
     /// Returns the result of the comparison, for the user who is asked.
     pub(crate) fn comparison(&self, cx: &Context) -> Comparison {
         let mut comparison = build!(Comparison {
-            is_complete: self.files.state == FolderState::Ready && self.rendering.edits().next().is_none()
+            is_complete: self.files.state == FolderState::Ready && self.projection.edits().next().is_none()
         });
         let files = self.files.joining.found.iter().map(|change| (change, self.compared(cx, change)));
         let documents = self.files.joining.documents.iter().map(|(change, _)| (change, Compared::Differs));

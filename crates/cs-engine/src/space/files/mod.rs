@@ -537,7 +537,7 @@ impl Space {
                 || may_be_endorsed && self.tree.awaits_endorsement(node)
                 || self.merging.holds(path)
                 || self.moved.holds(path)
-                || self.rendering.holds(path);
+                || self.projection.holds(path);
             if is_left {
                 continue;
             }

@@ -96,7 +96,7 @@ impl Space {
             may_hide_content(why) && self.tree.node(path).is_none_or(Node::is_settled)
         };
         let troubled = self.files.troubles.iter().filter(is_unread).map(|(path, _)| path);
-        troubled.chain(&self.files.unwritten).chain(self.rendering.edits())
+        troubled.chain(&self.files.unwritten).chain(self.projection.edits())
     }
 
     /// Handles a path that the folder cannot read or update. It is tried again later.
@@ -162,7 +162,7 @@ impl Space {
         self.files.replaced = others;
         let reverted: Vec<RelPath> =
             self.files.refused.keys().filter(|refused| path.holds(refused)).cloned().collect();
-        let is_document = |path: &RelPath| self.rendering.is_shown(path);
+        let is_document = |path: &RelPath| self.projection.is_shown(path);
         let (documents, files): (Vec<RelPath>, Vec<RelPath>) =
             reverted.iter().cloned().partition(is_document);
         let proper = |path: &RelPath| {

@@ -11,9 +11,11 @@ use cs_identity::{OpId, Signed, SpaceId};
 use cs_store::{MAX_LOCAL_VALUE, Operation};
 
 use crate::context::Context;
-use crate::space::documents::{blank, past};
-use crate::space::open_document::applies_fully;
-use crate::space::{Body, Fault, Space};
+use crate::documents::Documents;
+use crate::documents::open::applies_fully;
+use crate::documents::{blank, past};
+use crate::replica::Replica;
+use crate::space::{Body, Fault};
 use cs_folder::RelPath;
 
 /// The key prefix of the parts of a snapshot. The space's ID, a hash of the path and the number of
@@ -63,12 +65,18 @@ fn key(space: &SpaceId, path: &RelPath) -> Vec<u8> {
     [SNAPSHOT, space.as_bytes(), &path].concat()
 }
 
-impl Space {
+impl Documents {
     /// Stores a snapshot of a document, which must have exactly the changes that count. Returns its
     /// size in bytes.
-    pub(crate) fn store_snapshot(&self, cx: &mut Context, path: &RelPath, document: &Document) -> usize {
-        let heads = self.version_now(path).heads.into_iter().collect();
-        let (key, bytes) = (key(&self.id, path), Snapshot { heads, saved: document.save() }.to_bytes());
+    pub(crate) fn store_snapshot(
+        &self,
+        cx: &mut Context,
+        replica: &Replica,
+        path: &RelPath,
+        document: &Document,
+    ) -> usize {
+        let heads = self.version_now(replica, path).heads.into_iter().collect();
+        let (key, bytes) = (key(&replica.id, path), Snapshot { heads, saved: document.save() }.to_bytes());
         let part_key = |part: usize| [key.as_slice(), &(part as u32).to_be_bytes()].concat();
         let parts = bytes.chunks(MAX_LOCAL_VALUE);
         for (surplus, _) in cx.store.local_page(&key, &part_key(parts.len()), usize::MAX) {
@@ -79,58 +87,62 @@ impl Space {
     }
 
     /// Whether all stored changes of a document count. A snapshot cannot leave out a change later.
-    pub(crate) fn counts_fully(&self, path: &RelPath) -> bool {
-        self.hidden_changes(path).is_ok_and(|hidden| hidden.is_empty())
+    pub(crate) fn counts_fully(&self, replica: &Replica, path: &RelPath) -> bool {
+        self.hidden_changes(replica, path).is_ok_and(|hidden| hidden.is_empty())
     }
 
     /// Opens a document from its snapshot. Also returns how many later changes were applied.
     /// Returns `None` if there is no snapshot, or if it does not fit.
-    pub(crate) fn resume(&self, cx: &Context, path: &RelPath) -> Option<(Document, usize)> {
-        let (snapshot, changes) = self.since_snapshot(cx, path)?;
-        Some((self.catch_up(snapshot.open(cx)?, &changes)?, changes.len()))
+    pub(crate) fn resume(
+        &self,
+        cx: &Context,
+        replica: &Replica,
+        path: &RelPath,
+    ) -> Option<(Document, usize)> {
+        let (snapshot, changes) = self.since_snapshot(cx, replica, path)?;
+        Some((catch_up(replica, snapshot.open(cx)?, &changes)?, changes.len()))
     }
 
     /// Returns the history of a document, from a version that is not after `version`.
     pub(crate) fn history_for(
         &self,
         cx: &Context,
+        replica: &Replica,
         path: &RelPath,
         version: &BTreeSet<OpId>,
     ) -> Result<History, Fault> {
         let from_snapshot = || {
-            let (snapshot, changes) = self.since_snapshot(cx, path)?;
+            let (snapshot, changes) = self.since_snapshot(cx, replica, path)?;
             let seen = past(&changes, version.clone());
             snapshot.heads.iter().all(|head| seen.contains(head)).then_some(())?;
             if !changes.is_empty() {
                 // Only an attempt shows whether a change needs something that the snapshot forgot.
-                self.catch_up(snapshot.open(cx)?, &changes)?;
+                catch_up(replica, snapshot.open(cx)?, &changes)?;
             }
             Some(History { start: snapshot.open(cx)?, heads: snapshot.heads, changes })
         };
         match from_snapshot() {
             Some(history) => Ok(history),
-            None => {
-                Ok(History { start: blank(cx), heads: Vec::new(), changes: self.document_changes(cx, path)? })
-            }
+            None => Ok(History {
+                start: blank(cx),
+                heads: Vec::new(),
+                changes: self.document_changes(cx, replica, path)?,
+            }),
         }
     }
 
     /// Returns the snapshot of a document, and the changes that it lacks.
-    fn since_snapshot(&self, cx: &Context, path: &RelPath) -> Option<(Snapshot, Vec<Signed<Operation>>)> {
-        let heads = &self.documents.list.get(path).filter(|_| self.counts_fully(path))?.heads;
-        let parts = cx.store.local_prefix(&key(&self.id, path)).into_iter().map(|(_, part)| part);
+    fn since_snapshot(
+        &self,
+        cx: &Context,
+        replica: &Replica,
+        path: &RelPath,
+    ) -> Option<(Snapshot, Vec<Signed<Operation>>)> {
+        let heads = &self.list.get(path).filter(|_| self.counts_fully(replica, path))?.heads;
+        let parts = cx.store.local_prefix(&key(&replica.id, path)).into_iter().map(|(_, part)| part);
         let snapshot = Snapshot::from_bytes(&parts.collect::<Vec<_>>().concat())?;
         let changes = between(&snapshot.heads, heads, |id| cx.store.operation(id))?;
         Some((snapshot, changes))
-    }
-
-    /// Applies changes to a trimmed document. Returns `None` if one of them does not apply fully.
-    fn catch_up(&self, mut document: Document, changes: &[Signed<Operation>]) -> Option<Document> {
-        let is_whole = changes.iter().all(|operation| match self.replica.open_body(operation) {
-            Some(Body::Json { change, .. }) => applies_fully(&mut document, &change),
-            _ => false,
-        });
-        is_whole.then_some(document)
     }
 }
 
@@ -163,6 +175,15 @@ fn between(
     }
     found.reverse();
     Some(found)
+}
+
+/// Applies changes to a trimmed document. Returns `None` if one of them does not apply fully.
+fn catch_up(replica: &Replica, mut document: Document, changes: &[Signed<Operation>]) -> Option<Document> {
+    let is_whole = changes.iter().all(|operation| match replica.open_body(operation) {
+        Some(Body::Json { change, .. }) => applies_fully(&mut document, &change),
+        _ => false,
+    });
+    is_whole.then_some(document)
 }
 
 #[cfg(test)]

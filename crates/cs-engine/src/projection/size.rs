@@ -24,12 +24,12 @@ impl Space {
         let new = value.to_string().len();
         // Measuring a large document takes long. For a small edit, the length of its file will do,
         // although the file may lack the edits of the last moment.
-        let file = self.rendering.shown.get(path).filter(|_| new <= SMALL_EDIT).map(|it| it.content.size());
+        let file = self.projection.shown.get(path).filter(|_| new <= SMALL_EDIT).map(|it| it.content.size());
         let rest = if pointer.is_empty() { Some(0) } else { file };
         if rest.is_some_and(|rest| rest + new as u64 <= MAX_DOCUMENT as u64) {
             return Ok(());
         }
-        let document = self.document(cx, path)?;
+        let document = self.documents.document(cx, &self.replica, path)?;
         let (all, old) =
             (size(document.value(Path::root())), size(document.value(document.pointer(pointer)?)));
         if new > old && all - old + new > MAX_DOCUMENT { Err(Fault::TooLarge) } else { Ok(()) }

@@ -3,7 +3,7 @@
 use cs_identity::OpId;
 
 use crate::context::Context;
-use crate::rendering::Job;
+use crate::projection::Job;
 use crate::space::{Fault, Space};
 use cs_folder::{ChunkId, FolderEvent, RelPath, shows_document};
 
@@ -23,7 +23,7 @@ impl Space {
             }
             // This device makes the file itself, and hands over its chunks without being asked.
             FolderEvent::Needs { path, .. }
-                if self.rendering.jobs.contains_key(path) || self.merging.placing(path).is_some() =>
+                if self.projection.jobs.contains_key(path) || self.merging.placing(path).is_some() =>
             {
                 return Ok(None);
             }
@@ -35,9 +35,9 @@ impl Space {
             FolderEvent::Scanned => self.await_moves(cx),
             FolderEvent::Opened => self.render_all(),
             FolderEvent::Failed { why } => {
-                let paths: Vec<RelPath> = self.rendering.jobs.keys().cloned().collect();
+                let paths: Vec<RelPath> = self.projection.jobs.keys().cloned().collect();
                 paths.iter().for_each(|path| self.end_placing(cx, path, why));
-                self.rendering.forget_folder();
+                self.projection.forget_folder();
             }
             _ => {}
         }
@@ -66,7 +66,7 @@ impl Space {
         let is_text = was_draft || self.find_shown(cx, path, versions);
         if !is_text && shows_document(versions) {
             // Its row is lost. All other texts are checked once the folder is open.
-            self.rendering.due.insert(path.clone());
+            self.projection.due.insert(path.clone());
         }
         is_text
     }
@@ -74,7 +74,7 @@ impl Space {
     /// Takes the report that the folder has placed or removed a file. Returns `true` if that was
     /// done for a document or a command.
     fn has_shown(&mut self, cx: &mut Context, path: &RelPath, versions: &[OpId]) -> bool {
-        let is_done = match self.rendering.jobs.get(path) {
+        let is_done = match self.projection.jobs.get(path) {
             Some(Job::Placing { shown, .. }) => versions == [shown.id],
             Some(Job::Writing { written, .. }) => versions == [written.id],
             Some(Job::Removing { .. }) => versions.is_empty(),
@@ -84,7 +84,7 @@ impl Space {
             // This device had stopped waiting, but the folder may have placed the file after all.
             return self.find_shown(cx, path, versions);
         }
-        match self.rendering.jobs.remove(path) {
+        match self.projection.jobs.remove(path) {
             Some(Job::Placing { shown, .. }) => {
                 self.files.no_trouble(path);
                 self.files.refused.remove(path);
@@ -105,7 +105,7 @@ impl Space {
 
     /// Ends the work on a file that the folder could not place.
     fn end_placing(&mut self, cx: &mut Context, path: &RelPath, why: &str) {
-        if !matches!(self.rendering.jobs.get(path), Some(Job::Reading { .. })) {
+        if !matches!(self.projection.jobs.get(path), Some(Job::Reading { .. })) {
             self.end_rendering(cx, path, why);
         }
     }
@@ -113,7 +113,7 @@ impl Space {
     /// Takes a chunk that was read for this device. `None` means that it was not found.
     fn take_text_chunk(&mut self, cx: &mut Context, id: &ChunkId, data: Option<&[u8]>) {
         let mut read = Vec::new();
-        for (path, job) in &mut self.rendering.jobs {
+        for (path, job) in &mut self.projection.jobs {
             let Job::Reading { reading, .. } = job else { continue };
             if reading.waits_for(id) {
                 reading.take(id, data);

@@ -29,7 +29,7 @@ pub(crate) fn document() -> RelPath {
 
 impl Space {
     fn stated_readers(&mut self, cx: &Context) -> BTreeMap<String, Value> {
-        match self.document(cx, &document()).map(|document| document.to_json()) {
+        match self.documents.document(cx, &self.replica, &document()).map(|document| document.to_json()) {
             Ok(Value::Object(members)) => members,
             _ => BTreeMap::new(),
         }
@@ -40,8 +40,8 @@ impl Space {
         for (path, word) in self.stated_readers(cx) {
             let known = WORDS.iter().find(|(known, _)| word == Value::from(*known));
             let (Ok(path), Some((_, access))) = (RelPath::new(path.as_bytes()), known) else { continue };
-            if self.rendering.readers.of.insert(path.clone(), *access) != Some(*access) {
-                self.rendering.readers.changed.insert(path.clone());
+            if self.projection.readers.of.insert(path.clone(), *access) != Some(*access) {
+                self.projection.readers.changed.insert(path.clone());
                 self.render_again(path);
             }
         }
@@ -50,9 +50,9 @@ impl Space {
     /// Shares who may read a file, if the user of this device has just changed that.
     pub(crate) fn share_readers(&mut self, cx: &mut Context, path: &RelPath) {
         let Some(access) = self.files.chosen.get(path).copied() else { return };
-        let before = self.rendering.readers.of.get(path).copied().unwrap_or_default();
+        let before = self.projection.readers.of.get(path).copied().unwrap_or_default();
         // A copy from elsewhere, such as a memory stick, does not make a private file public.
-        if access == before || access < before && !self.rendering.is_shown(path) {
+        if access == before || access < before && !self.projection.is_shown(path) {
             return;
         }
         // On a device that may only read, this fails, and the choice applies only to its own file.
@@ -70,7 +70,7 @@ impl Space {
         let mut stated = self.stated_readers(cx);
         stated.insert(show(path), Value::from(*word));
         self.put(cx, &document(), &Value::Object(stated))?;
-        self.rendering.readers.of.insert(path.clone(), access);
+        self.projection.readers.of.insert(path.clone(), access);
         Ok(())
     }
 }

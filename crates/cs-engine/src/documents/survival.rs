@@ -10,46 +10,24 @@ use cs_crdt::{Path, Value};
 use cs_identity::OpId;
 
 use crate::context::Context;
-use crate::space::version::Version;
-use crate::space::{Fault, Space};
+use crate::documents::Documents;
+use crate::documents::version::Version;
+use crate::replica::Replica;
+use crate::space::Fault;
 use cs_folder::RelPath;
 
-impl Space {
-    /// Writes again what was removed from a document while this device edited it.
-    pub(crate) fn outlive_removals(&mut self, cx: &mut Context, path: &RelPath) -> Result<(), Fault> {
-        let Some(entry) = self.documents.entry(path).filter(|entry| entry.heads.len() > 1) else {
-            return Ok(());
-        };
-        let edits: BTreeSet<OpId> = entry.edits().collect();
-        let places = if edits.len() < entry.heads.len() {
-            vec![Path::root()]
-        } else {
-            self.document(cx, path)?.remnants()
-        };
-        if places.is_empty() {
-            return Ok(());
-        }
-        if !self.may_sign(cx) {
-            self.documents.note_changed(path);
-            return Ok(());
-        }
-        let whole = self.whole_values(cx, path, &edits, places)?;
-        self.edit(cx, path, "", |tx, _| {
-            whole.into_iter().try_for_each(|(place, value)| tx.merge(place, &value))
-        })?;
-        Ok(())
-    }
-
+impl Documents {
     /// Returns the places that this device must write again, each with its value. That value is the
     /// merge of those `edits` in which the place still exists.
-    fn whole_values(
+    pub(crate) fn whole_values(
         &self,
         cx: &Context,
+        replica: &Replica,
         path: &RelPath,
         edits: &BTreeSet<OpId>,
         places: Vec<Path>,
     ) -> Result<Vec<(Path, Value)>, Fault> {
-        let at = |heads| self.document_at(cx, path, &Version { heads, hidden: BTreeSet::new() });
+        let at = |heads| self.document_at(cx, replica, path, &Version { heads, hidden: BTreeSet::new() });
         let sides = edits.iter().map(|edit| Ok((*edit, at([*edit].into())?)));
         let sides = sides.collect::<Result<Vec<_>, Fault>>()?;
         let mut together = Vec::new();
@@ -57,14 +35,11 @@ impl Space {
         for place in places {
             let having = sides.iter().filter(|(_, side)| side.kind(&place).is_some());
             let having: BTreeSet<OpId> = having.map(|(edit, _)| *edit).collect();
-            let newest = having.iter().filter_map(|id| self.replica.stored_operation(cx, id));
+            let newest = having.iter().filter_map(|id| replica.stored_operation(cx, id));
             let newest = newest.max_by_key(|edit| (edit.clock, edit.id()));
             let is_inside = whole.last().is_some_and(|(outer, _)| place.0.starts_with(&outer.0));
             let was_removed = having.len() < edits.len() || place == Path::root();
-            if is_inside
-                || !was_removed
-                || !newest.is_some_and(|edit| self.replica.members.is_own(&edit.author))
-            {
+            if is_inside || !was_removed || !newest.is_some_and(|edit| replica.members.is_own(&edit.author)) {
                 continue;
             }
             if !together.iter().any(|(heads, _)| *heads == having) {

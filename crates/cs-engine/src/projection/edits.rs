@@ -13,8 +13,8 @@ use cs_identity::OpId;
 
 use crate::context::{Context, at_the_latest};
 use crate::merging::Reading;
-use crate::rendering::shown::Shown;
-use crate::rendering::{Job, Left, text};
+use crate::projection::shown::Shown;
+use crate::projection::{Job, Left, text};
 use crate::space::{Fault, Space};
 use cs_folder::{ChunkRef, Content, FileVersion, FolderCommand, LocalChange, RelPath};
 
@@ -53,7 +53,7 @@ impl Space {
                 // The folder is an old copy. So this edit is not based on the last text that was
                 // written there.
                 self.forget_shown(cx, path);
-            } else if !self.rendering.is_shown(path) {
+            } else if !self.projection.is_shown(path) {
                 // If the folder's index is from a backup, this edit may be its first report of the
                 // file.
                 self.find_shown(cx, path, &change.base);
@@ -67,8 +67,8 @@ impl Space {
                     }
                 } else if texts.contains(change.content.refs()) && self.is_new(&change) {
                     // The file may be a document that was renamed.
-                    self.rendering.moved.push(change);
-                    self.rendering.moved_until.get_or_insert(cx.now + MOVE_LIMIT);
+                    self.projection.moved.push(change);
+                    self.projection.moved_until.get_or_insert(cx.now + MOVE_LIMIT);
                 } else {
                     self.make_room_for_file(path);
                     others.push(change);
@@ -120,7 +120,7 @@ impl Space {
     fn is_of_document(&self, change: &LocalChange) -> bool {
         let is_file = || matches!(change.content, Content::File { .. });
         let was_no_file = || self.tree.node(&change.path).is_none_or(|node| node.heads().is_empty());
-        self.rendering.is_shown(&change.path)
+        self.projection.is_shown(&change.path)
             || is_file() && self.has_room(&change.path) && {
                 let entry = self.documents.entry_ever(&change.path);
                 entry.is_some_and(|entry| !entry.is_gone() || was_no_file())
@@ -136,7 +136,7 @@ impl Space {
         }
         let is_new = |chunks: &&[ChunkRef]| new.contains(chunks);
         let shown =
-            self.rendering.shown.pick(|_, shown| Some(shown.content.refs()).filter(is_new).map(Vec::from));
+            self.projection.shown.pick(|_, shown| Some(shown.content.refs()).filter(is_new).map(Vec::from));
         shown.into_iter().collect()
     }
 
@@ -147,22 +147,22 @@ impl Space {
     /// Returns the value of a document that was renamed: its old file was found missing before the
     /// new one was found.
     fn take_left(&mut self, cx: &Context, change: &LocalChange) -> Option<Value> {
-        self.rendering.left.retain(|left| left.until > cx.now);
+        self.projection.left.retain(|left| left.until > cx.now);
         let is_it = |left: &Left| left.content.same_bytes(&change.content);
-        let at = self.rendering.left.iter().position(is_it).filter(|_| self.is_new(change))?;
-        Some(self.rendering.left.remove(at).value)
+        let at = self.projection.left.iter().position(is_it).filter(|_| self.is_new(change))?;
+        Some(self.projection.left.remove(at).value)
     }
 
     /// Handles the end of a scan. The next scan may find the other half of a rename.
     pub(crate) fn await_moves(&mut self, cx: &Context) {
         let at = cx.now + MOVE_AFTER;
-        self.rendering.moved_until = self.rendering.moved_until.map(|planned| planned.min(at));
+        self.projection.moved_until = self.projection.moved_until.map(|planned| planned.min(at));
     }
 
     /// Treats new files that turned out not to be renamed documents as ordinary files.
     pub(crate) fn take_copies(&mut self, cx: &mut Context) -> Result<(), Fault> {
-        self.rendering.moved_until = None;
-        let copies = std::mem::take(&mut self.rendering.moved);
+        self.projection.moved_until = None;
+        let copies = std::mem::take(&mut self.projection.moved);
         if copies.is_empty() { Ok(()) } else { self.take_local_changes(cx, copies) }
     }
 
@@ -177,7 +177,7 @@ impl Space {
         let reading = Reading::new(cx.now, vec![(OpId::from_bytes([0; 32]), content)]);
         reading.begin(self, cx);
         let is_complete = reading.is_complete();
-        self.rendering.begin(path, Job::Reading { reading, edit });
+        self.projection.begin(path, Job::Reading { reading, edit });
         if is_complete {
             self.finish_reading(cx, path);
         }
@@ -185,7 +185,7 @@ impl Space {
 
     /// Continues after a text was read, or could not be read.
     pub(crate) fn finish_reading(&mut self, cx: &mut Context, path: &RelPath) {
-        let Some(Job::Reading { reading, edit }) = self.rendering.jobs.remove(path) else { return };
+        let Some(Job::Reading { reading, edit }) = self.projection.jobs.remove(path) else { return };
         if let Some(content) = reading.listed() {
             return self.read_text(cx, path, content, edit);
         }
@@ -212,10 +212,10 @@ impl Space {
         if let Some(shown) = self.shown_before_crash(cx, &change) {
             self.confirm(cx, &change.path, change.content, vec![shown.id]);
             self.note_shown(cx, &change.path, shown);
-            self.rendering.due.insert(change.path);
+            self.projection.due.insert(change.path);
             return;
         }
-        let Some(shown) = self.rendering.shown.get(&change.path).cloned() else {
+        let Some(shown) = self.projection.shown.get(&change.path).cloned() else {
             return self.take_found_text(cx, change, text::read(text).ok());
         };
         let LocalChange { path, content, .. } = change;
@@ -242,7 +242,7 @@ impl Space {
         value: &Value,
     ) -> Result<(), Fault> {
         self.check_size(cx, path, "", value)?;
-        let now = self.document(cx, path)?.value(Path::root());
+        let now = self.documents.document(cx, &self.replica, path)?.value(Path::root());
         match self.shown_value(cx, path, shown) {
             Some(base) if now.as_ref().is_some_and(|now| *now != base) => {
                 self.put_since(cx, path, &shown.seen().iter().copied().collect(), (&base, value))?
@@ -259,7 +259,7 @@ impl Space {
             Ok(()) => {
                 self.confirm(cx, &path, content, Vec::new());
                 self.forget_shown(cx, &path);
-                self.rendering.due.insert(path);
+                self.projection.due.insert(path);
             }
             Err(fault) => self.withdraw(cx, path, &content, fault),
         }
@@ -268,18 +268,18 @@ impl Space {
     /// Deletes a document whose file was deleted or renamed. The document stays if it has changes
     /// that the user had not seen.
     fn delete_with_file(&mut self, cx: &mut Context, path: &RelPath) -> Result<(), Fault> {
-        let Some(shown) = self.rendering.shown.get(path).cloned() else { return Ok(()) };
+        let Some(shown) = self.projection.shown.get(path).cloned() else { return Ok(()) };
         let Some(seen) = self.shown_value(cx, path, &shown) else { return Ok(()) };
         let is_it = |moved: &LocalChange| moved.content.same_bytes(&shown.content);
-        if let Some(at) = self.rendering.moved.iter().position(is_it) {
-            self.put(cx, &self.rendering.moved[at].path.clone(), &seen)?;
-            let LocalChange { path, content, .. } = self.rendering.moved.remove(at);
+        if let Some(at) = self.projection.moved.iter().position(is_it) {
+            self.put(cx, &self.projection.moved[at].path.clone(), &seen)?;
+            let LocalChange { path, content, .. } = self.projection.moved.remove(at);
             self.confirm_text(cx, &path, content, &seen);
-        } else if self.rendering.left.len() < MAX_LEFT {
+        } else if self.projection.left.len() < MAX_LEFT {
             let left = Left { content: shown.content, value: seen.clone(), until: cx.now + MOVE_LIMIT };
-            self.rendering.left.push(left);
+            self.projection.left.push(left);
         }
-        if self.document(cx, path)?.value(Path::root()) == Some(seen) {
+        if self.documents.document(cx, &self.replica, path)?.value(Path::root()) == Some(seen) {
             self.delete_document(cx, path)?;
         }
         Ok(())
@@ -302,7 +302,9 @@ impl Space {
             Some(value) if (is_new || !since.is_empty()) && self.has_had(cx, path, since, value) => Ok(false),
             Some(value) if is_gone => self.put(cx, path, value),
             Some(value) => self.put_since(cx, path, &since.iter().copied().collect(), (base, value)),
-            None if self.document(cx, path)?.to_json() == *base => self.delete_document(cx, path),
+            None if self.documents.document(cx, &self.replica, path)?.to_json() == *base => {
+                self.delete_document(cx, path)
+            }
             None => Ok(false),
         }
     }

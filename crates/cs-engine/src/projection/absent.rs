@@ -16,7 +16,7 @@ impl Space {
     }
 
     fn is_absent(&self, document: &RelPath) -> bool {
-        !self.rendering.is_shown(document) && self.has_room(document)
+        !self.projection.is_shown(document) && self.has_room(document)
     }
 
     /// Returns the children of a directory that are absent documents, or directories with some.
@@ -49,8 +49,8 @@ impl Space {
     }
 
     fn absent_document(&self, cx: &Context, path: &RelPath) -> Option<AbsentEntry> {
-        let (version, text) = self.document_text(cx, path, None).ok()?;
-        let readers = self.rendering.readers.of.get(path).copied().unwrap_or_default();
+        let (version, text) = self.documents.document_text(cx, &self.replica, path, None).ok()?;
+        let readers = self.projection.readers.of.get(path).copied().unwrap_or_default();
         Some(build!(AbsentEntry {
             kind: "document".to_owned(),
             size: text.len() as u64,
@@ -67,9 +67,11 @@ impl Space {
         from: &RelPath,
         to: &RelPath,
     ) -> Result<(), Fault> {
-        let Some(value) = self.document(cx, from)?.value(Path::root()) else { return Ok(()) };
+        let Some(value) = self.documents.document(cx, &self.replica, from)?.value(Path::root()) else {
+            return Ok(());
+        };
         // The readers come first, so that no device shows a private document to everybody.
-        if let Some(access) = self.rendering.readers.of.get(from).copied() {
+        if let Some(access) = self.projection.readers.of.get(from).copied() {
             self.state_readers(cx, to, access)?;
         }
         self.put(cx, to, &value)?;

@@ -11,9 +11,9 @@ use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
 use crate::context::Context;
-use crate::rendering::Job;
+use crate::documents::version::Version;
+use crate::projection::Job;
 use crate::space::Space;
-use crate::space::version::Version;
 use cs_folder::{Content, LocalChange, RelPath, shows_document, version_of_document};
 
 /// The key prefix of the rows. The space's ID, a hash of the path, and the ID of the text follow.
@@ -113,15 +113,17 @@ impl Space {
         (value, is_current): (&Value, bool),
         content: Content,
     ) -> Shown {
-        let (version, is_said) =
-            (self.version_now(path), is_current && self.replica.drafts.of(path).is_empty());
+        let (version, is_said) = (
+            self.documents.version_now(&self.replica, path),
+            is_current && self.replica.drafts.of(path).is_empty(),
+        );
         let mut shown = Shown {
             id: OpId::from_bytes([0; 32]),
             content,
             heads: version.heads.into_iter().collect(),
             hidden: version.hidden.into_iter().collect(),
             value: (!is_said).then(|| Box::new(value.clone())),
-            before: self.rendering.shown.get(path).map(|shown| shown.id),
+            before: self.projection.shown.get(path).map(|shown| shown.id),
         };
         let (key, mut row) = (key(&self.id, path), shown.to_row());
         if row.len() > cs_store::MAX_LOCAL_VALUE {
@@ -139,7 +141,7 @@ impl Space {
     pub(crate) fn note_shown(&mut self, cx: &mut Context, path: &RelPath, shown: Shown) {
         self.forget_unknown_text(path);
         let id = shown.id;
-        let before = self.rendering.shown.replace(path, Some(shown));
+        let before = self.projection.shown.replace(path, Some(shown));
         if let Some(oldest) = before.filter(|before| before.id != id).and_then(|before| before.before) {
             cx.store.remove_local(&[key(&self.id, path).as_slice(), oldest.as_bytes()].concat());
         }
@@ -148,10 +150,10 @@ impl Space {
     /// Notes that the folder no longer holds a file of this document.
     pub(crate) fn forget_shown(&mut self, cx: &mut Context, path: &RelPath) {
         self.forget_unknown_text(path);
-        if self.rendering.shown.replace(path, None).is_none() {
+        if self.projection.shown.replace(path, None).is_none() {
             return;
         }
-        let placing = match self.rendering.jobs.get(path) {
+        let placing = match self.projection.jobs.get(path) {
             Some(Job::Placing { shown, .. }) => Some(shown.id),
             _ => None,
         };
@@ -181,7 +183,7 @@ impl Space {
         let shown = row.and_then(|row| Shown::from_row(*id, &row));
         let shown =
             shown.filter(|shown| self.documents.entry_ever(path).is_some() || self.is_void(cx, shown));
-        shown.map(|shown| self.rendering.shown.replace(path, Some(shown))).is_some()
+        shown.map(|shown| self.projection.shown.replace(path, Some(shown))).is_some()
     }
 
     /// Finds a text that this device had placed or taken before a crash, and that the folder now
@@ -203,10 +205,10 @@ impl Space {
         }
         if self.replica.drafts.of(path).is_empty()
             && self.documents.entry(path).is_some()
-            && shown.says(&self.version_now(path))
+            && shown.says(&self.documents.version_now(&self.replica, path))
         {
-            return Some(self.document(cx, path).ok()?.to_json());
+            return Some(self.documents.document(cx, &self.replica, path).ok()?.to_json());
         }
-        self.value_at(cx, path, &shown.version()).ok()
+        self.documents.value_at(cx, &self.replica, path, &shown.version()).ok()
     }
 }

@@ -38,10 +38,8 @@ mod places;
 mod readers;
 mod shown;
 mod shown_files;
-mod sides;
 mod size;
-mod survival;
-mod text;
+pub(crate) mod text;
 
 pub(crate) use files::{Ask, Asked, Change, document};
 
@@ -52,12 +50,12 @@ use cs_crdt::{Path, Value};
 use cs_identity::{OpId, Rights};
 
 use crate::context::{Context, at_the_latest};
+use crate::documents::list::Entry;
 use crate::json;
 use crate::merging::Reading;
-use crate::rendering::files::Written;
-use crate::rendering::shown::Shown;
-use crate::rendering::shown_files::ShownFiles;
-use crate::space::document_list::Entry;
+use crate::projection::files::Written;
+use crate::projection::shown::Shown;
+use crate::projection::shown_files::ShownFiles;
 use crate::space::drafts::Edit;
 use crate::space::files::made::{Made, ToPlace};
 use crate::space::{FolderState, Space};
@@ -79,7 +77,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The files of a space's documents, and the work on them.
 #[derive(Debug, Default)]
-pub(crate) struct Rendering {
+pub(crate) struct Projection {
     /// The documents that are in the folder, and the state of their files.
     pub(crate) shown: ShownFiles,
     /// Documents that could have no file when they were last checked, since something was in the
@@ -136,7 +134,7 @@ impl Job {
     }
 }
 
-impl Rendering {
+impl Projection {
     pub(crate) fn timeout(&self) -> Option<Duration> {
         let late_at = self.late_at.filter(|_| !self.jobs.is_empty());
         [late_at, self.moved_until, self.is_round_due.then_some(self.round_at)].into_iter().flatten().min()
@@ -203,17 +201,17 @@ impl Space {
         for path in self.documents.take_changed() {
             // If that fails, the edits are still in the log.
             let _ = self.outlive_removals(cx, &path);
-            self.note_conflict(cx, &path);
+            self.documents.note_conflict(cx, &self.replica, &path);
             if path == readers::document() {
                 self.heed_readers(cx);
             }
             self.check_documents_above(&path);
-            self.rendering.due.insert(path);
+            self.projection.due.insert(path);
         }
-        self.trim_documents(cx);
+        self.documents.trim_documents(cx, &self.replica);
         self.end_late_jobs(cx);
-        self.files.joining.ours_before.take_if(|_| self.rendering.edits().next().is_none());
-        let rendering = &mut self.rendering;
+        self.files.joining.ours_before.take_if(|_| self.projection.edits().next().is_none());
+        let rendering = &mut self.projection;
         let is_ready = self.files.state == FolderState::Ready && !self.files.joining.is_asking();
         let is_full = rendering.jobs.is_empty() && rendering.due.len() >= MAX_JOBS;
         rendering.is_round_due =
@@ -225,56 +223,56 @@ impl Space {
 
     fn render_round(&mut self, cx: &mut Context) {
         let (mut left, mut texts, mut bytes) = (Vec::new(), Vec::new(), 0);
-        while self.rendering.jobs.len() < MAX_JOBS
+        while self.projection.jobs.len() < MAX_JOBS
             && bytes < ROUND_BYTES
-            && let Some(path) = self.rendering.due.pop_first()
+            && let Some(path) = self.projection.due.pop_first()
         {
             if self.documents.unfinished.contains_key(&path) {
                 // The rest of the edit makes the document due again.
                 continue;
             }
-            if self.rendering.jobs.contains_key(&path) || self.files.is_stuck(&path) {
+            if self.projection.jobs.contains_key(&path) || self.files.is_stuck(&path) {
                 left.push(path);
                 continue;
             }
             texts.extend(self.render(cx, &path));
             self.documents.forget_first(&path);
-            self.trim_documents(cx);
+            self.documents.trim_documents(cx, &self.replica);
             self.limit_memory();
-            let Some(job) = self.rendering.jobs.get(&path) else { continue };
+            let Some(job) = self.projection.jobs.get(&path) else { continue };
             let shown = if let Job::Placing { shown, .. } = job {
                 Some(&**shown)
             } else {
-                self.rendering.shown.get(&path)
+                self.projection.shown.get(&path)
             };
             bytes += shown.map_or(0, |shown| shown.content.size());
-            self.rendering.round_at = cx.now + PAUSE;
+            self.projection.round_at = cx.now + PAUSE;
         }
-        self.rendering.due.extend(left);
+        self.projection.due.extend(left);
         self.place(cx, texts);
     }
 
     /// Whether files of documents are still to be changed. Files that wait for the user do not
     /// count: those with invalid JSON, and those whose name another file has.
     pub(crate) fn is_rendering(&self) -> bool {
-        !self.rendering.jobs.is_empty() || !self.rendering.due.iter().all(|path| self.files.is_stuck(path))
+        !self.projection.jobs.is_empty() || !self.projection.due.iter().all(|path| self.files.is_stuck(path))
     }
 
     /// Checks the files of all documents.
     pub(crate) fn render_all(&mut self) {
         let documents = self.documents.list.present().map(|(path, _)| path);
-        self.rendering.due.extend(documents.chain(self.rendering.shown.paths()));
+        self.projection.due.extend(documents.chain(self.projection.shown.paths()));
     }
 
     /// Checks the files of documents of which no change counts any more, as after a revocation.
     pub(crate) fn render_void(&mut self, cx: &Context) {
         let if_void = |path: &RelPath, shown: &Shown| self.is_void(cx, shown).then(|| path.clone());
-        let mut paths = self.rendering.shown.pick(if_void);
-        paths.extend(self.rendering.jobs.iter().filter_map(|(path, job)| match job {
+        let mut paths = self.projection.shown.pick(if_void);
+        paths.extend(self.projection.jobs.iter().filter_map(|(path, job)| match job {
             Job::Placing { shown, .. } => if_void(path, shown),
             _ => None,
         }));
-        self.rendering.due.extend(paths);
+        self.projection.due.extend(paths);
     }
 
     /// Whether a file shows only changes that do not count. A revoked device keeps its files.
@@ -286,8 +284,8 @@ impl Space {
 
     /// Notes that the file at this path may differ from its document.
     pub(crate) fn render_again(&mut self, path: RelPath) {
-        self.rendering.doubted.insert(path.clone());
-        self.rendering.due.insert(path);
+        self.projection.doubted.insert(path.clone());
+        self.projection.due.insert(path);
     }
 
     /// Begins the work that the file of a document needs. Returns the text of a new file, which the
@@ -296,9 +294,9 @@ impl Space {
         // After a start, this device may not know the newest changes. So it makes no new file
         // before another member has sent them.
         let is_early = !self.knows_past(cx) && self.replica.drafts.of(path).is_empty();
-        let is_doubted = self.rendering.doubted.remove(path);
+        let is_doubted = self.projection.doubted.remove(path);
         let has_room = self.check_room(path);
-        let shown = self.rendering.shown.get(path);
+        let shown = self.projection.shown.get(path);
         // A file that exists stays in sync, unless this device leaves the space.
         let stays = shown.is_some() && !self.freeing.is_leaving();
         let is_kept = stays || self.tree.parts().keeps(path);
@@ -317,7 +315,8 @@ impl Space {
             }
             return None;
         };
-        let is_current = shown.says(&self.version_now(path)) && self.replica.drafts.of(path).is_empty();
+        let is_current = shown.says(&self.documents.version_now(&self.replica, path))
+            && self.replica.drafts.of(path).is_empty();
         if !is_current || is_doubted {
             let content = shown.content.clone();
             self.read_text(cx, path, content, None);
@@ -326,7 +325,7 @@ impl Space {
     }
 
     fn remove_text(&mut self, cx: &mut Context, path: &RelPath) {
-        self.rendering.begin(path, Job::Removing { until: cx.now + PATIENCE });
+        self.projection.begin(path, Job::Removing { until: cx.now + PATIENCE });
         let versions = vec![(path.clone(), Content::Deleted, Vec::new())];
         self.tell_folder(cx, FolderCommand::Apply { versions });
     }
@@ -336,8 +335,8 @@ impl Space {
     fn make_text(&mut self, cx: &mut Context, path: &RelPath, old: Option<&[u8]>) -> Option<ToPlace> {
         let value = self.settled_value(cx, path)?;
         let text = text::rewrite(old.unwrap_or_default(), &json::from_document(&value));
-        let has_same_readers = !self.rendering.readers.changed.remove(path);
-        let before = self.rendering.shown.get(path).map(|shown| &shown.content);
+        let has_same_readers = !self.projection.readers.changed.remove(path);
+        let before = self.projection.shown.get(path).map(|shown| &shown.content);
         if let (Some(content), true) = (before.cloned(), has_same_readers && old == Some(text.as_slice())) {
             self.confirm_text(cx, path, content, &value);
             return None;
@@ -347,7 +346,7 @@ impl Space {
         let made = Made::new(self.replica.keys.cutting()?, &text, exec, mtime_ns);
         let shown = self.describe(cx, path, (&value, true), made.content.clone());
         let versions = vec![shown.id];
-        self.rendering.begin(path, Job::Placing { shown: Box::new(shown), until: cx.now + PATIENCE });
+        self.projection.begin(path, Job::Placing { shown: Box::new(shown), until: cx.now + PATIENCE });
         Some((path.clone(), made, versions))
     }
 
@@ -358,7 +357,7 @@ impl Space {
         if self.documents.unfinished.contains_key(path) {
             return None;
         }
-        let value = self.document(cx, path).ok()?.value(Path::root())?;
+        let value = self.documents.document(cx, &self.replica, path).ok()?.value(Path::root())?;
         let is_last = match self.replica.drafts.of(path).last().map(|(_, draft)| &draft.edit) {
             Some(Edit::Document { value: last, .. }) => last.as_ref() == Some(&value),
             _ => true,
@@ -369,13 +368,14 @@ impl Space {
     /// Notes that the folder holds a text with the value `value` of a document.
     fn confirm_text(&mut self, cx: &mut Context, path: &RelPath, content: Content, value: &Value) {
         self.share_readers(cx, path);
-        let now = self.document(cx, path).map(|document| document.value(Path::root()));
+        let now =
+            self.documents.document(cx, &self.replica, path).map(|document| document.value(Path::root()));
         let is_current = now.as_ref().is_ok_and(|now| now.as_ref() == Some(value));
         let shown = self.describe(cx, path, (value, is_current), content.clone());
         self.confirm(cx, path, content, vec![shown.id]);
         self.note_shown(cx, path, shown);
         if now.is_ok() && !is_current {
-            self.rendering.due.insert(path.clone());
+            self.projection.due.insert(path.clone());
         }
     }
 
@@ -387,10 +387,10 @@ impl Space {
     }
 
     fn end_late_jobs(&mut self, cx: &mut Context) {
-        for path in self.rendering.take_late(cx.now) {
+        for path in self.projection.take_late(cx.now) {
             self.end_rendering(cx, &path, "the folder did not answer");
         }
-        if self.rendering.moved_until.is_some_and(|at| at <= cx.now) {
+        if self.projection.moved_until.is_some_and(|at| at <= cx.now) {
             // Errors are already reported as problems of the paths.
             let _ = self.take_copies(cx);
         }
@@ -398,13 +398,13 @@ impl Space {
 
     /// Ends the failed work on a file. The work begins again if it is still needed.
     fn end_rendering(&mut self, cx: &mut Context, path: &RelPath, why: &str) {
-        match self.rendering.jobs.remove(path) {
+        match self.projection.jobs.remove(path) {
             None => return,
             Some(Job::Reading { edit: Some(_), .. }) => self.read_again(cx, path),
             Some(Job::Writing { written, .. }) => written.refuse(cx, why),
             Some(_) => {}
         }
-        self.rendering.due.insert(path.clone());
+        self.projection.due.insert(path.clone());
     }
 }
 
@@ -414,7 +414,7 @@ mod tests {
 
     #[test]
     fn each_job_is_late_at_its_own_time() {
-        let (mut rendering, at) = (Rendering::default(), Duration::from_secs);
+        let (mut rendering, at) = (Projection::default(), Duration::from_secs);
         let [done, early, late] = ["done", "early", "late"].map(|name| RelPath::new(name).unwrap());
         for (path, until) in [(&late, 60), (&done, 10), (&early, 30)] {
             rendering.begin(path, Job::Removing { until: at(until) });

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::rendering::shown::Shown;
+use crate::projection::shown::Shown;
 use crate::space::pages::Pages;
 use crate::space::pages::packing::{Authors, Packed, put_content, put_ids, take_content, take_id, take_ids};
 use cs_folder::RelPath;

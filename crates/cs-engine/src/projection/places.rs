@@ -36,10 +36,10 @@ impl Space {
     pub(crate) fn check_room(&mut self, path: &RelPath) -> bool {
         let is_of_user = self.documents.entry(path).is_some() && !is_reserved(path);
         if is_of_user && self.obstacle(path).is_some() {
-            self.rendering.blocked.insert(path.clone());
+            self.projection.blocked.insert(path.clone());
             return false;
         }
-        self.rendering.blocked.remove(path);
+        self.projection.blocked.remove(path);
         is_of_user
     }
 
@@ -63,8 +63,8 @@ impl Space {
     /// out.
     pub(crate) fn hidden_documents(&self) -> impl Iterator<Item = (&RelPath, &str)> {
         let is_hidden =
-            |path: &&RelPath| self.documents.entry(path).is_some() && !self.rendering.is_shown(path);
-        let blocked = self.rendering.blocked.iter().filter(|_| self.files.state != FolderState::None);
+            |path: &&RelPath| self.documents.entry(path).is_some() && !self.projection.is_shown(path);
+        let blocked = self.projection.blocked.iter().filter(|_| self.files.state != FolderState::None);
         let unfinished = self.documents.unfinished.keys().map(|path| (path, UNFINISHED));
         blocked.filter(is_hidden).filter_map(|path| Some((path, self.obstacle(path)?))).chain(unfinished)
     }
@@ -76,12 +76,12 @@ impl Space {
             return;
         }
         self.check_documents_above(path);
-        self.rendering.due.extend(self.documents.within(path).map(|(path, _)| path.clone()));
+        self.projection.due.extend(self.documents.within(path).map(|(path, _)| path.clone()));
     }
 
     /// Checks the documents that have the name of a directory of this path.
     pub(crate) fn check_documents_above(&mut self, path: &RelPath) {
-        self.rendering.due.extend(path.ancestors().filter(|above| self.documents.entry(above).is_some()));
+        self.projection.due.extend(path.ancestors().filter(|above| self.documents.entry(above).is_some()));
     }
 
     /// Returns the document that would have no file if a document were at this path, and why.

@@ -10,10 +10,10 @@ use serde_json::Value;
 use crate::commands::{Answer, written};
 use crate::commented::{self, Commented};
 use crate::context::Context;
+use crate::documents::{merged, write};
 use crate::json;
 use crate::ports::{CommandId, Output};
-use crate::rendering::{Job, PATIENCE, text};
-use crate::space::documents::{merged, write};
+use crate::projection::{Job, PATIENCE, text};
 use crate::space::files::made::Made;
 use crate::space::report::show;
 use crate::space::{Fault, Space};
@@ -137,7 +137,7 @@ impl Space {
                 "Change it on a device that has the folder, or put a document under another name.",
             ));
         }
-        if self.rendering.jobs.contains_key(&path) {
+        if self.projection.jobs.contains_key(&path) {
             return Err(Problem::new(
                 ProblemCode::Failed,
                 format!("`{}` is being written by another command.", show(&path)),
@@ -149,7 +149,7 @@ impl Space {
         let (id, content) = (OpId::from_bytes(cx.random()), made.content.clone());
         let change = LocalChange { path: path.clone(), base, content };
         let written = Box::new(Written { command, id, change });
-        self.rendering.begin(&path, Job::Writing { written, until: cx.now + PATIENCE });
+        self.projection.begin(&path, Job::Writing { written, until: cx.now + PATIENCE });
         self.place(cx, [(path, made, vec![id])]);
         Ok(())
     }

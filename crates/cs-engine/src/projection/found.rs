@@ -21,7 +21,11 @@ impl Space {
     /// Imports an unknown file at the path of a document. The file may be from before the folder
     /// joined the space.
     pub(crate) fn take_found_text(&mut self, cx: &mut Context, change: LocalChange, value: Option<Value>) {
-        let now = self.document(cx, &change.path).ok().and_then(|document| document.value(Path::root()));
+        let now = self
+            .documents
+            .document(cx, &self.replica, &change.path)
+            .ok()
+            .and_then(|document| document.value(Path::root()));
         let is_old = || value.as_ref().is_some_and(|value| self.has_had(cx, &change.path, &[], value));
         let ours = match self.files.joining.ours.or(self.files.joining.ours_before) {
             Some(_) if is_old() => Ours::Theirs,
@@ -53,19 +57,19 @@ impl Space {
             (Ok(()), Some(value)) if is_chosen => self.confirm_text(cx, &path, content, &value),
             (Ok(()), _) => {
                 self.confirm(cx, &path, content, Vec::new());
-                self.rendering.due.insert(path);
+                self.projection.due.insert(path);
             }
         }
     }
 
     /// Whether a document had this value at some time after the changes `since`.
     pub(crate) fn has_had(&self, cx: &Context, path: &RelPath, since: &[OpId], value: &Value) -> bool {
-        let Ok(changes) = self.document_changes(cx, path) else { return false };
+        let Ok(changes) = self.documents.document_changes(cx, &self.replica, path) else { return false };
         let mut missing: BTreeSet<OpId> = since.iter().copied().collect();
         let mut document = Document::new([0; 32]);
-        let Ok(hidden) = self.hidden_changes(path) else { return false };
+        let Ok(hidden) = self.documents.hidden_changes(&self.replica, path) else { return false };
         changes.iter().enumerate().any(|(at, change)| {
-            self.replay(&hidden, &mut document, change);
+            crate::documents::replay(&self.replica, &hidden, &mut document, change);
             let is_later = missing.is_empty() && at + MAX_PAST >= changes.len();
             missing.remove(&change.id());
             is_later && document.to_json() == *value
@@ -77,11 +81,11 @@ impl Space {
     fn with_news(&self, cx: &Context, path: &RelPath, now: &Value, text: &Value) -> Option<Value> {
         let mut new = Vec::new();
         parts(text, &mut Vec::new(), &mut new);
-        let changes = self.document_changes(cx, path).ok()?;
-        let hidden = self.hidden_changes(path).ok()?;
+        let changes = self.documents.document_changes(cx, &self.replica, path).ok()?;
+        let hidden = self.documents.hidden_changes(&self.replica, path).ok()?;
         let mut document = Document::new([0; 32]);
         for (at, change) in changes.iter().enumerate() {
-            self.replay(&hidden, &mut document, change);
+            crate::documents::replay(&self.replica, &hidden, &mut document, change);
             if at + MAX_PAST >= changes.len() {
                 let then = document.to_json();
                 new.retain(|(place, part)| part_at(&then, place) != Some(*part));
@@ -132,7 +136,7 @@ mod tests {
     use super::*;
 
     fn value(text: &str) -> Value {
-        crate::rendering::text::read(text.as_bytes()).unwrap()
+        crate::projection::text::read(text.as_bytes()).unwrap()
     }
 
     #[test]

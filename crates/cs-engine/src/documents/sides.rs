@@ -1,0 +1,185 @@
+//! Shows documents as versions, for `conflicts`, `cat` and `diff`, and decides conflicts in them.
+//!
+//! Concurrent edits of a document merge. If two devices changed the same place, the document keeps
+//! both values and shows the later one. A [`Side`] is the document as one of these devices would
+//! have it: with its own value in each such place.
+
+use cs_crdt::{Actor, Candidate, Conflict, Document, Explanation, Path};
+use cs_identity::{NodeId, OpId, Signed};
+use cs_store::Operation;
+use serde_json::Value;
+
+use crate::commands::not_found;
+use crate::context::Context;
+use crate::documents::Documents;
+use crate::documents::past;
+use crate::documents::version;
+use crate::json;
+use crate::projection::text;
+use crate::replica::Replica;
+use crate::space::files::tree::Tree;
+use crate::space::report::show;
+use cs_folder::RelPath;
+use cs_proto::api::{COMMON_VERSION, Problem, Version};
+
+/// A document as one device would have it: with that device's value in each place that is in
+/// conflict.
+#[derive(Debug)]
+pub(crate) struct Side {
+    pub(crate) id: OpId,
+    pub(crate) version: Version,
+    pub(crate) value: Value,
+    /// For each place in conflict, the value of this side.
+    pub(crate) chosen: Vec<(Path, Candidate)>,
+}
+
+impl Side {
+    pub(crate) fn text(&self) -> Vec<u8> {
+        text::rewrite(&[], &self.value)
+    }
+}
+
+impl Documents {
+    /// Whether a path is a document and not a file.
+    pub(crate) fn is_document(&self, tree: &Tree, path: &RelPath) -> bool {
+        self.entry_ever(path).is_some() && !tree.has(path)
+    }
+
+    /// Finds out whether places of a changed document are in conflict.
+    pub(crate) fn note_conflict(&mut self, cx: &Context, replica: &Replica, path: &RelPath) {
+        let may_be = self.entry(path).is_some_and(|entry| entry.was_forked);
+        if may_be && self.document(cx, replica, path).is_ok_and(|document| !document.conflicts().is_empty()) {
+            self.in_conflict.insert(path.clone());
+        } else {
+            self.in_conflict.remove(path);
+        }
+    }
+
+    /// Returns the sides of a document that is in conflict. The first one is in the folder.
+    pub(crate) fn sides(&self, cx: &Context, replica: &Replica, path: &RelPath) -> Vec<Side> {
+        let Ok((document, _)) = self.read_document(cx, replica, path) else { return Vec::new() };
+        let explained = |conflict: Conflict| (document.explain(&conflict), conflict.path);
+        let conflicts: Vec<_> = document.conflicts().into_iter().map(explained).collect();
+        let mut authors: Vec<Actor> = Vec::new();
+        for author in conflicts.iter().flat_map(|(values, _)| values).flat_map(|value| &value.authors) {
+            if !authors.contains(author) {
+                authors.push(*author);
+            }
+        }
+        let changes = self.document_changes(cx, replica, path).unwrap_or_default();
+        let mut sides: Vec<Side> = Vec::new();
+        for author in authors {
+            let side = side(cx, replica, &changes, &document, &conflicts, author);
+            if sides.iter().all(|known| known.value != side.value) {
+                sides.push(side);
+            }
+        }
+        sides
+    }
+
+    /// Returns a version of a document with its text: the present one, a side of a conflict, or an
+    /// earlier one.
+    pub(crate) fn document_text(
+        &self,
+        cx: &Context,
+        replica: &Replica,
+        path: &RelPath,
+        named: Option<&str>,
+    ) -> Result<(Version, Vec<u8>), Problem> {
+        if named == Some(COMMON_VERSION)
+            && let Some(side) = self.common_side(cx, replica, path)
+        {
+            return Ok((side.version.clone(), side.text()));
+        }
+        let is_named =
+            |side: &Side| named.is_some_and(|id| !id.is_empty() && side.version.id.starts_with(id));
+        if named.is_some()
+            && let Some(side) = self.sides(cx, replica, path).into_iter().find(is_named)
+        {
+            let text = side.text();
+            return Ok((side.version, text));
+        }
+        let unknown = |name: &str| {
+            let message = format!("`{}` has no version `{name}`.", show(path));
+            not_found(message, "`cosync log PATH` lists its versions.")
+        };
+        let value = match named {
+            None => self.read_document(cx, replica, path)?.0.to_json(),
+            Some(name) => {
+                let changes = self.document_version(cx, replica, path, name).ok_or_else(|| unknown(name))?;
+                self.value_at(cx, replica, path, &changes)?
+            }
+        };
+        let changes = self.document_changes(cx, replica, path)?;
+        let is_named = |id: &OpId| named.is_none_or(|name| id.to_string().starts_with(name));
+        let change = changes.iter().rev().find(|change| is_named(&change.id()));
+        let value = json::from_document(&value);
+        let version = Version {
+            id: change.map(|change| change.id().to_string()).unwrap_or_default(),
+            author: change
+                .map(|change| replica.members.device_of(&change.author).to_string())
+                .unwrap_or_default(),
+            by: change.and_then(|change| cx.name_of(&replica.members.device_of(&change.author))),
+            mine: change.is_none_or(|change| replica.members.is_own(&change.author)),
+            unix_ms: change.map_or(0, |change| change.clock >> 16),
+            what: value.to_string(),
+        };
+        Ok((version, text::rewrite(&[], &value)))
+    }
+
+    /// Returns the document with each place in conflict set to its value from before the conflict.
+    fn common_side(&self, cx: &Context, replica: &Replica, path: &RelPath) -> Option<Side> {
+        let mut sides = self.sides(cx, replica, path);
+        let changes = self.document_changes(cx, replica, path).ok()?;
+        let pasts = sides.iter().map(|side| past(&changes, [side.id].into()));
+        let common = version::Version { heads: pasts.reduce(|a, b| &a & &b)?, ..Default::default() };
+        let before = json::from_document(&self.value_at(cx, replica, path, &common).ok()?);
+        let mut value = sides.first()?.value.clone();
+        for place in sides.first()?.chosen.iter().map(|(place, _)| place.to_string()) {
+            // If the base had the value of one side, a three-way merge would silently choose the
+            // other side.
+            let old = before
+                .pointer(&place)
+                .filter(|old| sides.iter().all(|side| side.value.pointer(&place) != Some(old)));
+            if let Some(shown) = value.pointer_mut(&place) {
+                *shown = old.cloned().unwrap_or_else(|| "(in conflict)".into());
+            }
+        }
+        Some(Side { value, ..sides.pop()? })
+    }
+}
+
+fn side(
+    cx: &Context,
+    replica: &Replica,
+    changes: &[Signed<Operation>],
+    document: &Document,
+    conflicts: &[(Vec<Explanation>, Path)],
+    author: Actor,
+) -> Side {
+    let mut value = json::from_document(&document.to_json());
+    let mut chosen = Vec::new();
+    let mut unix_ms = 0;
+    for (values, place) in conflicts {
+        let own = values.iter().find(|value| value.authors.contains(&author));
+        let Some(side) = own.or_else(|| values.first()) else { continue };
+        if let Some(shown) = value.pointer_mut(&place.to_string()) {
+            *shown = json::from_document(&side.candidate.value);
+        }
+        unix_ms = unix_ms.max(own.and_then(|own| own.unix_ms).unwrap_or(0));
+        chosen.push((place.clone(), side.candidate.clone()));
+    }
+    let Actor(actor) = author;
+    let is_theirs = |device: NodeId| author.is_of(Actor(*device.as_bytes()));
+    let newest = changes.iter().rev().find(|change| is_theirs(replica.members.device_of(&change.author)));
+    let author = newest.map(|change| replica.members.device_of(&change.author));
+    let version = Version {
+        id: newest.map(|change| change.id().to_string()).unwrap_or_default(),
+        author: author.map(|author| author.to_string()).unwrap_or_default(),
+        by: author.and_then(|author| cx.name_of(&author)),
+        mine: author == Some(cx.me),
+        unix_ms: unix_ms.max(newest.map_or(0, |change| change.clock >> 16)),
+        what: value.to_string(),
+    };
+    Side { id: newest.map_or(OpId::from_bytes(actor), |change| change.id()), version, value, chosen }
+}
