@@ -2,6 +2,7 @@
 //! `sim --seed N --nodes N --steps N [--restores] [--trace]`.
 
 use cs_tests::sim::{Script, restores, run, shrink, swarm};
+use data_encoding::HEXLOWER;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -59,7 +60,7 @@ fn main() -> ExitCode {
                 virtually.as_secs_f64(),
                 really.as_secs_f64()
             );
-            println!("trace {}", hex(&outcome.summary.trace));
+            println!("trace {}", HEXLOWER.encode(&outcome.summary.trace));
             ExitCode::SUCCESS
         }
         Err(violation) => {
@@ -70,7 +71,7 @@ fn main() -> ExitCode {
                 report(&shrink(&script, 400, fails_alike), args.trace);
             }
             println!(
-                "replay: cargo run -p cs-tests --example sim -- --seed {} --nodes {} --steps {}{option} --trace",
+                "replay: cargo xtask sim --seed {} --nodes {} --steps {}{option} --trace",
                 args.seed, args.nodes, args.steps
             );
             ExitCode::FAILURE
@@ -86,8 +87,4 @@ fn report(least: &Script, trace: bool) {
     if let Err(violation) = run(least, LIMIT, trace) {
         println!("  {violation}");
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

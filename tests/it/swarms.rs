@@ -1,5 +1,6 @@
-//! Random worlds. A failure prints its seed, and `cargo run -p cs-tests --example sim` repeats it.
+//! Random worlds. A failure prints its seed, and `cargo xtask sim` repeats it.
 
+use cs_tests::sample_or_full;
 use cs_tests::sim::{Outcome, restores, run, swarm};
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ fn survives(seed: u64, nodes: usize, steps: usize) -> Outcome {
     match run(&swarm(seed, nodes, steps), LIMIT, false) {
         Ok(outcome) => outcome,
         Err(violation) => panic!(
-            "{violation}\nreplay: cargo run -p cs-tests --example sim -- --seed {seed} --nodes {nodes} --steps {steps} --trace"
+            "{violation}\nreplay: cargo xtask sim --seed {seed} --nodes {nodes} --steps {steps} --trace"
         ),
     }
 }
@@ -31,7 +32,7 @@ fn a_few_nodes_converge_after_random_faults() {
 /// With so few nodes, many faults hit the same node and the same file.
 #[test]
 fn two_or_three_nodes_converge_after_many_random_faults() {
-    for seed in 1..=100 {
+    for seed in 1..=sample_or_full(25, 100) {
         survives(seed, 2 + seed as usize % 2, 150);
     }
 }
@@ -43,11 +44,11 @@ fn thirty_nodes_in_three_spaces_converge_after_partitions_crashes_and_churn() {
 
 #[test]
 fn machines_without_room_remove_only_replaced_versions_after_many_restores() {
-    for seed in 1..=100 {
+    for seed in 1..=sample_or_full(25, 100) {
         let nodes = 2 + seed as usize % 2;
         if let Err(violation) = run(&restores(seed, nodes, 150), LIMIT, false) {
             let options = format!("--seed {seed} --nodes {nodes} --steps 150 --restores --trace");
-            panic!("{violation}\nreplay: cargo run -p cs-tests --example sim -- {options}");
+            panic!("{violation}\nreplay: cargo xtask sim {options}");
         }
     }
 }

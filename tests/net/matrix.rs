@@ -24,7 +24,7 @@ const FRESH_AT_ONCE: usize = 2;
 /// prediction or chance: 1 by default, 60 at most.
 const REPEATS: &str = "COSYNC_NAT_REPEATS";
 /// The environment variable that lists the kinds of ends to connect, separated by commas. All 15
-/// kinds make 120 pairs, which take a minute.
+/// kinds make 120 pairs, which take a minute. A default run connects every fourth of them.
 const ENDS: &str = "COSYNC_NAT_ENDS";
 
 /// One end of a pair: a public host, or a home.
@@ -247,7 +247,8 @@ fn every_pair_of_homes_connects_directly_if_that_is_possible() {
     let Some(matrix) = Matrix::new(&lab, &internet, &contacts) else { return };
     let ends = End::all();
     let pairs = ends.iter().enumerate().flat_map(|(at, a)| ends[at..].iter().map(move |b| (*a, *b)));
-    let todo = Mutex::new(pairs.collect::<VecDeque<_>>());
+    let step = if std::env::var_os(ENDS).is_some() { 1 } else { cs_tests::sample_or_full(4, 1) };
+    let todo = Mutex::new(pairs.step_by(step).collect::<VecDeque<_>>());
     let done = Mutex::new(BTreeMap::<(End, End), Result<Outcome, String>>::new());
     std::thread::scope(|scope| {
         for _ in 0..AT_ONCE {

@@ -4,3 +4,8 @@ pub mod internet;
 pub mod laws;
 pub mod real;
 pub mod sim;
+
+/// Returns `sample`, or `full` if `COSYNC_FULL` is set, as `cargo xtask test-matrix --full` does.
+pub fn sample_or_full<T>(sample: T, full: T) -> T {
+    if std::env::var_os("COSYNC_FULL").is_some() { full } else { sample }
+}

@@ -129,9 +129,13 @@ impl Bench {
         let mut command = cargo();
         command.args(["run", "--release", "--quiet"]);
         match self.home {
-            Home::Tests => {
-                command.args(["--package", "cs-tests", "--example", &format!("bench-{}", self.name)])
-            }
+            Home::Tests => command.args([
+                "--package",
+                "cs-tests",
+                "--features=bench",
+                "--example",
+                &format!("bench-{}", self.name),
+            ]),
             Home::Peers => command.arg("--manifest-path").arg(workspace.root.join(PEERS)).args([
                 "--features",
                 self.name,

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::layers::NODE_PARTS;
 use crate::report::{Finding, Findings};
 use crate::tree::{Tree, crate_and_rest};
 
@@ -111,12 +112,12 @@ fn citations<'a>(
 }
 
 /// Returns the crate that a file belongs to. Its citations count only for that crate's rules. The
-/// workspace's `tests/` counts as cs-node, since the simulator there tests the node.
+/// parts of the node count as cs-node, and so does `tests/`, whose simulator tests the node.
 fn crate_of(path: &str) -> Option<&str> {
     if path.starts_with("tests/") {
         return Some("cs-node");
     }
-    crate_and_rest(path).map(|(name, _)| name)
+    crate_and_rest(path).map(|(name, _)| if NODE_PARTS.contains(&name) { "cs-node" } else { name })
 }
 
 /// Returns the rules that a line cites. `TP-3 to TP-5` and `TP-3 to 5` cite three.

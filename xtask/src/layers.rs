@@ -15,20 +15,63 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("cs-store", &["cs-identity"]),
     ("cs-erasure", &[]),
     ("cs-shard", &["cs-identity"]),
-    ("cs-node", &BELOW_NODE),
+    ("cs-merge", &["cs-crdt"]),
+    ("cs-folder", &["cs-identity", "cs-crypto"]),
+    ("cs-proto", &["cs-identity", "cs-store"]),
+    ("cs-keeper", &["cs-identity", "cs-crypto", "cs-store", "cs-erasure", "cs-shard", "cs-proto"]),
+    (
+        "cs-engine",
+        &[
+            "cs-identity",
+            "cs-crypto",
+            "cs-transport",
+            "cs-dht",
+            "cs-gossip",
+            "cs-crdt",
+            "cs-store",
+            "cs-erasure",
+            "cs-shard",
+            "cs-merge",
+            "cs-folder",
+            "cs-proto",
+            "cs-keeper",
+        ],
+    ),
+    (
+        "cs-daemon",
+        &[
+            "cs-identity",
+            "cs-crypto",
+            "cs-transport",
+            "cs-dht",
+            "cs-store",
+            "cs-folder",
+            "cs-proto",
+            "cs-engine",
+        ],
+    ),
+    (
+        "cs-cli",
+        &[
+            "cs-identity",
+            "cs-transport",
+            "cs-crdt",
+            "cs-store",
+            "cs-folder",
+            "cs-proto",
+            "cs-engine",
+            "cs-daemon",
+        ],
+    ),
+    ("cs-node", &["cs-crypto", "cs-folder", "cs-proto", "cs-engine", "cs-daemon", "cs-cli"]),
 ];
 
-const BELOW_NODE: [&str; 9] = [
-    "cs-identity",
-    "cs-crypto",
-    "cs-transport",
-    "cs-dht",
-    "cs-gossip",
-    "cs-crdt",
-    "cs-store",
-    "cs-erasure",
-    "cs-shard",
-];
+/// The crates that cs-node is made of. They share its PROTOCOL.md, and its integration tests.
+pub(crate) const NODE_PARTS: &[&str] =
+    &["cs-merge", "cs-folder", "cs-proto", "cs-keeper", "cs-engine", "cs-daemon", "cs-cli"];
+
+/// Packages that only the command needs. A program that embeds a node must not compile them.
+const ONLY_FOR_CLI: &[&str] = &["clap", "maud", "fuser"];
 
 /// Packages outside of the layers. They may depend on every crate, and no crate may depend on them.
 const BESIDE: &[&str] = &["cs-fuzz", "cs-tests", "xtask"];
@@ -45,7 +88,8 @@ pub(crate) fn check(packages: &[Package]) -> Findings {
         for dependency in &package.dependencies {
             let is_member = packages.iter().any(|other| other.name == dependency.name);
             let is_layer = LAYERS.iter().any(|(name, _)| *name == dependency.name);
-            if !is_member && !is_layer {
+            let is_misplaced = package.name != "cs-cli" && ONLY_FOR_CLI.contains(&dependency.name.as_str());
+            if !is_member && !is_layer && !is_misplaced {
                 continue;
             }
             findings.checked += 1;
@@ -130,6 +174,12 @@ mod tests {
     #[test]
     fn a_crate_that_is_not_in_the_list_is_refused() {
         assert_eq!(refusals(&[package("cs-extra", &[])]), ["this crate is missing in the list of layers"]);
+    }
+
+    #[test]
+    fn only_the_command_line_may_use_its_heavy_packages() {
+        let packages = ["cs-cli", "cs-daemon"].map(|name| package(name, &[("clap", DependencyKind::Normal)]));
+        assert_eq!(refusals(&packages), ["cs-daemon may not depend on clap"]);
     }
 
     #[test]

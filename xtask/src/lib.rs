@@ -11,6 +11,7 @@ mod licences;
 mod matrix;
 mod package;
 mod process;
+mod programs;
 mod report;
 mod sim;
 mod table;
@@ -120,9 +121,9 @@ const TASKS: &[Task] = &[
     },
     Task {
         name: "test-matrix",
-        arguments: "[--only WORD] [--list]",
+        arguments: "[--full] [--only WORD] [--list]",
         about: "run all checks and tests, and compile each crate alone",
-        takes: "an hour",
+        takes: "a quarter of an hour; --full: twice as long",
         run: matrix::run,
     },
 ];

@@ -1,11 +1,15 @@
 //! Compiles each crate alone, then runs all tests and all checks. Prints one table.
+//!
+//! The default run takes a sample of what is long: random worlds, pairs of routers, other systems,
+//! and builds of single crates. `--full` runs all of it.
 
 use std::process::Command;
 
+use crate::layers::NODE_PARTS;
 use crate::process::{self, Tally};
 use crate::report::Findings;
 use crate::workspace::{Package, Workspace, cargo};
-use crate::{Failure, bench, checks, package, table};
+use crate::{Failure, bench, checks, package, programs, table};
 
 /// A step, which is a row of the matrix.
 struct Step {
@@ -32,19 +36,20 @@ struct Row {
 
 /// `cargo xtask test-matrix`.
 pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> Result<(), Failure> {
+    let is_full = arguments.iter().any(|argument| argument == "--full");
     let mut steps = quick_checks();
-    steps.extend(crates_alone(workspace));
-    steps.extend(other_systems(workspace));
-    steps.push(tests_together());
+    steps.extend(crates_alone(workspace, is_full));
+    steps.extend(other_systems(workspace).into_iter().take(if is_full { usize::MAX } else { 1 }));
+    steps.push(tests_together(is_full));
     steps.extend(slow_checks(workspace));
-    match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+    match arguments.iter().map(String::as_str).filter(|it| *it != "--full").collect::<Vec<_>>()[..] {
         [] => {}
         ["--only", word] => steps.retain(|step| step.what.contains(word)),
         ["--list"] => {
             steps.iter().for_each(|step| println!("{}", step.what));
             return Ok(());
         }
-        _ => return Err(Failure::new("takes --list, or --only and a word of the rows to run")),
+        _ => return Err(Failure::new("takes --full, and --list or --only and a word of the rows to run")),
     }
     walk(workspace, steps)
 }
@@ -53,7 +58,7 @@ pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> Result<(), Fai
 /// crates, and without the builds for other systems.
 pub(crate) fn ci(workspace: &Workspace, _: &[String]) -> Result<(), Failure> {
     let mut steps = quick_checks();
-    steps.push(tests_together());
+    steps.push(tests_together(false));
     steps.extend(slow_checks(workspace));
     walk(workspace, steps)
 }
@@ -81,16 +86,22 @@ fn quick_checks() -> Vec<Step> {
 }
 
 /// Returns a step for each published crate and set of its features. The crate is compiled alone, so
-/// the step fails if it relies on a feature that only another crate turns on. Its tests and
-/// examples are compiled with the default features.
-fn crates_alone(workspace: &Workspace) -> Vec<Step> {
+/// the step fails if it relies on a feature that only another crate turns on. A full run also
+/// compiles its tests and examples, with the default features.
+fn crates_alone(workspace: &Workspace, is_full: bool) -> Vec<Step> {
     let mut steps = Vec::new();
     for package in workspace.packages.iter().filter(|package| package.is_published) {
         for features in feature_sets(package) {
+            let row = (package.name.as_str(), features);
+            if !is_full && is_of_node(package) && !NODE_SAMPLE.contains(&row) {
+                continue;
+            }
             let crate_and_features = [&["-p", &package.name], features].concat();
-            let args = match OTHER_CODE.contains(&(package.name.as_str(), features)) {
+            let args = match OTHER_CODE.contains(&row) {
                 true => [&["test"], &crate_and_features[..]].concat(),
-                false if features.is_empty() => look(&[&["--all-targets"], &crate_and_features[..]].concat()),
+                false if is_full && features.is_empty() => {
+                    look(&[&["--all-targets"], &crate_and_features[..]].concat())
+                }
                 false => look(&crate_and_features),
             };
             steps.push(step([&["alone:", &package.name], features].concat().join(" "), program(&args)));
@@ -99,15 +110,22 @@ fn crates_alone(workspace: &Workspace) -> Vec<Step> {
     steps
 }
 
+/// The builds of the node's crates that every run has: a folder alone, and an embedded node.
+const NODE_SAMPLE: [(&str, &[&str]); 2] = [("cs-folder", &[]), ("cs-node", &["--no-default-features"])];
+
+fn is_of_node(package: &Package) -> bool {
+    package.name == "cs-node" || NODE_PARTS.contains(&package.name.as_str())
+}
+
 /// Targets of other systems, and whether they are a Unix, which cs-node needs.
 const OTHER_SYSTEMS: [(&str, bool); 3] =
     [("aarch64-apple-darwin", true), ("x86_64-unknown-freebsd", true), ("x86_64-pc-windows-msvc", false)];
 
 /// Returns the steps that run `cargo check` for other systems. cs-node has its own step, since ring
-/// needs a C compiler for the target. It is checked without `mount`, which needs Linux.
+/// needs a C compiler for the target.
 fn other_systems(workspace: &Workspace) -> Vec<Step> {
     let mut libraries = vec!["--features", "cs-identity/pure"];
-    for package in workspace.packages.iter().filter(|one| one.is_published && one.name != "cs-node") {
+    for package in workspace.packages.iter().filter(|one| one.is_published && !is_of_node(one)) {
         libraries.extend(["-p", &package.name]);
     }
     let mut steps = Vec::new();
@@ -121,7 +139,7 @@ fn other_systems(workspace: &Workspace) -> Vec<Step> {
         if is_unix {
             let how = match std::env::var_os(format!("CC_{}", target.replace('-', "_"))) {
                 None if is_installed => How::Skipped("CC_<target> does not name a C compiler"),
-                _ => check(&["-p", "cs-node", "--no-default-features"]),
+                _ => check(&["-p", "cs-node"]),
             };
             steps.push(step(format!("system: {target} cs-node"), how));
         }
@@ -154,8 +172,16 @@ fn feature_sets(package: &Package) -> Vec<&'static [&'static str]> {
     sets
 }
 
-fn tests_together() -> Step {
-    step("together", program(&["test", "--workspace", "--no-fail-fast"]))
+/// Returns the step that runs all tests from one build, which includes the examples.
+fn tests_together(is_full: bool) -> Step {
+    let mut command = cargo();
+    command.args(["test", "--workspace", "--no-fail-fast"]).envs(is_full.then_some(("COSYNC_FULL", "1")));
+    // Tests of real nodes mostly wait, so more of them run at once than a small machine has cores.
+    let is_small = std::thread::available_parallelism().is_ok_and(|cores| cores.get() < 4);
+    if is_small && std::env::var_os("RUST_TEST_THREADS").is_none() {
+        command.env("RUST_TEST_THREADS", "4");
+    }
+    step("together", How::Program(command))
 }
 
 fn slow_checks(workspace: &Workspace) -> Vec<Step> {
@@ -163,15 +189,17 @@ fn slow_checks(workspace: &Workspace) -> Vec<Step> {
         if checks::has_clippy() { how } else { How::Skipped("clippy is not installed") }
     };
     vec![
-        step("examples", program(&["build", "--workspace", "--examples"])),
         step(
             "package",
             match package::has_tools() {
                 true => program(&["xtask", "package", "--quick"]),
-                false => How::Skipped("cargo-deb or dpkg is not installed"),
+                false => How::Skipped("needs dpkg, and `cargo install cargo-deb`"),
             },
         ),
-        step("clippy", clippy(program(&look(&["--workspace", "--all-targets"])))),
+        step(
+            "clippy",
+            clippy(program(&look(&["--workspace", "--all-targets", "--features=cs-tests/bench"]))),
+        ),
         step("no_std", How::Check(checks::find_bare)),
         step("clippy of pure code", clippy(How::Program(checks::purity(workspace)))),
         step("docs", How::Program(checks::doc_command())),
@@ -253,6 +281,11 @@ fn conclude(rows: &[Row]) -> Result<(), Failure> {
         total.outcome(),
         total.seconds
     );
+    if let Some(command) = programs::install_command() {
+        println!(
+            "Some tests need programs that this machine lacks. On Debian, this installs them:\n  {command}"
+        );
+    }
     let failed: Vec<&str> =
         rows.iter().filter(|row| row.tally.failed > 0).map(|row| row.what.as_str()).collect();
     if failed.is_empty() { Ok(()) } else { Err(Failure::new(format!("failed: {}", failed.join(", ")))) }

@@ -1,32 +1,23 @@
-//! The simulator and the soak test, which are programs of `cs-tests`.
+//! The simulator and the soak test, which are examples of `cs-tests`.
+
+use std::process::Command;
 
 use crate::workspace::{Workspace, cargo};
 use crate::{Failure, process};
 
-const PACKAGE: &str = "cs-tests";
-
 /// Runs the simulator with these arguments: `--seed N` repeats one run, `--seeds N` starts many.
 pub(crate) fn run(workspace: &Workspace, arguments: &[String]) -> Result<(), Failure> {
-    program(workspace, "sim", &["--release"], arguments)
+    example(workspace, "sim", arguments)
 }
 
-/// Runs the soak test. Its nodes are built with all debug assertions, not for speed.
+/// Runs the soak test.
 pub(crate) fn soak(workspace: &Workspace, arguments: &[String]) -> Result<(), Failure> {
-    program(workspace, "soak", &[], arguments)
+    example(workspace, "soak", arguments)
 }
 
-fn program(
-    workspace: &Workspace,
-    example: &str,
-    profile: &[&str],
-    arguments: &[String],
-) -> Result<(), Failure> {
-    let is_there =
-        workspace.package(PACKAGE).is_some_and(|package| package.examples.iter().any(|name| name == example));
-    if !is_there {
-        return Err(Failure::new(format!("{PACKAGE} has no program `{example}`")));
-    }
-    let mut command = cargo();
-    command.arg("run").args(profile).args(["--package", PACKAGE, "--example", example, "--"]).args(arguments);
-    process::must(&mut command)
+/// Runs an example from the build of the tests, with all debug assertions. `cargo run` has no
+/// `--workspace`: it would choose other features, and compile the dependencies again.
+fn example(workspace: &Workspace, name: &str, arguments: &[String]) -> Result<(), Failure> {
+    process::must(cargo().args(["build", "--workspace", "--example", name]))?;
+    process::must(Command::new(workspace.target.join("debug/examples").join(name)).args(arguments))
 }

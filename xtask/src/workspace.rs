@@ -27,9 +27,6 @@ pub(crate) struct Package {
     pub(crate) has_defaults: bool,
     /// Whether it has features beyond the default ones that turn on more of its code.
     pub(crate) has_optional: bool,
-    /// Names of its examples. Programs for developers are examples too, so that
-    /// `cargo install --git` finds only `cosync`.
-    pub(crate) examples: Vec<String>,
 }
 
 /// A dependency of a package.
@@ -55,10 +52,6 @@ impl Workspace {
         packages.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(Self { root: text("workspace_root"), target: text("target_directory"), packages })
     }
-
-    pub(crate) fn package(&self, name: &str) -> Option<&Package> {
-        self.packages.iter().find(|package| package.name == name)
-    }
 }
 
 impl Package {
@@ -72,10 +65,6 @@ impl Package {
             dependencies: list(&told["dependencies"]).map(Dependency::read).collect(),
             has_defaults: !defaults.is_empty(),
             has_optional: optional.any(|(_, parts)| !only_forwards(parts)),
-            examples: list(&told["targets"])
-                .filter(|target| list(&target["kind"]).any(|kind| kind == "example"))
-                .map(|target| string(&target["name"]))
-                .collect(),
         }
     }
 }

@@ -44,7 +44,7 @@ fn put(read: io::Result<Vec<u8>>, name: &str) -> Result<DhtAsk, Problem> {
     Ok(match String::from_utf8(bytes) {
         Ok(value) => DhtAsk::Put { value, hex: false },
         Err(error) => {
-            let value = error.as_bytes().iter().map(|byte| format!("{byte:02x}")).collect();
+            let value = data_encoding::HEXLOWER.encode(error.as_bytes());
             DhtAsk::Put { value, hex: true }
         }
     })

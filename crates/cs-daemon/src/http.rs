@@ -166,7 +166,7 @@ async fn answer(
         Ok((Err(error), _)) => Err(Problem::new(
             ProblemCode::Usage,
             format!("Not a request: {error}."),
-            "The requests are described in the documentation of `cs_proto::api`.",
+            "The requests are described in the documentation of `cs_node::api`.",
         )),
         Err(_) => Err(too_large()),
     };

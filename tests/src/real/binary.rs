@@ -35,10 +35,13 @@ fn found() -> io::Result<PathBuf> {
 
 fn build(dir: &Path) -> io::Result<()> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args(["build", "--quiet", "--package", "cs-node", "--bin", "cosync", "--target-dir"]);
+    cargo.args(["build", "--quiet", "--bin", "cosync", "--target-dir"]);
     cargo.arg(dir.parent().unwrap_or(dir)).current_dir(env!("CARGO_MANIFEST_DIR"));
     if dir.ends_with("release") {
-        cargo.arg("--release");
+        cargo.args(["--release", "--package", "cs-node"]);
+    } else {
+        // With an example, cargo chooses the features of the tests, and reuses their build.
+        cargo.args(["--workspace", "--example", "sim"]);
     }
     if cargo.status()?.success() { Ok(()) } else { Err(io::Error::other("cargo build failed")) }
 }

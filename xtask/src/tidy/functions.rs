@@ -30,7 +30,7 @@ pub(crate) fn check(file: &RustFile<'_>, findings: &mut Vec<Finding>) {
 }
 
 /// Returns where a function begins in a line of code, and its name.
-fn function(code: &str) -> Option<(usize, &str)> {
+pub(super) fn function(code: &str) -> Option<(usize, &str)> {
     let at = code
         .match_indices("fn ")
         .map(|(at, _)| at)

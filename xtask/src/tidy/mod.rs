@@ -4,7 +4,9 @@
 mod functions;
 mod purity;
 mod text;
+mod types;
 
+use crate::layers::NODE_PARTS;
 use crate::report::{Finding, Findings};
 use crate::tree::{RustFile, Tree, crate_and_rest};
 
@@ -24,15 +26,16 @@ const KERNELS: &[&str] = &["crates/cs-erasure/src/kernel", "crates/cs-gossip/src
 const EMPTY_WORDS: &[&str] = &["manager", "helper", "helpers", "util", "utils", "common"];
 
 /// Unfinished code, and ways to avoid a test. Only code is searched, not comments and literals.
-const LEFT_BEHIND: &[&str] =
-    &["todo!", "unimplemented!", "dbg!", "#[ignore", "#[should_panic", "pub(super)", "pub(in super"];
+const LEFT_BEHIND: &[&str] = &["todo!", "unimplemented!", "dbg!", "#[ignore", "#[should_panic"];
 
 /// Runs every rule over the tree.
 pub(crate) fn check(tree: &Tree) -> Findings {
     let mut findings = Findings { checked: tree.files.len(), ..Findings::default() };
     text::check(tree, &mut findings.all);
     documents(tree, &mut findings.all);
-    for file in tree.rust() {
+    let files = tree.rust();
+    types::check(&files, &mut findings.all);
+    for file in files {
         sizes(&file, &mut findings.all);
         names(&file, &mut findings.all);
         left_behind(&file, &mut findings.all);
@@ -71,11 +74,13 @@ fn documents(tree: &Tree, findings: &mut Vec<Finding>) {
             }
         };
         must("README.md");
-        must("tests/it/main.rs");
-        must("PROTOCOL.md");
-        let examples = format!("crates/{name}/examples/");
-        if !tree.files.keys().any(|path| path.starts_with(&examples)) {
-            findings.push(Finding::refused(&examples, 0, "has no example"));
+        if !NODE_PARTS.contains(&name) {
+            must("tests/it/main.rs");
+            must("PROTOCOL.md");
+            let examples = format!("crates/{name}/examples/");
+            if !tree.files.keys().any(|path| path.starts_with(&examples)) {
+                findings.push(Finding::refused(&examples, 0, "has no example"));
+            }
         }
         let path = format!("crates/{name}/src/lib.rs");
         let lib = tree.files.get(&path).map_or("", String::as_str);

@@ -11,9 +11,11 @@ use crate::tree::RustFile;
 pub(crate) const PURE_CRATES: &[&str] =
     &["cs-identity", "cs-crypto", "cs-dht", "cs-gossip", "cs-crdt", "cs-erasure", "cs-shard"];
 
-/// Pure parts of crates that also have drivers.
+/// Pure parts of the node, and of crates that also have drivers.
 const PURE_PARTS: &[&str] = &[
-    "crates/cs-node/src/core/",
+    "crates/cs-engine/src/",
+    "crates/cs-keeper/src/",
+    "crates/cs-proto/src/",
     "crates/cs-transport/src/arbiter.rs",
     "crates/cs-transport/src/registry/",
     "crates/cs-transport/src/rpc/",
@@ -100,7 +102,7 @@ mod tests {
     #[test]
     fn words_that_contain_a_banned_one_pass() {
         let text = "struct Instantly;\nfn log(my_tokio: u8) {}\n// Instant\n";
-        assert_eq!(said_of("crates/cs-node/src/core/a.rs", text), [""; 0]);
+        assert_eq!(said_of("crates/cs-engine/src/a.rs", text), [""; 0]);
     }
 
     #[test]
@@ -112,6 +114,6 @@ mod tests {
             assert_eq!(said_of(path, text), [""; 0]);
         }
         let tests = "#[cfg(test)]\nmod tests {\n    use std::fs;\n}\n";
-        assert_eq!(said_of("crates/cs-node/src/core/a.rs", tests), [""; 0]);
+        assert_eq!(said_of("crates/cs-engine/src/a.rs", tests), [""; 0]);
     }
 }

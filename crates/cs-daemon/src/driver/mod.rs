@@ -116,7 +116,7 @@ impl Handle {
 /// A node that is open and does not run yet.
 ///
 /// ```no_run
-/// # use cs_daemon::{Driver, Home, Options, api::Request};
+/// # use {cs_daemon::{Driver, Home, Options}, cs_proto::api::Request};
 /// # async fn example(home: Home) -> Result<(), cs_daemon::StartError> {
 /// let (driver, node, _) = Driver::open(&home, Options::default(), Box::new(|_| {})).await?;
 /// tokio::spawn(driver.run());

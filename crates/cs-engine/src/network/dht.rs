@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 
+use data_encoding::HEXLOWER;
 use cs_dht::{Effort, Event, Key, LookupId, Mode, Outcome, ProviderRecord, Refused, Step, Trace};
 
 use crate::commands::{Answer, counted};
@@ -225,7 +226,7 @@ fn found(event: &Event) -> Option<(LookupId, DhtFound)> {
             (lookup, effort, of(key, records.iter().map(|record| provider(record)).collect()))
         }
         Event::Immutable { lookup, key, value, effort } => {
-            let text = |bytes: &Vec<u8>| String::from_utf8(bytes.clone()).unwrap_or_else(|_| hex(bytes));
+            let text = |bytes: &Vec<u8>| String::from_utf8(bytes.clone()).unwrap_or_else(|_| HEXLOWER.encode(bytes));
             let record =
                 value.iter().map(|value| DhtRecord { value: Some(text(value)), ..Default::default() });
             (lookup, effort, of(key, record.collect()))
@@ -248,13 +249,13 @@ fn provider(record: &ProviderRecord) -> DhtRecord {
         publisher: Some(record.publisher.to_string()),
         seq: record.seq,
         expires_unix_ms: Some(record.expires_unix_ms),
-        value: addresses.is_err().then(|| hex(&record.payload)),
+        value: addresses.is_err().then(|| HEXLOWER.encode(&record.payload)),
         addresses: addresses.iter().flatten().map(ToString::to_string).collect(),
     }
 }
 
 fn of(key: &Key, records: Vec<DhtRecord>) -> DhtFound {
-    DhtFound { key: hex(key.as_bytes()), records, ..DhtFound::default() }
+    DhtFound { key: HEXLOWER.encode(key.as_bytes()), records, ..DhtFound::default() }
 }
 
 /// Returns the reason why there is nothing to show.
@@ -282,7 +283,7 @@ fn unreachable(text: &str) -> Problem {
 fn lookup(trace: &Trace, asked: bool) -> DhtLookup {
     DhtLookup {
         asked,
-        target: hex(trace.target.as_bytes()),
+        target: HEXLOWER.encode(trace.target.as_bytes()),
         rpcs: trace.effort.rpcs,
         hops: trace.effort.hops,
         took_us: micros(trace.effort.took),
@@ -312,10 +313,6 @@ fn step(step: &Step) -> DhtStep {
 
 fn micros(span: std::time::Duration) -> u64 {
     u64::try_from(span.as_micros()).unwrap_or(u64::MAX)
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn key_of(text: &str) -> Result<[u8; 32], Problem> {
@@ -374,7 +371,7 @@ mod tests {
     #[test]
     fn a_key_is_64_hexadecimal_digits_and_nothing_else() {
         let text = "0123456789abcdef".repeat(4);
-        assert_eq!(hex(&key_of(&text).unwrap()), text);
+        assert_eq!(HEXLOWER.encode(&key_of(&text).unwrap()), text);
         assert_eq!(key_of(&text.to_uppercase()).unwrap(), key_of(&text).unwrap());
         for wrong in ["", "00", &text[1..], &format!("{text}0"), &text.replace('f', "g"), &"ä".repeat(32)] {
             assert_eq!(key_of(wrong).unwrap_err().code, ProblemCode::Usage, "{wrong}");

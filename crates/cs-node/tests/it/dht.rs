@@ -72,7 +72,7 @@ fn the_dht_finds_a_value_and_the_provider_of_a_code() {
 
     let invited = b.json(&["share", lab.folder("notes", &[]).to_str().unwrap(), "--no-wait"]);
     let code: Code = text(&invited["code"]).parse().unwrap();
-    let place: String = code.rendezvous().iter().map(|byte| format!("{byte:02x}")).collect();
+    let place = data_encoding::HEXLOWER.encode(&code.rendezvous());
     let found = finds(&a, &["dht", "providers", &place]);
     let status = b.json(&["status"]);
     assert_eq!(found["records"][0]["publisher"], status["node"]);

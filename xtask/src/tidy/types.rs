@@ -1,0 +1,86 @@
+//! The size of types. Small files that all extend one type would hide a large one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::report::Finding;
+use crate::tidy::functions::function;
+use crate::tree::{RustFile, crate_and_rest};
+
+const MAX_METHODS: usize = 200;
+/// The most files with an `impl` block of one type.
+const MAX_FILES: usize = 15;
+
+#[derive(Default)]
+struct Size<'a> {
+    methods: usize,
+    files: BTreeSet<&'a str>,
+}
+
+/// Measures the types of shipped code. Implementations of traits count too, so an extension trait
+/// hides nothing. Types of one crate that have the same name count as one.
+pub(crate) fn check(files: &[RustFile<'_>], findings: &mut Vec<Finding>) {
+    let mut sizes: BTreeMap<(&str, &str), Size<'_>> = BTreeMap::new();
+    for file in files {
+        let Some((home, _)) = crate_and_rest(file.path) else { continue };
+        let mut open = None;
+        for line in file.lines.iter().filter(|line| !line.is_test) {
+            open = implemented(&line.code).or(open);
+            let Some(name) = open else { continue };
+            let size = sizes.entry((home, name)).or_default();
+            size.files.insert(file.path);
+            size.methods += usize::from(function(&line.code).is_some());
+            // rustfmt indents everything inside the block.
+            if !line.code.starts_with(' ') && line.code.trim_end().ends_with('}') {
+                open = None;
+            }
+        }
+    }
+    for ((home, name), Size { methods, files }) in sizes {
+        let counts = [(methods, MAX_METHODS, "methods"), (files.len(), MAX_FILES, "files with an `impl`")];
+        for (count, most, what) in counts.into_iter().filter(|(count, most, _)| count > most) {
+            let what = format!("`{name}` has {count} {what}, more than {most}");
+            findings.push(Finding::refused(&format!("crates/{home}"), 0, what));
+        }
+    }
+}
+
+/// Returns the name of the type if a line begins an `impl` block.
+fn implemented(code: &str) -> Option<&str> {
+    let header = code.strip_prefix("impl").filter(|rest| rest.starts_with([' ', '<']))?;
+    let mut depth = 0;
+    let (_, after_generics) = header.split_once(|c| {
+        depth += i32::from(c == '<') - i32::from(c == '>');
+        c == ' ' && depth <= 0
+    })?;
+    let path = after_generics.rsplit(" for ").next()?.split([' ', '<']).next()?;
+    path.rsplit("::").next()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tree::Tree;
+
+    /// Returns the findings for a crate with this many files of the same text.
+    fn said_of(files: usize, text: &str) -> Vec<String> {
+        let files = (0..files).map(|number| (format!("crates/cs-dht/src/f{number}.rs"), text.to_owned()));
+        let mut findings = Vec::new();
+        check(&Tree { files: files.collect() }.rust(), &mut findings);
+        findings.into_iter().map(|finding| finding.what).collect()
+    }
+
+    #[test]
+    fn methods_are_added_up_over_files() {
+        let block = |methods| format!("impl A {{\n{}}}\nfn free() {{}}\n", "    fn a() {}\n".repeat(methods));
+        assert_eq!(said_of(2, &block(100)), [""; 0]);
+        assert_eq!(said_of(3, &block(67)), ["`A` has 201 methods, more than 200"]);
+    }
+
+    #[test]
+    fn every_form_of_impl_counts_as_a_file_of_its_type() {
+        for text in ["impl A {}\n", "impl<T: Into<u8>> A<T> {}\n", "impl<T> More<T> for crate::A {}\n"] {
+            assert_eq!(said_of(15, text), [""; 0]);
+            assert_eq!(said_of(16, text), ["`A` has 16 files with an `impl`, more than 15"]);
+        }
+    }
+}
