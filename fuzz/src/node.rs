@@ -5,7 +5,9 @@ use std::net::SocketAddr;
 use cs_folder::{ChunkList, ChunkRef, Content, FileVersion, RelPath};
 use cs_identity::{OpId, Signed, SpaceId};
 use cs_proto::ticket::{RecoveryKey, RecoveryProof, Ticket};
-use cs_proto::wire::{DeviceName, Fate, Freeing, Keeping, Key32, Listed, Message, PurgeNote, PurgeSays, Set};
+use cs_proto::wire::{
+    DeviceName, Fate, Frame, Freeing, Keeping, Key32, Listed, Message, PurgeNote, PurgeSays, Set,
+};
 use data_encoding::BASE32_NOPAD;
 
 use crate::identity::{key, node, place};
@@ -14,8 +16,8 @@ use crate::laws::{bytes_of, encoded, one_encoding, same_value, unverified};
 /// Decodes a message between nodes. In CBOR, a value can have several encodings. This does no harm
 /// here, since these messages are neither signed nor hashed.
 pub fn message(bytes: &[u8]) -> bool {
-    let Ok(message) = Message::from_bytes(bytes) else { return false };
-    same_value(&message, Message::from_bytes, Message::to_bytes);
+    let Ok(frame) = Frame::from_bytes(bytes) else { return false };
+    same_value(&frame, Frame::from_bytes, Frame::to_bytes);
     true
 }
 

@@ -32,7 +32,7 @@ use crate::driver::Handle;
 use crate::events::stream::{MEDIA_TYPE, Stream};
 use crate::metrics;
 use cs_engine::rounded;
-use cs_proto::api::{Problem, ProblemCode, Reply, Request};
+use cs_proto::api::{self, Call, Problem, ProblemCode, Reply, Request};
 
 /// Largest request body in bytes that nodes of every version accept.
 pub const MAX_BODY: usize = 1 << 20;
@@ -156,13 +156,13 @@ async fn answer(
     is_asked.store(true, Ordering::Relaxed);
     let is_large = body.as_ref().is_ok_and(|bytes| bytes.len() > LARGE_BYTES);
     let _turn = if is_large { large.acquire().await.ok() } else { None };
-    let result = match body.as_ref().map(|bytes| (serde_json::from_slice::<Request>(bytes), rounded(bytes))) {
+    let result = match body.as_ref().map(|bytes| (Call::from_json(bytes), rounded(bytes))) {
         Ok((Ok(_), Some(number))) => Err(Problem::new(
             ProblemCode::Usage,
             format!("{number} is beyond 64 bits and would be rounded."),
             "Send it as a string.",
         )),
-        Ok((Ok(request), None)) => node.ask(request).await,
+        Ok((Ok(call), None)) => node.call(call).await,
         Ok((Err(error), _)) => Err(Problem::new(
             ProblemCode::Usage,
             format!("Not a request: {error}."),
@@ -171,7 +171,9 @@ async fn answer(
         Err(_) => Err(too_large()),
     };
     is_asked.store(false, Ordering::Relaxed);
-    result.map_or_else(refusal, |reply| Json(reply).into_response())
+    result.map_or_else(refusal, |it| {
+        ([(header::CONTENT_TYPE, "application/json")], it.to_json()).into_response()
+    })
 }
 
 /// Returns metrics in the format of
@@ -254,14 +256,26 @@ fn status_of(code: ProblemCode) -> StatusCode {
 /// # Errors
 /// The node's [`Problem`]; [`ProblemCode::NotRunning`] if no node listens.
 pub async fn ask(socket: &Path, request: &Request) -> Result<Reply, Problem> {
-    let stream = connect(socket).await?;
     let body = serde_json::to_vec(request).map_err(|_| too_large())?;
+    send(socket, body).await?.into_reply().ok_or_else(strange)
+}
+
+/// The same as [`ask`], also for the requests that [`Request`] does not have.
+///
+/// # Errors
+/// As for [`ask`].
+pub async fn call(socket: &Path, call: &Call) -> Result<api::Response, Problem> {
+    send(socket, call.to_json()).await
+}
+
+async fn send(socket: &Path, body: Vec<u8>) -> Result<api::Response, Problem> {
+    let stream = connect(socket).await?;
     if body.len() > BODY_LIMIT {
         return Err(too_large());
     }
     let (good, body) = exchange(stream, body).await.map_err(|_| ended())?;
     if good {
-        serde_json::from_slice(&body).map_err(|_| strange())
+        api::Response::from_json(&body).map_err(|_| strange())
     } else {
         Err(serde_json::from_slice(&body).map_err(|_| strange())?)
     }

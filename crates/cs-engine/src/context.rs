@@ -17,7 +17,8 @@ use crate::health::healing::Troubles;
 use crate::health::upkeep::Improvements;
 use crate::keepers::OpenVault;
 use crate::logs::Journal;
-use crate::ports::{Event, Output, SessionId, Severity};
+use crate::ports::{CommandId, Event, Output, SessionId, Severity};
+use cs_proto::api::{Problem, Response};
 use cs_proto::wire::Message;
 
 /// Returns 32 unpredictable bytes at each call, for keys and nonces. A node takes them from the
@@ -71,6 +72,8 @@ pub(crate) struct Context {
     pub(crate) changes: Changes,
     pub(crate) troubles: Troubles,
     pub(crate) improvements: Improvements,
+    /// The answers to calls, for which [`Output`] has no variant.
+    pub(crate) responses: VecDeque<(CommandId, Result<Response, Problem>)>,
     pub(crate) outbox: VecDeque<Output>,
 }
 
@@ -105,6 +108,7 @@ impl Context {
             changes: Changes::default(),
             troubles: Troubles::default(),
             improvements: Improvements::new(),
+            responses: VecDeque::new(),
             outbox: VecDeque::new(),
         };
         cx.set_wall_clock(unix_ms);

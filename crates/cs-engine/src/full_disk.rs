@@ -7,11 +7,12 @@
 
 use crate::health::healing::{Of, Trouble};
 use crate::node::{COMMIT_RETRY, Node};
-use crate::ports::{Event, Output};
-use cs_proto::api::{DhtAsk, Problem, ProblemCode, Request};
+use crate::ports::{CommandId, Event, Output};
+use cs_proto::api::{Call, DhtAsk, Problem, ProblemCode, Request, Response};
 
 /// Whether a request changes nothing in the store, so that its answer need not wait for a write.
-pub(crate) fn is_question(request: &Request) -> bool {
+pub(crate) fn is_question(call: &Call) -> bool {
+    let Call::Request(request) = call else { return false };
     match request {
         Request::Status
         | Request::List { .. }
@@ -70,6 +71,17 @@ impl Node {
         }
     }
 
+    /// Returns the oldest answer to a call. If the call changed something that cannot be saved now,
+    /// the answer is an error.
+    pub(crate) fn poll_response(&mut self) -> Option<(CommandId, Result<Response, Problem>)> {
+        let (id, result) = self.cx.responses.pop_front()?;
+        if self.questions.remove(&id) || self.cx.store.commit().is_ok() {
+            return Some((id, result));
+        }
+        self.wait_for_disk();
+        Some((id, result.and(Err(not_saved()))))
+    }
+
     /// Returns the oldest output that needs no write. That is a log event, an answer to a read-only
     /// request, a refusal, or the end of a session or of the node. A command that changed something
     /// is answered with an error, since its change is not saved.
@@ -80,16 +92,19 @@ impl Node {
         let at = self.cx.outbox.iter().position(leaves)?;
         match self.cx.outbox.remove(at)? {
             Output::Answer { id, result } if !self.questions.remove(&id) => {
-                let problem = Problem::new(
-                    ProblemCode::Disk,
-                    "cosync cannot write to the state directory, so this change is not saved yet.",
-                    "Make room on its disk. The change is then saved by itself.",
-                );
-                Some(Output::Answer { id, result: result.and(Err(problem)) })
+                Some(Output::Answer { id, result: result.and(Err(not_saved())) })
             }
             other => Some(other),
         }
     }
+}
+
+fn not_saved() -> Problem {
+    Problem::new(
+        ProblemCode::Disk,
+        "cosync cannot write to the state directory, so this change is not saved yet.",
+        "Make room on its disk. The change is then saved by itself.",
+    )
 }
 
 #[cfg(test)]

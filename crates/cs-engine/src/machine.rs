@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use cs_dht::Contact;
 use cs_identity::{NodeId, OpId, SecretKey, SpaceId};
+use cs_proto::api::{Call, Problem, Response};
 use cs_store::vault::{Vault, VaultError};
 use cs_store::{Disk, IndexState, Store, StoreError};
 use cs_transport::net::{Rates, Relay};
@@ -85,6 +86,18 @@ impl<D: Disk> NodeCore<D> {
     /// ones were kept.
     pub fn handle_input(&mut self, now: Duration, input: Input<'_>) -> Result<(), PeerFault> {
         self.node.handle_input(now, input)
+    }
+
+    /// Handles a request on the local API. It gets one answer: an [`Output::Answer`], or one from
+    /// [`Self::poll_response`]. A [`Call::Request`] always gets the former.
+    pub fn handle_call(&mut self, now: Duration, id: CommandId, call: Call) {
+        self.node.handle_call(now, id, call);
+    }
+
+    /// Returns the next answer to a call. All changes that it depends on are durable.
+    #[must_use]
+    pub fn poll_response(&mut self) -> Option<(CommandId, Result<Response, Problem>)> {
+        self.node.poll_response()
     }
 
     /// Handles a host name that now resolves to other addresses.

@@ -17,7 +17,6 @@ use crate::archive::Archive;
 use crate::commands::{Creating, Deferred};
 use crate::context::{Context, Entropy};
 use crate::copying::Copying;
-use crate::full_disk;
 use crate::health::Health;
 use crate::health::healing::{Of, Trouble};
 use crate::health::together::Together;
@@ -45,7 +44,7 @@ use crate::space::{Fault, Space};
 use crate::spaces::Spaces;
 use crate::{Config, PeerFault};
 use cs_folder::{Access, FolderCommand, FolderEvent, RelPath};
-use cs_proto::api::{Problem, ProblemCode};
+use cs_proto::api::{Call, Problem, ProblemCode};
 use cs_proto::wire::MAX_NAME;
 
 /// The wait before a commit that failed is tried again.
@@ -215,6 +214,12 @@ impl Node {
         done
     }
 
+    pub(crate) fn handle_call(&mut self, now: Duration, id: CommandId, call: Call) {
+        self.cx.now = self.cx.now.max(now);
+        self.take_call(id, call);
+        self.after();
+    }
+
     fn dispatch(&mut self, input: Input<'_>) -> Result<(), PeerFault> {
         match input {
             Input::SessionUp { session, peer, addr, exporter } => {
@@ -268,14 +273,7 @@ impl Node {
                 self.mind_role();
             }
             Input::Folder { space, event } => self.on_folder(space, event),
-            Input::Command { id, request } => {
-                // The user may just have made room on the disk, so the next commit does not wait.
-                self.commit_retry_at = None;
-                if full_disk::is_question(&request) {
-                    self.questions.insert(id);
-                }
-                self.take_request(id, request);
-            }
+            Input::Command { id, request } => self.take_call(id, request.into()),
             Input::WallClock { unix_ms } => {
                 self.set_wall_clock(unix_ms);
                 upkeep::keep_store_small(&mut self.cx, &self.spaces, self.is_disk_full);

@@ -28,8 +28,8 @@ use crate::ports::{Event, Output, SessionId};
 use crate::space::Fault;
 use cs_proto::wire::{
     ABILITY_FREEING, ABILITY_HEALTH, ABILITY_INTEREST, ABILITY_KEEPING, ABILITY_LOGS, ABILITY_PURGING,
-    ABILITY_RECOVERY, ABILITY_SHORTENING, ABILITY_SPARE_KEYS, Key32, MAX_ADDRS, Message, Purpose, Refusal,
-    VERSION,
+    ABILITY_RECOVERY, ABILITY_SHORTENING, ABILITY_SPARE_KEYS, Frame, Key32, MAX_ADDRS, Message, Purpose,
+    Refusal, VERSION,
 };
 
 /// A connected peer.
@@ -205,7 +205,10 @@ impl Node {
             self.cx.push(Output::Close { session });
             return Ok(());
         }
-        let taken = Message::from_bytes(bytes).map(|message| self.take_message(peer, message));
+        let taken = Frame::from_bytes(bytes).map(|frame| match frame {
+            Frame::Message(message) => self.take_message(peer, message),
+            _ => Err(Fault::Malformed),
+        });
         let mistake = match taken {
             Ok(Ok(())) => None,
             Ok(Err(fault)) => {

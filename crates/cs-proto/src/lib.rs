@@ -2,5 +2,6 @@
 #![forbid(unsafe_code)]
 
 pub mod api;
+mod compat;
 pub mod ticket;
 pub mod wire;

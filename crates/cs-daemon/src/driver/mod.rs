@@ -49,15 +49,15 @@ pub(crate) use clock::unix_ms;
 use clock::{Monotonic, utc_offset_s};
 use cs_engine::{CommandId, Event, FolderCommand, FolderEvent, Input, Network, NodeCore, Output, SessionId};
 use cs_folder::KeptLimit;
-use cs_proto::api::{Problem, ProblemCode, Reply, Request};
+use cs_proto::api::{Call, Problem, ProblemCode, Reply, Request, Response};
 use folders::{Folders, Opening};
 use news::News;
 use router::Router;
 use serving::Reads;
 
 /// A request, and the sender for its answer.
-pub(crate) type Asked = (Request, Answer);
-pub(crate) type Answer = oneshot::Sender<Result<Reply, Problem>>;
+pub(crate) type Asked = (Call, Answer);
+pub(crate) type Answer = oneshot::Sender<Result<Response, Problem>>;
 
 /// The most inputs that are taken before the outputs are handled. One commit serves all of them.
 const TURN: usize = 64;
@@ -95,13 +95,21 @@ impl Handle {
     /// # Errors
     /// The [`Problem`] that the node returns, or [`ProblemCode::NotRunning`] if it has ended.
     pub async fn ask(&self, request: Request) -> Result<Reply, Problem> {
+        self.call(request.into()).await?.into_reply().ok_or_else(crate::http::strange)
+    }
+
+    /// The same as [`Self::ask`], also for the requests that [`Request`] does not have.
+    ///
+    /// # Errors
+    /// As for [`Self::ask`].
+    pub async fn call(&self, call: Call) -> Result<Response, Problem> {
         let (sender, answer) = oneshot::channel();
         let gone =
             || Problem::new(ProblemCode::NotRunning, "cosync has ended.", "Start it again: `cosync up`.");
-        if matches!(request, Request::Stop) {
+        if matches!(call, Call::Request(Request::Stop)) {
             self.is_stop_asked.send_replace(true);
         }
-        self.asked.send((request, sender)).await.map_err(|_| gone())?;
+        self.asked.send((call, sender)).await.map_err(|_| gone())?;
         answer.await.unwrap_or_else(|_| Err(gone()))
     }
 
@@ -139,7 +147,7 @@ pub struct Driver {
     sessions: BTreeMap<SessionId, (net::SessionId, NodeId)>,
     numbers: BTreeMap<net::SessionId, SessionId>,
     tokens: BTreeMap<u64, RpcToken>,
-    answers: BTreeMap<CommandId, oneshot::Sender<Result<Reply, Problem>>>,
+    answers: BTreeMap<CommandId, Answer>,
     waiting_reads: BTreeMap<NodeId, Reads<(SpaceId, FolderCommand)>>,
     /// The limits for content that this node sends.
     sending: Rates,
@@ -310,7 +318,7 @@ impl Driver {
                 self.folders.end_hold(&space);
             }
             News::Scanned(answer) => {
-                drop(answer.send(Ok(Reply::Done { message: "The folder was scanned.".into() })))
+                drop(answer.send(Ok(Reply::Done { message: "The folder was scanned.".into() }.into())))
             }
             News::Receipt(taken) => drop(taken),
             News::Purged(paths) => self.core.note_purged(self.clock.now(), &space, &paths),
@@ -411,6 +419,9 @@ impl Driver {
     }
 
     fn carry_out(&mut self) {
+        while let Some((id, result)) = self.core.poll_response() {
+            self.answer(id, result);
+        }
         while let Some(output) = self.core.poll_output() {
             self.carry_out_one(output);
         }
@@ -464,12 +475,7 @@ impl Driver {
             }
             Output::Folder { space, command } => self.tell_folder(space, command),
             Output::CloseFolder { space } => self.folders.close(&space),
-            Output::Answer { id, result } => {
-                if let Some(answer) = self.answers.remove(&id) {
-                    // The client may have gone.
-                    let _ = answer.send(result);
-                }
-            }
+            Output::Answer { id, result } => self.answer(id, result.map(Response::from)),
             Output::Event(event) => (self.log)(&event),
             Output::Stop => self.stopping = true,
         }

@@ -1,26 +1,34 @@
 //! Hands the requests of clients to the core.
 
 use crate::driver::{Asked, Driver};
-use cs_engine::Input;
-use cs_proto::api::Request;
+use cs_engine::CommandId;
+use cs_proto::api::{Call, Problem, Request, Response};
 
 impl Driver {
-    pub(crate) fn on_asked(&mut self, (request, answer): Asked) {
-        if answer.is_closed() && !matches!(request, Request::Stop) {
+    pub(crate) fn on_asked(&mut self, (call, answer): Asked) {
+        if answer.is_closed() && !matches!(call, Call::Request(Request::Stop)) {
             // The client has given up on this answer, and may have sent another request.
             return;
         }
-        if let Request::Scan { space } = &request
+        if let Call::Request(Request::Scan { space }) = &call
             && let Some(space) = self.core.find_ready(space.as_deref())
         {
             return self.folders.scan(&space, answer);
         }
-        if matches!(request, Request::Net | Request::Health | Request::Doctor { .. }) {
+        if matches!(call, Call::Request(Request::Net | Request::Health | Request::Doctor { .. })) {
             self.look_at_network();
         }
         let id = self.number();
         self.answers.insert(id, answer);
-        self.input(Input::Command { id, request });
+        self.tell_time();
+        self.core.handle_call(self.clock.now(), id, call);
+    }
+
+    pub(super) fn answer(&mut self, id: CommandId, result: Result<Response, Problem>) {
+        if let Some(answer) = self.answers.remove(&id) {
+            // The client may have gone.
+            let _ = answer.send(result);
+        }
     }
 
     /// Informs the core of the commands whose clients have gone.

@@ -19,7 +19,7 @@ use super::{Arrived, Asked, Driver, Handle, Options, lan, random, sockets, unix_
 use crate::home::Home;
 use crate::names::Followed;
 use cs_engine::{Event, NodeCore, Overview};
-use cs_proto::api::{API_VERSION, Reply, Request, Status};
+use cs_proto::api::{API_VERSION, Call, Reply, Request, Status};
 
 /// The most requests that wait for the core.
 const REQUESTS: usize = 64;
@@ -203,12 +203,14 @@ async fn load_slowly<T: Send + 'static>(
 ) -> (T, Vec<Asked>) {
     let (mut loading, mut early) = (tokio::task::spawn_blocking(load), Vec::new());
     let mut loaded = timeout_at(began_at + PATIENCE, &mut loading).await.ok();
+    let known =
+        |call: &Call| answers.iter().find(|(known, _)| matches!(call, Call::Request(it) if it == known));
     while loaded.is_none() {
         tokio::select! {
             ended = &mut loading => loaded = Some(ended),
-            Some((request, answer)) = asked.recv() => match answers.iter().find(|(known, _)| *known == request) {
-                Some((_, reply)) => drop(answer.send(Ok(reply.clone()))),
-                None => early.push((request, answer)),
+            Some((call, answer)) = asked.recv() => match known(&call) {
+                Some((_, reply)) => drop(answer.send(Ok(reply.clone().into()))),
+                None => early.push((call, answer)),
             },
         }
     }
@@ -229,13 +231,13 @@ mod tests {
         let known = Reply::Done { message: "as before".into() };
         let (sender, mut asked) = mpsc::channel(2);
         let ((stop, _stopped), (answer, answered)) = (oneshot::channel(), oneshot::channel());
-        sender.send((Request::Stop, stop)).await.unwrap();
-        sender.send((Request::Status, answer)).await.unwrap();
+        sender.send((Request::Stop.into(), stop)).await.unwrap();
+        sender.send((Request::Status.into(), answer)).await.unwrap();
         // The load ends only after the answer.
         let load = move || answered.blocking_recv().unwrap();
         let (reply, early) =
             load_slowly(load, &[(Request::Status, known.clone())], Instant::now(), &mut asked).await;
-        assert_eq!(reply, Ok(known));
-        assert!(matches!(early[..], [(Request::Stop, _)]));
+        assert_eq!(reply, Ok(known.into()));
+        assert!(matches!(early[..], [(Call::Request(Request::Stop), _)]));
     }
 }

@@ -43,13 +43,25 @@ use crate::selective_sync::Parts;
 use crate::space::Space;
 use crate::space::restored;
 use cs_folder::RelPath;
-use cs_proto::api::{API_VERSION, Ours, Problem, ProblemCode, Reply, Request, Status};
+use cs_proto::api::{API_VERSION, Call, Ours, Problem, ProblemCode, Reply, Request, Status};
 use cs_proto::ticket::{Ticket, TicketError};
 
 pub(crate) type Answer = Result<Reply, Problem>;
 
 impl Node {
-    pub(crate) fn command(&mut self, id: CommandId, request: Request) {
+    fn call(&mut self, id: CommandId, call: Call) {
+        let result = match call {
+            Call::Request(request) => return self.command(id, request),
+            _ => Err(Problem::new(
+                ProblemCode::Usage,
+                "This node does not know the request.",
+                "Update cosync.",
+            )),
+        };
+        self.cx.responses.push_back((id, result));
+    }
+
+    fn command(&mut self, id: CommandId, request: Request) {
         let answer = match request {
             Request::Share { folder, name, access, expires_s, history } => {
                 let terms = Terms { access: Some(access), expires_s, history, until: None };

@@ -9,21 +9,23 @@ use std::time::Duration;
 use cs_identity::BlindPath;
 
 use crate::commands::rel_path;
+use crate::full_disk;
 use crate::node::Node;
 use crate::ports::{CommandId, Output};
-use cs_proto::api::{Problem, ProblemCode, Request};
+use cs_proto::api::{Call, Problem, ProblemCode, Request};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A request that waits for operations.
 pub(crate) struct Deferred {
     id: CommandId,
-    request: Request,
+    call: Call,
     pub(crate) until: Duration,
 }
 
 /// Returns the space of a request, and the paths that it needs. An empty list means all paths.
-fn needs(request: &Request) -> Option<(Option<&str>, &[String])> {
+fn needs(call: &Call) -> Option<(Option<&str>, &[String])> {
+    let Call::Request(request) = call else { return None };
     let (space, paths) = match request {
         Request::Want { space, paths } | Request::Delete { space, paths } => (space, paths.as_slice()),
         Request::PutEach { space, path, .. } if path.trim_matches('/').is_empty() => (space, &[][..]),
@@ -47,8 +49,13 @@ fn needs(request: &Request) -> Option<(Option<&str>, &[String])> {
 
 impl Node {
     /// Runs a client's request, or defers it until the operations that it needs are here.
-    pub(crate) fn take_request(&mut self, id: CommandId, request: Request) {
-        self.run_or_defer(Deferred { id, request, until: self.cx.now + PATIENCE });
+    pub(crate) fn take_call(&mut self, id: CommandId, call: Call) {
+        // The user may just have made room on the disk, so the next commit does not wait.
+        self.commit_retry_at = None;
+        if full_disk::is_question(&call) {
+            self.questions.insert(id);
+        }
+        self.run_or_defer(Deferred { id, call, until: self.cx.now + PATIENCE });
     }
 
     pub(crate) fn run_deferred(&mut self) {
@@ -56,8 +63,8 @@ impl Node {
     }
 
     fn run_or_defer(&mut self, one: Deferred) {
-        if !self.widen_for(&one.request) {
-            return self.command(one.id, one.request);
+        if !self.widen_for(&one.call) {
+            return self.call(one.id, one.call);
         }
         if self.cx.now < one.until && !self.peers.is_empty() {
             return self.deferred.push(one);
@@ -71,8 +78,8 @@ impl Node {
     }
 
     /// Asks for the operations that a request needs. Returns whether some may still be missing.
-    fn widen_for(&mut self, request: &Request) -> bool {
-        let Some((named, paths)) = needs(request) else { return false };
+    fn widen_for(&mut self, call: &Call) -> bool {
+        let Some((named, paths)) = needs(call) else { return false };
         let space = self.spaces.find(named).ok().and_then(|id| self.spaces.get_mut(&id));
         let Some(space) = space.filter(|space| !space.replica.scope.known.is_whole()) else { return false };
         let named =

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 
-use data_encoding::HEXLOWER;
 use cs_dht::{Effort, Event, Key, LookupId, Mode, Outcome, ProviderRecord, Refused, Step, Trace};
+use data_encoding::HEXLOWER;
 
 use crate::commands::{Answer, counted};
 use crate::context::Context;
@@ -226,7 +226,8 @@ fn found(event: &Event) -> Option<(LookupId, DhtFound)> {
             (lookup, effort, of(key, records.iter().map(|record| provider(record)).collect()))
         }
         Event::Immutable { lookup, key, value, effort } => {
-            let text = |bytes: &Vec<u8>| String::from_utf8(bytes.clone()).unwrap_or_else(|_| HEXLOWER.encode(bytes));
+            let text =
+                |bytes: &Vec<u8>| String::from_utf8(bytes.clone()).unwrap_or_else(|_| HEXLOWER.encode(bytes));
             let record =
                 value.iter().map(|value| DhtRecord { value: Some(text(value)), ..Default::default() });
             (lookup, effort, of(key, record.collect()))

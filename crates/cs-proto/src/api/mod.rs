@@ -5,6 +5,7 @@
 
 mod absent;
 mod build;
+mod call;
 mod content;
 mod dht;
 mod events;
@@ -26,6 +27,7 @@ mod status;
 mod versions;
 
 pub use absent::{Absent, AbsentEntry, Layout};
+pub use call::{Call, Response};
 pub use content::{Conflict, Entry, HeldDeletion, LogEntry, Version};
 pub use dht::{DhtAsk, DhtFound, DhtLookup, DhtRecord, DhtStep, DhtView};
 pub use events::Event;

@@ -9,6 +9,8 @@ use super::{
 };
 
 /// The answer to a [`Request`](super::Request).
+///
+/// This type is frozen: new replies are variants of [`Response`](super::Response).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "reply", rename_all = "kebab-case")]
 pub enum Reply {

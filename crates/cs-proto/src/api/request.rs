@@ -8,6 +8,8 @@ use super::{Access, DhtAsk, Direction, InviteWith, Ours, Times, Trust};
 ///
 /// `space` is the name of a space or the beginning of its ID. `None` means the only space of this
 /// device.
+///
+/// This type is frozen: new requests are variants of [`Call`](super::Call).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "request", rename_all = "kebab-case")]
 pub enum Request {

@@ -4,6 +4,7 @@
 //! A message has at most `cs_transport::wire::MAX_MESSAGE` bytes. This also bounds the memory for
 //! decoding, since CBOR arrays grow item by item, whatever length they announce.
 
+mod frame;
 mod freeing;
 mod joining;
 mod keeping;
@@ -18,6 +19,7 @@ use cs_identity::{OpId, SpaceId};
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
+pub use frame::Frame;
 pub use freeing::{Freeing, Promise};
 pub use joining::{Purpose, Refusal};
 pub use keeping::{FoundChunk, Keeping, MAX_NAMES, MAX_PART, Outcome, RETENTION_DAYS};
@@ -97,7 +99,7 @@ pub struct DeviceName {
     pub name: String,
 }
 
-/// A message between two nodes.
+/// A message between two nodes. This type is frozen: new messages are variants of [`Frame`].
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub enum Message {
     /// The first message each way. It is sent again when the list of spaces changes (NODE-2).

@@ -1,0 +1,28 @@
+//! The place for new requests and replies. [`Request`] and [`Reply`] never change, since programs
+//! match on all their variants.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Reply, Request};
+
+/// Any request to a node. All of them use the same route, and name their kind in the field
+/// `request`. [`Call::to_json`] and [`Call::from_json`] write and read all variants.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "request", rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Call {
+    /// A request of the frozen set. A [`Response::Reply`] answers it.
+    #[serde(skip)]
+    Request(Request),
+}
+
+/// The answer to a [`Call`]. [`Response::to_json`] and [`Response::from_json`] write and read all
+/// variants.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "reply", rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Response {
+    /// A reply of the frozen set.
+    #[serde(skip)]
+    Reply(Box<Reply>),
+}
