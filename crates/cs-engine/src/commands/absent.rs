@@ -6,6 +6,7 @@ use data_encoding::BASE64;
 
 use crate::commands::{Answer, done, rel_path, show};
 use crate::context::Context;
+use crate::merging::{Question, present_version};
 use crate::ports::CommandId;
 use crate::spaces::Spaces;
 use cs_folder::{ChunkList, ChunkRef, Content};
@@ -26,7 +27,7 @@ pub(crate) fn absent(cx: &Context, spaces: &Spaces, named: Option<&str>, path: S
 
 pub(crate) fn layout(spaces: &Spaces, named: Option<&str>, path: String) -> Answer {
     let (id, path) = spaces.locate(named, path)?;
-    let present = spaces[&id].present_version(&path)?;
+    let present = present_version(&spaces[&id].tree, &path)?;
     let Content::File { size, chunks, .. } = &present.content else {
         return Err(Problem::new(
             ProblemCode::Usage,
@@ -93,7 +94,7 @@ pub(crate) fn chunk(
             ));
         };
         let space = spaces.get_mut(&id).expect("find returns spaces that are here");
-        space.ask_chunk(cx, command, version, chunk);
+        space.ask_question(cx, Question::chunk(cx, command, version, chunk));
         Ok(())
     });
     asked.err().map(Err)

@@ -5,12 +5,12 @@ use data_encoding::BASE64;
 
 use crate::commands::{Answer, done, no_such_side, not_found, rel_path, show, written};
 use crate::context::Context;
-use crate::merging::Rule;
+use crate::merging::{Question, Rule, View, compared, single_version};
 use crate::ports::CommandId;
 use crate::space::files::tree::Head;
 use crate::spaces::Spaces;
 use cs_folder::{Content, FileVersion, RelPath};
-use cs_proto::api::{Problem, ProblemCode};
+use cs_proto::api::{Difference, FileContent, Problem, ProblemCode, Reply};
 
 /// Returns the content of a file, for `cat`. `None` means that the answer follows.
 pub(crate) fn content(
@@ -21,11 +21,18 @@ pub(crate) fn content(
     path: String,
     version: Option<&str>,
 ) -> Option<Answer> {
-    let asked = spaces.locate(named, path).and_then(|(id, path)| {
+    let asked = spaces.locate(named, path).and_then(|(id, ref path)| {
         let space = spaces.get_mut(&id).expect("find returns spaces that are here");
-        space.ask_content(cx, command, &path, version)
+        if space.documents.is_document(&space.tree, path) {
+            let (version, text) = space.documents.document_text(cx, &space.replica, path, version)?;
+            return Ok(Some(Reply::Content(FileContent::new(show(path), version.id, &text))));
+        }
+        let view = View { replica: &space.replica, tree: &space.tree };
+        let question = Question::content(cx, &view, command, path, version)?;
+        space.ask_question(cx, question);
+        Ok(None)
     });
-    asked.err().map(Err)
+    asked.transpose()
 }
 
 /// Returns the difference of two versions, for `diff`. `None` means that the answer follows.
@@ -35,13 +42,29 @@ pub(crate) fn difference(
     command: CommandId,
     named: Option<&str>,
     path: String,
-    versions: (Option<&str>, Option<&str>),
+    (from, to): (Option<&str>, Option<&str>),
 ) -> Option<Answer> {
-    let asked = spaces.locate(named, path).and_then(|(id, path)| {
+    let asked = spaces.locate(named, path).and_then(|(id, ref path)| {
         let space = spaces.get_mut(&id).expect("find returns spaces that are here");
-        space.ask_difference(cx, command, &path, versions)
+        if space.documents.is_document(&space.tree, path) {
+            let (to, new) = space.documents.document_text(cx, &space.replica, path, to)?;
+            let before = from
+                .map(str::to_owned)
+                .or_else(|| crate::documents::document_before(cx, &space.replica, path, &to.id));
+            let (from, old) = space.documents.document_text(
+                cx,
+                &space.replica,
+                path,
+                Some(&before.ok_or_else(|| single_version(path))?),
+            )?;
+            return Ok(Some(compared(Difference::new(show(path), from, to), Rule::Json, &old, &new)));
+        }
+        let view = View { replica: &space.replica, tree: &space.tree };
+        let question = Question::difference(cx, &view, command, path, space.merging.rule(path), (from, to))?;
+        space.ask_question(cx, question);
+        Ok(None)
     });
-    asked.err().map(Err)
+    asked.transpose()
 }
 
 /// Ends a conflict with content that the user wrote, for `conflicts resolve --edit`. `None`

@@ -7,6 +7,7 @@ use serde_json::{Map, Value};
 use crate::commands::{Answer, counted, done, not_found, rel_path, show};
 use crate::context::Context;
 use crate::json;
+use crate::merging::{Question, View};
 use crate::ports::CommandId;
 use crate::projection::{Ask, Change, document};
 use crate::space::Fault;
@@ -125,7 +126,11 @@ fn ask_json(
     ask: Ask,
 ) -> Option<Answer> {
     let space = spaces.get_mut(&id).expect("it was located");
-    space.ask_json(cx, command, path, ask).err().map(Err)
+    let view = View { replica: &space.replica, tree: &space.tree };
+    Question::json(cx, &view, command, path, ask)
+        .map(|question| space.ask_question(cx, question))
+        .err()
+        .map(Err)
 }
 
 fn read(

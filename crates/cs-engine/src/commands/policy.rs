@@ -36,7 +36,8 @@ pub(crate) fn policies(cx: &Context, spaces: &mut Spaces, named: Option<&str>) -
         name: "merge".to_owned(),
         value: rule.word().to_owned(),
     };
-    let merging = space.merge_rules(cx).into_iter().map(merge);
+    space.read_rules(cx);
+    let merging = space.merging.rules().iter().map(merge);
     Ok(Reply::Policies {
         policies: known_policies(&space.replica, &space.tree).into_iter().chain(merging).collect(),
     })

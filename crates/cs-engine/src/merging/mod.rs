@@ -21,6 +21,8 @@
 //! Two devices may still announce different merges. Then the merge that includes more versions
 //! wins. If both include the same, the newer one wins. So merges cannot keep causing new conflicts.
 //!
+//! [`Merging`] changes no file and writes no operation. Its steps return an [`Action`] for that.
+//!
 //! | Module | What it does |
 //! |---|---|
 //! | `past` | finds the last version that two others have in common |
@@ -39,6 +41,7 @@ mod reading;
 pub(crate) mod rules;
 mod settling;
 
+pub(crate) use questions::{Outcome, Question, Questions, compared, present_version, single_version};
 pub(crate) use reading::Reading;
 pub(crate) use rules::Rule;
 
@@ -49,11 +52,13 @@ use cs_identity::{OpId, Rights};
 
 use crate::context::Context;
 use crate::merging::plan::Plan;
-use crate::merging::questions::Question;
 use crate::merging::rules::Rules;
-use crate::space::files::tree::Node;
-use crate::space::{FolderState, Space};
-use cs_folder::{ChunkId, Content, FileVersion, RelPath};
+use crate::replica::Replica;
+use crate::space::Links;
+use crate::space::files::fetch::Fetch;
+use crate::space::files::made::ToPlace;
+use crate::space::files::tree::{Node, Tree};
+use cs_folder::{ChunkId, ChunkRef, Content, FileVersion, RelPath};
 
 /// The delay between the arrival of a conflicting version and the first step of the merge. Several
 /// versions often arrive together.
@@ -88,8 +93,36 @@ pub(crate) struct Merging {
     /// The last merge that this device made of each path: the merged versions, and the merge
     /// itself. The folder knows the file by the merged versions until it learns of the merge.
     made: BTreeMap<RelPath, (Vec<OpId>, OpId)>,
-    questions: Vec<Question>,
     rules: Rules,
+}
+
+/// The versions of files, which merges and questions read.
+pub(crate) struct View<'a> {
+    pub(crate) replica: &'a Replica,
+    pub(crate) tree: &'a Tree,
+}
+
+/// The work that a step of a merge leaves to the space.
+pub(crate) enum Action {
+    /// Read these chunks from the folder, for [`Merging::take_chunk`].
+    Read(Vec<ChunkId>),
+    /// Place a merged file. [`Merging::note_placed`] or [`Merging::cancel`] takes the result.
+    Place(ToPlace),
+    /// Write a merge. [`Merging::note_written`] takes the result.
+    Write {
+        version: FileVersion,
+        deps: Vec<OpId>,
+        /// Whether the other sides first get files of their own.
+        keeps_others: bool,
+    },
+    /// Have a path examined again.
+    Examine(RelPath),
+}
+
+impl Action {
+    fn write(path: &RelPath, content: Content, deps: Vec<OpId>) -> Self {
+        Self::Write { version: FileVersion::new(path.clone(), content), deps, keeps_others: false }
+    }
 }
 
 /// A conflict that may merge.
@@ -138,8 +171,7 @@ impl Case {
 impl Merging {
     pub(crate) fn timeout(&self) -> Option<Duration> {
         let cases = self.cases.values().flat_map(|case| case.hold_until.into_iter().chain([case.until()]));
-        let questions = self.questions.iter().map(Question::until);
-        cases.chain(questions).chain(self.look_at).min()
+        cases.chain(self.look_at).min()
     }
 
     /// Returns the rule by which a path is merged.
@@ -171,76 +203,64 @@ impl Merging {
     }
 
     /// Plans another check of the conflicts, after a change that a merge may have waited for.
-    pub(crate) fn look_soon(&mut self, now: Duration) {
+    fn look_soon(&mut self, now: Duration) {
         self.look_at = Some(now + QUEUE);
     }
 
-    fn is_full(&self) -> bool {
-        let reading = self.cases.values().filter(|case| matches!(case.stage, Stage::Reading(_)));
-        reading.count() >= MAX_READING
+    fn readings(&self) -> impl Iterator<Item = (&RelPath, &Reading)> {
+        self.cases.iter().filter_map(|(path, case)| match &case.stage {
+            Stage::Reading(reading) => Some((path, reading)),
+            _ => None,
+        })
     }
-}
 
-impl Space {
-    /// Begins to merge new and changed conflicts, and continues the merges that are due.
-    pub(crate) fn merge_conflicts(&mut self, cx: &mut Context) {
-        self.answer_questions(cx);
-        self.read_rules(cx);
-        self.merging.look_at.take_if(|at| *at <= cx.now);
-        if self.merging.cases.is_empty() && !self.tree.has_disputed() {
-            return;
-        }
-        if self.paused || self.files.state != FolderState::Ready || !self.may_sign(cx) {
-            // The conflicts are examined again once merging is possible.
-            let paths = std::mem::take(&mut self.merging.cases).into_keys();
-            paths.for_each(|path| self.tree.dispute(path));
-            return;
-        }
-        for path in self.tree.take_disputed() {
-            // The folder is about to report an edit of this path.
-            if self.files.is_stuck(&path) { self.tree.dispute(path) } else { self.examine(cx, path) }
-        }
-        let is_due = |(_, case): &(&RelPath, &Case)| {
-            case.until() <= cx.now || case.hold_until.is_some_and(|until| until <= cx.now)
-        };
-        let due: Vec<RelPath> =
-            self.merging.cases.iter().filter(is_due).map(|(path, _)| path.clone()).collect();
-        for path in due {
-            self.go_on(cx, path);
-        }
+    /// Begins a round of merging. Returns whether there is any conflict to work on.
+    pub(crate) fn begin_round(&mut self, now: Duration, tree: &Tree) -> bool {
+        self.look_at.take_if(|at| *at <= now);
+        !self.cases.is_empty() || tree.has_disputed()
+    }
+
+    /// Drops all merges in progress. Their conflicts are examined again once merging is possible.
+    pub(crate) fn suspend(&mut self, tree: &mut Tree) {
+        std::mem::take(&mut self.cases).into_keys().for_each(|path| tree.dispute(path));
+    }
+
+    /// Returns the paths for which [`Self::advance`] is due.
+    pub(crate) fn due(&self, now: Duration) -> Vec<RelPath> {
+        let is_due = |case: &Case| case.until() <= now || case.hold_until.is_some_and(|until| until <= now);
+        self.cases.iter().filter(|(_, case)| is_due(case)).map(|(path, _)| path.clone()).collect()
     }
 
     /// Examines a conflict that is new, or has other versions now.
-    fn examine(&mut self, cx: &mut Context, path: RelPath) {
-        if self.merging.placing(&path).is_some() {
+    pub(crate) fn examine(&mut self, cx: &mut Context, view: &View<'_>, path: RelPath) {
+        if self.placing(&path).is_some() {
             // The file that is being placed must be announced first. A later edit of it then names
             // the merge, and not its sides.
             return;
         }
         // A path that is not kept here is merged by devices that keep it.
-        let merges_here = |node: &&Node| node.in_conflict() && !self.tree.is_elsewhere(&path);
-        let Some(node) = self.tree.node(&path).filter(merges_here) else {
-            self.merging.cases.remove(&path);
-            self.merging.left.remove(&path);
+        let merges_here = |node: &&Node| node.in_conflict() && !view.tree.is_elsewhere(&path);
+        let Some(node) = view.tree.node(&path).filter(merges_here) else {
+            self.cases.remove(&path);
+            self.left.remove(&path);
             return;
         };
         let mut heads: Vec<OpId> = node.heads().iter().map(|head| head.id).collect();
         heads.sort_unstable();
-        let before = self.merging.cases.get(&path);
-        if before.is_some_and(|case| case.heads == heads) || self.merging.left.get(&path) == Some(&heads) {
+        let before = self.cases.get(&path);
+        if before.is_some_and(|case| case.heads == heads) || self.left.get(&path) == Some(&heads) {
             return;
         }
         let is_own = node.winner().is_some_and(|winner| winner.author == cx.me);
         // The folder does not hold on to its own version if the conflict failed to merge before, or
         // has kept changing for `HOLD`.
-        let is_held =
-            before.is_none_or(|case| case.hold_until.is_some()) && !self.merging.left.contains_key(&path);
+        let is_held = before.is_none_or(|case| case.hold_until.is_some()) && !self.left.contains_key(&path);
         let hold_until = before.and_then(|case| case.hold_until).unwrap_or(cx.now + HOLD);
-        let plans = self.merge_plans(cx, &path);
-        self.merging.left.remove(&path);
-        if plans.is_empty() && !self.settles_itself(cx, &path) {
-            self.merging.cases.remove(&path);
-            self.merging.left.insert(path, heads);
+        let plans = view.plans(cx, &path, self.rules.merging(&path));
+        self.left.remove(&path);
+        if plans.is_empty() && self.settled(cx, view, &path).is_none() {
+            self.cases.remove(&path);
+            self.left.insert(path, heads);
             return;
         }
         let wait = match is_own {
@@ -250,207 +270,169 @@ impl Space {
         let hold_until = Some(hold_until).filter(|_| is_held);
         let (stage, turn_at) = (Stage::Waiting { until: cx.now + QUIET }, cx.now + wait);
         let case = Case { heads, plans: plans.into(), stage, turn_at, hold_until };
-        self.merging.cases.insert(path, case);
+        self.cases.insert(path, case);
     }
 
-    fn go_on(&mut self, cx: &mut Context, path: RelPath) {
-        let is_full = self.merging.is_full();
-        let Some(case) = self.merging.cases.get_mut(&path) else { return };
+    /// Does the next step of a merge whose wait has ended.
+    pub(crate) fn advance(&mut self, cx: &Context, view: &View<'_>, path: &RelPath) -> Option<Action> {
+        let is_full = self.readings().count() >= MAX_READING;
+        let case = self.cases.get_mut(path)?;
         case.hold_until.take_if(|until| *until <= cx.now);
         let is_early = case.until() > cx.now;
         match &mut case.stage {
             _ if is_early => {}
             Stage::Waiting { until } if is_full => *until = cx.now + QUEUE,
-            Stage::Waiting { .. } => self.begin_merge(cx, &path),
+            Stage::Waiting { .. } => return self.begin_merge(cx, view, path),
             Stage::Reading(_) => {
-                self.merging.lacking.insert(path.clone());
-                self.leave_conflict(cx.now, &path);
+                self.lacking.insert(path.clone());
+                self.leave_conflict(cx.now, path);
             }
             Stage::Placing { .. } => {
-                self.merging.cases.remove(&path);
-                self.tree.dispute(path);
-                self.merging.look_soon(cx.now);
+                self.cases.remove(path);
+                self.look_soon(cx.now);
+                return Some(Action::Examine(path.clone()));
             }
         }
+        None
     }
 
     /// Ends the attempts to merge a conflict until one of its versions changes. The folder gets the
     /// newest version.
     fn leave_conflict(&mut self, now: Duration, path: &RelPath) {
-        if let Some(case) = self.merging.cases.remove(path) {
-            self.merging.left.insert(path.clone(), case.heads);
-            self.merging.look_soon(now);
+        if let Some(case) = self.cases.remove(path) {
+            self.left.insert(path.clone(), case.heads);
+            self.look_soon(now);
         }
     }
 
     /// Begins to merge the next pair of versions.
-    fn begin_merge(&mut self, cx: &mut Context, path: &RelPath) {
-        let Some(case) = self.merging.cases.get_mut(path) else { return };
-        let Some(plan) = case.plans.front() else { return self.settle_or_leave(cx, path) };
+    fn begin_merge(&mut self, cx: &Context, view: &View<'_>, path: &RelPath) -> Option<Action> {
+        let case = self.cases.get_mut(path)?;
+        let Some(plan) = case.plans.front() else { return self.settle_or_leave(cx, view, path) };
         let Some(versions) = plan.versions() else {
-            let (content, deps) = (plan.newer_content(), plan.deps.clone());
-            if !case.waits_for_turn(cx.now) {
-                self.write_merge(cx, FileVersion::new(path.clone(), content), deps);
-            }
-            return;
+            let write = Action::write(path, plan.newer_content(), plan.deps.clone());
+            return (!case.waits_for_turn(cx.now)).then_some(write);
         };
         let reading = Reading::new(cx.now, versions);
-        let is_complete = reading.is_complete();
-        reading.begin(self, cx);
-        if let Some(case) = self.merging.cases.get_mut(path) {
-            case.stage = Stage::Reading(reading);
-        }
-        if is_complete {
-            self.merge_contents(cx, path);
-        }
+        let ids: Vec<ChunkId> = reading.ids().collect();
+        case.stage = Stage::Reading(reading);
+        if ids.is_empty() { self.merge(cx, view, path) } else { Some(Action::Read(ids)) }
     }
 
-    /// Takes a chunk that was read here or came from another device. `None` means that it was not
-    /// found.
-    pub(crate) fn take_read_chunk(&mut self, cx: &mut Context, id: &ChunkId, data: Option<&[u8]>) {
-        let (mut wanted, mut complete) = (Vec::new(), Vec::new());
-        let rules = &self.merging.rules;
-        for (path, case) in &mut self.merging.cases {
+    /// Whether a merge waits for this chunk.
+    pub(crate) fn waits_for(&self, id: &ChunkId) -> bool {
+        self.readings().any(|(_, reading)| reading.waits_for(id))
+    }
+
+    /// Takes a chunk. `None` means that it was not found. Returns the chunks to fetch from other
+    /// devices, and the paths that are ready for [`Self::merge`].
+    pub(crate) fn take_chunk(
+        &mut self,
+        id: &ChunkId,
+        data: Option<&[u8]>,
+    ) -> (Vec<(OpId, ChunkRef)>, Vec<RelPath>) {
+        let (mut wanted, mut ready) = (Vec::new(), Vec::new());
+        for (path, case) in &mut self.cases {
             let Stage::Reading(reading) = &mut case.stage else { continue };
             if !reading.waits_for(id) {
                 continue;
             }
             reading.take(id, data);
-            if reading.is_complete() || reading.is_binary() && rules.merging(path) == Rule::Utf8 {
-                complete.push(path.clone());
+            if reading.is_complete() || reading.is_binary() && self.rules.merging(path) == Rule::Utf8 {
+                ready.push(path.clone());
             } else {
                 wanted.extend(reading.take_absent());
             }
         }
-        for question in &mut self.merging.questions {
-            question.reading.take(id, data);
-            wanted.extend(question.reading.take_absent());
-        }
-        for (version, chunk) in &wanted {
-            self.files.fetch.want(*version, &[*chunk]);
-        }
-        if !wanted.is_empty() {
-            self.ask_for_chunks(cx);
-        }
-        for path in complete {
-            self.merge_contents(cx, &path);
-        }
-        self.give_up_lost(cx);
+        (wanted, ready)
     }
 
-    /// Gives up the merges that wait for chunks which nobody has, and answers the users' questions
-    /// whose chunks are here.
-    pub(crate) fn give_up_lost(&mut self, cx: &mut Context) {
-        let is_lost = |case: &Case| matches!(&case.stage, Stage::Reading(reading) if self.is_lost(reading));
-        let cases = self.merging.cases.iter().filter(|(_, case)| is_lost(case));
-        let lost: Vec<RelPath> = cases.map(|(path, _)| path.clone()).collect();
-        for path in lost {
-            self.leave_conflict(cx.now, &path);
-            self.merging.lacking.insert(path);
+    /// Gives up the merges that wait for chunks which nobody has.
+    pub(crate) fn give_up_lost(&mut self, now: Duration, links: &Links, fetch: &Fetch) {
+        let lost = self.readings().filter(|(_, reading)| reading.is_lost(links, fetch));
+        for path in lost.map(|(path, _)| path.clone()).collect::<Vec<_>>() {
+            self.leave_conflict(now, &path);
+            self.lacking.insert(path);
         }
-        self.answer_questions(cx);
-    }
-
-    /// Asks peers again for the chunks that users' questions wait for.
-    pub(crate) fn ask_for_answers(&mut self) {
-        for (version, chunk) in self.merging.questions.iter().flat_map(|question| question.reading.asked()) {
-            self.files.fetch.want(version, &[chunk]);
-        }
-    }
-
-    fn is_lost(&self, reading: &Reading) -> bool {
-        reading.asked().any(|(_, chunk)| self.links.is_empty() || !self.files.fetch.is_coming(&chunk.id))
-    }
-
-    /// Whether a merge or a question waits for this chunk.
-    pub(crate) fn is_merged_from(&self, id: &ChunkId) -> bool {
-        let waits = |case: &Case| matches!(&case.stage, Stage::Reading(reading) if reading.waits_for(id));
-        let questions = &self.merging.questions;
-        self.merging.cases.values().any(waits)
-            || questions.iter().any(|question| question.reading.waits_for(id))
     }
 
     /// Merges two versions whose contents are all here.
-    fn merge_contents(&mut self, cx: &mut Context, path: &RelPath) {
-        let rule = self.merging.rules.merging(path);
-        let may_write = self.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE);
-        let Some(case) = self.merging.cases.get_mut(path) else { return };
-        let (Stage::Reading(reading), Some(plan)) = (&case.stage, case.plans.pop_front()) else { return };
-        let merged = if reading.is_complete() { plan.merge(rule, reading) } else { None };
-        let key = self.replica.keys.cutting();
+    pub(crate) fn merge(&mut self, cx: &Context, view: &View<'_>, path: &RelPath) -> Option<Action> {
+        let case = self.cases.get_mut(path)?;
+        let plan = case.plans.pop_front()?;
+        let Stage::Reading(reading) = &case.stage else { return None };
+        let merged = if reading.is_complete() { plan.merge(self.rules.merging(path), reading) } else { None };
+        let key = view.replica.keys.cutting();
         let Some(made) = merged.zip(key).and_then(|(bytes, key)| plan.file(key, &bytes)) else {
-            return self.begin_merge(cx, path);
+            return self.begin_merge(cx, view, path);
         };
         if case.waits_for_turn(cx.now) {
             case.plans.push_front(plan);
-            return;
+            return None;
         }
-        if !may_write {
-            return self.leave_conflict(cx.now, path);
+        if !view.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE) {
+            self.leave_conflict(cx.now, path);
+            return None;
         }
         let (deps, until) = (plan.deps, cx.now + PLACING_LIMIT);
         case.stage = Stage::Placing { content: made.content.clone(), deps: deps.clone(), until };
-        self.place(cx, [(path.clone(), made, deps)]);
+        Some(Action::Place((path.clone(), made, deps)))
     }
 
-    /// Writes the operation for a merge that the folder has placed. Returns `false` if the folder
-    /// was not placing a merge of these versions.
-    pub(crate) fn announce_merge(&mut self, cx: &mut Context, path: &RelPath, versions: &[OpId]) -> bool {
-        if self.merging.placing(path) != Some(versions) {
-            return false;
-        }
-        let heads = self.tree.node(path).map(|node| node.heads()).unwrap_or_default();
-        if heads.iter().all(|head| !versions.contains(&head.id)) {
-            // Another device has announced the merge in the meantime.
-            self.merging.cases.remove(path);
-            self.tree.dispute(path.clone());
-            return true;
-        }
-        if let Some(Case { stage: Stage::Placing { content, deps, .. }, .. }) = self.merging.cases.get(path) {
-            let (content, deps) = (content.clone(), deps.clone());
-            self.write_merge(cx, FileVersion::new(path.clone(), content), deps);
-        }
-        true
-    }
-
-    fn write_merge(&mut self, cx: &mut Context, version: FileVersion, deps: Vec<OpId>) {
-        let path = &version.path.clone();
-        let Ok(id) = self.write(cx, version.as_merge(), deps.clone()) else {
-            // Another device may write the merge.
-            return self.leave_conflict(cx.now, path);
+    /// Notes that the folder has placed a file. `None` if that was not a merge of these versions.
+    pub(crate) fn note_placed(&mut self, tree: &Tree, path: &RelPath, versions: &[OpId]) -> Option<Action> {
+        let content = match &self.cases.get(path)?.stage {
+            Stage::Placing { content, deps, .. } if deps == versions => content,
+            _ => return None,
         };
-        self.merging.made.insert(path.clone(), (deps, id));
-        self.merging.cases.remove(path);
+        let heads = tree.node(path).map(Node::heads).unwrap_or_default();
+        if heads.iter().any(|head| versions.contains(&head.id)) {
+            return Some(Action::write(path, content.clone(), versions.to_vec()));
+        }
+        // Another device has announced the merge in the meantime.
+        self.cases.remove(path);
+        Some(Action::Examine(path.clone()))
+    }
+
+    /// Notes the ID of a merge. `None` if it could not be written, which leaves it to other devices.
+    pub(crate) fn note_written(&mut self, now: Duration, path: RelPath, deps: Vec<OpId>, id: Option<OpId>) {
+        let Some(id) = id else { return self.leave_conflict(now, &path) };
+        self.cases.remove(&path);
+        self.made.insert(path, (deps, id));
         // The path may have a third version.
-        self.merging.look_soon(cx.now);
+        self.look_soon(now);
     }
 
     /// Gives up a merge that the folder could not place, because the path was edited or cannot be
     /// written.
-    pub(crate) fn take_merge_back(&mut self, cx: &Context, path: &RelPath) {
-        if self.merging.placing(path).is_some() {
-            self.merging.cases.remove(path);
-            self.tree.dispute(path.clone());
-            self.merging.look_soon(cx.now);
+    pub(crate) fn cancel(&mut self, cx: &Context, tree: &mut Tree, path: &RelPath) {
+        if self.placing(path).is_some() {
+            self.cases.remove(path);
+            tree.dispute(path.clone());
+            self.look_soon(cx.now);
         }
     }
 
     /// Retries the merges that lacked a content. Another device may have it now.
-    pub(crate) fn merge_again(&mut self, now: Duration) {
-        for path in std::mem::take(&mut self.merging.lacking) {
-            self.merging.left.remove(&path);
-            self.tree.dispute(path);
+    pub(crate) fn retry(&mut self, now: Duration, tree: &mut Tree) {
+        for path in std::mem::take(&mut self.lacking) {
+            self.left.remove(&path);
+            tree.dispute(path);
         }
-        if self.tree.has_disputed() {
-            self.merging.look_soon(now);
+        if tree.has_disputed() {
+            self.look_soon(now);
         }
     }
 
-    /// Examines all conflicts again, after the merge rules changed.
-    fn examine_all(&mut self) {
-        self.merging.lacking.clear();
-        let left = std::mem::take(&mut self.merging.left).into_keys();
-        let paths = std::mem::take(&mut self.merging.cases).into_keys().chain(left);
-        paths.for_each(|path| self.tree.dispute(path));
+    pub(crate) fn rules(&self) -> &Rules {
+        &self.rules
+    }
+
+    /// Takes new merge rules. All conflicts are then examined again.
+    pub(crate) fn set_rules(&mut self, tree: &mut Tree, rules: Rules) {
+        self.rules = rules;
+        self.lacking.clear();
+        self.suspend(tree);
+        std::mem::take(&mut self.left).into_keys().for_each(|path| tree.dispute(path));
     }
 }

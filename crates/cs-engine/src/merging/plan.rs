@@ -3,14 +3,15 @@
 use cs_identity::OpId;
 
 use crate::context::Context;
+use crate::merging::View;
 use crate::merging::past::{Past, Seen, Shared};
 use crate::merging::reading::Reading;
 use crate::merging::rules::Rule;
+use crate::space::Body;
 use crate::space::body::KIND_FILE;
 use crate::space::files::made::Made;
 use crate::space::files::tree::Head;
 use crate::space::keys::document_id;
-use crate::space::{Body, Space};
 use cs_folder::{ChunkKey, Content, RelPath};
 
 /// The most contents of one path that are compared. If there are more, the newest are merged first.
@@ -25,19 +26,19 @@ const LATER_NS: i64 = 1_000_000;
 
 /// Two versions that may become one.
 #[derive(Clone, Debug)]
-pub(crate) struct Plan {
+pub(super) struct Plan {
     /// The last common version. Empty if `right` has all edits of `left`. For [`Shared::Crossed`]
     /// it has three versions, and the merge of the last two serves as the last common version.
     base: Vec<(OpId, Content)>,
     left: Head,
     right: Head,
     /// The versions that the merge replaces, sorted.
-    pub(crate) deps: Vec<OpId>,
+    pub(super) deps: Vec<OpId>,
 }
 
 impl Plan {
     /// Returns the versions whose contents must be read. `None` if there is nothing to read.
-    pub(crate) fn versions(&self) -> Option<Vec<(OpId, Content)>> {
+    pub(super) fn versions(&self) -> Option<Vec<(OpId, Content)>> {
         let side = |head: &Head| (head.id, head.content.clone());
         let sides = [side(&self.left), side(&self.right)];
         (!self.base.is_empty()).then(|| self.base.iter().cloned().chain(sides).collect())
@@ -45,12 +46,12 @@ impl Plan {
 
     /// Returns the content of the merge when `right` has all edits of `left`, so that nothing must
     /// be read.
-    pub(crate) fn newer_content(&self) -> Content {
+    pub(super) fn newer_content(&self) -> Content {
         self.right.content.clone()
     }
 
     /// Returns the merged bytes. `None` if people have to choose.
-    pub(crate) fn merge(&self, rule: Rule, reading: &Reading) -> Option<Vec<u8>> {
+    pub(super) fn merge(&self, rule: Rule, reading: &Reading) -> Option<Vec<u8>> {
         let contents = reading.contents();
         match contents.as_slice() {
             [base, left, right] => rule.merge(base, left, right),
@@ -61,7 +62,7 @@ impl Plan {
 
     /// Returns the merged file with these bytes. If one side changed whether it is executable, that
     /// change counts.
-    pub(crate) fn file(&self, key: &ChunkKey, bytes: &[u8]) -> Option<Made> {
+    pub(super) fn file(&self, key: &ChunkKey, bytes: &[u8]) -> Option<Made> {
         let of = |content: &Content| match content {
             Content::File { exec, mtime_ns, .. } => Some((*exec, *mtime_ns)),
             _ => None,
@@ -78,12 +79,12 @@ fn is_mergeable(content: &Content) -> bool {
     matches!(content, Content::File { size, .. } if *size <= MAX_BYTES)
 }
 
-impl Space {
+impl View<'_> {
     /// Returns the pairs of versions of a path that may merge, the newest first. Every device finds
     /// the same pairs.
-    pub(crate) fn merge_plans(&self, cx: &Context, path: &RelPath) -> Vec<Plan> {
+    pub(super) fn plans(&self, cx: &Context, path: &RelPath, rule: Rule) -> Vec<Plan> {
         let Some(node) = self.tree.node(path).filter(|node| node.in_conflict()) else { return Vec::new() };
-        if !self.merging.rules.merging(path).merges() {
+        if !rule.merges() {
             return Vec::new();
         }
         let mut heads: Vec<&Head> = node.heads().iter().collect();
@@ -121,7 +122,7 @@ impl Space {
 
     /// Returns the content of the only side of a conflict that changed the data. Each other side
     /// must have the same data, or still have the data of the last version that both share.
-    pub(crate) fn only_change(&self, cx: &Context, path: &RelPath) -> Option<Content> {
+    pub(super) fn only_change(&self, cx: &Context, path: &RelPath) -> Option<Content> {
         let (heads, past) = (self.tree.node(path)?.heads(), self.past_of_file(cx, path)?);
         let sides = || heads.iter().filter(|head| head.content != Content::Deleted);
         let gives_way = |side: &Head, to: &Head| match past.shared_by(side.id, to.id) {
@@ -140,7 +141,7 @@ impl Space {
     /// Returns the version graph of a file.
     fn past_of_file(&self, cx: &Context, path: &RelPath) -> Option<Past> {
         let blind = self.replica.keys.blind(path)?.ok()?;
-        let versions = cx.store.document(&self.id, &document_id(KIND_FILE, &blind));
+        let versions = cx.store.document(&self.replica.id, &document_id(KIND_FILE, &blind));
         // A version whose successors were removed could seem to be the last common one.
         let linked = versions.iter().filter(|operation| !self.replica.fates.is_replaced(&operation.id()));
         let seen = linked.map(|operation| {
@@ -154,7 +155,7 @@ impl Space {
     }
 
     /// Returns the last version that two others have in common, if it is a file that can be merged.
-    pub(crate) fn common_version(
+    pub(super) fn common_version(
         &self,
         cx: &Context,
         path: &RelPath,

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use cs_identity::OpId;
 
-use crate::context::Context;
-use crate::space::Space;
+use crate::space::Links;
+use crate::space::files::fetch::Fetch;
 use cs_folder::wire::decode_list;
-use cs_folder::{ChunkId, ChunkList, ChunkRef, Content, FolderCommand};
+use cs_folder::{ChunkId, ChunkList, ChunkRef, Content};
 
 /// The longest time that contents are waited for.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -40,13 +40,7 @@ impl Reading {
         Self { versions, chunks, until: now + PATIENCE }
     }
 
-    /// Asks the folder for all chunks.
-    pub(crate) fn begin(&self, space: &Space, cx: &mut Context) {
-        for id in self.chunks.keys() {
-            space.tell_folder(cx, FolderCommand::ReadChunk { peer: cx.me, id: *id });
-        }
-    }
-
+    /// Returns the chunks that the folder must be asked for.
     pub(crate) fn ids(&self) -> impl Iterator<Item = ChunkId> {
         self.chunks.keys().copied()
     }
@@ -59,6 +53,11 @@ impl Reading {
             .iter()
             .flat_map(|(version, content)| content.refs().iter().map(|chunk| (*version, *chunk)));
         chunks.filter(|(_, chunk)| self.chunks.get(&chunk.id) == Some(&Chunk::Asked))
+    }
+
+    /// Whether a chunk is missing that no connected device has.
+    pub(super) fn is_lost(&self, links: &Links, fetch: &Fetch) -> bool {
+        self.asked().any(|(_, chunk)| links.is_empty() || !fetch.is_coming(&chunk.id))
     }
 
     pub(crate) fn waits_for(&self, id: &ChunkId) -> bool {

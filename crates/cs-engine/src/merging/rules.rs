@@ -10,9 +10,7 @@ use cs_crdt::three_way;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::context::Context;
-use crate::space::{Fault, Space};
-use crate::{commented, json};
+use crate::commented;
 use cs_folder::{IgnoreRules, RelPath};
 
 /// The document with the rules of a space.
@@ -104,7 +102,7 @@ impl Rule {
 impl Rules {
     /// Reads the rules from the document. A rule that only later versions of cosync know counts as
     /// `ask`.
-    fn read(value: &Value, clock: u64) -> Self {
+    pub(crate) fn read(value: &Value, clock: u64) -> Self {
         let rule = |(pattern, rule): (&String, &Value)| {
             let rule = serde_json::from_value(rule.clone()).unwrap_or(Rule::Ask);
             (pattern.clone(), rule, IgnoreRules::parse(pattern.as_bytes()))
@@ -128,65 +126,36 @@ impl Rules {
         let fitting = self.rules.iter().find(|(_, _, pattern)| pattern.ignores_at_any_depth(path, false));
         fitting.map_or_else(|| Rule::default_for(path), |(_, rule, _)| *rule)
     }
-}
 
-impl Space {
-    /// Returns the rules that were set, for `policy`. The first rule that matches a path decides.
-    pub(crate) fn merge_rules(&mut self, cx: &Context) -> Vec<(String, Rule)> {
-        self.read_rules(cx);
-        self.merging.rules.rules.iter().map(|(pattern, rule, _)| (pattern.clone(), *rule)).collect()
+    /// Returns the rules that were set. The first one that matches a path decides.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (String, Rule)> {
+        self.rules.iter().map(|(pattern, rule, _)| (pattern.clone(), *rule))
     }
 
-    /// Sets the merge rule of a pattern, or removes it. Returns `false` if nothing changed.
-    pub(crate) fn set_merge_rule(
-        &mut self,
-        cx: &mut Context,
-        pattern: &str,
-        rule: Option<Rule>,
-    ) -> Result<bool, Fault> {
-        let path = document();
-        let mut value = match self.documents.entry(&path) {
-            Some(_) => json::from_document(&self.documents.document(cx, &self.replica, &path)?.to_json()),
-            None => Value::Null,
-        };
-        if !value.is_object() {
-            value = serde_json::json!({});
-        }
-        let rules = &mut value[MERGE];
-        if !rules.is_object() {
-            *rules = serde_json::json!({});
-        }
-        if let Some(rules) = rules.as_object_mut() {
-            match rule {
-                Some(rule) => _ = rules.insert(pattern.to_owned(), serde_json::json!(rule)),
-                None => _ = rules.remove(pattern),
-            }
-        }
-        let value = json::to_document(&value).ok_or(Fault::TooLarge)?;
-        let changed = self.put(cx, &path, &value)?;
-        self.settle(cx);
-        Ok(changed)
-    }
-
-    /// Reads the rules again if they have changed. Conflicts that did not merge are then tried
-    /// again.
-    pub(crate) fn read_rules(&mut self, cx: &Context) {
-        let path = document();
-        let clock = self.documents.entry(&path).map_or(0, |entry| entry.clock);
-        if clock == self.merging.rules.clock {
-            return;
-        }
-        // A document that cannot be read counts as empty.
-        let value = self
-            .documents
-            .document(cx, &self.replica, &path)
-            .map(|document| json::from_document(&document.to_json()));
-        self.merging.rules = Rules::read(&value.unwrap_or_default(), clock);
-        self.examine_all();
+    pub(crate) fn clock(&self) -> u64 {
+        self.clock
     }
 }
 
-fn document() -> RelPath {
+/// Sets or removes the rule of a pattern in the value of the document.
+pub(crate) fn set(value: &mut Value, pattern: &str, rule: Option<Rule>) {
+    if !value.is_object() {
+        *value = serde_json::json!({});
+    }
+    let rules = &mut value[MERGE];
+    if !rules.is_object() {
+        *rules = serde_json::json!({});
+    }
+    if let Some(rules) = rules.as_object_mut() {
+        match rule {
+            Some(rule) => _ = rules.insert(pattern.to_owned(), serde_json::json!(rule)),
+            None => _ = rules.remove(pattern),
+        }
+    }
+}
+
+/// Returns the path of the document with the rules.
+pub(crate) fn document() -> RelPath {
     RelPath::new(DOCUMENT).expect("it is a short and plain path")
 }
 

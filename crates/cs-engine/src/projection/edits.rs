@@ -175,7 +175,7 @@ impl Space {
         edit: Option<LocalChange>,
     ) {
         let reading = Reading::new(cx.now, vec![(OpId::from_bytes([0; 32]), content)]);
-        reading.begin(self, cx);
+        self.read_own_chunks(cx, reading.ids().collect());
         let is_complete = reading.is_complete();
         self.projection.begin(path, Job::Reading { reading, edit });
         if is_complete {

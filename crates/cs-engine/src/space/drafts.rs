@@ -247,7 +247,7 @@ impl Space {
         if !std::mem::replace(&mut self.replica.drafts.knows_past, true) {
             self.prune_unknown();
             self.sign_soon(cx);
-            self.merge_again(cx.now);
+            self.merging.retry(cx.now, &mut self.tree);
             self.plan_keys(cx);
             self.render_all();
             self.render_documents(cx);

@@ -42,6 +42,7 @@ pub(crate) mod link;
 mod live;
 pub(crate) mod logs;
 pub(crate) mod members;
+mod merge;
 mod messages;
 pub(crate) mod neighbours;
 mod operations;
@@ -76,7 +77,7 @@ pub(crate) use crate::space::settings::settings_key;
 use crate::context::Context;
 use crate::health::Delays;
 use crate::keepers::{Keepers, Keeps, Shelf};
-use crate::merging::Merging;
+use crate::merging::{Merging, Questions};
 
 use crate::documents::Documents;
 use crate::ports::CommandId;
@@ -154,6 +155,7 @@ pub(crate) struct Space {
     pub(crate) keepers: Keepers,
     pub(crate) delays: Delays,
     pub(crate) merging: Merging,
+    pub(crate) questions: Questions,
     pub(crate) freeing: Freeing,
     pub(crate) leases: Leases,
     pub(crate) moved: Moved,
@@ -217,6 +219,7 @@ impl Space {
             keepers: Keepers::default(),
             delays: Delays::default(),
             merging: Merging::default(),
+            questions: Questions::default(),
             freeing: Freeing::default(),
             leases: Leases::default(),
             moved: Moved::default(),
@@ -285,6 +288,7 @@ impl Space {
             self.rebuild_at,
             self.keepers.timeout(),
             self.merging.timeout(),
+            self.questions.timeout(),
             self.freeing.timeout(),
             self.leases.timeout(),
             self.moved.look_at,

@@ -143,7 +143,7 @@ impl Space {
         let found: Vec<_> =
             self.neighbours.searches.iter_mut().map(|search| search.step(is_connected)).collect();
         self.neighbours.anchor = found.first().map(|anchor| anchor.unwrap_or(cx.me));
-        if std::mem::take(&mut self.neighbours.needs_all) || self.merging.has_lost_question() {
+        if std::mem::take(&mut self.neighbours.needs_all) || self.questions.lack_content() {
             // A user is waiting, so all devices are dialled at once.
             self.neighbours.lacks_since = Some(Duration::ZERO);
         } else if self.files.stranded.is_empty() {

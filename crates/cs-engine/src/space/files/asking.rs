@@ -18,9 +18,9 @@ impl Space {
     pub(crate) fn fetch_again(&mut self, cx: &mut Context) {
         self.files.stranded.clear();
         self.files.fetch.retry();
-        self.ask_for_answers();
+        self.questions.retry(&mut self.files.fetch);
         self.ask_for_chunks(cx);
-        self.merge_again(cx.now);
+        self.merging.retry(cx.now, &mut self.tree);
     }
 
     /// Asks peers for the chunks that are wanted. All connected keepers together count as one peer.
@@ -92,7 +92,8 @@ impl Space {
                 }
                 if self.files.fetch.arrived(cx.now, from, &id) {
                     self.files.bytes_received += data.len() as u64;
-                    if self.is_merged_from(&id) && self.replica.keys.names_chunk(&id, &data) {
+                    let is_awaited = self.merging.waits_for(&id) || self.questions.wait_for(&id);
+                    if is_awaited && self.replica.keys.names_chunk(&id, &data) {
                         self.take_read_chunk(cx, &id, Some(&data));
                     }
                     if !self.files.is_open() {

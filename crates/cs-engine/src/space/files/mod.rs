@@ -226,7 +226,7 @@ impl Space {
             FolderEvent::Edited { path } => {
                 self.files.take_back(&path);
                 self.ignore_file_edited(&path);
-                self.take_merge_back(cx, &path);
+                self.merging.cancel(cx, &mut self.tree, &path);
                 // Nothing is applied there until the scan has reported the edit.
                 self.files.edited.insert(path);
             }
@@ -254,7 +254,7 @@ impl Space {
                 return Ok(());
             }
             FolderEvent::Trouble { path, why } => {
-                self.take_merge_back(cx, &path);
+                self.merging.cancel(cx, &mut self.tree, &path);
                 self.on_trouble(cx, path.clone(), why);
                 self.ignore_file_answered(cx, &path);
             }

@@ -1,0 +1,182 @@
+//! Connects [`merging`](crate::merging) with the folder, the peers and the history of a space.
+
+use cs_folder::{ChunkId, Content, FileVersion, RelPath};
+use cs_identity::OpId;
+use serde_json::Value;
+
+use crate::context::Context;
+use crate::json;
+use crate::merging::beside::{beside, other_sides};
+use crate::merging::rules::{self, Rules};
+use crate::merging::{Action, Outcome, Question, Rule, View};
+use crate::ports::Output;
+use crate::space::report::show;
+use crate::space::{Fault, FolderState, Space};
+
+impl Space {
+    /// Begins to merge new and changed conflicts, and continues the merges that are due.
+    pub(crate) fn merge_conflicts(&mut self, cx: &mut Context) {
+        self.answer_questions(cx);
+        self.read_rules(cx);
+        if !self.merging.begin_round(cx.now, &self.tree) {
+            return;
+        }
+        if self.paused || self.files.state != FolderState::Ready || !self.may_sign(cx) {
+            return self.merging.suspend(&mut self.tree);
+        }
+        for path in self.tree.take_disputed() {
+            if self.files.is_stuck(&path) {
+                // The folder is about to report an edit of this path.
+                self.tree.dispute(path);
+            } else {
+                self.merging.examine(cx, &View { replica: &self.replica, tree: &self.tree }, path);
+            }
+        }
+        for path in self.merging.due(cx.now) {
+            let view = View { replica: &self.replica, tree: &self.tree };
+            if let Some(action) = self.merging.advance(cx, &view, &path) {
+                self.act_for_merge(cx, action);
+            }
+        }
+    }
+
+    fn act_for_merge(&mut self, cx: &mut Context, action: Action) {
+        match action {
+            Action::Read(ids) => self.read_own_chunks(cx, ids),
+            Action::Place(file) => self.place(cx, [file]),
+            Action::Examine(path) => self.tree.dispute(path),
+            Action::Write { version, deps, keeps_others } => {
+                let path = version.path.clone();
+                let is_safe = !keeps_others || self.keep_others(cx, &path, &version.content).is_ok();
+                let id = if is_safe { self.write(cx, version.as_merge(), deps.clone()).ok() } else { None };
+                self.merging.note_written(cx.now, path, deps, id);
+            }
+        }
+    }
+
+    /// Writes the operation for a merge that the folder has placed. Returns `false` if the folder
+    /// was not placing a merge of these versions.
+    pub(crate) fn announce_merge(&mut self, cx: &mut Context, path: &RelPath, versions: &[OpId]) -> bool {
+        let Some(action) = self.merging.note_placed(&self.tree, path, versions) else { return false };
+        self.act_for_merge(cx, action);
+        true
+    }
+
+    /// Takes a chunk that was read here or came from another device. `None` means that it was not
+    /// found.
+    pub(crate) fn take_read_chunk(&mut self, cx: &mut Context, id: &ChunkId, data: Option<&[u8]>) {
+        let (mut wanted, ready) = self.merging.take_chunk(id, data);
+        wanted.extend(self.questions.take_chunk(id, data));
+        for (version, chunk) in &wanted {
+            self.files.fetch.want(*version, &[*chunk]);
+        }
+        if !wanted.is_empty() {
+            self.ask_for_chunks(cx);
+        }
+        for path in ready {
+            let view = View { replica: &self.replica, tree: &self.tree };
+            if let Some(action) = self.merging.merge(cx, &view, &path) {
+                self.act_for_merge(cx, action);
+            }
+        }
+        self.give_up_lost(cx);
+    }
+
+    /// Gives up the merges and questions that wait for chunks which nobody has.
+    pub(crate) fn give_up_lost(&mut self, cx: &mut Context) {
+        self.merging.give_up_lost(cx.now, &self.links, &self.files.fetch);
+        self.answer_questions(cx);
+    }
+
+    /// Reads the contents that a question needs, and then answers its command.
+    pub(crate) fn ask_question(&mut self, cx: &mut Context, question: Question) {
+        let ids = self.questions.push(question);
+        if ids.is_empty() {
+            self.answer_questions(cx);
+        } else if self.files.is_open() {
+            self.read_own_chunks(cx, ids);
+        } else {
+            // A device without a folder asks the others for all chunks.
+            ids.iter().for_each(|id| self.take_read_chunk(cx, id, None));
+        }
+    }
+
+    fn answer_questions(&mut self, cx: &mut Context) {
+        for (id, outcome) in
+            self.questions.take_ended(cx.now, &self.links, &self.neighbours, &self.files.fetch)
+        {
+            match outcome {
+                Outcome::Answer(result) => cx.push(Output::Answer { id, result: *result }),
+                Outcome::Json(asked, texts) => self.answer_json(cx, id, *asked, &texts),
+            }
+        }
+    }
+
+    /// Gives a file of its own to each side of a conflict that differs from `chosen`. Returns the
+    /// names of these files.
+    ///
+    /// Two devices that do this at the same time make the same files.
+    pub(crate) fn keep_others(
+        &mut self,
+        cx: &mut Context,
+        path: &RelPath,
+        chosen: &Content,
+    ) -> Result<Vec<String>, Fault> {
+        let others = other_sides(&self.tree, path, chosen).into_iter();
+        let kept = others.map(|other| self.keep_beside(cx, path, &other.id, other.content));
+        kept.map(|path| Ok(format!("`{}`", show(&path?)))).collect()
+    }
+
+    /// Writes a content to a new file next to `path`, named after its version. Returns the new
+    /// path.
+    pub(crate) fn keep_beside(
+        &mut self,
+        cx: &mut Context,
+        path: &RelPath,
+        version: &OpId,
+        content: Content,
+    ) -> Result<RelPath, Fault> {
+        let beside = beside(path, version)?;
+        let node = self.tree.node(&beside);
+        let deps = node.map(|node| node.winning()).unwrap_or_default();
+        if !node.is_some_and(|node| node.shows(&content)) {
+            self.write(cx, FileVersion::new(beside.clone(), content), deps)?;
+        }
+        Ok(beside)
+    }
+
+    /// Sets the merge rule of a pattern, or removes it. Returns `false` if nothing changed.
+    pub(crate) fn set_merge_rule(
+        &mut self,
+        cx: &mut Context,
+        pattern: &str,
+        rule: Option<Rule>,
+    ) -> Result<bool, Fault> {
+        let path = rules::document();
+        let mut value = match self.documents.entry(&path) {
+            Some(_) => json::from_document(&self.documents.document(cx, &self.replica, &path)?.to_json()),
+            None => Value::Null,
+        };
+        rules::set(&mut value, pattern, rule);
+        let value = json::to_document(&value).ok_or(Fault::TooLarge)?;
+        let changed = self.put(cx, &path, &value)?;
+        self.settle(cx);
+        Ok(changed)
+    }
+
+    /// Reads the rules again if they have changed. Conflicts that did not merge are then tried
+    /// again.
+    pub(crate) fn read_rules(&mut self, cx: &Context) {
+        let path = rules::document();
+        let clock = self.documents.entry(&path).map_or(0, |entry| entry.clock);
+        if clock == self.merging.rules().clock() {
+            return;
+        }
+        // A document that cannot be read counts as empty.
+        let value = self
+            .documents
+            .document(cx, &self.replica, &path)
+            .map(|document| json::from_document(&document.to_json()));
+        self.merging.set_rules(&mut self.tree, Rules::read(&value.unwrap_or_default(), clock));
+    }
+}
