@@ -10,9 +10,9 @@ use std::time::Duration;
 use cs_identity::{OpId, SpaceId};
 
 use crate::context::Context;
+use crate::files::reader::{Reader, STALLED};
+use crate::files::tree::Tree;
 use crate::replica::Replica;
-use crate::space::files::reader::{Reader, STALLED};
-use crate::space::files::tree::Tree;
 use crate::spaces::Spaces;
 use cs_folder::{ChunkId, ChunkKey, ChunkList, ChunkRef, Content, FolderCommand, FolderEvent, RelPath};
 

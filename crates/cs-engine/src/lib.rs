@@ -10,6 +10,7 @@ mod context;
 mod copies;
 mod copying;
 mod documents;
+mod files;
 mod full_disk;
 mod guests;
 mod health;

@@ -5,9 +5,9 @@ use data_encoding::BASE64;
 
 use crate::commands::{Answer, done, no_such_side, not_found, rel_path, show, written};
 use crate::context::Context;
+use crate::files::tree::Head;
 use crate::merging::{Question, Rule, View, compared, single_version};
 use crate::ports::CommandId;
-use crate::space::files::tree::Head;
 use crate::spaces::Spaces;
 use cs_folder::{Content, FileVersion, RelPath};
 use cs_proto::api::{Difference, FileContent, Problem, ProblemCode, Reply};

@@ -20,9 +20,9 @@ use cs_identity::{Rights, SpaceId};
 
 use crate::commands::{not_found, show};
 use crate::context::Context;
+use crate::files::Files;
 use crate::ports::Output;
 use crate::projection::Projection;
-use crate::space::files::Files;
 use crate::space::settings;
 use crate::space::{FolderState, Space};
 use crate::spaces::Spaces;

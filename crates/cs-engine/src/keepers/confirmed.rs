@@ -18,10 +18,10 @@ use cs_erasure::AnyCode;
 use cs_identity::{NodeId, OpId};
 
 use crate::context::{Context, at_the_latest};
+use crate::files::tree::Node;
 use crate::health::healing::{Of, Trouble};
 use crate::keepers::answers::Margin;
 use crate::space::Space;
-use crate::space::files::tree::Node;
 use cs_proto::wire::Listed;
 
 /// The key prefix of records, followed by the space's ID and the first 8 bytes of the version's ID.

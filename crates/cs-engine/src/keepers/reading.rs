@@ -1,6 +1,6 @@
 //! Fetches chunks from keepers, as if they came from another device (NODE-5).
 //!
-//! For [`Fetch`](crate::space::files::fetch::Fetch), all connected keepers together are one
+//! For [`Fetch`](crate::files::fetch::Fetch), all connected keepers together are one
 //! peer, [`KEEPERS`]. This module finds the segment that holds a chunk, and the keepers that have
 //! its shards. Once enough of them have answered, it waits only briefly for the others.
 //! `sources` chooses the shards to read, and [`Holders`](crate::space::holders::Holders)
@@ -19,12 +19,12 @@ use cs_identity::{NodeId, OpId, SecretKey};
 use cs_store::segment::SegmentInfo;
 
 use crate::context::Context;
+use crate::files::fetch::PATIENCE;
 use crate::keepers::census::{Claims, union};
 use crate::keepers::flow::{Flow, Speed};
 use crate::keepers::sources::{Part, Source};
 use crate::keepers::{Question, Segment, info_of};
 use crate::space::Space;
-use crate::space::files::fetch::PATIENCE;
 use crate::space::holders::Need;
 use cs_folder::ChunkId;
 use cs_proto::wire::{FoundChunk, MAX_NAMES};

@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use cs_identity::NodeId;
 
 use crate::context::Context;
+use crate::files::tree::{Head, Node, Totals};
 use crate::keepers::confirmed::Record;
-use crate::space::files::tree::{Head, Node, Totals};
 use crate::space::report::show;
 use crate::space::{Space, Summary};
 use cs_folder::{Content, IGNORE_FILE, RelPath};

@@ -11,8 +11,8 @@ use cs_identity::NodeId;
 use cs_transport::wire::Lane;
 
 use crate::context::Context;
+use crate::files::serving::ReadQueue;
 use crate::space::Space;
-use crate::space::files::serving::Desk;
 use cs_proto::wire::Keeping;
 
 /// A batch ends with the turn in which it reaches this many reads, or this many bytes.
@@ -26,7 +26,7 @@ const MOST_WAITING: usize = 1 << 16;
 #[derive(Default)]
 pub(crate) struct Serving {
     waiting: BTreeMap<NodeId, VecDeque<Read>>,
-    desk: Desk,
+    desk: ReadQueue,
     /// The reads of the last batch. Their time is known only when the next batch begins.
     last_batch: u32,
     /// When the next batch begins.

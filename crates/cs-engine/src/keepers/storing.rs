@@ -14,12 +14,12 @@ use std::time::Duration;
 use cs_identity::{NodeId, OpId, Rights};
 
 use crate::context::{Context, at_the_latest};
+use crate::files::tree::{Head, Node};
 use crate::health::healing::{Of, Trouble};
 use crate::keepers::answers::{Looked, Margin};
 use crate::keepers::packing::Sweep;
 use crate::keepers::sending::{CHUNK_OVERHEAD, Wanted};
 use crate::keepers::{Question, Segment};
-use crate::space::files::tree::{Head, Node};
 use crate::space::{FolderState, Space};
 use cs_folder::wire::decode_list;
 use cs_folder::{ChunkId, ChunkList, ChunkRef, Content, FolderCommand, RelPath};

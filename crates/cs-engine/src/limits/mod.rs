@@ -18,8 +18,8 @@ use cs_transport::net::Rates;
 
 use crate::commands::{Answer, done};
 use crate::context::Context;
+use crate::files::fetch::WINDOW;
 use crate::people::trust;
-use crate::space::files::fetch::WINDOW;
 use crate::spaces::Spaces;
 use cs_proto::api::{self, Direction, Finding, Level, Problem, ProblemCode, Reply, Times};
 use rules::{MAX_RULES, Rule, Rules};

@@ -1,7 +1,7 @@
 //! Merges versions of a file that several devices edited concurrently (NODE-25).
 //!
 //! A file is in conflict if it has several versions that nothing supersedes (see
-//! `space::files::tree`). These versions are its *sides*. Two sides merge if they have a last
+//! `files::tree`). These versions are its *sides*. Two sides merge if they have a last
 //! common version and changed different places of it. The steps are:
 //!
 //! 1. `plan` finds the pairs of versions that may merge. If there are none, the conflict stays.
@@ -51,13 +51,13 @@ use std::time::Duration;
 use cs_identity::{OpId, Rights};
 
 use crate::context::Context;
+use crate::files::fetch::Fetch;
+use crate::files::made::ToPlace;
+use crate::files::tree::{Node, Tree};
 use crate::merging::plan::Plan;
 use crate::merging::rules::Rules;
 use crate::replica::Replica;
 use crate::space::Links;
-use crate::space::files::fetch::Fetch;
-use crate::space::files::made::ToPlace;
-use crate::space::files::tree::{Node, Tree};
 use cs_folder::{ChunkId, ChunkRef, Content, FileVersion, RelPath};
 
 /// The delay between the arrival of a conflicting version and the first step of the merge. Several

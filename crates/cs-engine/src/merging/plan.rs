@@ -3,14 +3,14 @@
 use cs_identity::OpId;
 
 use crate::context::Context;
+use crate::files::made::Made;
+use crate::files::tree::Head;
 use crate::merging::View;
 use crate::merging::past::{Past, Seen, Shared};
 use crate::merging::reading::Reading;
 use crate::merging::rules::Rule;
 use crate::space::Body;
 use crate::space::body::KIND_FILE;
-use crate::space::files::made::Made;
-use crate::space::files::tree::Head;
 use crate::space::keys::document_id;
 use cs_folder::{ChunkKey, Content, RelPath};
 

@@ -9,14 +9,14 @@ use data_encoding::BASE64;
 
 use crate::commands::{Answer, not_found};
 use crate::context::Context;
+use crate::files::fetch::Fetch;
+use crate::files::tree::{Head, Tree};
 use crate::json;
 use crate::merging::View;
 use crate::merging::reading::Reading;
 use crate::merging::rules::Rule;
 use crate::ports::CommandId;
 use crate::projection::{Ask, Asked, Change};
-use crate::space::files::fetch::Fetch;
-use crate::space::files::tree::{Head, Tree};
 use crate::space::neighbours::Neighbours;
 use crate::space::report::{show, version};
 use crate::space::{Link, Links};

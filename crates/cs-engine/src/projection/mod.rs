@@ -51,13 +51,13 @@ use cs_identity::{OpId, Rights};
 
 use crate::context::{Context, at_the_latest};
 use crate::documents::list::Entry;
+use crate::files::made::{Made, ToPlace};
 use crate::json;
 use crate::merging::Reading;
 use crate::projection::files::Written;
 use crate::projection::shown::Shown;
 use crate::projection::shown_files::ShownFiles;
 use crate::space::drafts::Edit;
-use crate::space::files::made::{Made, ToPlace};
 use crate::space::{FolderState, Space};
 use cs_folder::{Access, Content, FolderCommand, LocalChange, RelPath};
 

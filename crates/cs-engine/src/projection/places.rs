@@ -3,7 +3,7 @@
 //! The obstacle is a file, link or directory at the same path, anything below that path, or a file
 //! above it. Documents below `.cosync` never have a file.
 
-use crate::space::files::tree::Node;
+use crate::files::tree::Node;
 use crate::space::{FolderState, Space};
 use cs_folder::{RelPath, is_reserved, shows_document};
 

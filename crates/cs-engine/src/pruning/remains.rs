@@ -12,10 +12,10 @@ use cs_identity::{OpId, Signed};
 use cs_store::Operation;
 
 use crate::context::Context;
+use crate::files::tree::{Node, Tree};
 use crate::pruning::{DAY, LEAST_DAYS, Pruning};
 use crate::replica::Replica;
 use crate::space::FolderState;
-use crate::space::files::tree::{Node, Tree};
 use cs_folder::{Access, Content, FileVersion, KeptVersion, RelPath};
 
 /// Returns the removed versions whose operations this device still needs. `None` if it does not

@@ -7,10 +7,10 @@ use cs_proto::wire::Fate;
 use cs_store::Operation;
 
 use crate::context::Context;
+use crate::files::tree::{Head, Tree};
 use crate::replica::Replica;
 use crate::space::body::KIND_FILE;
 use crate::space::drafts::{Draft, Edit, past_of};
-use crate::space::files::tree::{Head, Tree};
 use crate::space::keys::document_id;
 use crate::space::{Body, Fault, tag_of};
 

@@ -7,9 +7,9 @@
 use std::collections::BTreeMap;
 
 use crate::context::Context;
+use crate::files::tree::Node;
 use crate::selective_sync::Parts;
 use crate::space::Space;
-use crate::space::files::tree::Node;
 use cs_folder::{Content, LocalChange, RelPath};
 
 /// A directory counts as new for this time, in milliseconds. A scan may take that long.

@@ -22,10 +22,10 @@ use cs_crypto::holding::Holding;
 use cs_identity::{NodeId, OpId, Rights};
 
 use crate::context::Context;
+use crate::files::reader::STALLED;
 use crate::selective_sync::jobs::Jobs;
 use crate::selective_sync::pass::Pass;
 use crate::space::Space;
-use crate::space::files::reader::STALLED;
 use cs_folder::{ChunkId, Content, FolderCommand, FolderEvent, RelPath};
 use cs_proto::wire::{ABILITY_FREEING, Freeing as Say, Promise};
 

@@ -10,12 +10,12 @@ use std::collections::{BTreeSet, VecDeque};
 use cs_identity::{OpId, Rights};
 
 use crate::context::Context;
+use crate::files::ignoring::is_ignore_file;
+use crate::files::tree::Node;
 use crate::ports::{CommandId, Output};
 use crate::selective_sync::Parts;
 use crate::selective_sync::freeing::File;
 use crate::space::Space;
-use crate::space::files::ignoring::is_ignore_file;
-use crate::space::files::tree::Node;
 use crate::space::link::Link;
 use crate::space::report::show;
 use cs_folder::{Content, RelPath};

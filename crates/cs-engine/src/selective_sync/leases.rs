@@ -10,8 +10,8 @@ use cs_identity::{NodeId, OpId};
 use cs_transport::wire::Lane;
 
 use crate::context::Context;
+use crate::files::reader::STALLED;
 use crate::selective_sync::pass::Pass;
-use crate::space::files::reader::STALLED;
 use crate::space::{Body, Fault, Space};
 use cs_folder::{ChunkId, Content, RelPath};
 use cs_proto::wire::{Freeing, Message, Promise};

@@ -38,8 +38,8 @@ pub(crate) use crate::selective_sync::leases::Leases;
 pub(crate) use crate::selective_sync::moved::Moved;
 
 use crate::context::Context;
+use crate::files::ignoring::is_ignore_file;
 use crate::space::Space;
-use crate::space::files::ignoring::is_ignore_file;
 use cs_folder::{IGNORE_FILE, RelPath, is_within};
 
 /// The most bytes of all paths together. They fit into one fact of the store, with room to spare.

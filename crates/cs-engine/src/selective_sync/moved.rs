@@ -13,9 +13,9 @@ use cs_identity::OpId;
 use minicbor::bytes::ByteVec;
 
 use crate::context::Context;
+use crate::files::tree::{Head, Node};
 use crate::selective_sync::following::Deleted;
 use crate::space::Space;
-use crate::space::files::tree::{Head, Node};
 use cs_folder::{ChunkId, Content, RelPath};
 
 /// How often the old names are checked.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cs_crypto::holding::Holding;
 
-use crate::space::files::reader::Reader;
+use crate::files::reader::Reader;
 use cs_folder::{ChunkId, Content};
 
 #[derive(Debug)]
@@ -42,7 +42,7 @@ mod tests {
     //! NODE-26.
 
     use super::*;
-    use crate::space::files::reader::AHEAD;
+    use crate::files::reader::AHEAD;
     use cs_folder::ChunkKey;
 
     /// Reads a file of this size. Delivers each chunk twice, as when two passes read the same file.

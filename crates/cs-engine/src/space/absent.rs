@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::context::Context;
-use crate::space::files::tree::{Head, Node};
+use crate::files::tree::{Head, Node};
 use crate::space::{Fault, Space};
 use cs_folder::{Content, FileVersion, RelPath};
 use cs_proto::api::AbsentEntry;

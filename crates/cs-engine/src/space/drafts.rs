@@ -22,9 +22,9 @@ use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
 use crate::context::Context;
+use crate::files::tree::{Head, Totals};
 use crate::json;
 use crate::space::body::KIND_FILE;
-use crate::space::files::tree::{Head, Totals};
 use crate::space::keys::document_id;
 use crate::space::{Body, Fault, Space};
 use cs_folder::{FileVersion, FolderCommand, RelPath};

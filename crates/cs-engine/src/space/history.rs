@@ -6,9 +6,9 @@ use cs_identity::{BlindPath, NodeId, OpId, Signed};
 use cs_store::Operation;
 
 use crate::context::Context;
+use crate::files::tree::Head;
 use crate::space::body::{Span, deletes};
 use crate::space::drafts::{Draft, Edit};
-use crate::space::files::tree::Head;
 use crate::space::report::show;
 use crate::space::{Body, Space};
 use cs_folder::{Content, RelPath};

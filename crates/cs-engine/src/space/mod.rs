@@ -28,11 +28,9 @@
 
 mod absent;
 pub(crate) mod body;
-pub(crate) mod deletions;
 mod documents;
 pub(crate) mod drafts;
 pub(crate) mod ending;
-pub(crate) mod files;
 mod findings;
 mod forks;
 pub(crate) mod history;
@@ -68,8 +66,8 @@ use std::time::Duration;
 use cs_gossip::Gossip;
 use cs_identity::{NodeId, SpaceId};
 
+pub(crate) use crate::files::{Files, FolderState};
 pub(crate) use crate::space::body::Body;
-pub(crate) use crate::space::files::{Files, FolderState};
 pub(crate) use crate::space::link::{Link, Links, Summary};
 pub(crate) use crate::space::members::access_name;
 pub(crate) use crate::space::settings::settings_key;
@@ -80,13 +78,13 @@ use crate::keepers::{Keepers, Keeps, Shelf};
 use crate::merging::{Merging, Questions};
 
 use crate::documents::Documents;
+use crate::files::tree::Tree;
 use crate::ports::CommandId;
 use crate::projection::Projection;
 use crate::pruning::Pruning;
 use crate::purging::Purging;
 use crate::replica::Replica;
 use crate::selective_sync::{Freeing, Leases, Moved};
-use crate::space::files::tree::Tree;
 use crate::space::forks::Vouching;
 use crate::space::keys::Keyring;
 use crate::space::seen::Seen;
@@ -170,7 +168,7 @@ pub(crate) struct Space {
     pub(crate) neighbours: Neighbours,
     gossip: Gossip,
     /// When all operations are judged again.
-    rebuild_at: Option<Duration>,
+    pub(crate) rebuild_at: Option<Duration>,
     summary_at: Duration,
     /// When this device next checks whether an epoch must begin, or a reader lacks its key.
     keys_at: Option<Duration>,

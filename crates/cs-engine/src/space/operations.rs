@@ -19,8 +19,8 @@ use cs_store::Operation;
 
 use crate::context::Context;
 use crate::documents::Documents;
+use crate::files::tree::Head;
 use crate::space::body::Body;
-use crate::space::files::tree::Head;
 use crate::space::{Fault, Space};
 use cs_folder::{Content, FileVersion};
 

@@ -11,9 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use cs_identity::OpId;
 
 use crate::context::Context;
+use crate::files::tree::{Head, Node};
 use crate::pruning;
 use crate::space::Space;
-use crate::space::files::tree::{Head, Node};
 use cs_folder::{KeptVersion, RelPath, shows_document};
 
 /// The versions whose operations are lost, by path, the oldest first.

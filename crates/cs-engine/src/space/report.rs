@@ -9,8 +9,8 @@ use cs_identity::{NodeId, Rights};
 
 use crate::commands::counted;
 use crate::context::Context;
+use crate::files::tree::{Head, Node};
 use crate::selective_sync::Parts;
-use crate::space::files::tree::{Head, Node};
 use crate::space::link::Link;
 use crate::space::{FolderState, Space, Summary, access_name, restored};
 use cs_folder::DISK_FULL;

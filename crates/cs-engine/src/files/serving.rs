@@ -18,13 +18,13 @@ const WAIT_LIMIT: Duration = Duration::from_secs(5);
 
 /// The reads that a folder or a vault does for peers, one after the other (NODE-35).
 #[derive(Debug)]
-pub(crate) struct Desk {
+pub(crate) struct ReadQueue {
     admission: Admission,
     /// When the present read began.
     since: Duration,
 }
 
-impl Default for Desk {
+impl Default for ReadQueue {
     fn default() -> Self {
         // `Admission` has no limits here, since a chunk that no other device has must always be
         // read.
@@ -33,7 +33,7 @@ impl Default for Desk {
     }
 }
 
-impl Desk {
+impl ReadQueue {
     /// Takes a request for a chunk. Returns false if it is refused.
     pub(crate) fn admit(&mut self, now: Duration, has_others: bool) -> bool {
         if has_others && self.admission.expected_wait() > WAIT_LIMIT {
@@ -127,7 +127,7 @@ impl Space {
     /// Refuses the chunks that the folder was asked to read, after it failed or was opened again.
     /// It has lost these commands, and the peers would wait for them.
     pub(crate) fn refuse_unread_chunks(&mut self, cx: &mut Context) {
-        self.files.desk = Desk::default();
+        self.files.desk = ReadQueue::default();
         let unread = self.links.iter_mut().map(|(peer, link)| (*peer, std::mem::take(&mut link.serving)));
         for (peer, chunks) in unread.collect::<Vec<_>>() {
             chunks.into_keys().for_each(|id| self.refuse_chunk(cx, peer, id, false));
@@ -157,7 +157,7 @@ mod tests {
 
     #[test]
     fn a_slow_device_refuses_only_chunks_that_others_have() {
-        let mut desk = Desk::default();
+        let mut desk = ReadQueue::default();
         assert!(desk.admit(SECOND, true));
         desk.finish(2 * SECOND, 1);
         // Each chunk takes a second, so the seventh would wait for six.

@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use cs_identity::{NodeId, OpId};
 
-use crate::space::deletions::guard::{Amount, Batch};
-use crate::space::deletions::together::{main_file, repository, whole};
-use crate::space::files::tree::{Head, Node, Tree};
+use crate::files::deletions::guard::{Amount, Batch};
+use crate::files::deletions::together::{main_file, repository, whole};
+use crate::files::tree::{Head, Node, Tree};
 use cs_folder::{ChunkList, Content, RelPath};
 
 /// A repository counts as in use if the deleting device also wrote in it, at most this long before

@@ -2,7 +2,7 @@
 //! only.
 
 use crate::context::Context;
-use crate::space::deletions::guard::Amount;
+use crate::files::deletions::guard::Amount;
 use crate::space::{Fault, Space};
 use cs_folder::{Content, FileVersion, RelPath};
 

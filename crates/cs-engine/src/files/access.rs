@@ -4,8 +4,8 @@
 use cs_identity::OpId;
 
 use crate::context::Context;
+use crate::files::tree::Node;
 use crate::space::Space;
-use crate::space::files::tree::Node;
 use cs_folder::{Access, Content, LocalChange, RelPath};
 
 impl Space {

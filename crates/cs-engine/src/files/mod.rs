@@ -13,6 +13,7 @@
 mod access;
 mod asking;
 pub(crate) mod comparison;
+pub(crate) mod deletions;
 pub(crate) mod fetch;
 pub(crate) mod ignoring;
 pub(crate) mod made;
@@ -30,16 +31,16 @@ use cs_identity::{NodeId, OpId, Rights, Signed};
 use cs_store::Operation;
 
 use crate::context::Context;
+use crate::files::comparison::Joining;
+use crate::files::deletions::Deletions;
+use crate::files::fetch::Fetch;
+use crate::files::ignoring::IgnoreFile;
+use crate::files::serving::ReadQueue;
+use crate::files::tree::{Head, Node, Totals};
 use crate::health::healing::{Of, Trouble};
 use crate::ports::{Event, Output};
 use crate::pruning;
 use crate::space::body::KIND_FILE;
-use crate::space::deletions::Deletions;
-use crate::space::files::comparison::Joining;
-use crate::space::files::fetch::Fetch;
-use crate::space::files::ignoring::IgnoreFile;
-use crate::space::files::serving::Desk;
-use crate::space::files::tree::{Head, Node, Totals};
 use crate::space::keys::document_id;
 use crate::space::{Body, Fault, Space};
 use cs_folder::{Access, ChunkRef, Content, FileVersion, FolderCommand, FolderEvent, LocalChange, RelPath};
@@ -94,7 +95,7 @@ pub(crate) struct Files {
     /// Whether peers are asked for chunks after the inputs that are ready. One request then serves
     /// all of these inputs.
     pub(crate) is_ask_due: bool,
-    pub(crate) desk: Desk,
+    pub(crate) desk: ReadQueue,
     pub(crate) troubles: BTreeMap<RelPath, String>,
     /// Paths in `troubles` to which nothing is applied until `retry_at`.
     pub(crate) stuck: BTreeSet<RelPath>,
@@ -141,7 +142,7 @@ impl Files {
             edited: BTreeSet::new(),
             fetch: Fetch::default(),
             is_ask_due: false,
-            desk: Desk::default(),
+            desk: ReadQueue::default(),
             troubles: BTreeMap::new(),
             stuck: BTreeSet::new(),
             begun: BTreeSet::new(),

@@ -4,8 +4,8 @@ use cs_identity::{NodeId, Rights};
 use cs_transport::wire::Lane;
 
 use crate::context::Context;
+use crate::files::fetch::Asks;
 use crate::keepers::KEEPERS;
-use crate::space::files::fetch::Asks;
 use crate::space::holders::Need;
 use crate::space::link::Link;
 use crate::space::{FolderState, Space};

@@ -19,8 +19,8 @@ use cs_crdt::Value;
 use cs_identity::OpId;
 
 use crate::context::Context;
+use crate::files::ignoring::IgnoreFile;
 use crate::space::body::KIND_FILE;
-use crate::space::files::ignoring::IgnoreFile;
 use crate::space::keys::document_id;
 use crate::space::{Body, Fault, FolderState, Space};
 use cs_folder::{Content, FileVersion, FolderCommand, LocalChange};

@@ -22,12 +22,12 @@ use std::time::Duration;
 use cs_identity::NodeId;
 
 use crate::context::{Context, at_the_latest};
+use crate::files::deletions::doomed::{Doomed, Sorted};
+use crate::files::deletions::guard::{Amount, Guard, PATIENCE, QUIET, Verdict};
+use crate::files::deletions::together::whole;
+use crate::files::tree::Head;
+use crate::files::tree::Totals;
 use crate::ports::Event;
-use crate::space::deletions::doomed::{Doomed, Sorted};
-use crate::space::deletions::guard::{Amount, Guard, PATIENCE, QUIET, Verdict};
-use crate::space::deletions::together::whole;
-use crate::space::files::tree::Head;
-use crate::space::files::tree::Totals;
 use crate::space::report::show;
 use crate::space::{Fault, FolderState, Space};
 use cs_folder::{Content, FileVersion, RelPath};

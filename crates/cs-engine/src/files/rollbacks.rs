@@ -8,8 +8,8 @@
 use cs_identity::NodeId;
 
 use crate::context::Context;
+use crate::files::tree::{Head, Tree};
 use crate::space::Space;
-use crate::space::files::tree::{Head, Tree};
 use crate::space::report::named;
 use cs_folder::{Content, LocalChange, RelPath};
 
