@@ -184,7 +184,7 @@ impl<D: Disk> NodeCore<D> {
     /// Returns the paths whose old versions the folder must remove when it executes a command. Pass
     /// them to [`Agent::purge`](cs_folder::Agent::purge). Otherwise this device never confirms a purge.
     pub fn purged_by(&self, space: &SpaceId, command: &FolderCommand) -> Vec<RelPath> {
-        self.node.spaces.get(space).map(|space| space.purged_by(command)).unwrap_or_default()
+        self.node.spaces.get(space).map(|space| space.purging.purged_by(command)).unwrap_or_default()
     }
 
     /// Notes the paths whose old versions a folder has removed. See

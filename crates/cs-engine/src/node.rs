@@ -202,7 +202,8 @@ impl Node {
     pub(crate) fn note_purged(&mut self, now: Duration, space: &SpaceId, paths: &[RelPath]) {
         self.cx.now = self.cx.now.max(now);
         if let Some(space) = self.spaces.get_mut(space) {
-            paths.iter().for_each(|path| space.note_purged(&mut self.cx, path));
+            let (purging, view) = space.purging();
+            paths.iter().for_each(|path| purging.note_purged(&mut self.cx, &view, path));
         }
         self.after();
     }
@@ -314,7 +315,7 @@ impl Node {
             space.on_keepers_timeout(&mut self.cx);
             space.on_moved_timeout(&mut self.cx);
             space.on_purging_timeout(&mut self.cx);
-            space.on_shortening_timeout(&mut self.cx);
+            space.on_pruning_timeout(&mut self.cx);
             space.on_clearing_timeout(&mut self.cx);
             space.on_freeing_timeout(&mut self.cx);
             space.seen.keep(now, &space.id, &mut self.cx);

@@ -89,7 +89,7 @@ pub(crate) fn set_policy(
             // The issuer is admitted now. If this device is restored later, and has forgotten
             // other statements, admitting it by itself would be a fork.
             let _ = space.issuer(cx);
-            vec![Some(SHORTENED.to_owned()), space.shortening_notice(cx)]
+            vec![Some(SHORTENED.to_owned()), space.pruning_view().notice(cx)]
         }
         _ => Vec::new(),
     };

@@ -26,7 +26,8 @@ pub(crate) fn purge(cx: &mut Context, spaces: &mut Spaces, named: Option<&str>, 
     space.order_purge(cx, &path)?;
     let mut purges = space.list_purges(cx);
     if let Some(purge) = purges.iter_mut().find(|purge| purge.path == show(&path)) {
-        purge.also_at = space.other_places(cx, &path).iter().take(20).map(show).collect();
+        let (purging, view) = space.purging();
+        purge.also_at = purging.other_places(cx, &view, &path).iter().take(20).map(show).collect();
     }
     Ok(Reply::Purges { purges })
 }

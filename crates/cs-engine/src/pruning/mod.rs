@@ -1,4 +1,4 @@
-//! Shortens the history of files, if a policy limits how long replaced versions stay (NODE-44).
+//! Prunes the history of files, if a policy limits how long replaced versions stay (NODE-44).
 //!
 //! Each operation names earlier ones, and waits until they are here. So a member cannot simply
 //! delete old operations. A manager lists them in a control statement instead, with 9 bytes for
@@ -9,7 +9,7 @@
 //! another list with the same number, only that key forks.
 //!
 //! `choice` finds the versions that can go, and `fates` reads the lists. `remains` handles the
-//! removed versions that a device still has. Documents are not shortened, since their value is
+//! removed versions that a device still has. Documents are not pruned, since their value is
 //! computed from all their changes.
 
 mod choice;
@@ -28,9 +28,15 @@ pub(crate) use fates::{Fates, Versions};
 pub(crate) use remains::{is_expired, kept_if_replaced, removed_in_use, removed_on_disk, stating_access};
 
 use crate::context::{Context, at_the_latest};
+use crate::documents::Documents;
+use crate::replica::Replica;
 use crate::space::body::KIND_FILE;
+use crate::space::files::tree::Tree;
 use crate::space::keys::document_id;
-use crate::space::{Body, Link, Space};
+use crate::space::link::Links;
+use crate::space::link::Summary;
+use crate::space::seen::Seen;
+use crate::space::{Body, Link};
 use choice::{Age, Version};
 use cs_proto::wire::{Listed, MAX_LISTED, SHORTENING};
 
@@ -42,7 +48,7 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// The time from a start or a new policy to the first search for old versions.
 const SOON: Duration = Duration::from_secs(10);
 
-/// The wait if the history cannot be shortened now, or if more can go than one round lists.
+/// The wait if the history cannot be pruned now, or if more can go than one round lists.
 const AGAIN_AFTER: Duration = Duration::from_secs(10 * 60);
 
 /// Each list makes all members read their history again. So a round needs this many entries, and
@@ -59,63 +65,81 @@ const MOST_GONE: usize = 4_000_000;
 /// `doctor` suggests a retention time if a space has this many more operations than paths.
 const MANY: usize = 100_000;
 
-/// The state of the shortening of a space's history.
+/// The state of the pruning of a space's history.
 #[derive(Debug, Default)]
 pub(crate) struct Pruning {
     /// The lists from which `fates` was made.
     lists: Lists,
     /// For each file, the clock of the newest version that names a missing one of a void list.
-    pub(crate) gaps: BTreeMap<DocumentId, u64>,
+    gaps: BTreeMap<DocumentId, u64>,
     /// When this device next searches for old versions.
-    pub(crate) look_at: Option<Duration>,
+    look_at: Option<Duration>,
 }
 
-impl Space {
-    /// Reads the lists of managers again. Returns whether they have changed.
-    pub(crate) fn review_fates(&mut self, cx: &mut Context) -> bool {
-        if self.replica.members.may_invite(cx).is_ok() && self.retention().values().any(|days| *days > 0) {
-            at_the_latest(&mut self.pruning.look_at, cx.now + SOON);
+/// The parts of a space that the search for old versions reads.
+pub(crate) struct View<'a> {
+    pub(crate) replica: &'a Replica,
+    pub(crate) tree: &'a Tree,
+    pub(crate) documents: &'a Documents,
+    pub(crate) links: &'a Links,
+    pub(crate) seen: &'a Seen,
+}
+
+/// The result of a search for old versions.
+pub(crate) struct Round {
+    /// The statements that this device should sign with its issuer.
+    pub(crate) lists: Vec<Action>,
+    /// The time until the next search.
+    pub(crate) next_after: Duration,
+}
+
+impl Pruning {
+    /// Reads the lists of managers again, and updates the fates. Returns whether they changed.
+    pub(crate) fn review(&mut self, cx: &mut Context, replica: &mut Replica) -> bool {
+        if replica.members.may_invite(cx).is_ok() && retention(replica).values().any(|days| *days > 0) {
+            at_the_latest(&mut self.look_at, cx.now + SOON);
         }
-        let lists = Lists::of(&self.replica.members.graph);
-        if lists == self.pruning.lists {
+        let lists = Lists::of(&replica.members.graph);
+        if lists == self.lists {
             return false;
         }
-        let fates = Fates::new(&self.replica.members.graph, &lists);
-        self.pruning.lists = lists;
-        let has_changed = fates != self.replica.fates;
+        let fates = Fates::new(&replica.members.graph, &lists);
+        self.lists = lists;
+        let has_changed = fates != replica.fates;
         if has_changed {
-            cx.store.hide(self.id, fates.removed.clone());
-            self.replica.fates = fates;
+            cx.store.hide(replica.id, fates.removed.clone());
+            replica.fates = fates;
         }
         has_changed
     }
 
-    /// Returns the retention times in days, by the path for which they were set. 0 is for ever.
-    fn retention(&self) -> BTreeMap<BlindPath, u32> {
-        let policies = self.replica.members.stated_policies().into_iter();
-        policies.filter_map(|(prefix, policy)| Some((prefix, policy.retention_days?))).collect()
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        self.look_at
     }
 
+    /// Whether this device should search now. If so, [`Self::plan_search`] must follow.
+    pub(crate) fn take_due(&mut self, cx: &Context, replica: &Replica) -> bool {
+        self.look_at.take_if(|at| *at <= cx.now).is_some() && replica.members.may_invite(cx).is_ok()
+    }
+
+    /// Plans the next search. Call it after signing lists, since each statement plans an early one.
+    pub(crate) fn plan_search(&mut self, at: Duration) {
+        self.look_at = Some(at);
+    }
+}
+
+impl View<'_> {
     /// Lists the versions that are older than their retention time, if there are enough of them.
-    pub(crate) fn on_shortening_timeout(&mut self, cx: &mut Context) {
-        if self.pruning.look_at.take_if(|at| *at <= cx.now).is_none()
-            || self.replica.members.may_invite(cx).is_err()
-        {
-            return;
-        }
-        if !self.may_shorten(cx) {
-            self.pruning.look_at = Some(cx.now + AGAIN_AFTER);
-            return;
+    pub(crate) fn search(&self, cx: &Context, mine: &Summary, may_sign: bool) -> Round {
+        if !may_sign || !self.may_prune(cx, mine) {
+            return Round { lists: Vec::new(), next_after: AGAIN_AFTER };
         }
         let least = LEAST_ENTRIES.max(self.replica.count_operations() / SHARE).min(MOST_ENTRIES / 2);
         let list = if self.count_replaced() < least { Vec::new() } else { self.old_versions(cx) };
-        if list.len() >= least {
-            let action = |part| Action::Extension { kind: SHORTENING, body: Listed::encode_all(part) };
-            // If this fails, the next search finds the same versions.
-            let _ =
-                self.issuer(cx).and_then(|key| self.state_all(cx, &key, list.chunks(MAX_LISTED).map(action)));
-        }
-        self.pruning.look_at = Some(cx.now + if list.len() > MOST_ENTRIES / 2 { AGAIN_AFTER } else { DAY });
+        let action = |part| Action::Extension { kind: SHORTENING, body: Listed::encode_all(part) };
+        let lists =
+            if list.len() < least { Vec::new() } else { list.chunks(MAX_LISTED).map(action).collect() };
+        Round { lists, next_after: if list.len() > MOST_ENTRIES / 2 { AGAIN_AFTER } else { DAY } }
     }
 
     /// Whether a connected member passes `test`, or there is no other member.
@@ -124,18 +148,17 @@ impl Space {
             || self.links.values().any(|link| !link.rights.is_empty() && test(link))
     }
 
-    /// Whether this device may shorten the history now. Another member must have the versions that
+    /// Whether this device may prune the history now. Another member must have the versions that
     /// stay. Otherwise the members could remove the last version that they have.
-    fn may_shorten(&mut self, cx: &Context) -> bool {
-        let mine = self.summary();
-        let is_shared = self.has_witness(cx, |link| link.is_level(&mine));
+    fn may_prune(&self, cx: &Context, mine: &Summary) -> bool {
+        let is_shared = self.has_witness(cx, |link| link.is_level(mine));
         let has_room =
             self.replica.members.graph.len() < MAX_STATEMENTS / 8 && self.replica.fates.gone() < MOST_GONE;
-        is_shared && has_room && self.too_old_to_shorten().next().is_none() && self.may_sign(cx)
+        is_shared && has_room && self.too_old_to_prune().next().is_none()
     }
 
-    /// Returns the members that ran a version without shortening when they were last connected.
-    fn too_old_to_shorten(&self) -> impl Iterator<Item = NodeId> {
+    /// Returns the members that ran a version without pruning when they were last connected.
+    fn too_old_to_prune(&self) -> impl Iterator<Item = NodeId> {
         let members = self.replica.members.members_without_spare_keys().map(|(who, _)| who);
         members.filter(|who| self.seen.of(who).is_some_and(|seen| seen.can_shorten != Some(true)))
     }
@@ -147,8 +170,8 @@ impl Space {
 
     /// Reads the whole history, and returns the entries of the next round.
     fn old_versions(&self, cx: &Context) -> Vec<Listed> {
-        let (retention, odd, mut list) = (self.retention(), self.replica.odd_documents(), Vec::new());
-        let locations = cx.store.locations(&self.id);
+        let (retention, odd, mut list) = (retention(self.replica), self.replica.odd_documents(), Vec::new());
+        let locations = cx.store.locations(&self.replica.id);
         let mut operations = locations.iter().filter_map(|at| cx.store.operation_at(at)).peekable();
         while let Some(first) = operations.next() {
             // The last match has the longest prefix.
@@ -183,11 +206,11 @@ impl Space {
         Version { id, author: operation.author, deps: operation.deps.clone(), fate, age }
     }
 
-    /// Reports a long history without a retention time, or why the history is not shortened.
-    pub(crate) fn shortening_notice(&self, cx: &Context) -> Option<String> {
-        let is_limited = self.retention().values().any(|days| *days > 0);
+    /// Reports a long history without a retention time, or why the history is not pruned.
+    pub(crate) fn notice(&self, cx: &Context) -> Option<String> {
+        let is_limited = retention(self.replica).values().any(|days| *days > 0);
         let replaced = self.count_replaced();
-        match self.too_old_to_shorten().next().map(|who| cx.called(&who)) {
+        match self.too_old_to_prune().next().map(|who| cx.called(&who)) {
             Some(old) if self.replica.fates.gone() > 0 => Some(format!(
                 "{old} runs an older cosync, and cannot get files whose history was shortened. Upgrade it."
             )),
@@ -206,4 +229,10 @@ impl Space {
             _ => None,
         }
     }
+}
+
+/// Returns the retention times in days, by the path for which they were set. 0 is for ever.
+fn retention(replica: &Replica) -> BTreeMap<BlindPath, u32> {
+    let policies = replica.members.stated_policies().into_iter();
+    policies.filter_map(|(prefix, policy)| Some((prefix, policy.retention_days?))).collect()
 }

@@ -14,14 +14,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cs_identity::{BlindPath, NodeId, OpId, Rights, Signed};
+use cs_identity::{BlindPath, NodeId, OpId, Rights, Signed, SpaceId};
 use cs_store::Operation;
 use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
 
 use crate::context::Context;
+use crate::replica::Replica;
+use crate::space::files::tree::Tree;
+use crate::space::link::Links;
+use crate::space::link::Summary;
 use crate::space::report::show;
-use crate::space::{Body, Fault, FolderState, Space};
+use crate::space::{Body, Fault, FolderState};
 use cs_folder::{Content, FolderCommand, RelPath};
 use cs_proto::api;
 use cs_proto::build;
@@ -40,7 +44,31 @@ pub(crate) struct Purging {
     notes: BTreeMap<OpId, Signed<PurgeNote>>,
     /// The paths whose old versions the folder is removing, with their orders.
     removing: BTreeMap<RelPath, BTreeSet<OpId>>,
-    pub(crate) look_at: Option<Duration>,
+    look_at: Option<Duration>,
+}
+
+/// The parts of a space that purging reads.
+pub(crate) struct View<'a> {
+    pub(crate) replica: &'a Replica,
+    pub(crate) tree: &'a Tree,
+    pub(crate) links: &'a Links,
+}
+
+/// The facts about this device that decide whether it can carry out an order.
+pub(crate) struct Device<'a> {
+    pub(crate) summary: Summary,
+    pub(crate) folder: &'a FolderState,
+    pub(crate) is_keeper: bool,
+}
+
+/// The work that an order leaves to the space.
+pub(crate) enum Action {
+    /// Let the deletion of a path pass the guard against mass deletions.
+    AcceptDeletion(RelPath),
+    /// Have the folder remove the old versions of a path, then call [`Purging::note_purged`].
+    Purge(RelPath),
+    /// Bring the folder up to date.
+    Settle,
 }
 
 /// An order to purge a path.
@@ -72,188 +100,178 @@ impl Purging {
     pub(crate) fn covers(&self, path: &BlindPath, clock: u64) -> bool {
         self.orders().any(|order| clock <= order.until && order.path.is_prefix_of(path))
     }
-}
 
-impl Space {
-    /// Loads the notes of earlier runs.
-    pub(crate) fn load_purging(&mut self, cx: &Context) {
-        let rows = cx.store.local_prefix(&[NOTE, self.id.as_bytes()].concat());
-        let notes = rows.iter().filter_map(|(_, bytes)| Signed::<PurgeNote>::from_bytes(bytes).ok());
-        self.purging.notes = notes.map(|note| (note.id(), note)).collect();
-        self.purging.look_at = Some(cx.now);
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        self.look_at
     }
 
-    /// Deletes a path, and orders all devices to remove its old versions. An order that already
-    /// covers everything there is not repeated.
-    pub(crate) fn order_purge(&mut self, cx: &mut Context, path: &RelPath) -> Result<(), Fault> {
-        let blind = self.replica.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
-        if !self.replica.members.graph.rights(&cx.me, &blind, cx.unix_ms()).contains(Rights::MANAGE) {
+    /// Loads the notes of earlier runs.
+    pub(crate) fn load(&mut self, cx: &Context, space: &SpaceId) {
+        let rows = cx.store.local_prefix(&[NOTE, space.as_bytes()].concat());
+        let notes = rows.iter().filter_map(|(_, bytes)| Signed::<PurgeNote>::from_bytes(bytes).ok());
+        self.notes = notes.map(|note| (note.id(), note)).collect();
+        self.look_at = Some(cx.now);
+    }
+
+    /// Returns the blinded path for a new order. `None` if an earlier order covers everything there.
+    pub(crate) fn check_order(
+        &self,
+        cx: &Context,
+        view: &View<'_>,
+        path: &RelPath,
+    ) -> Result<Option<BlindPath>, Fault> {
+        let blind = view.replica.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
+        if !view.replica.members.graph.rights(&cx.me, &blind, cx.unix_ms()).contains(Rights::MANAGE) {
             return Err(Fault::Forbidden);
         }
-        let is_covered = self.tree.below(path).all(|(_, node)| {
-            node.is_gone() && node.winner().is_none_or(|last| self.purging.covers(&blind, last.clock))
+        let is_covered = view.tree.below(path).all(|(_, node)| {
+            node.is_gone() && node.winner().is_none_or(|last| self.covers(&blind, last.clock))
         });
-        if is_covered {
-            return Ok(());
-        }
-        let chunks = self.chunks_to_purge(cx, &blind);
-        self.delete(cx, std::slice::from_ref(path))?;
-        let says = PurgeSays::Order { path: blind, until: cx.tick() };
-        let order = self.sign_note(cx, says);
-        self.clear_keepers(cx, order, chunks);
-        self.look_at_orders(cx);
-        Ok(())
+        Ok((!is_covered).then_some(blind))
+    }
+
+    /// Orders all devices to remove the old versions of a deleted path. Returns the order's ID.
+    pub(crate) fn order(&mut self, cx: &mut Context, view: &View<'_>, path: BlindPath) -> OpId {
+        let says = PurgeSays::Order { path, until: cx.tick() };
+        self.look_at = Some(cx.now);
+        self.sign_note(cx, view, says)
     }
 
     /// Returns the other paths that have or had the same content as this path, and are not purged.
     /// Reads all operations.
-    pub(crate) fn other_places(&self, cx: &Context, path: &RelPath) -> BTreeSet<RelPath> {
-        let file = |operation: Signed<Operation>| match self.replica.open_body(&operation)? {
+    pub(crate) fn other_places(&self, cx: &Context, view: &View<'_>, path: &RelPath) -> BTreeSet<RelPath> {
+        let file = |operation: Signed<Operation>| match view.replica.open_body(&operation)? {
             Body::File(file) if file.content.size() > 0 => Some((file.content.refs().to_vec(), file.path)),
             _ => None,
         };
-        let own = cx.store.operations_under(&self.id, &self.replica.prefix_of(path));
+        let own = cx.store.operations_under(&view.replica.id, &view.replica.prefix_of(path));
         let purged: BTreeMap<_, _> = own.into_iter().filter_map(file).collect();
-        let all = cx.store.locations(&self.id).into_iter().filter_map(|at| cx.store.operation_at(&at));
-        let others = all.filter(|it| !self.purging.covers(&it.path, it.clock)).filter_map(file);
+        let all =
+            cx.store.locations(&view.replica.id).into_iter().filter_map(|at| cx.store.operation_at(&at));
+        let others = all.filter(|it| !self.covers(&it.path, it.clock)).filter_map(file);
         others.filter(|(chunks, _)| purged.contains_key(chunks)).map(|(_, path)| path).collect()
     }
 
-    fn sign_note(&mut self, cx: &mut Context, says: PurgeSays) -> OpId {
-        let note = Signed::sign(&cx.secret, PurgeNote { space: self.id, signer: cx.me, says });
+    fn sign_note(&mut self, cx: &mut Context, view: &View<'_>, says: PurgeSays) -> OpId {
+        let note = Signed::sign(&cx.secret, PurgeNote { space: view.replica.id, signer: cx.me, says });
         let id = note.id();
-        self.keep_note(cx, note, None);
+        self.keep_note(cx, view, note, None);
         id
     }
 
     /// Stores a note, and sends it to all peers except the one that it came from.
-    fn keep_note(&mut self, cx: &mut Context, note: Signed<PurgeNote>, from: Option<NodeId>) {
-        let key = [NOTE, self.id.as_bytes(), note.id().as_bytes()].concat();
+    fn keep_note(
+        &mut self,
+        cx: &mut Context,
+        view: &View<'_>,
+        note: Signed<PurgeNote>,
+        from: Option<NodeId>,
+    ) {
+        let key = [NOTE, view.replica.id.as_bytes(), note.id().as_bytes()].concat();
         cx.store.put_local(&key, note.bytes());
-        let peers: Vec<NodeId> = self.links.keys().filter(|peer| Some(**peer) != from).copied().collect();
+        let peers: Vec<NodeId> = view.links.keys().filter(|peer| Some(**peer) != from).copied().collect();
         for peer in peers {
-            self.send_notes(cx, peer, vec![note.bytes().to_vec().into()]);
+            view.send_notes(cx, peer, vec![note.bytes().to_vec().into()]);
         }
-        self.purging.notes.insert(note.id(), note);
-    }
-
-    fn send_notes(&self, cx: &mut Context, peer: NodeId, notes: Vec<ByteVec>) {
-        let Some(link) = self.links.get(&peer) else { return };
-        if link.can(ABILITY_PURGING) && !link.rights.is_empty() && !notes.is_empty() {
-            self.links.send(cx, peer, Lane::Normal, &Message::Purging { space: self.id.into(), notes });
-        }
+        self.notes.insert(note.id(), note);
     }
 
     /// Sends all notes to a peer that has connected. Orders come before their confirmations.
-    pub(crate) fn tell_purges(&self, cx: &mut Context, peer: NodeId) {
+    pub(crate) fn greet(&self, cx: &mut Context, view: &View<'_>, peer: NodeId) {
         let is_order = |note: &&Signed<PurgeNote>| matches!(note.says, PurgeSays::Order { .. });
-        let (orders, done): (Vec<_>, Vec<_>) = self.purging.notes.values().partition(is_order);
+        let (orders, done): (Vec<_>, Vec<_>) = self.notes.values().partition(is_order);
         let notes: Vec<ByteVec> =
             orders.into_iter().chain(done).map(|note| note.bytes().to_vec().into()).collect();
-        notes.chunks(MAX_NOTES).for_each(|some| self.send_notes(cx, peer, some.to_vec()));
+        notes.chunks(MAX_NOTES).for_each(|some| view.send_notes(cx, peer, some.to_vec()));
     }
 
     /// Takes notes from a peer. Accepts orders only from managers, and only one confirmation per
     /// member and order. So other members cannot fill the store.
-    pub(crate) fn on_purging(
+    pub(crate) fn take_notes(
         &mut self,
         cx: &mut Context,
+        view: &View<'_>,
         from: NodeId,
         notes: &[ByteVec],
     ) -> Result<(), Fault> {
         for bytes in notes {
             let note = Signed::<PurgeNote>::from_bytes(bytes).map_err(|_| Fault::Malformed)?;
-            if note.space != self.id {
+            if note.space != view.replica.id {
                 return Err(Fault::OtherSpace);
             }
             let counts = match &note.says {
-                PurgeSays::Order { path, .. } => self
+                PurgeSays::Order { path, .. } => view
                     .replica
                     .members
                     .graph
                     .rights(&note.signer, path, cx.unix_ms())
                     .contains(Rights::MANAGE),
                 PurgeSays::Done { order } => {
-                    self.purging.orders().any(|known| known.id == *order)
-                        && !self.purging.is_done(&note.signer, order)
-                        && !self.replica.members.rights_of(cx, &note.signer).is_empty()
+                    self.orders().any(|known| known.id == *order)
+                        && !self.is_done(&note.signer, order)
+                        && !view.replica.members.rights_of(cx, &note.signer).is_empty()
                 }
             };
-            if counts && !self.purging.notes.contains_key(&note.id()) {
-                self.keep_note(cx, note, Some(from));
-                self.purging.look_at = Some(cx.now);
+            if counts && !self.notes.contains_key(&note.id()) {
+                self.keep_note(cx, view, note, Some(from));
+                self.look_at = Some(cx.now);
             }
         }
         Ok(())
     }
 
-    pub(crate) fn on_purging_timeout(&mut self, cx: &mut Context) {
-        if self.purging.look_at.is_some_and(|at| at <= cx.now) {
-            self.look_at_orders(cx);
-        }
-    }
-
     /// Carries out the orders that this device has not confirmed, as far as possible now. A keeper
     /// has no folder, and is cleared by the manager's device.
-    fn look_at_orders(&mut self, cx: &mut Context) {
-        self.purging.look_at = None;
-        let is_open = |order: &Order| !self.purging.is_done(&cx.me, &order.id);
-        let open: Vec<Order> = self.purging.orders().filter(is_open).collect();
-        if open.is_empty() || self.replica.keys.is_empty() || self.keeps.is_some() {
-            return;
+    pub(crate) fn carry_out(
+        &mut self,
+        cx: &mut Context,
+        view: &View<'_>,
+        device: &Device<'_>,
+    ) -> Vec<Action> {
+        self.look_at = None;
+        let is_open = |order: &Order| !self.is_done(&cx.me, &order.id);
+        let open: Vec<Order> = self.orders().filter(is_open).collect();
+        if open.is_empty() || view.replica.keys.is_empty() || device.is_keeper {
+            return Vec::new();
         }
-        self.purging.look_at = Some(cx.now + LOOK_EVERY);
-        let mine = self.summary();
-        let is_level = self.links.values().any(|link| link.is_level(&mine));
+        self.look_at = Some(cx.now + LOOK_EVERY);
+        let mut actions = Vec::new();
+        let is_level = view.links.values().any(|link| link.is_level(&device.summary));
         for order in open {
             // Without all operations, the content could still come after the confirmation.
             if !is_level && order.by != cx.me {
                 continue;
             }
-            let path = self.path_of(&order.path);
-            let paths: Vec<RelPath> =
-                path.iter().flat_map(|path| self.tree.below(path)).map(|(p, _)| p.clone()).collect();
+            let path = view.path_of(&order.path);
             let mut is_gone = true;
-            for below in &paths {
-                let Some(node) = self.tree.node(below) else { continue };
+            for (below, node) in path.iter().flat_map(|path| view.tree.below(path)) {
                 let winner = node.winner();
                 is_gone &=
                     node.is_settled() && winner.is_none_or(|last| node.is_gone() || last.clock > order.until);
                 if !node.is_settled() && winner.is_some_and(|last| last.content == Content::Deleted) {
                     // A manager has decided, so such a deletion is not held back.
-                    self.files.deletions.held.remove(below);
-                    self.files.deletions.accepted.insert(below.clone());
+                    actions.push(Action::AcceptDeletion(below.clone()));
                 }
             }
-            match (path, &self.files.state) {
+            match (path, device.folder) {
                 (None, _) | (_, FolderState::None) => {
-                    _ = self.sign_note(cx, PurgeSays::Done { order: order.id })
+                    _ = self.sign_note(cx, view, PurgeSays::Done { order: order.id })
                 }
                 (Some(path), FolderState::Ready) if is_gone => {
-                    self.purging.removing.entry(path.clone()).or_default().insert(order.id);
-                    // The driver calls `purged_by` for this command, and so learns which path to
-                    // purge.
-                    self.tell_folder(cx, FolderCommand::Scan { scope: Some(path) });
+                    self.removing.entry(path.clone()).or_default().insert(order.id);
+                    actions.push(Action::Purge(path));
                 }
                 _ => {}
             }
         }
-        self.settle(cx);
-    }
-
-    /// Returns the plain form of a blinded path, if this device knows any file there.
-    fn path_of(&self, blind: &BlindPath) -> Option<RelPath> {
-        let (path, _) = self.tree.iter().find(|(path, _)| {
-            self.replica.keys.blind(path).and_then(Result::ok).is_some_and(|below| blind.is_prefix_of(&below))
-        })?;
-        let is_it = |above: &RelPath| above.components().count() == blind.depth();
-        if is_it(&path) { Some(path) } else { path.ancestors().find(is_it) }
+        actions.push(Action::Settle);
+        actions
     }
 
     /// Returns the paths whose old versions the folder must remove with this command.
     pub(crate) fn purged_by(&self, command: &FolderCommand) -> Vec<RelPath> {
         match command {
-            FolderCommand::Scan { scope: Some(path) } if self.purging.removing.contains_key(path) => {
+            FolderCommand::Scan { scope: Some(path) } if self.removing.contains_key(path) => {
                 vec![path.clone()]
             }
             _ => Vec::new(),
@@ -261,24 +279,29 @@ impl Space {
     }
 
     /// Confirms the orders about a path whose old versions the folder has removed.
-    pub(crate) fn note_purged(&mut self, cx: &mut Context, path: &RelPath) {
-        for order in self.purging.removing.remove(path).unwrap_or_default() {
-            if !self.purging.is_done(&cx.me, &order) {
-                self.sign_note(cx, PurgeSays::Done { order });
+    pub(crate) fn note_purged(&mut self, cx: &mut Context, view: &View<'_>, path: &RelPath) {
+        for order in self.removing.remove(path).unwrap_or_default() {
+            if !self.is_done(&cx.me, &order) {
+                self.sign_note(cx, view, PurgeSays::Done { order });
             }
         }
     }
 
     /// Lists the orders, the newest first, each with the members that have carried it out.
-    pub(crate) fn list_purges(&self, cx: &Context) -> Vec<api::Purge> {
-        let recovery_keys = self.replica.members.recovery_keys();
+    pub(crate) fn list(
+        &self,
+        cx: &Context,
+        view: &View<'_>,
+        state_of_keeper: impl Fn(&OpId, &NodeId) -> &'static str,
+    ) -> Vec<api::Purge> {
+        let recovery_keys = view.replica.members.recovery_keys();
         let purge = |order: &Order| {
             let member = |(node, rights): (NodeId, Rights)| {
-                let link = self.links.get(&node);
+                let link = view.links.get(&node);
                 let is_keeper = !rights.contains(Rights::READ);
                 let state = match is_keeper {
-                    true => self.clearing_state(cx, &order.id, &node),
-                    false if self.purging.is_done(&node, &order.id) => "confirmed",
+                    true => state_of_keeper(&order.id, &node),
+                    false if self.is_done(&node, &order.id) => "confirmed",
                     false => "waiting",
                 };
                 let is_unable = state != "confirmed" && link.is_some_and(|link| !link.can(ABILITY_PURGING));
@@ -295,16 +318,39 @@ impl Space {
             let is_listed = |(node, rights): &(NodeId, Rights)| {
                 !recovery_keys.contains(node) && (rights.contains(Rights::READ) || order.by == cx.me)
             };
-            let members = self.replica.members.members_without_spare_keys().filter(is_listed);
+            let members = view.replica.members.members_without_spare_keys().filter(is_listed);
             build!(api::Purge {
-                path: self.path_of(&order.path).map_or_else(String::new, |path| show(&path)),
+                path: view.path_of(&order.path).map_or_else(String::new, |path| show(&path)),
                 unix_ms: order.until >> 16,
                 members: members.map(member).collect(),
                 also_at: Vec::new(),
             })
         };
-        let mut orders: Vec<Order> = self.purging.orders().collect();
+        let mut orders: Vec<Order> = self.orders().collect();
         orders.sort_by_key(|order| std::cmp::Reverse(order.until));
         orders.iter().map(purge).collect()
+    }
+}
+
+impl View<'_> {
+    fn send_notes(&self, cx: &mut Context, peer: NodeId, notes: Vec<ByteVec>) {
+        let Some(link) = self.links.get(&peer) else { return };
+        if link.can(ABILITY_PURGING) && !link.rights.is_empty() && !notes.is_empty() {
+            self.links.send(
+                cx,
+                peer,
+                Lane::Normal,
+                &Message::Purging { space: self.replica.id.into(), notes },
+            );
+        }
+    }
+
+    /// Returns the plain form of a blinded path, if this device knows any file there.
+    fn path_of(&self, blind: &BlindPath) -> Option<RelPath> {
+        let (path, _) = self.tree.iter().find(|(path, _)| {
+            self.replica.keys.blind(path).and_then(Result::ok).is_some_and(|below| blind.is_prefix_of(&below))
+        })?;
+        let is_it = |above: &RelPath| above.components().count() == blind.depth();
+        if is_it(&path) { Some(path) } else { path.ancestors().find(is_it) }
     }
 }

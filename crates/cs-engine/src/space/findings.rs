@@ -144,7 +144,8 @@ impl Space {
         let notices =
             [self.nowhere_notice(), self.fork_notice(), self.rollback_notice(cx), self.recovery_warning(cx)];
         let of_keepers = [self.too_few_keepers_notice(), self.crowded_place_notice(), self.no_room_notice()];
-        for notice in notices.into_iter().chain(of_keepers).chain([self.shortening_notice(cx)]).flatten() {
+        for notice in notices.into_iter().chain(of_keepers).chain([self.pruning_view().notice(cx)]).flatten()
+        {
             findings.say(Level::Waiting, notice, None);
         }
         self.change_findings(cx, findings);

@@ -28,7 +28,8 @@ impl Space {
                 self.review_link(cx, peer);
                 self.changed(cx.now);
                 self.seek_statements(cx, peer);
-                self.tell_purges(cx, peer);
+                let (purging, view) = self.purging();
+                purging.greet(cx, &view, peer);
             }
             Message::Summary { control, operations, pending, scanning, holding, names, .. } => {
                 let is_member = self.links.get(&peer).is_some_and(|link| !link.rights.is_empty());
@@ -47,7 +48,10 @@ impl Space {
             Message::Chunk { id, data: None, is_busy: Some(true), .. } => self.on_busy(cx, peer, &id.0),
             Message::Chunk { id, data, .. } => self.on_chunk(cx, peer, id.0, data),
             Message::Keeping { what, .. } => self.on_keeping(cx, peer, what)?,
-            Message::Purging { notes, .. } => self.on_purging(cx, peer, &notes)?,
+            Message::Purging { notes, .. } => {
+                let (purging, view) = self.purging();
+                purging.take_notes(cx, &view, peer, &notes)?;
+            }
             Message::SpareKey { key, .. } => self.on_spare_key(cx, peer, key.0)?,
             Message::Freeing { what, .. } => self.on_freeing(cx, peer, what)?,
             // The other messages are not about a space.

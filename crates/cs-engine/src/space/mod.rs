@@ -48,6 +48,7 @@ pub(crate) mod orphans;
 pub(crate) mod pages;
 mod past;
 mod pulling;
+mod removal;
 pub(crate) mod report;
 pub(crate) mod restored;
 pub(crate) mod scope;
@@ -290,8 +291,8 @@ impl Space {
             self.freeing.timeout(),
             self.leases.timeout(),
             self.moved.look_at,
-            self.purging.look_at,
-            self.pruning.look_at,
+            self.purging.timeout(),
+            self.pruning.timeout(),
             self.projection.timeout(),
             self.shelf.as_ref().and_then(Shelf::timeout),
         ]

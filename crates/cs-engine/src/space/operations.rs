@@ -322,7 +322,7 @@ impl Space {
         self.take_keys(cx);
         self.load_spare_keys(cx);
         self.load_scope(cx);
-        self.review_fates(cx);
+        self.pruning.review(cx, &mut self.replica);
         self.note_all_stored(cx, |space, operation, facts| {
             space.apply(operation, space.replica.verdict(facts), None)
         });

@@ -79,7 +79,7 @@ pub(crate) fn load_spaces(cx: &mut Context, spaces: &mut Spaces) {
         space.load_confirmed(cx);
         space.load_distrusted(cx);
         space.load_promises(cx);
-        space.load_purging(cx);
+        space.purging.load(cx, &space.id);
         space.seen.load(&id, cx);
         space.open_folder(cx, false);
         spaces.insert(id, space);

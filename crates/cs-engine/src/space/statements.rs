@@ -138,7 +138,7 @@ impl Space {
             self.review_spare_keys();
             self.vouch_soon(cx);
         }
-        let is_shortened = self.review_fates(cx);
+        let is_shortened = self.pruning.review(cx, &mut self.replica);
         if is_shortened {
             self.list_again(cx);
             cx.examine_store();
