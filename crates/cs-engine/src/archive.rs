@@ -18,8 +18,8 @@ use cs_store::{Disk, DocumentId, Location, OpenError, Operation, Refused, Store,
 /// The encoded bytes of a record. The store has verified their checksum.
 type Bytes = Vec<u8>;
 
+use crate::fault::Fault;
 use crate::pruning::Versions;
-use crate::space::Fault;
 
 /// The most index repairs in one run of the node. If more are needed, the disk itself is failing.
 const MAX_REPAIRS: u32 = 3;

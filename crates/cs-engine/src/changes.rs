@@ -10,8 +10,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::context::Context;
+use crate::replica::body::Span;
 use crate::space::Space;
-use crate::space::body::Span;
 use cs_proto::api::{Event, LogEntry, Reply};
 
 /// The most changes that are kept.

@@ -17,6 +17,7 @@ use crate::archive::Archive;
 use crate::commands::{Creating, Deferred};
 use crate::context::{Context, Entropy};
 use crate::copying::Copying;
+use crate::fault::Fault;
 use crate::health::Health;
 use crate::health::healing::{Of, Trouble};
 use crate::health::together::Together;
@@ -39,8 +40,8 @@ use crate::peers::Peers;
 use crate::people::claims::Claims;
 use crate::ports::Moved;
 use crate::ports::{CommandId, Event, Input, Output};
+use crate::space::Space;
 use crate::space::settings;
-use crate::space::{Fault, Space};
 use crate::spaces::Spaces;
 use crate::{Config, PeerFault};
 use cs_folder::{Access, FolderCommand, FolderEvent, RelPath};
@@ -304,21 +305,7 @@ impl Node {
         let now = self.cx.now;
         self.on_recovery_timeout();
         for space in self.spaces.values_mut().filter(|s| s.timeout().is_some_and(|at| at <= now)) {
-            space.on_sync_timeout(&mut self.cx);
-            space.sign_drafts(&mut self.cx);
-            space.on_ending_timeout(&mut self.cx);
-            space.mend_keys(&mut self.cx);
-            space.vouch(&mut self.cx);
-            space.mend_spare_keys(&mut self.cx);
-            space.on_files_timeout(&mut self.cx);
-            space.on_gossip_timeout(&mut self.cx);
-            space.on_keepers_timeout(&mut self.cx);
-            space.on_moved_timeout(&mut self.cx);
-            space.on_purging_timeout(&mut self.cx);
-            space.on_pruning_timeout(&mut self.cx);
-            space.on_clearing_timeout(&mut self.cx);
-            space.on_freeing_timeout(&mut self.cx);
-            space.seen.keep(now, &space.id, &mut self.cx);
+            space.handle_timeout(&mut self.cx);
         }
         self.end_pauses();
         if self.limits.renew_at.is_some_and(|at| at <= now) {

@@ -16,6 +16,7 @@ use crate::PeerFault;
 use crate::clocks;
 use crate::clocks::JUMP_MS;
 use crate::clocks::TheirClock;
+use crate::fault::Fault;
 use crate::joining::Joining;
 use crate::joining::entering::Entry;
 use crate::joining::invitations::Invitation;
@@ -25,7 +26,6 @@ use crate::network::serving::places;
 use crate::network::sparing::Need;
 use crate::node::Node;
 use crate::ports::{Event, Output, SessionId};
-use crate::space::Fault;
 use cs_proto::wire::{
     ABILITY_FREEING, ABILITY_HEALTH, ABILITY_INTEREST, ABILITY_KEEPING, ABILITY_LOGS, ABILITY_PURGING,
     ABILITY_RECOVERY, ABILITY_SHORTENING, ABILITY_SPARE_KEYS, Frame, Key32, MAX_ADDRS, Message, Purpose,

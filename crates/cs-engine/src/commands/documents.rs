@@ -6,11 +6,11 @@ use serde_json::{Map, Value};
 
 use crate::commands::{Answer, counted, done, not_found, rel_path, show};
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::json;
 use crate::merging::{Question, View};
 use crate::ports::CommandId;
 use crate::projection::{Ask, Change, document};
-use crate::space::Fault;
 use crate::spaces::Spaces;
 use cs_folder::RelPath;
 use cs_proto::api::{MAX_PUT_EACH, Problem, ProblemCode, Reply};

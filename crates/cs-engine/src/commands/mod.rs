@@ -206,7 +206,7 @@ impl Node {
             Request::Log { space, path, limit } => {
                 let id = self.spaces.find(space.as_deref())?;
                 let path = path.map(rel_path).transpose()?;
-                Ok(Reply::Log { entries: self.spaces[&id].history(&self.cx, path.as_ref(), limit) })
+                Ok(Reply::Log { entries: self.spaces[&id].replica.history(&self.cx, path.as_ref(), limit) })
             }
             Request::Changes { after } => Ok(changes::changes(&mut self.cx, after)),
             Request::Restore { space, path, version } => {

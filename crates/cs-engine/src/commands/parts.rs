@@ -116,7 +116,7 @@ pub(crate) fn leave_empty(
             ));
         }
         let mine = space.summary();
-        if safety.files > 0 && !space.linked_members().any(|link| link.is_level(&mine)) {
+        if safety.files > 0 && !space.linked_members().any(|link| link.is_in_sync(&mine)) {
             return Err(Problem::new(
                 ProblemCode::Forbidden,
                 "No connected device or keeper has all changes. So nothing is deleted, and the device stays in the space.",

@@ -131,7 +131,7 @@ impl Space {
             return Vec::new();
         }
         let may_be_revoked = |who: &NodeId| *who != cx.me && self.replica.members.graph.root() != Some(*who);
-        let over = self.replica.members.departed().into_iter().chain(self.ended_members(cx));
+        let over = self.replica.members.departed().into_iter().chain(self.replica.members.ended_members(cx));
         let over: BTreeSet<NodeId> =
             over.filter(may_be_revoked).filter(|who| self.replica.members.is_member(who)).collect();
         over.into_iter().collect()

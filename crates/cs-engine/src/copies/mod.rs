@@ -3,8 +3,8 @@
 use crate::context::Context;
 use crate::keepers::MOST_PATIENCE_MS;
 use crate::members::Members;
-use crate::space::Links;
-use crate::space::seen::Seen;
+use crate::replication::Links;
+use crate::replication::seen::Seen;
 
 /// Whether a keeper was connected in the last week. Otherwise their confirmations do not count.
 pub(crate) fn has_recent_keeper(cx: &Context, members: &Members, links: &Links, seen: &Seen) -> bool {

@@ -30,12 +30,12 @@ use crate::documents::list::{DocumentList, Entry};
 use crate::documents::open::Open;
 use crate::documents::snapshots::History;
 use crate::documents::version::Version;
+use crate::fault::Fault;
 use crate::files::tree::resolve;
-use crate::replica::Replica;
-use crate::space::body::{KIND_JSON, Span, deletes};
-use crate::space::drafts::Edit;
-use crate::space::keys::document_id;
-use crate::space::{Body, Fault};
+use crate::replica::body::{KIND_JSON, Span, deletes};
+use crate::replica::drafts::Edit;
+use crate::replica::keys::document_id;
+use crate::replica::{Body, Replica};
 use cs_folder::RelPath;
 
 /// The most bytes of a change, so that an operation can hold it with the longest path. A larger

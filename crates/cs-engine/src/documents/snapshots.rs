@@ -14,8 +14,8 @@ use crate::context::Context;
 use crate::documents::Documents;
 use crate::documents::open::applies_fully;
 use crate::documents::{blank, past};
-use crate::replica::Replica;
-use crate::space::{Body, Fault};
+use crate::fault::Fault;
+use crate::replica::{Body, Replica};
 use cs_folder::RelPath;
 
 /// The key prefix of the parts of a snapshot. The space's ID, a hash of the path and the number of
@@ -192,7 +192,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::space::keys::document_id;
+    use crate::replica::keys::document_id;
 
     fn operation(clock: u64, deps: Vec<OpId>) -> Signed<Operation> {
         let (key, space) = (SecretKey::from_bytes([1; 32]), SpaceId::from_bytes([2; 32]));

@@ -12,8 +12,8 @@ use cs_identity::OpId;
 use crate::context::Context;
 use crate::documents::Documents;
 use crate::documents::version::Version;
+use crate::fault::Fault;
 use crate::replica::Replica;
-use crate::space::Fault;
 use cs_folder::RelPath;
 
 impl Documents {

@@ -19,10 +19,12 @@ use cs_crdt::Value;
 use cs_identity::OpId;
 
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::files::ignoring::IgnoreFile;
-use crate::space::body::KIND_FILE;
-use crate::space::keys::document_id;
-use crate::space::{Body, Fault, FolderState, Space};
+use crate::replica::Body;
+use crate::replica::body::KIND_FILE;
+use crate::replica::keys::document_id;
+use crate::space::{FolderState, Space};
 use cs_folder::{Content, FileVersion, FolderCommand, LocalChange};
 use cs_proto::api::{Comparison, Ours};
 use cs_proto::build;
@@ -84,7 +86,7 @@ impl Space {
 
     /// Whether the first scan must wait until a member has sent all versions.
     pub(crate) fn waits_to_look(&mut self, cx: &Context) -> bool {
-        self.files.joining.ours.is_some() && !self.knows_past(cx)
+        self.files.joining.ours.is_some() && !self.is_caught_up(cx)
     }
 
     /// Takes the changes that the first scan found.

@@ -31,6 +31,7 @@ use cs_identity::{NodeId, OpId, Rights, Signed};
 use cs_store::Operation;
 
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::files::comparison::Joining;
 use crate::files::deletions::Deletions;
 use crate::files::fetch::Fetch;
@@ -40,9 +41,10 @@ use crate::files::tree::{Head, Node, Totals};
 use crate::health::healing::{Of, Trouble};
 use crate::ports::{Event, Output};
 use crate::pruning;
-use crate::space::body::KIND_FILE;
-use crate::space::keys::document_id;
-use crate::space::{Body, Fault, Space};
+use crate::replica::Body;
+use crate::replica::body::KIND_FILE;
+use crate::replica::keys::document_id;
+use crate::space::Space;
 use cs_folder::{Access, ChunkRef, Content, FileVersion, FolderCommand, FolderEvent, LocalChange, RelPath};
 
 /// The most paths that the folder applies at once. It bounds the memory while many files arrive.

@@ -8,7 +8,8 @@ use cs_shard::{Admission, AdmissionConfig};
 use cs_transport::wire::Lane;
 
 use crate::context::Context;
-use crate::space::{Fault, Space};
+use crate::fault::Fault;
+use crate::space::Space;
 use cs_folder::FolderCommand;
 use cs_proto::wire::{MAX_IDS, Message, split_pairs};
 

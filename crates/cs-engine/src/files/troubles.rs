@@ -9,9 +9,10 @@ use cs_identity::OpId;
 
 use crate::context::Context;
 
+use crate::fault::Fault;
 use crate::files::tree::{Node, Totals, Tree};
 use crate::files::{Files, FolderState, TROUBLE_RETRY};
-use crate::space::{Fault, Space};
+use crate::space::Space;
 use cs_folder::{Content, FolderCommand, RelPath};
 use cs_folder::{DISK_FULL, is_out_of_reach, is_warning, may_hide_content};
 

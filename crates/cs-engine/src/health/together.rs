@@ -16,6 +16,7 @@ use cs_transport::wire::Lane;
 
 use crate::commands::Answer;
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::health::Health;
 use crate::health::indicators::Device;
 use crate::health::indicators::{LIST, Total};
@@ -24,8 +25,7 @@ use crate::network::discovery::Discovery;
 use crate::network::serving::Serving;
 use crate::peers::Peers;
 use crate::people::devices;
-use crate::space::Fault;
-use crate::space::Links;
+use crate::replication::Links;
 use crate::spaces::Spaces;
 use cs_proto::api::{Indicator, Reply, SpaceHealth};
 use cs_proto::build;

@@ -24,9 +24,10 @@ use cs_identity::{NodeId, SpaceId};
 use minicbor::bytes::ByteVec;
 
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::joining::entering::Entry;
 use crate::ports::CommandId;
-use crate::space::{Fault, tag_of};
+use crate::replica::tag_of;
 use cs_proto::api::{Problem, ProblemCode};
 use cs_proto::ticket::Ticket;
 use cs_proto::wire::{Message, Purpose, Refusal};

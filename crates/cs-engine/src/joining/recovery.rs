@@ -19,6 +19,7 @@ use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
 
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::guests;
 use crate::joining::entering::Entry;
 use crate::joining::recovery_keys::meeting_point;
@@ -27,7 +28,6 @@ use crate::keepers::is_keeper;
 use crate::node::Node;
 use crate::peers::Peer;
 use crate::ports::{CommandId, Output, SessionId};
-use crate::space::Fault;
 use cs_proto::api::{Ours, Problem, ProblemCode, Recoverable, Reply};
 use cs_proto::build;
 use cs_proto::ticket::{RecoveryKey, RecoveryProof};

@@ -13,12 +13,13 @@ use cs_transport::wire::Lane;
 
 use crate::commands::Answer;
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::members::RECOVERY_KEY;
 use crate::network::discovery::Discovery;
 use crate::peers::Peer;
 use crate::peers::Peers;
-use crate::space::keys::Keyring;
-use crate::space::{Fault, Space};
+use crate::replica::keys::Keyring;
+use crate::space::Space;
 use crate::spaces::Spaces;
 use cs_proto::api::{Access, Problem, ProblemCode, Reply};
 use cs_proto::ticket::{MAX_ADDRS, RecoveryKey, RecoveryProof};

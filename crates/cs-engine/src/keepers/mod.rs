@@ -74,8 +74,10 @@ pub(crate) use reading::KEEPERS;
 pub(crate) use shelf::Shelf;
 
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::replica::Replica;
-use crate::space::{Fault, Links, Space};
+use crate::replication::Links;
+use crate::space::Space;
 use auditing::Auditing;
 use clearing::Clearing;
 use confirmed::Confirmed;

@@ -64,7 +64,7 @@ impl Space {
     pub(crate) fn has_everything(&self) -> bool {
         let mine = self.summary();
         let is_level =
-            self.keepers.connected(&self.links).iter().all(|keeper| self.links[keeper].is_level(&mine));
+            self.keepers.connected(&self.links).iter().all(|keeper| self.links[keeper].is_in_sync(&mine));
         is_level
             && self.replica.has_opened_all()
             && self.tree.lacking().files == 0

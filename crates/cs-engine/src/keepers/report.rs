@@ -12,8 +12,9 @@ use cs_identity::NodeId;
 use crate::context::Context;
 use crate::files::tree::{Head, Node, Totals};
 use crate::keepers::confirmed::Record;
+use crate::replication::Summary;
+use crate::space::Space;
 use crate::space::report::show;
-use crate::space::{Space, Summary};
 use cs_folder::{Content, IGNORE_FILE, RelPath};
 use cs_proto::api::{FileSafety, Keeper, Safety};
 use cs_proto::build;
@@ -173,7 +174,7 @@ impl Space {
         let mine = self.summary();
         let trusted = self.replica.members.all_keepers().into_iter().filter(|id| !self.keepers.distrusts(id));
         let seen = trusted.filter_map(|id| self.seen.of(&id));
-        seen.filter(|seen| seen.summary().is_level_with(&mine)).map(|seen| seen.unix_ms).collect()
+        seen.filter(|seen| seen.summary().is_in_sync_with(&mine)).map(|seen| seen.unix_ms).collect()
     }
 
     /// Returns how much is at risk. Goes through all files only if the result may have changed.
@@ -243,7 +244,7 @@ impl Space {
     fn least_lacking(&self) -> Option<u64> {
         let mine = self.summary();
         let seen = self.devices_in_sight().filter_map(|device| Some(self.seen.of(&device)?.summary()));
-        let level = seen.filter(|theirs| theirs.is_level_with(&mine) && !theirs.scanning);
+        let level = seen.filter(|theirs| theirs.is_in_sync_with(&mine) && !theirs.scanning);
         level.map(|theirs| theirs.lacking()).min()
     }
 

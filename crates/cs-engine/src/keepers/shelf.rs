@@ -14,10 +14,12 @@ use cs_store::vault::VaultError;
 use cs_transport::wire::Lane;
 
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::keepers::inventory::{Row, Walk};
 use crate::keepers::serving::Read;
 use crate::keepers::{AnyVault, Keeps, Offer, Segment, code_of, info_name, shard_name, shards_in};
-use crate::space::{Fault, Link, Space};
+use crate::replication::Link;
+use crate::space::Space;
 use cs_proto::api::{Problem, ProblemCode};
 use cs_proto::wire::{ABILITY_KEEPING, Keeping, MAX_NAMES, Outcome, RETENTION_DAYS, split_ids};
 

@@ -1,14 +1,16 @@
 //! The members of a space and their rights, as the control statements give them.
 
+pub(crate) mod ending;
 mod rights;
 mod roles;
 
 use cs_identity::control::ControlGraph;
 use cs_identity::{NodeId, SpaceId};
 
+pub(crate) use rights::access_name;
 pub(crate) use roles::{LEFT, RECOVERY_KEY};
 
-use crate::space::ending::Ending;
+use crate::members::ending::Ending;
 use crate::space::spare_keys::SpareKeys;
 
 /// The control statements of a space, and what follows from them.

@@ -8,8 +8,8 @@ use cs_identity::{Area, BlindPath, NodeId, OpId, Rights, Signed};
 use cs_proto::api::Access;
 
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::members::Members;
-use crate::space::Fault;
 
 /// The longest chain of delegated grants below a manager's own grant.
 const MANAGER_DEPTH: u8 = 8;
@@ -119,5 +119,20 @@ impl Members {
         let twins: Vec<OpId> = twins.map(Signed::id).collect();
         let later: BTreeSet<OpId> = self.graph.since(&twins).map(Signed::id).collect();
         self.graph.statements().filter(|one| !later.contains(&one.id())).collect()
+    }
+}
+
+/// Returns the word that users read for a set of rights.
+pub(crate) fn access_name(rights: Rights) -> &'static str {
+    if rights.contains(Rights::MANAGE) {
+        "manage"
+    } else if rights.contains(Rights::WRITE) {
+        "write"
+    } else if rights.contains(Rights::READ) {
+        "read"
+    } else if rights.contains(Rights::RELAY) {
+        "relay"
+    } else {
+        "none"
     }
 }

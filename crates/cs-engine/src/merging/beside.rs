@@ -2,8 +2,8 @@
 
 use cs_identity::OpId;
 
+use crate::fault::Fault;
 use crate::files::tree::{Head, Tree};
-use crate::space::Fault;
 use cs_folder::{Content, RelPath};
 
 /// Returns one side of a conflict for each content that differs from `chosen`.

@@ -57,7 +57,7 @@ use crate::files::tree::{Node, Tree};
 use crate::merging::plan::Plan;
 use crate::merging::rules::Rules;
 use crate::replica::Replica;
-use crate::space::Links;
+use crate::replication::Links;
 use cs_folder::{ChunkId, ChunkRef, Content, FileVersion, RelPath};
 
 /// The delay between the arrival of a conflicting version and the first step of the merge. Several

@@ -9,9 +9,9 @@ use crate::merging::View;
 use crate::merging::past::{Past, Seen, Shared};
 use crate::merging::reading::Reading;
 use crate::merging::rules::Rule;
-use crate::space::Body;
-use crate::space::body::KIND_FILE;
-use crate::space::keys::document_id;
+use crate::replica::Body;
+use crate::replica::body::KIND_FILE;
+use crate::replica::keys::document_id;
 use cs_folder::{ChunkKey, Content, RelPath};
 
 /// The most contents of one path that are compared. If there are more, the newest are merged first.

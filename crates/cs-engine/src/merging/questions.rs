@@ -17,9 +17,9 @@ use crate::merging::reading::Reading;
 use crate::merging::rules::Rule;
 use crate::ports::CommandId;
 use crate::projection::{Ask, Asked, Change};
-use crate::space::neighbours::Neighbours;
+use crate::replication::neighbours::Neighbours;
+use crate::replication::{Link, Links};
 use crate::space::report::{show, version};
-use crate::space::{Link, Links};
 use cs_folder::{ChunkId, ChunkList, ChunkRef, Content, RelPath};
 use cs_proto::api::{
     COMMON_VERSION, Difference, DifferentPlace, FileContent, Problem, ProblemCode, Reply, Version,

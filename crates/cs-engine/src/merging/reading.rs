@@ -7,7 +7,7 @@ use std::time::Duration;
 use cs_identity::OpId;
 
 use crate::files::fetch::Fetch;
-use crate::space::Links;
+use crate::replication::Links;
 use cs_folder::wire::decode_list;
 use cs_folder::{ChunkId, ChunkList, ChunkRef, Content};
 

@@ -14,7 +14,7 @@ use cs_identity::{CloneProof, CloneWatch, NodeId, Observation, Signed, StateClai
 use minicbor::bytes::ByteVec;
 
 use crate::context::Context;
-use crate::space::Fault;
+use crate::fault::Fault;
 
 /// The key in the store for the last claim of this device.
 const MINE: &[u8] = b"claim";

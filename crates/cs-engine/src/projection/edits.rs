@@ -12,10 +12,11 @@ use cs_crdt::{Path, Value};
 use cs_identity::OpId;
 
 use crate::context::{Context, at_the_latest};
+use crate::fault::Fault;
 use crate::merging::Reading;
 use crate::projection::shown::Shown;
 use crate::projection::{Job, Left, text};
-use crate::space::{Fault, Space};
+use crate::space::Space;
 use cs_folder::{ChunkRef, Content, FileVersion, FolderCommand, LocalChange, RelPath};
 
 /// The wait before a file is read again, if it changed while it was read.

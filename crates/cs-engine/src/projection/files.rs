@@ -11,12 +11,13 @@ use crate::commands::{Answer, written};
 use crate::commented::{self, Commented};
 use crate::context::Context;
 use crate::documents::{merged, write};
+use crate::fault::Fault;
 use crate::files::made::Made;
 use crate::json;
 use crate::ports::{CommandId, Output};
 use crate::projection::{Job, PATIENCE, text};
+use crate::space::Space;
 use crate::space::report::show;
-use crate::space::{Fault, Space};
 use cs_folder::{Content, LocalChange, RelPath};
 use cs_proto::api::{Problem, ProblemCode, Reply};
 

@@ -57,7 +57,7 @@ use crate::merging::Reading;
 use crate::projection::files::Written;
 use crate::projection::shown::Shown;
 use crate::projection::shown_files::ShownFiles;
-use crate::space::drafts::Edit;
+use crate::replica::drafts::Edit;
 use crate::space::{FolderState, Space};
 use cs_folder::{Access, Content, FolderCommand, LocalChange, RelPath};
 
@@ -293,7 +293,7 @@ impl Space {
     fn render(&mut self, cx: &mut Context, path: &RelPath) -> Option<ToPlace> {
         // After a start, this device may not know the newest changes. So it makes no new file
         // before another member has sent them.
-        let is_early = !self.knows_past(cx) && self.replica.drafts.of(path).is_empty();
+        let is_early = !self.is_caught_up(cx) && self.replica.drafts.of(path).is_empty();
         let is_doubted = self.projection.doubted.remove(path);
         let has_room = self.check_room(path);
         let shown = self.projection.shown.get(path);

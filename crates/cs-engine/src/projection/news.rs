@@ -3,8 +3,9 @@
 use cs_identity::OpId;
 
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::projection::Job;
-use crate::space::{Fault, Space};
+use crate::space::Space;
 use cs_folder::{ChunkId, FolderEvent, RelPath, shows_document};
 
 impl Space {

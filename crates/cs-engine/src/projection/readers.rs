@@ -8,8 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use cs_crdt::Value;
 
 use crate::context::Context;
+use crate::fault::Fault;
+use crate::space::Space;
 use crate::space::report::show;
-use crate::space::{Fault, Space};
 use cs_folder::{Access, RESERVED, RelPath};
 
 const WORDS: [(&str, Access); 3] =

@@ -3,7 +3,8 @@
 use cs_crdt::{Path, Value};
 
 use crate::context::Context;
-use crate::space::{Fault, Space};
+use crate::fault::Fault;
+use crate::space::Space;
 use cs_folder::RelPath;
 use cs_proto::api::MAX_DOCUMENT;
 

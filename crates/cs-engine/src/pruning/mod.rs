@@ -29,14 +29,14 @@ pub(crate) use remains::{is_expired, kept_if_replaced, removed_in_use, removed_o
 
 use crate::context::{Context, at_the_latest};
 use crate::documents::Documents;
-use crate::replica::Replica;
-use crate::space::body::KIND_FILE;
-use crate::space::files::tree::Tree;
-use crate::space::keys::document_id;
-use crate::space::link::Links;
-use crate::space::link::Summary;
-use crate::space::seen::Seen;
-use crate::space::{Body, Link};
+use crate::files::tree::Tree;
+use crate::replica::body::KIND_FILE;
+use crate::replica::keys::document_id;
+use crate::replica::{Body, Replica};
+use crate::replication::Link;
+use crate::replication::link::Links;
+use crate::replication::link::Summary;
+use crate::replication::seen::Seen;
 use choice::{Age, Version};
 use cs_proto::wire::{Listed, MAX_LISTED, SHORTENING};
 
@@ -151,7 +151,7 @@ impl View<'_> {
     /// Whether this device may prune the history now. Another member must have the versions that
     /// stay. Otherwise the members could remove the last version that they have.
     fn may_prune(&self, cx: &Context, mine: &Summary) -> bool {
-        let is_shared = self.has_witness(cx, |link| link.is_level(mine));
+        let is_shared = self.has_witness(cx, |link| link.is_in_sync(mine));
         let has_room =
             self.replica.members.graph.len() < MAX_STATEMENTS / 8 && self.replica.fates.gone() < MOST_GONE;
         is_shared && has_room && self.too_old_to_prune().next().is_none()

@@ -20,12 +20,13 @@ use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
 
 use crate::context::Context;
-use crate::replica::Replica;
-use crate::space::files::tree::Tree;
-use crate::space::link::Links;
-use crate::space::link::Summary;
+use crate::fault::Fault;
+use crate::files::tree::Tree;
+use crate::replica::{Body, Replica};
+use crate::replication::link::Links;
+use crate::replication::link::Summary;
+use crate::space::FolderState;
 use crate::space::report::show;
-use crate::space::{Body, Fault, FolderState};
 use cs_folder::{Content, FolderCommand, RelPath};
 use cs_proto::api;
 use cs_proto::build;
@@ -236,7 +237,7 @@ impl Purging {
         }
         self.look_at = Some(cx.now + LOOK_EVERY);
         let mut actions = Vec::new();
-        let is_level = view.links.values().any(|link| link.is_level(&device.summary));
+        let is_level = view.links.values().any(|link| link.is_in_sync(&device.summary));
         for order in open {
             // Without all operations, the content could still come after the confirmation.
             if !is_level && order.by != cx.me {

@@ -1,21 +1,29 @@
 //! What this device has of the signed history of a space. All features read it.
 
+pub(crate) mod body;
+pub(crate) mod drafts;
+pub(crate) mod history;
+pub(crate) mod keys;
+pub(crate) mod logs;
+pub(crate) mod scope;
 mod versions;
+mod waiting;
 
 use std::collections::BTreeSet;
 
 use cs_gossip::reconcile;
 use cs_identity::{NodeId, OpId, SpaceId};
 
+pub(crate) use body::Body;
+
 use crate::members::Members;
 use crate::pruning::Fates;
-use crate::space::drafts::Drafts;
-use crate::space::history;
-use crate::space::keys::Keyring;
-use crate::space::logs::Logs;
+use crate::replica::drafts::Drafts;
+use crate::replica::keys::Keyring;
+use crate::replica::logs::Logs;
+use crate::replica::scope::Scope;
+use crate::replica::waiting::Waiting;
 use crate::space::orphans::Orphans;
-use crate::space::scope::Scope;
-use crate::space::waiting::Waiting;
 
 /// The statements, keys and operations of one space.
 pub(crate) struct Replica {
@@ -60,4 +68,14 @@ impl Replica {
             fates: Fates::default(),
         }
     }
+}
+
+/// Returns the tag by which two members find that they share a space. Only somebody who knows the
+/// space's ID can compute it.
+pub(crate) fn tag_of(space: &SpaceId, exporter: &[u8; 32]) -> [u8; 16] {
+    let mut hasher = blake3::Hasher::new_derive_key("cosync 2026 space tag");
+    hasher.update(space.as_bytes()).update(exporter);
+    let mut tag = [0; 16];
+    hasher.finalize_xof().fill(&mut tag);
+    tag
 }

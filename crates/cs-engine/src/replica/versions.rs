@@ -7,12 +7,12 @@ use cs_proto::wire::Fate;
 use cs_store::Operation;
 
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::files::tree::{Head, Tree};
-use crate::replica::Replica;
-use crate::space::body::KIND_FILE;
-use crate::space::drafts::{Draft, Edit, past_of};
-use crate::space::keys::document_id;
-use crate::space::{Body, Fault, tag_of};
+use crate::replica::body::KIND_FILE;
+use crate::replica::drafts::{Draft, Edit, past_of};
+use crate::replica::keys::document_id;
+use crate::replica::{Body, Replica, tag_of};
 
 impl Replica {
     /// Whether an operation is here, or was removed from the history (NODE-44).

@@ -227,7 +227,7 @@ impl Space {
         let mine = self.summary();
         let able = self.links.iter().filter(|(_, link)| link.can(ABILITY_FREEING));
         let mut able: Vec<_> = able.filter(|(_, link)| link.rights.contains(Rights::READ)).collect();
-        able.sort_by_key(|(_, link)| !link.in_sync(&mine));
+        able.sort_by_key(|(_, link)| !link.is_complete(&mine));
         able.into_iter().map(|(device, _)| *device).collect()
     }
 

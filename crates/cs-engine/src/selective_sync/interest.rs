@@ -4,8 +4,8 @@ use cs_identity::BlindPath;
 use cs_identity::control::DocumentId;
 use cs_store::Operation;
 
-use crate::space::body::KIND_FILE;
-use crate::space::keys::document_id;
+use crate::replica::body::KIND_FILE;
+use crate::replica::keys::document_id;
 use cs_proto::wire::MAX_INTEREST;
 
 /// A set of blinded path prefixes, none of them below another. An interest covers everything at and

@@ -13,10 +13,10 @@ use crate::context::Context;
 use crate::files::ignoring::is_ignore_file;
 use crate::files::tree::Node;
 use crate::ports::{CommandId, Output};
+use crate::replication::link::Link;
 use crate::selective_sync::Parts;
 use crate::selective_sync::freeing::File;
 use crate::space::Space;
-use crate::space::link::Link;
 use crate::space::report::show;
 use cs_folder::{Content, RelPath};
 use cs_proto::api::{Freed, Reply, Stays};
@@ -120,7 +120,7 @@ impl Space {
         let Some(Job { goal, .. }) = self.freeing.jobs.0.front().filter(|job| job.parts.is_none()) else {
             return false;
         };
-        let has_all = |link: &Link| link.rights.contains(Rights::READ) && link.in_sync(&self.summary());
+        let has_all = |link: &Link| link.rights.contains(Rights::READ) && link.is_complete(&self.summary());
         let needs_keepers = matches!(goal, Goal::Leave) && !self.links.values().any(has_all);
         if needs_keepers && !self.keepers.storing.is_search_over() {
             return false;
@@ -210,7 +210,7 @@ impl Space {
         let mine = self.summary();
         let is_old = |link: &&Link| link.rights.contains(Rights::READ) && !link.can(ABILITY_FREEING);
         let version = self.tree.node(path).and_then(Node::winner);
-        self.links.values().filter(is_old).any(|link| link.in_sync(&mine))
+        self.links.values().filter(is_old).any(|link| link.is_complete(&mine))
             || version.is_some_and(|version| !self.keepers.confirmed.is_open(&version.id))
     }
 

@@ -10,9 +10,11 @@ use cs_identity::{NodeId, OpId};
 use cs_transport::wire::Lane;
 
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::files::reader::STALLED;
+use crate::replica::Body;
 use crate::selective_sync::pass::Pass;
-use crate::space::{Body, Fault, Space};
+use crate::space::Space;
 use cs_folder::{ChunkId, Content, RelPath};
 use cs_proto::wire::{Freeing, Message, Promise};
 

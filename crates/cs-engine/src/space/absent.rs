@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::files::tree::{Head, Node};
-use crate::space::{Fault, Space};
+use crate::space::Space;
 use cs_folder::{Content, FileVersion, RelPath};
 use cs_proto::api::AbsentEntry;
 use cs_proto::build;

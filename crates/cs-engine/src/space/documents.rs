@@ -12,14 +12,16 @@ use crate::context::Context;
 use crate::documents::sides::Side;
 use crate::documents::version::Version;
 use crate::documents::{GOES_ON, merged, write};
+use crate::fault::Fault;
 use crate::merging::beside::beside;
 use crate::merging::rules::Rule;
 use crate::projection::{document, text};
-use crate::space::body::KIND_JSON;
-use crate::space::drafts::Edit;
-use crate::space::keys::document_id;
+use crate::replica::Body;
+use crate::replica::body::KIND_JSON;
+use crate::replica::drafts::Edit;
+use crate::replica::keys::document_id;
+use crate::space::Space;
 use crate::space::report::show;
-use crate::space::{Body, Fault, Space};
 
 impl Space {
     /// Changes the document at a path into `value` by the smallest edits. Returns `false` if it was

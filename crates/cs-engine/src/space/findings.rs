@@ -232,7 +232,7 @@ impl Space {
                 "is scanning its folder".to_owned()
             } else if self.is_in_sync(link, &summary) {
                 "has everything".to_owned()
-            } else if link.is_level(&summary) {
+            } else if link.is_in_sync(&summary) {
                 "knows of every change".to_owned()
             } else if !self.replica.scope.is_within(link) {
                 "keeps only a part of the space".to_owned()

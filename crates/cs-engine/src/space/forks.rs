@@ -22,8 +22,9 @@ use cs_identity::{NodeId, OpId, Rights, SecretKey, Signed};
 use cs_store::Operation;
 
 use crate::context::Context;
+use crate::replica::Body;
+use crate::space::Space;
 use crate::space::report::named;
-use crate::space::{Body, Space};
 use cs_folder::{Content, RelPath};
 
 /// The time between the turns of two writers.
@@ -63,20 +64,6 @@ struct Frozen {
 }
 
 impl Space {
-    /// Whether only a fork keeps an operation from counting.
-    pub(crate) fn is_frozen(&self, operation: &Signed<Operation>, verdict: Verdict) -> bool {
-        match verdict {
-            Verdict::Quarantined(Reason::Forked) => true,
-            Verdict::Quarantined(Reason::ChainVoid) => {
-                // An older node revokes a device without its spare keys.
-                let device = self.replica.members.device_of(&operation.author);
-                (device == operation.author || self.replica.members.is_member(&device))
-                    && self.replica.members.graph.is_void_by_fork(&operation.facts(operation.id()))
-            }
-            _ => false,
-        }
-    }
-
     /// Plans this node's turn, after an operation was frozen or may have been. Devices that may not
     /// write come last, and only note what waits.
     pub(crate) fn vouch_soon(&mut self, cx: &Context) {
@@ -201,7 +188,7 @@ impl Space {
                     Some(Body::Json { path, .. }) => (Some(path), true, false),
                     None => (None, false, false),
                 };
-                let is_open = holds_content && self.is_frozen(operation, verdicts[&id]);
+                let is_open = holds_content && self.replica.is_frozen(operation, verdicts[&id]);
                 let is_replaced = replaced.contains(&id);
                 if is_replaced || replaces && (is_open || verdicts[&id] == Verdict::Valid) {
                     replaced.extend(&operation.deps);

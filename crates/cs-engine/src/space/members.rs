@@ -22,7 +22,8 @@ use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
 
 use crate::context::Context;
-use crate::space::{Fault, Space};
+use crate::fault::Fault;
+use crate::space::Space;
 use cs_proto::api::Access;
 use cs_proto::wire::Message;
 
@@ -32,21 +33,6 @@ const MEND_KEYS_AFTER: Duration = Duration::from_secs(2);
 /// The longest wait before the age of an epoch is checked again. The wall clock may jump, and `now`
 /// may stand still while a machine sleeps.
 const LOOK_AT_AGE_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
-
-/// Returns the word that users read for a set of rights.
-pub(crate) fn access_name(rights: Rights) -> &'static str {
-    if rights.contains(Rights::MANAGE) {
-        "manage"
-    } else if rights.contains(Rights::WRITE) {
-        "write"
-    } else if rights.contains(Rights::READ) {
-        "read"
-    } else if rights.contains(Rights::RELAY) {
-        "relay"
-    } else {
-        "none"
-    }
-}
 
 impl Space {
     /// Gives a device access and keys. With `history` it gets the keys of all epochs, otherwise
@@ -65,7 +51,7 @@ impl Space {
     ) -> Result<(), Fault> {
         self.see_off(cx, who)?;
         if self.replica.members.rights_of(cx, &who).contains(access.rights())
-            && self.has_until(&who, access.rights(), until)
+            && self.replica.members.has_until(&who, access.rights(), until)
         {
             return Ok(());
         }
@@ -245,7 +231,7 @@ impl Space {
         // A device that may not sign yet checks again once it may.
         if self.replica.keys.is_empty()
             || self.replica.members.may_invite(cx).is_err()
-            || !self.knows_past(cx)
+            || !self.is_caught_up(cx)
         {
             self.keys_at = None;
             return;

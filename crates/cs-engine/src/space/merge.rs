@@ -5,13 +5,14 @@ use cs_identity::OpId;
 use serde_json::Value;
 
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::json;
 use crate::merging::beside::{beside, other_sides};
 use crate::merging::rules::{self, Rules};
 use crate::merging::{Action, Outcome, Question, Rule, View};
 use crate::ports::Output;
 use crate::space::report::show;
-use crate::space::{Fault, FolderState, Space};
+use crate::space::{FolderState, Space};
 
 impl Space {
     /// Begins to merge new and changed conflicts, and continues the merges that are due.

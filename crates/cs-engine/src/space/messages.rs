@@ -6,9 +6,11 @@
 use cs_identity::NodeId;
 
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::people::trust::hear_names;
+use crate::replication::Summary;
 use crate::selective_sync::interest::Interest;
-use crate::space::{Fault, Space, Summary};
+use crate::space::Space;
 use cs_proto::wire::Message;
 
 impl Space {

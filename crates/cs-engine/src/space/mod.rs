@@ -27,38 +27,24 @@
 //! have the same statements and operations. `PROTOCOL.md` defines the other terms.
 
 mod absent;
-pub(crate) mod body;
 mod documents;
-pub(crate) mod drafts;
-pub(crate) mod ending;
 mod findings;
 mod forks;
-pub(crate) mod history;
 pub(crate) mod holders;
-pub(crate) mod keys;
-pub(crate) mod link;
-mod live;
-pub(crate) mod logs;
 pub(crate) mod members;
 mod merge;
 mod messages;
-pub(crate) mod neighbours;
-mod operations;
+pub(crate) mod operations;
 pub(crate) mod orphans;
 pub(crate) mod pages;
 mod past;
-mod pulling;
 mod removal;
 pub(crate) mod report;
 pub(crate) mod restored;
-pub(crate) mod scope;
-pub(crate) mod seen;
 pub(crate) mod settings;
 mod signed_drafts;
 pub(crate) mod spare_keys;
 mod statements;
-mod sync;
-pub(crate) mod waiting;
 mod writing;
 
 use std::path::PathBuf;
@@ -68,9 +54,6 @@ use cs_gossip::Gossip;
 use cs_identity::{NodeId, SpaceId};
 
 pub(crate) use crate::files::{Files, FolderState};
-pub(crate) use crate::space::body::Body;
-pub(crate) use crate::space::link::{Link, Links, Summary};
-pub(crate) use crate::space::members::access_name;
 pub(crate) use crate::space::settings::settings_key;
 
 use crate::context::Context;
@@ -85,48 +68,13 @@ use crate::projection::Projection;
 use crate::pruning::Pruning;
 use crate::purging::Purging;
 use crate::replica::Replica;
+use crate::replica::keys::Keyring;
+use crate::replication::Links;
+use crate::replication::seen::Seen;
 use crate::selective_sync::{Freeing, Leases, Moved};
 use crate::space::forks::Vouching;
-use crate::space::keys::Keyring;
-use crate::space::seen::Seen;
 
-use crate::space::neighbours::Neighbours;
-
-/// Why a space refused something, such as an operation. The refused item is not kept, but other
-/// items of the same message are. If a peer sent it, `peers` decides whether the peer is to blame.
-/// If this device made it, the user reads this text as the reason.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub(crate) enum Fault {
-    #[error("not a signed statement or operation")]
-    Malformed,
-    #[error("not a gossip message")]
-    Gossip,
-    #[error("it belongs to another space")]
-    OtherSpace,
-    #[error("its author had no right to it")]
-    Forbidden,
-    #[error("it contradicts earlier changes of its author")]
-    Inconsistent,
-    #[error("more requests at once than a device may make")]
-    Flood,
-    #[error("not a valid reconciliation message")]
-    Reconciliation,
-    #[error("not a valid health report")]
-    Report,
-    #[error("no key of this space is known here yet")]
-    NoKey,
-    #[error("it is too large: a document has at most 16 MiB, and a path 240 names")]
-    TooLarge,
-    #[error("cosync cannot write to the disk")]
-    Disk,
-    #[error("the document has no such place")]
-    NoPlace,
-    #[error(
-        "the state directory was restored or copied, and may lack changes that this device made to members"
-    )]
-    Restored,
-}
+use crate::replication::neighbours::Neighbours;
 
 /// The state of one space.
 pub(crate) struct Space {
@@ -162,24 +110,24 @@ pub(crate) struct Space {
     pub(crate) pruning: Pruning,
     pub(crate) projection: Projection,
     /// When this device next tries to sign its drafts.
-    sign_at: Option<Duration>,
+    pub(crate) sign_at: Option<Duration>,
     pub(crate) vouching: Vouching,
     /// The last summary of each member. It stays when the member disconnects.
     pub(crate) seen: Seen,
     pub(crate) neighbours: Neighbours,
-    gossip: Gossip,
+    pub(crate) gossip: Gossip,
     /// When all operations are judged again.
     pub(crate) rebuild_at: Option<Duration>,
-    summary_at: Duration,
+    pub(crate) summary_at: Duration,
     /// When this device next checks whether an epoch must begin, or a reader lacks its key.
     keys_at: Option<Duration>,
-    reconciliations: u32,
+    pub(crate) reconciliations: u32,
     /// The peer that is sending many operations. Until the given time, no other peer is asked for
     /// operations.
-    source: Option<(NodeId, Duration)>,
+    pub(crate) source: Option<(NodeId, Duration)>,
     /// When gossip would have sent all changes of this device at its fixed pace. If that is far
     /// ahead, the device writes too fast for gossip.
-    paced_until: Duration,
+    pub(crate) paced_until: Duration,
 }
 
 impl Space {
@@ -271,6 +219,25 @@ impl Space {
         }
     }
 
+    /// Runs everything that is due.
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context) {
+        self.on_sync_timeout(cx);
+        self.sign_drafts(cx);
+        self.on_ending_timeout(cx);
+        self.mend_keys(cx);
+        self.vouch(cx);
+        self.mend_spare_keys(cx);
+        self.on_files_timeout(cx);
+        self.on_gossip_timeout(cx);
+        self.on_keepers_timeout(cx);
+        self.on_moved_timeout(cx);
+        self.on_purging_timeout(cx);
+        self.on_pruning_timeout(cx);
+        self.on_clearing_timeout(cx);
+        self.on_freeing_timeout(cx);
+        self.seen.keep(cx.now, &self.id, cx);
+    }
+
     /// Returns the next time at which something in this space is due.
     pub(crate) fn timeout(&self) -> Option<Duration> {
         [
@@ -300,14 +267,4 @@ impl Space {
         .flatten()
         .min()
     }
-}
-
-/// Returns the tag by which two members find that they share a space. Only somebody who knows the
-/// space's ID can compute it.
-pub(crate) fn tag_of(space: &SpaceId, exporter: &[u8; 32]) -> [u8; 16] {
-    let mut hasher = blake3::Hasher::new_derive_key("cosync 2026 space tag");
-    hasher.update(space.as_bytes()).update(exporter);
-    let mut tag = [0; 16];
-    hasher.finalize_xof().fill(&mut tag);
-    tag
 }

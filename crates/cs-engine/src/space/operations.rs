@@ -19,9 +19,10 @@ use cs_store::Operation;
 
 use crate::context::Context;
 use crate::documents::Documents;
+use crate::fault::Fault;
 use crate::files::tree::Head;
-use crate::space::body::Body;
-use crate::space::{Fault, Space};
+use crate::replica::body::Body;
+use crate::space::Space;
 use cs_folder::{Content, FileVersion};
 
 const REBUILD_AFTER: Duration = Duration::from_secs(1);
@@ -160,8 +161,8 @@ impl Space {
             verdict
         };
         if verdict == Verdict::Valid {
-            cx.note_change(self, || self.operation_entry(operation, body.as_ref()));
-        } else if self.is_frozen(operation, verdict) {
+            cx.note_change(self, || self.replica.operation_entry(operation, body.as_ref()));
+        } else if self.replica.is_frozen(operation, verdict) {
             self.vouch_soon(cx);
         }
         self.apply(operation, verdict, body);
@@ -246,7 +247,7 @@ impl Space {
         }
         if verdict != Verdict::Valid {
             self.tree.pass_over(operation.id(), &operation.deps);
-            if self.is_frozen(operation, verdict) {
+            if self.replica.is_frozen(operation, verdict) {
                 self.note_frozen(operation, body);
             }
             self.documents.pass_over(operation);

@@ -9,11 +9,13 @@ use cs_identity::{NodeId, OpId};
 use crate::context::Context;
 use crate::documents::before_last_edit;
 use crate::documents::list::Entry;
+use crate::fault::Fault;
 use crate::files::tree::Node;
 use crate::pruning;
-use crate::space::body::{KIND_FILE, KIND_JSON};
-use crate::space::keys::document_id;
-use crate::space::{Body, Fault, FolderState, Space};
+use crate::replica::Body;
+use crate::replica::body::{KIND_FILE, KIND_JSON};
+use crate::replica::keys::document_id;
+use crate::space::{FolderState, Space};
 use cs_folder::{Content, FileVersion, RelPath};
 use cs_proto::api;
 

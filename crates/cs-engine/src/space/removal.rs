@@ -4,9 +4,9 @@ use cs_folder::{FolderCommand, RelPath};
 use cs_proto::api;
 
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::pruning::{self, Round};
 use crate::purging::{self, Action, Device, Purging};
-use crate::space::Fault;
 use crate::space::Space;
 
 impl Space {

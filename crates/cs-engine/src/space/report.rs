@@ -10,9 +10,11 @@ use cs_identity::{NodeId, Rights};
 use crate::commands::counted;
 use crate::context::Context;
 use crate::files::tree::{Head, Node};
+use crate::members::access_name;
+use crate::replication::Summary;
+use crate::replication::link::Link;
 use crate::selective_sync::Parts;
-use crate::space::link::Link;
-use crate::space::{FolderState, Space, Summary, access_name, restored};
+use crate::space::{FolderState, Space, restored};
 use cs_folder::DISK_FULL;
 use cs_folder::{Content, RelPath, is_within};
 use cs_proto::api::{self, SpaceState};
@@ -159,7 +161,7 @@ impl Space {
         let said = theirs.and_then(|theirs| theirs.holding);
         // Older nodes only report how many files they wait for. That number fits our total only if
         // both know the same files.
-        let guess = theirs.filter(|theirs| theirs.is_level_with(&mine)).map(|theirs| {
+        let guess = theirs.filter(|theirs| theirs.is_in_sync_with(&mine)).map(|theirs| {
             let known = self.tree.totals().files;
             Holding { files: known.saturating_sub(theirs.pending), known, trouble: 0 }
         });
@@ -189,7 +191,7 @@ impl Space {
     /// Whether a connected device has everything that this one has. Drafts are on this device
     /// alone.
     pub(crate) fn is_in_sync(&self, link: &Link, mine: &Summary) -> bool {
-        self.replica.drafts.len() == 0 && link.in_sync(mine)
+        self.replica.drafts.len() == 0 && link.is_complete(mine)
     }
 
     /// Returns the other devices that had everything when they were last connected.
@@ -213,7 +215,7 @@ impl Space {
         let needed = if self.keeps.is_some() { Rights::RELAY } else { Rights::READ };
         let why = || match self.replica.members.graph.root() {
             None => FORGOTTEN,
-            Some(_) if self.ended_at(cx, &cx.me).is_some() => ENDED,
+            Some(_) if self.replica.members.ended_at(cx, &cx.me).is_some() => ENDED,
             Some(_) if self.replica.members.has_void_grant(&cx.me) => VOID,
             Some(_) => REVOKED,
         };
@@ -301,7 +303,7 @@ impl Space {
             let theirs = self.seen.of(&device).filter(|_| !self.is_out_of_sight(&device))?.summary();
             let is_sure =
                 |it: &Holding| matches!(it.trouble, 0 | NO_FOLDER | SKIPS_PATHS) && !theirs.scanning;
-            Some(theirs.holding.filter(|it| is_sure(it) && theirs.is_level_with(&mine))?.files)
+            Some(theirs.holding.filter(|it| is_sure(it) && theirs.is_in_sync_with(&mine))?.files)
         };
         let held: u64 = self.replica.members.other_devices().map(held).sum::<Option<u64>>()?;
         let lost = counted(absent.checked_sub(held).filter(|lost| *lost > 0)?, "file is", "files are");
@@ -432,7 +434,8 @@ impl Space {
         };
         let members: BTreeMap<NodeId, Rights> = self.replica.members.members_without_spare_keys().collect();
         let is_over = |who: &NodeId| !members.contains_key(who);
-        let ended = self.ended_lately(cx).into_iter().filter(is_over).map(|who| (who, Rights::NONE));
+        let ended =
+            self.replica.members.ended_lately(cx).into_iter().filter(is_over).map(|who| (who, Rights::NONE));
         members.iter().map(|(who, rights)| (*who, *rights)).chain(ended).map(member).collect()
     }
 }

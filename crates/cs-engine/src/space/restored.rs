@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use crate::commands::{Answer, done};
 use crate::context::Context;
-use crate::space::{Fault, Space};
+use crate::fault::Fault;
+use crate::space::Space;
 use crate::spaces::Spaces;
 
 /// The key in the store for the stamp that the state directory had when the store was written.
@@ -35,7 +36,7 @@ pub(crate) fn check_stamp(cx: &mut Context, spaces: &mut Spaces, found: &[u8]) {
         return;
     }
     for space in spaces.values_mut() {
-        let has_others = !space.knows_past(cx);
+        let has_others = !space.is_caught_up(cx);
         space.set_restored(cx, has_others);
     }
 }

@@ -9,9 +9,9 @@ use minicbor::{Decode, Encode};
 use crate::Event;
 use crate::context::Context;
 use crate::keepers::Keeps;
+use crate::replica::keys::Keyring;
 use crate::selective_sync::Parts;
 use crate::space::Space;
-use crate::space::keys::Keyring;
 use crate::spaces::Spaces;
 
 /// The key prefix of the settings of spaces in the store.

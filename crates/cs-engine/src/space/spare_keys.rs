@@ -19,7 +19,8 @@ use cs_identity::{Area, NodeId, OpId, Rights, SecretKey, SpaceId};
 use cs_transport::wire::Lane;
 
 use crate::context::Context;
-use crate::space::{Fault, Space};
+use crate::fault::Fault;
+use crate::space::Space;
 use cs_proto::wire::{ABILITY_SPARE_KEYS, Message};
 
 /// The kind of extension statement that names the device of a spare key. Its body is the ID of the
@@ -148,7 +149,7 @@ impl Space {
         if cx.now < self.replica.members.spare_keys.rest_until {
             return Some(self.replica.members.spare_keys.rest_until);
         }
-        if !self.knows_past(cx) || cx.is_ahead {
+        if !self.is_caught_up(cx) || cx.is_ahead {
             return Some(cx.now + ASK_AGAIN_AFTER);
         }
         let chance = ASK_AGAIN_AFTER * u32::from(cx.random()[0]) / 255;
@@ -190,7 +191,7 @@ impl Space {
         key: [u8; 32],
     ) -> Result<(), Fault> {
         let key = NodeId::from_bytes(&key).map_err(|_| Fault::Malformed)?;
-        if self.knows_past(cx) {
+        if self.is_caught_up(cx) {
             // A member that may not write, or has too many keys, gets none and no answer.
             let _ = self.admit_spare_key(cx, peer, key);
         }

@@ -18,7 +18,9 @@ use cs_identity::{NodeId, OpId, SecretKey, Signed, Unverified};
 use minicbor::bytes::ByteVec;
 
 use crate::context::Context;
-use crate::space::{Fault, Link, Space};
+use crate::fault::Fault;
+use crate::replication::Link;
+use crate::space::Space;
 use cs_folder::FolderCommand;
 use cs_proto::wire::SHORTENING;
 
@@ -203,7 +205,7 @@ impl Space {
         let readers = self.replica.members.readers().iter().map(|reader| *reader.as_bytes()).collect();
         let (known, revoked) = self.known_epochs();
         self.replica.keys.review(cx.now, known, &readers, &revoked);
-        self.look_at_ends(cx);
+        self.replica.members.look_at_ends(cx);
         self.plan_keys(cx);
         opens_more
     }

@@ -9,11 +9,12 @@ use cs_identity::{OpId, Rights};
 use cs_store::{MAX_SEALED, Operation};
 
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::pruning;
-use crate::space::body::Body;
-use crate::space::drafts::Edit;
-use crate::space::keys::document_id;
-use crate::space::{Fault, Space};
+use crate::replica::body::Body;
+use crate::replica::drafts::Edit;
+use crate::replica::keys::document_id;
+use crate::space::Space;
 use cs_folder::FileVersion;
 
 impl Space {

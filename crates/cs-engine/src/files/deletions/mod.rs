@@ -22,6 +22,7 @@ use std::time::Duration;
 use cs_identity::NodeId;
 
 use crate::context::{Context, at_the_latest};
+use crate::fault::Fault;
 use crate::files::deletions::doomed::{Doomed, Sorted};
 use crate::files::deletions::guard::{Amount, Guard, PATIENCE, QUIET, Verdict};
 use crate::files::deletions::together::whole;
@@ -29,7 +30,7 @@ use crate::files::tree::Head;
 use crate::files::tree::Totals;
 use crate::ports::Event;
 use crate::space::report::show;
-use crate::space::{Fault, FolderState, Space};
+use crate::space::{FolderState, Space};
 use cs_folder::{Content, FileVersion, RelPath};
 use cs_proto::api;
 use cs_proto::build;

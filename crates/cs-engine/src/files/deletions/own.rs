@@ -2,8 +2,9 @@
 //! only.
 
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::files::deletions::guard::Amount;
-use crate::space::{Fault, Space};
+use crate::space::Space;
 use cs_folder::{Content, FileVersion, RelPath};
 
 impl Space {

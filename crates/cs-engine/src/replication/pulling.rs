@@ -13,9 +13,10 @@ use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
 
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::health::healing::{Of, Trouble};
+use crate::space::Space;
 use crate::space::operations::Taken;
-use crate::space::{Fault, Space};
 use cs_proto::wire::{MAX_IDS, Message, Set, split_ids};
 
 /// If a peer has sent nothing for this time, its open requests are dropped. Any peer may then be

@@ -11,7 +11,7 @@ use cs_identity::{NodeId, SpaceId};
 use minicbor::{Decode, Encode};
 
 use crate::context::Context;
-use crate::space::link::Summary;
+use crate::replication::link::Summary;
 use cs_proto::wire::Holding;
 
 /// The key prefix in the store, followed by the IDs of the space and of the member.

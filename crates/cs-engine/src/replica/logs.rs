@@ -16,8 +16,8 @@ use cs_identity::{NodeId, OpId, Signed};
 use cs_store::Operation;
 
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::replica::Replica;
-use crate::space::Fault;
 
 type Key = (NodeId, DocumentId);
 
@@ -144,6 +144,20 @@ impl Replica {
     /// Judges an operation without the rest of its log.
     pub(crate) fn verdict(&self, op: &OpFacts) -> Verdict {
         self.unless_first(&op.id, self.members.graph.verdict(op))
+    }
+
+    /// Whether only a fork keeps an operation from counting.
+    pub(crate) fn is_frozen(&self, operation: &Signed<Operation>, verdict: Verdict) -> bool {
+        match verdict {
+            Verdict::Quarantined(Reason::Forked) => true,
+            Verdict::Quarantined(Reason::ChainVoid) => {
+                // An older node revokes a device without its spare keys.
+                let device = self.members.device_of(&operation.author);
+                (device == operation.author || self.members.is_member(&device))
+                    && self.members.graph.is_void_by_fork(&operation.facts(operation.id()))
+            }
+            _ => false,
+        }
     }
 
     /// Lets the first version of a shortened history count, whatever became of its author.

@@ -7,10 +7,10 @@ use cs_store::Operation;
 
 use crate::context::Context;
 use crate::files::tree::Head;
-use crate::space::body::{Span, deletes};
-use crate::space::drafts::{Draft, Edit};
+use crate::replica::body::{Span, deletes};
+use crate::replica::drafts::{Draft, Edit};
+use crate::replica::{Body, Replica};
 use crate::space::report::show;
-use crate::space::{Body, Space};
 use cs_folder::{Content, RelPath};
 use cs_proto::api;
 
@@ -37,17 +37,16 @@ impl Recent {
     }
 }
 
-impl Space {
+impl Replica {
     /// Returns the newest edits that can be read here, also those that are not signed yet. `only`
     /// limits them to a path and everything below it.
     pub(crate) fn history(&self, cx: &Context, only: Option<&RelPath>, limit: usize) -> Vec<api::LogEntry> {
         let is_wanted = |path: &RelPath| only.is_none_or(|only| only.holds(path));
         let signed = self.signed_lines(cx, only, limit).into_iter();
-        let drafts = self.replica.drafts.iter().filter(|(_, draft)| is_wanted(draft.path()));
+        let drafts = self.drafts.iter().filter(|(_, draft)| is_wanted(draft.path()));
         let drafts = drafts.map(|(id, draft)| (draft.clock, self.draft_entry(id, draft), None));
-        let orphans = self.replica.orphans.keys().filter(|path| is_wanted(path));
-        let orphans =
-            orphans.flat_map(|path| self.replica.orphans_of(path).map(move |orphan| (path, orphan)));
+        let orphans = self.orphans.keys().filter(|path| is_wanted(path));
+        let orphans = orphans.flat_map(|path| self.orphans_of(path).map(move |orphan| (path, orphan)));
         let orphans = orphans.map(|(path, Head { id, author, clock, content })| {
             (*clock, line(id, author, path, verb(content).to_owned(), content.fingerprint()), None)
         });
@@ -64,13 +63,13 @@ impl Space {
             self.operation_entry(&operation, None).map(|(entry, span)| (operation.clock, entry, span))
         };
         if only.is_none() {
-            let recent = self.replica.recent.0.iter().rev().filter_map(|(_, id)| cx.store.operation(id));
+            let recent = self.recent.0.iter().rev().filter_map(|(_, id)| cx.store.operation(id));
             let lines: Vec<Line> = whole_edits(recent.filter_map(line)).take(limit).collect();
             if lines.len() == limit {
                 return lines;
             }
         }
-        let prefix = only.map_or(Some(BlindPath::root()), |path| self.replica.keys.blind(path)?.ok());
+        let prefix = only.map_or(Some(BlindPath::root()), |path| self.keys.blind(path)?.ok());
         let all = prefix.map(|prefix| cx.store.operations_under(&self.id, &prefix)).unwrap_or_default();
         whole_edits(all.into_iter().rev().filter_map(line)).take(limit).collect()
     }
@@ -82,9 +81,9 @@ impl Space {
         operation: &Signed<Operation>,
         body: Option<&Body>,
     ) -> Option<(api::LogEntry, Option<Span>)> {
-        let opened = if body.is_none() { self.replica.open_body(operation) } else { None };
+        let opened = if body.is_none() { self.open_body(operation) } else { None };
         let body = body.or(opened.as_ref())?;
-        let author = self.replica.members.device_of(&operation.author);
+        let author = self.members.device_of(&operation.author);
         Some((entry(&operation.id(), &author, body, &operation.deps), body.span()))
     }
 
@@ -95,7 +94,7 @@ impl Space {
             Edit::Document { value: None, .. } => (DELETED, String::new()),
             Edit::File(file) => (verb(&file.content), file.content.fingerprint()),
         };
-        let entry = line(id, &self.replica.members.me, draft.path(), what.to_owned(), content);
+        let entry = line(id, &self.members.me, draft.path(), what.to_owned(), content);
         api::LogEntry { is_draft: true, ..entry }
     }
 }

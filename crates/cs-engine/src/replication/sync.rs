@@ -15,12 +15,13 @@ use cs_identity::{NodeId, OpId, Rights};
 use cs_transport::wire::Lane;
 
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::health::healing::{Of, Trouble};
 use crate::people::trust::untold_names;
+use crate::replication::link::{Link, Reconciling, Summary};
+use crate::replication::pulling::ANSWER_LIMIT;
 use crate::selective_sync::interest::Interest;
-use crate::space::link::{Link, Reconciling, Summary};
-use crate::space::pulling::ANSWER_LIMIT;
-use crate::space::{Fault, Space};
+use crate::space::Space;
 use cs_proto::wire::{ABILITY_SHORTENING, Message, Set};
 
 /// The time from a change to the summary that shows it. It collects changes that come together.
@@ -200,7 +201,7 @@ impl Space {
         if theirs.is_complete(&mine) && theirs.lacking() == 0 {
             self.seen.note_complete(cx.now, &peer, self.replica.recent.newest());
         }
-        if link.is_level(&for_link(mine, link)) {
+        if link.is_in_sync(&for_link(mine, link)) {
             (link.differs_since, link.is_urgent) = (None, false);
             cx.healed(Trouble::Answers, Of::Member(self.id, peer));
             return self.caught_up_with(cx, &peer);

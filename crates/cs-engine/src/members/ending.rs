@@ -11,6 +11,7 @@ use cs_identity::control::Action;
 use cs_identity::{BlindPath, NodeId, OpId, Rights};
 
 use crate::context::Context;
+use crate::members::Members;
 use crate::space::Space;
 
 /// The longest wait before the end times are checked again. The wait is limited because the wall
@@ -35,58 +36,36 @@ impl Ending {
     }
 }
 
-impl Space {
+impl Members {
     /// Finds out whose access has ended, and when the next one ends. Call this after each change of
     /// the statements or the wall clock.
     pub(crate) fn look_at_ends(&mut self, cx: &Context) {
         let now = cx.unix_ms();
         let (mut ended, mut next) = (BTreeSet::new(), None::<u64>);
-        for (who, _) in self.replica.members.graph.members() {
-            let grants = self.replica.members.graph.grants_of(&who);
+        for (who, _) in self.graph.members() {
+            let grants = self.graph.grants_of(&who);
             let ends = || grants.iter().map(|(_, held)| held.area.until_ms());
-            if self.replica.members.graph.root() != Some(who) && ends().all(|end| end <= now) {
+            if self.graph.root() != Some(who) && ends().all(|end| end <= now) {
                 ended.insert(who);
             }
             next = next.into_iter().chain(ends().filter(|end| (now + 1..u64::MAX).contains(end))).min();
         }
-        self.replica.members.ending.ended = ended;
+        self.ending.ended = ended;
         let left = |end: u64| Duration::from_millis(end - now + 1).min(LOOK_AFTER);
-        self.replica.members.ending.look_at = next.map(|end| cx.now + left(end));
-    }
-
-    /// Ends the exchange with members whose access has just ended.
-    pub(crate) fn on_ending_timeout(&mut self, cx: &mut Context) {
-        if self.replica.members.ending.look_at.is_none_or(|at| at > cx.now) {
-            return;
-        }
-        self.end_access(cx);
-    }
-
-    /// Updates the rights of all links after somebody's access has ended. A manager then revokes
-    /// these members.
-    pub(crate) fn end_access(&mut self, cx: &mut Context) {
-        let before = std::mem::take(&mut self.replica.members.ending.ended);
-        self.look_at_ends(cx);
-        if self.replica.members.ending.ended == before {
-            return;
-        }
-        let peers: Vec<NodeId> = self.links.keys().copied().collect();
-        peers.into_iter().for_each(|peer| self.review_link(cx, peer));
-        self.changed(cx.now);
-        self.plan_keys(cx);
+        self.ending.look_at = next.map(|end| cx.now + left(end));
     }
 
     /// Returns the members whose access has ended, and who are still to be revoked. There are none
     /// while this device's clock is ahead, since access could then end early.
     pub(crate) fn ended_members(&self, cx: &Context) -> impl Iterator<Item = NodeId> {
-        self.replica.members.ending.ended.iter().copied().filter(|_| !cx.is_ahead)
+        self.ending.ended.iter().copied().filter(|_| !cx.is_ahead)
     }
 
     /// Whether a device has these rights until `end`. If `end` is `None`, the rights must never
     /// expire.
     pub(crate) fn has_until(&self, who: &NodeId, rights: Rights, end: Option<u64>) -> bool {
         let last = end.unwrap_or(u64::MAX) - 1;
-        self.replica.members.graph.rights(who, &BlindPath::root(), last).contains(rights)
+        self.graph.rights(who, &BlindPath::root(), last).contains(rights)
     }
 
     /// Returns when the access of a device ended. `None` if it has access, or if its grants had no
@@ -105,7 +84,7 @@ impl Space {
     /// their end are ignored.
     fn ends(&self) -> BTreeMap<NodeId, u64> {
         let mut grants: BTreeMap<OpId, (NodeId, u64)> = BTreeMap::new();
-        for statement in self.replica.members.graph.statements() {
+        for statement in self.graph.statements() {
             match &statement.action {
                 Action::Grant { holder, area, .. } => {
                     grants.insert(statement.id(), (*holder, area.until_ms()));
@@ -124,5 +103,29 @@ impl Space {
             *last = (*last).max(end);
         }
         ends
+    }
+}
+
+impl Space {
+    /// Ends the exchange with members whose access has just ended.
+    pub(crate) fn on_ending_timeout(&mut self, cx: &mut Context) {
+        if self.replica.members.ending.look_at.is_none_or(|at| at > cx.now) {
+            return;
+        }
+        self.end_access(cx);
+    }
+
+    /// Updates the rights of all links after somebody's access has ended. A manager then revokes
+    /// these members.
+    pub(crate) fn end_access(&mut self, cx: &mut Context) {
+        let before = std::mem::take(&mut self.replica.members.ending.ended);
+        self.replica.members.look_at_ends(cx);
+        if self.replica.members.ending.ended == before {
+            return;
+        }
+        let peers: Vec<NodeId> = self.links.keys().copied().collect();
+        peers.into_iter().for_each(|peer| self.review_link(cx, peer));
+        self.changed(cx.now);
+        self.plan_keys(cx);
     }
 }

@@ -22,11 +22,13 @@ use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::files::tree::{Head, Totals};
 use crate::json;
-use crate::space::body::KIND_FILE;
-use crate::space::keys::document_id;
-use crate::space::{Body, Fault, Space};
+use crate::replica::Body;
+use crate::replica::body::KIND_FILE;
+use crate::replica::keys::document_id;
+use crate::space::Space;
 use cs_folder::{FileVersion, FolderCommand, RelPath};
 
 /// The key prefix in the store, followed by the IDs of the space and of the draft.
@@ -141,7 +143,7 @@ struct Document {
 #[derive(Debug, Default)]
 pub(crate) struct Drafts {
     /// Whether this device knows all operations that it has signed here.
-    knows_past: bool,
+    is_caught_up: bool,
     waiting: BTreeMap<OpId, Draft>,
     /// The drafts of each path, with their times.
     by_path: BTreeMap<RelPath, BTreeSet<(u64, OpId)>>,
@@ -222,29 +224,29 @@ impl Space {
     /// Whether this device may sign here now. It must know its past operations, no earlier draft
     /// may wait, and its clock must not be ahead.
     pub(crate) fn may_sign(&mut self, cx: &Context) -> bool {
-        self.knows_past(cx) && self.replica.drafts.waiting.is_empty() && !cx.is_ahead
+        self.is_caught_up(cx) && self.replica.drafts.waiting.is_empty() && !cx.is_ahead
     }
 
     /// Whether this device knows all operations that it has signed here. That is so if it has
     /// caught up with another member since the start, or if there is no other member.
-    pub(crate) fn knows_past(&mut self, cx: &Context) -> bool {
-        if !self.replica.drafts.knows_past {
+    pub(crate) fn is_caught_up(&mut self, cx: &Context) -> bool {
+        if !self.replica.drafts.is_caught_up {
             let is_alone = self.replica.members.members_without_spare_keys().all(|(who, _)| who == cx.me);
-            self.replica.drafts.knows_past = is_alone;
+            self.replica.drafts.is_caught_up = is_alone;
         }
-        self.replica.drafts.knows_past
+        self.replica.drafts.is_caught_up
     }
 
     /// Notes that this device has just created the space, and so has signed nothing before.
     pub(crate) fn has_no_past(&mut self) {
-        self.replica.drafts.knows_past = true;
+        self.replica.drafts.is_caught_up = true;
     }
 
     /// Notes that a member has sent everything that this device lacked, its own operations
     /// included.
     pub(crate) fn learnt_past(&mut self, cx: &mut Context) {
         self.set_restored(cx, false);
-        if !std::mem::replace(&mut self.replica.drafts.knows_past, true) {
+        if !std::mem::replace(&mut self.replica.drafts.is_caught_up, true) {
             self.prune_unknown();
             self.sign_soon(cx);
             self.merging.retry(cx.now, &mut self.tree);
@@ -268,7 +270,7 @@ impl Space {
     /// Notes that a peer sent an operation or statement of this device that was not here. There may
     /// be more of them.
     pub(crate) fn forgot_past(&mut self) {
-        self.replica.drafts.knows_past = false;
+        self.replica.drafts.is_caught_up = false;
     }
 
     /// Stores an edit as a draft, and applies it on this device.
@@ -288,7 +290,7 @@ impl Space {
             .ok_or(Fault::Forbidden)?;
         let bytes = draft.to_bytes();
         let id = self.show_draft(draft);
-        cx.note_change(self, || Some((self.draft_entry(&id, self.replica.drafts.get(&id)?), None)));
+        cx.note_change(self, || Some((self.replica.draft_entry(&id, self.replica.drafts.get(&id)?), None)));
         // A large draft is split over several rows. The key of each row but the first ends with its
         // number.
         for (number, part) in (0u16..).zip(bytes.chunks(MAX_LOCAL_VALUE)) {
@@ -353,7 +355,7 @@ impl Space {
         }
         self.sign_at = None;
         let may_write = self.replica.keys.writing().is_some() || self.replica.members.may_invite(cx).is_ok();
-        if !self.knows_past(cx) || self.replica.drafts.waiting.is_empty() || !may_write || cx.is_ahead {
+        if !self.is_caught_up(cx) || self.replica.drafts.waiting.is_empty() || !may_write || cx.is_ahead {
             return;
         }
         let drafts = self.replica.drafts.take();

@@ -13,8 +13,8 @@ use cs_identity::{NodeId, OpId, Rights};
 
 use crate::context::Context;
 use crate::ports::SessionId;
+use crate::replica::scope::Overlap;
 use crate::selective_sync::interest::Interest;
-use crate::space::scope::Overlap;
 use cs_proto::wire::{Holding, Message, Set};
 use cs_transport::wire::Lane;
 
@@ -33,14 +33,14 @@ pub(crate) struct Summary {
 
 impl Summary {
     /// Whether both summaries stand for the same statements and operations.
-    pub(crate) fn is_level_with(&self, other: &Self) -> bool {
+    pub(crate) fn is_in_sync_with(&self, other: &Self) -> bool {
         self.control == other.control && self.operations == other.operations
     }
 
     /// Whether the peer with this summary has everything that is in `mine`: all operations, and the
     /// content of all files.
     pub(crate) fn is_complete(&self, mine: &Self) -> bool {
-        self.is_level_with(mine) && self.pending == 0 && !self.scanning
+        self.is_in_sync_with(mine) && self.pending == 0 && !self.scanning
     }
 
     /// Returns how many files the peer knows of without having their content.
@@ -170,13 +170,13 @@ impl Link {
     }
 
     /// Whether the peer has exactly the statements and operations of this node.
-    pub(crate) fn is_level(&self, mine: &Summary) -> bool {
-        self.theirs.is_some_and(|theirs| theirs.is_level_with(mine))
+    pub(crate) fn is_in_sync(&self, mine: &Summary) -> bool {
+        self.theirs.is_some_and(|theirs| theirs.is_in_sync_with(mine))
     }
 
     /// Whether the peer has exactly the statements and operations of this node, and the content of
     /// every file.
-    pub(crate) fn in_sync(&self, mine: &Summary) -> bool {
+    pub(crate) fn is_complete(&self, mine: &Summary) -> bool {
         self.theirs.is_some_and(|theirs| theirs.is_complete(mine))
     }
 }

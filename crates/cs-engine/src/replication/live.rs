@@ -16,8 +16,10 @@ use cs_transport::wire::Lane;
 use minicbor::{Decode, Encode};
 
 use crate::context::Context;
+use crate::fault::Fault;
 use crate::ports::Event;
-use crate::space::{Fault, Link, Space};
+use crate::replication::Link;
+use crate::space::Space;
 use cs_proto::wire::Message;
 
 /// The longest operation in bytes that is gossiped. A summary follows each change at once, so

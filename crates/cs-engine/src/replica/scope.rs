@@ -13,8 +13,9 @@ use cs_identity::{BlindPath, NodeId, Rights, Signed};
 use cs_store::Operation;
 
 use crate::context::Context;
+use crate::replication::Link;
 use crate::selective_sync::interest::Interest;
-use crate::space::{Link, Space};
+use crate::space::Space;
 use cs_folder::{Content, IGNORE_FILE, LocalChange, RESERVED, RelPath};
 use cs_proto::wire::{ABILITY_INTEREST, Set};
 
