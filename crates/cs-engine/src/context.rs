@@ -51,7 +51,7 @@ pub(crate) struct Context {
     pub(crate) receiving: Rates,
     /// Opens a keeper's vault. `None` until the driver has set it.
     pub(crate) open_vault: Option<OpenVault>,
-    entropy: Entropy,
+    pub(crate) entropy: Entropy,
     /// Unix time in nanoseconds when `now` was zero. Milliseconds would be too coarse: the rounding
     /// error would depend on the epoch of `now`.
     epoch_unix_ns: i128,

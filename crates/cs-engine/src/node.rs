@@ -171,7 +171,7 @@ impl Node {
 
     pub(crate) fn set_vaults(&mut self, open: OpenVault) {
         self.cx.open_vault = Some(open);
-        self.spaces.values_mut().for_each(|space| space.open_shelf(&mut self.cx));
+        self.spaces.values_mut().for_each(|space| space.open_vault(&mut self.cx));
     }
 
     pub(crate) fn note_access(&mut self, space: &SpaceId, chosen: Vec<(RelPath, Access)>) {
@@ -427,7 +427,7 @@ impl Node {
         self.run_deferred();
         for space in self.spaces.values_mut() {
             space.limit_memory();
-            space.keep_in_network(self.cx.now, || self.discovery.public_network());
+            space.keepers.set_network(self.cx.now, || self.discovery.public_network());
         }
         // Continues `leave --delete-files`, which may wait for keepers or for files of documents.
         for space in self.spaces.values_mut().filter(|space| space.freeing.is_leaving()) {
@@ -447,7 +447,7 @@ impl Node {
             let circles: Vec<_> = self.spaces.values().filter(|s| !s.paused).map(circle).collect();
             let mut wanted: BTreeSet<NodeId> = circles.iter().flatten().copied().collect();
             if self.lost_statements
-                || self.spaces.values().any(|s| s.replica.keys.is_empty() && s.keeps.is_none())
+                || self.spaces.values().any(|s| s.replica.keys.is_empty() && !s.keepers.is_keeper())
             {
                 // The damaged part of the log may have named members. Any of them can send the lost
                 // statements again, so all peers whose addresses are stored are wanted.

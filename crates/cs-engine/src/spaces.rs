@@ -88,7 +88,7 @@ impl Spaces {
 
     /// Returns the spaces of which this device is not a keeper.
     pub(crate) fn readable(&self) -> Vec<&Space> {
-        self.values().filter(|space| space.keeps.is_none()).collect()
+        self.values().filter(|space| !space.keepers.is_keeper()).collect()
     }
 }
 

@@ -9,6 +9,7 @@ mod member;
 mod place;
 mod placement;
 mod plan;
+mod read_queue;
 mod rebalance;
 mod ring;
 mod roles;
@@ -24,6 +25,7 @@ pub use map::{Load, PartitionMap};
 pub use member::{InvalidWeight, Member, MemberId, Subnet, Weight, Zone};
 pub use placement::{Placement, Site, Transfer};
 pub use plan::{Move, Plan};
+pub use read_queue::ReadQueue;
 pub use ring::{Ring, hash_key};
 pub use roles::{
     Facts, Role, Roles, RolesConfig, RolesConfigError, RolesCounters, RolesEvent, RolesFault, RolesInput,

@@ -32,7 +32,7 @@ use crate::joining::entering::Entry;
 use crate::joining::recovery::Recovery;
 use crate::joining::recovery_keys;
 use crate::joining::{Joining, Means};
-use crate::keepers::Keeps;
+use crate::keepers::KeeperTerms;
 use crate::node::Node;
 use crate::pausing;
 use crate::people::devices;
@@ -77,7 +77,7 @@ impl Node {
             }
             Request::Keep { ticket, room, dir, place, limit_s } => {
                 let (dir, place) = (dir.unwrap_or_default().into_bytes(), place.unwrap_or_default());
-                self.keep(id, &ticket, Keeps { room, dir, place }, limit_s)
+                self.keep(id, &ticket, KeeperTerms { room, dir, place }, limit_s)
             }
             Request::Recover { key, space, folder, limit_s } => {
                 self.recover_space(id, &key, &space, PathBuf::from(folder), limit_s).err().map(Err)
@@ -173,7 +173,7 @@ impl Node {
                 let path = path.clone().map(rel_path).transpose()?;
                 let mut safety = space.safety(&self.cx, path.as_ref());
                 if matches!(request, Request::SafeEach { .. }) {
-                    safety.each = space.safety_of_each(&self.cx, path.as_ref());
+                    safety.each = space.copies().safety_of_each(&self.cx, path.as_ref());
                 }
                 safety.holdings = space.devices(&self.cx);
                 trust::name_devices(&self.cx, safety.holdings.iter_mut());
@@ -443,7 +443,7 @@ impl Node {
         &mut self,
         command: CommandId,
         ticket: &str,
-        keeps: Keeps,
+        keeps: KeeperTerms,
         limit_s: Option<u64>,
     ) -> Option<Answer> {
         let means = match parse_means(ticket) {

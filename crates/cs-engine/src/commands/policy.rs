@@ -81,10 +81,10 @@ pub(crate) fn set_policy(
         }
     };
     space.state(cx, changed_policy(&space.replica, path.as_ref(), change)?)?;
-    space.renew_now(cx);
+    space.keepers.renew_now(cx, &space.id);
     let of = path.map_or_else(|| "the space".to_owned(), |path| format!("`{}`", show(&path)));
     let notices = match name {
-        "redundancy" => vec![space.too_few_keepers_notice()],
+        "redundancy" => vec![space.keepers.too_few_keepers_notice(&space.replica.members)],
         "retention" if retention_days(value)? > 0 => {
             // The issuer is admitted now. If this device is restored later, and has forgotten
             // other statements, admitting it by itself would be a fork.

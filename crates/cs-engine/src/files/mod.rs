@@ -36,7 +36,6 @@ use crate::files::comparison::Joining;
 use crate::files::deletions::Deletions;
 use crate::files::fetch::Fetch;
 use crate::files::ignoring::IgnoreFile;
-use crate::files::serving::ReadQueue;
 use crate::files::tree::{Head, Node, Totals};
 use crate::health::healing::{Of, Trouble};
 use crate::ports::{Event, Output};
@@ -46,6 +45,7 @@ use crate::replica::body::KIND_FILE;
 use crate::replica::keys::document_id;
 use crate::space::Space;
 use cs_folder::{Access, ChunkRef, Content, FileVersion, FolderCommand, FolderEvent, LocalChange, RelPath};
+use cs_shard::ReadQueue;
 
 /// The most paths that the folder applies at once. It bounds the memory while many files arrive.
 const MAX_APPLYING: usize = 1024;
@@ -269,7 +269,6 @@ impl Space {
             }
             FolderEvent::ChunkRead { peer, id, data } if peer == cx.me => {
                 self.take_read_chunk(cx, &id, data.as_deref());
-                self.take_purged_list(cx, &id, data.as_deref());
                 self.take_own_chunk(cx, id, data);
                 return Ok(());
             }

@@ -149,7 +149,7 @@ static LIST: [Healing; 13] = [
         check: "both devices have the same changes",
         limit: "every 15 s",
     },
-    // core/keepers/mending.rs, NODE-21
+    // cs-keeper/src/repair.rs, NODE-21
     Healing {
         trouble: Trouble::Shards,
         found: "Keepers lacked a part of what they should store",

@@ -7,7 +7,7 @@ use minicbor::bytes::ByteVec;
 
 use crate::commands::folder_problem;
 use crate::joining::FOR_A_DEVICE;
-use crate::keepers::{Keeps, is_keeper};
+use crate::keepers::{KeeperTerms, is_keeper};
 use crate::node::Node;
 use crate::ports::{CommandId, Output};
 use crate::replica::keys::Keyring;
@@ -25,7 +25,7 @@ pub(crate) struct Entry {
     /// The folder for the files, and what to do with files that are already there.
     pub(crate) folder: Option<(PathBuf, Ours)>,
     /// The storage that this device offers, if it stores the space for others.
-    pub(crate) keeps: Option<Keeps>,
+    pub(crate) keeps: Option<KeeperTerms>,
     /// The parts of the space that this device keeps.
     pub(crate) parts: Parts,
     /// The only paths whose operations this device wants (NODE-40). Empty for all paths.
@@ -72,7 +72,7 @@ impl Node {
         };
         // A keeper has no folder.
         let stores =
-            keeps.filter(|_| is_keeper).map_or(Ok(()), |keeps| space.begin_keeping(&mut self.cx, keeps));
+            keeps.filter(|_| is_keeper).map_or(Ok(()), |keeps| space.become_keeper(&mut self.cx, keeps));
         if is_new {
             space.begin_scope(&mut self.cx, &only);
         }

@@ -124,7 +124,7 @@ pub(crate) fn entrust_to_recovery_key(cx: &mut Context, spaces: &mut Spaces, id:
 /// Publishes the addresses of this node for the recovery keys of the spaces that it keeps.
 pub(crate) fn publish_for_recovery(cx: &Context, spaces: &Spaces, discovery: &mut Discovery) {
     let kept =
-        spaces.values().filter(|space| space.keeps.is_some() && space.replica.members.is_member(&cx.me));
+        spaces.values().filter(|space| space.keepers.is_keeper() && space.replica.members.is_member(&cx.me));
     let keys = kept
         .flat_map(|space| space.replica.members.valid_recovery_keys().into_iter().rev().take(MOST_PUBLISHED));
     discovery.publish_at(cx.now, keys.map(|key| meeting_point(&key)).collect());
@@ -157,7 +157,9 @@ impl Space {
     /// Returns why nobody could read what keepers store if this device were lost.
     pub(crate) fn recovery_warning(&self, cx: &Context) -> Option<String> {
         let keepers = self.replica.members.all_keepers();
-        if keepers.is_empty() || self.keeps.is_some() || self.replica.members.other_devices().next().is_some()
+        if keepers.is_empty()
+            || self.keepers.is_keeper()
+            || self.replica.members.other_devices().next().is_some()
         {
             return None;
         }

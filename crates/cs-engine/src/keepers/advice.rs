@@ -1,21 +1,26 @@
 //! Warns if the keepers of a space cannot give the safety that the user has asked for.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 
 use cs_erasure::AnyCode;
+use cs_store::vault::VaultError;
 
-use crate::space::Space;
+use crate::files::tree::Tree;
+use crate::keepers::Keepers;
+use crate::keepers::sender::code_of_policy;
+use crate::members::Members;
+use crate::replication::Links;
 use crate::space::report::show;
 
-impl Space {
+impl Keepers {
     /// Returns a notice if a policy needs more keepers than the space has.
-    pub(crate) fn too_few_keepers_notice(&self) -> Option<String> {
-        let wanted =
-            self.replica.members.stated_policies().into_values().filter_map(|policy| policy.redundancy);
+    pub(crate) fn too_few_keepers_notice(&self, members: &Members) -> Option<String> {
+        let wanted = members.stated_policies().into_values().filter_map(|policy| policy.redundancy);
         let shards = wanted.map(|wanted| (usize::from(wanted.data) + usize::from(wanted.parity), wanted));
         let (needed, most) = shards.max_by_key(|(needed, _)| *needed)?;
-        let keepers = self.replica.members.all_keepers().len();
-        (keepers < needed && self.keeps.is_none()).then(|| {
+        let keepers = members.all_keepers().len();
+        (keepers < needed && self.terms.is_none()).then(|| {
             format!(
                 "The redundancy {}+{} needs {needed} keepers, and the space has {keepers}. It applies once there \
                  are enough: `cosync invite --keeper`.",
@@ -24,30 +29,43 @@ impl Space {
         })
     }
 
+    /// Says why this keeper could not store the last object that it was sent.
+    pub(crate) fn failure_notice(&self) -> Option<String> {
+        let why = match self.store.failure()? {
+            VaultError::Failed(ErrorKind::NotFound) => "the directory is gone".to_owned(),
+            VaultError::Failed(kind) => kind.to_string(),
+            _ => "the disk is full".to_owned(),
+        };
+        let dir = self.terms.as_ref()?.path().map(|dir| format!(" in {}", dir.display()));
+        Some(format!("It cannot store what it is sent{}: {why}.", dir.unwrap_or_default()))
+    }
+
     /// Returns a notice if the keepers are too full for a file.
-    pub(crate) fn no_room_notice(&self) -> Option<String> {
+    pub(crate) fn no_room_notice(&self, tree: &Tree) -> Option<String> {
         Some(format!(
             "No connected keeper has room for `{}`. Add a keeper, or run `cosync keep` on one again with a \
              larger `--room`. Both begin with `cosync invite --keeper`.",
-            show(self.too_large_for_keepers()?)
+            show(self.uploads.too_large(tree)?)
         ))
     }
 
     /// Returns a notice if one place has more shards than may be lost. The places are known only
     /// while all keepers are connected.
-    pub(crate) fn crowded_place_notice(&self) -> Option<String> {
+    pub(crate) fn crowded_place_notice(&self, members: &Members, links: &Links) -> Option<String> {
         let mut places = BTreeMap::<u64, usize>::new();
-        self.offers().for_each(|(_, offer)| *places.entry(offer.place).or_default() += 1);
+        self.client
+            .roster
+            .trusted_offers(links)
+            .for_each(|(_, offer)| *places.entry(offer.place).or_default() += 1);
         let sizes: Vec<usize> = places.into_values().collect();
-        let (keepers, most) = (self.replica.members.all_keepers().len(), *sizes.iter().max()?);
-        let root = self.replica.members.graph.policy_at(&cs_identity::BlindPath::root()).redundancy;
-        let of_paths =
-            self.replica.members.stated_policies().into_values().filter_map(|policy| policy.redundancy);
+        let (keepers, most) = (members.all_keepers().len(), *sizes.iter().max()?);
+        let root = members.graph.policy_at(&cs_identity::BlindPath::root()).redundancy;
+        let of_paths = members.stated_policies().into_values().filter_map(|policy| policy.redundancy);
         let mut codes = of_paths
             .map(Some)
             .chain([root])
-            .map(|wanted| self.code_of_policy(wanted.map(|it| (it.data, it.parity))));
-        let is_known = sizes.iter().sum::<usize>() == keepers && self.keeps.is_none();
+            .map(|wanted| code_of_policy(members, wanted.map(|it| (it.data, it.parity))));
+        let is_known = sizes.iter().sum::<usize>() == keepers && self.terms.is_none();
         (is_known && most > 1 && codes.any(|code| is_crowded(&sizes, &code))).then(|| {
             format!(
                 "{most} of the {keepers} keepers are in one place. If they are lost together, the others do not \

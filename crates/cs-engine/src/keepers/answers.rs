@@ -5,35 +5,34 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cs_identity::NodeId;
+use cs_folder::ChunkRef;
+use cs_identity::{NodeId, SpaceId};
+use cs_keeper::Segment;
+use cs_proto::wire::FoundChunk;
 use cs_shard::counted_shards;
 
 use crate::context::Context;
-use crate::keepers::Segment;
-use crate::space::Space;
-use cs_folder::ChunkRef;
-use cs_proto::wire::FoundChunk;
 
 /// The key prefix of *sound* segments: those that this device made, or sampled with success. The
 /// space's ID and the segment's name follow.
 const SOUND: &[u8] = b"kept-sound/";
 
 /// A chunk that keepers are asked for, and the answers so far.
-pub(crate) struct Looked {
-    pub(crate) chunk: ChunkRef,
+pub(super) struct Looked {
+    pub(super) chunk: ChunkRef,
     /// The files that contain the chunk, as positions in the batch.
-    pub(crate) files: Vec<usize>,
-    pub(crate) segments: BTreeMap<Segment, Held>,
+    pub(super) files: Vec<usize>,
+    pub(super) segments: BTreeMap<Segment, Held>,
 }
 
 /// The shards of a segment that keepers have.
 #[derive(Default)]
-pub(crate) struct Held {
+pub(super) struct Held {
     /// The shards of each keeper, one bit each.
     shards: BTreeMap<NodeId, u64>,
     enough: u8,
     /// How many shards the complete segment can lose and still be read.
-    pub(crate) survives: Option<u8>,
+    pub(super) survives: Option<u8>,
 }
 
 /// How well keepers protect a chunk. A file has the lowest margin of its chunks.
@@ -46,11 +45,11 @@ pub(crate) struct Margin {
 }
 
 impl Margin {
-    pub(crate) const MAX: Self = Self { spare: u8::MAX, keepers: u8::MAX };
+    pub(super) const MAX: Self = Self { spare: u8::MAX, keepers: u8::MAX };
 }
 
 impl Looked {
-    pub(crate) fn note(&mut self, keeper: NodeId, found: &FoundChunk) {
+    pub(super) fn note(&mut self, keeper: NodeId, found: &FoundChunk) {
         let held = self.segments.entry(found.segment.0).or_default();
         held.shards.insert(keeper, found.shards);
         held.enough = held.enough.max(found.enough);
@@ -59,7 +58,7 @@ impl Looked {
 
     /// Returns the segment that can lose the most shards, and its margin. Considers only segments
     /// that have enough shards and pass `counts`.
-    pub(crate) fn readable(&self, counts: impl Fn(&Segment) -> bool) -> Option<(Margin, Segment)> {
+    pub(super) fn readable(&self, counts: impl Fn(&Segment) -> bool) -> Option<(Margin, Segment)> {
         let margin = |(segment, held): (&Segment, &Held)| {
             let inventories: Vec<u64> = held.shards.values().copied().collect();
             let keepers = counted_shards(&inventories).into_iter().flatten().count() as u8;
@@ -71,27 +70,25 @@ impl Looked {
     }
 }
 
-impl Space {
-    pub(crate) fn sound_key(&self, segment: &[u8]) -> Vec<u8> {
-        [SOUND, self.id.as_bytes(), segment].concat()
-    }
+pub(super) fn sound_key(space: &SpaceId, segment: &[u8]) -> Vec<u8> {
+    [SOUND, space.as_bytes(), segment].concat()
+}
 
-    /// Whether this device has made or sampled a segment.
-    pub(crate) fn is_sound(&self, cx: &Context, segment: &Segment) -> bool {
-        cx.store.local(&self.sound_key(segment)).is_some()
-    }
+/// Whether this device has made or sampled a segment.
+pub(super) fn is_sound(cx: &Context, space: &SpaceId, segment: &Segment) -> bool {
+    cx.store.local(&sound_key(space, segment)).is_some()
+}
 
-    pub(crate) fn note_sound(&self, cx: &mut Context, segment: &Segment) {
-        cx.store.put_local(&self.sound_key(segment), &[]);
-    }
+pub(super) fn note_sound(cx: &mut Context, space: &SpaceId, segment: &Segment) {
+    cx.store.put_local(&sound_key(space, segment), &[]);
+}
 
-    /// Removes the notes about segments that are no longer in use.
-    pub(crate) fn retain_sound(&self, cx: &mut Context, in_use: &[Segment]) {
-        let in_use: BTreeSet<&Segment> = in_use.iter().collect();
-        for (key, _) in cx.store.local_prefix(&self.sound_key(&[])) {
-            if key.last_chunk().is_none_or(|segment: &Segment| !in_use.contains(segment)) {
-                cx.store.remove_local(&key);
-            }
+/// Removes the notes about segments that are no longer in use.
+pub(super) fn retain_sound(cx: &mut Context, space: &SpaceId, in_use: &[Segment]) {
+    let in_use: BTreeSet<&Segment> = in_use.iter().collect();
+    for (key, _) in cx.store.local_prefix(&sound_key(space, &[])) {
+        if key.last_chunk().is_none_or(|segment: &Segment| !in_use.contains(segment)) {
+            cx.store.remove_local(&key);
         }
     }
 }

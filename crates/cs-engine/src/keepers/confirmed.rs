@@ -15,14 +15,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cs_erasure::AnyCode;
-use cs_identity::{NodeId, OpId};
+use cs_identity::{NodeId, OpId, SpaceId};
+use cs_proto::wire::Listed;
 
 use crate::context::{Context, at_the_latest};
-use crate::files::tree::Node;
-use crate::health::healing::{Of, Trouble};
+use crate::keepers::View;
 use crate::keepers::answers::Margin;
-use crate::space::Space;
-use cs_proto::wire::Listed;
+use crate::keepers::client::Client;
 
 /// The key prefix of records, followed by the space's ID and the first 8 bytes of the version's ID.
 const RECORD: &[u8] = b"kept/";
@@ -45,17 +44,17 @@ const DOUBTS: u32 = 8;
 
 /// The records of a space.
 #[derive(Default)]
-pub(crate) struct Confirmed {
+pub(super) struct Confirmed {
     records: BTreeMap<u64, Record>,
     /// How often records have changed since the start.
-    pub(crate) changes: u64,
+    pub(super) changes: u64,
     /// When records with little redundancy are doubted.
-    pub(crate) doubt_at: Option<Duration>,
+    doubt_at: Option<Duration>,
     /// How many times records were doubted since the keepers last changed. The wait doubles each
     /// time.
     doubts: u32,
     /// When such records are doubted because keepers have stored something, and are quiet again.
-    pub(crate) quiet_at: Option<Duration>,
+    quiet_at: Option<Duration>,
 }
 
 /// The answer of the keepers about one version.
@@ -74,30 +73,36 @@ impl Record {
 }
 
 impl Confirmed {
+    pub(super) fn timeout(&self) -> Option<Duration> {
+        self.doubt_at.into_iter().chain(self.quiet_at).min()
+    }
+
+    pub(super) fn record(&self, version: &OpId) -> Option<Record> {
+        self.records.get(&Listed::short(version)).copied()
+    }
+
     /// Whether the keepers must be asked about a version.
-    pub(crate) fn is_open(&self, version: &OpId) -> bool {
+    pub(super) fn is_open(&self, version: &OpId) -> bool {
         self.records.get(&Listed::short(version)).is_none_or(|record| record.is_doubted)
     }
 
-    pub(crate) fn doubt_all(&mut self) {
+    pub(super) fn doubt_all(&mut self) {
         self.records.values_mut().for_each(|record| record.is_doubted = true);
     }
 
     /// Notes that a keeper has stored something, which may be a rebuilt shard.
-    pub(crate) fn keeper_has_more(&mut self, now: Duration) {
+    pub(super) fn keeper_has_more(&mut self, now: Duration) {
         self.quiet_at = Some(now + QUIET_AFTER + QUIET_FOR_RECORD * self.records.len() as u32);
     }
 
-    pub(crate) fn doubt_soon(&mut self, now: Duration) {
+    pub(super) fn doubt_soon(&mut self, now: Duration) {
         let at = now + DOUBT_AFTER;
         at_the_latest(&mut self.doubt_at, at);
         self.doubts = 0;
     }
-}
 
-impl Space {
     /// Loads the records of earlier runs.
-    pub(crate) fn load_confirmed(&mut self, cx: &Context) {
+    pub(super) fn load(&mut self, cx: &Context, space: &SpaceId) {
         let record = |(key, row): (Vec<u8>, Vec<u8>)| {
             let (&spare, rest) = row.split_first()?;
             let (minute, keepers) = rest.split_first_chunk()?;
@@ -110,21 +115,27 @@ impl Space {
             };
             Some((u64::from_le_bytes(*key.last_chunk()?), record))
         };
-        let rows = cx.store.local_prefix(&[RECORD, self.id.as_bytes()].concat());
-        self.keepers.confirmed.records = rows.into_iter().filter_map(record).collect();
+        let rows = cx.store.local_prefix(&[RECORD, space.as_bytes()].concat());
+        self.records = rows.into_iter().filter_map(record).collect();
     }
 
     /// Takes the answer of the keepers about a version. `margin` is `None` if they lack a chunk.
-    pub(crate) fn note_answer(&mut self, cx: &mut Context, version: &OpId, margin: Option<Margin>) {
-        let key = self.record_key(Listed::short(version));
-        self.keepers.confirmed.changes += 1;
-        let records = &mut self.keepers.confirmed.records;
+    pub(super) fn note_answer(
+        &mut self,
+        cx: &mut Context,
+        space: &SpaceId,
+        version: &OpId,
+        margin: Option<Margin>,
+    ) {
+        let key = record_key(space, Listed::short(version));
+        self.changes += 1;
+        let records = &mut self.records;
         if let Some(margin) = margin {
             let unix_s = u32::try_from(cx.unix_ms() / 1000).unwrap_or(u32::MAX);
             let (record, minute) = (Record { margin, unix_s, is_doubted: false }, unix_s / 60);
             if records.insert(Listed::short(version), record).is_none() {
                 // A keeper that missed its shard gets it from the others later.
-                self.keepers.confirmed.doubt_at.get_or_insert(cx.now + DOUBT_AFTER);
+                self.doubt_at.get_or_insert(cx.now + DOUBT_AFTER);
             }
             cx.store
                 .put_local(&key, &[&[margin.spare][..], &minute.to_le_bytes(), &[margin.keepers]].concat());
@@ -133,79 +144,27 @@ impl Space {
         }
     }
 
-    fn record_key(&self, version: u64) -> Vec<u8> {
-        [RECORD, self.id.as_bytes(), &version.to_le_bytes()].concat()
-    }
-
-    /// Forgets all records if an offer shows a loss or a restored backup. An *offer* is a keeper's
-    /// report of its room and losses. The keeper sends a new offer, with a higher number, after it
-    /// has stored something. So a repeated number shows a restored backup.
-    pub(crate) fn heed_offer(&mut self, cx: &mut Context, keeper: &NodeId, losses: u64, number: Option<u64>) {
-        let key = [RELIED_ON, self.id.as_bytes(), keeper.as_bytes()].concat();
-        let row = cx.store.local(&key).unwrap_or_default();
-        if let [known_losses, last] = row.as_chunks::<8>().0 {
-            let is_restored = number.is_some_and(|number| number <= u64::from_le_bytes(*last));
-            if is_restored || losses != u64::from_le_bytes(*known_losses) {
-                self.forget_confirmed(cx);
-            }
-        }
-        cx.store.put_local(&key, &[losses, number.unwrap_or(0)].map(u64::to_le_bytes).concat());
-    }
-
-    /// Forgets all records if they rely on a keeper that was revoked.
-    pub(crate) fn heed_revoked_keepers(&mut self, cx: &mut Context) {
-        self.rely_only_on(cx, &self.replica.members.all_keepers());
-    }
-
-    /// Forgets all records if they rely on a keeper that stays away. If no keeper is connected,
-    /// this device may be the one that is away.
-    pub(crate) fn heed_lost_keepers(&mut self, cx: &mut Context) {
-        let connected = self.trusted_keepers();
-        if !connected.is_empty() {
-            self.rely_only_on(cx, &[connected, self.expected_back(cx)].concat());
-        }
-    }
-
-    fn rely_only_on(&mut self, cx: &mut Context, keepers: &[NodeId]) {
-        for (key, _) in cx.store.local_prefix(&[RELIED_ON, self.id.as_bytes()].concat()) {
-            if !keepers.iter().any(|keeper| key.ends_with(keeper.as_bytes())) {
-                self.forget_confirmed(cx);
-                cx.store.remove_local(&key);
-            }
-        }
-    }
-
-    /// Forgets all records, and asks the keepers again.
-    pub(crate) fn forget_confirmed(&mut self, cx: &mut Context) {
-        if !self.replica.members.all_keepers().is_empty() {
-            cx.trouble(Trouble::Copies, Of::Space(self.id));
-        }
-        self.keepers.storing.sweep = None;
-        self.look_for_all(cx.now);
-        self.forget_doubted(cx);
-        self.keepers.confirmed.doubt_soon(cx.now);
-    }
-
     /// Removes the records that the keepers have not confirmed again.
-    pub(crate) fn forget_doubted(&mut self, cx: &mut Context) {
-        let records = std::mem::take(&mut self.keepers.confirmed.records).into_iter();
+    pub(super) fn forget_doubted(&mut self, cx: &mut Context, space: &SpaceId) {
+        let records = std::mem::take(&mut self.records).into_iter();
         let (doubted, others): (BTreeMap<_, _>, _) = records.partition(|(_, record)| record.is_doubted);
-        self.keepers.confirmed.records = others;
-        self.keepers.confirmed.changes += 1;
-        doubted.into_keys().for_each(|version| cx.store.remove_local(&self.record_key(version)));
+        self.records = others;
+        self.changes += 1;
+        doubted.into_keys().for_each(|version| cx.store.remove_local(&record_key(space, version)));
     }
 
     /// Asks the keepers again about versions that have less redundancy than these keepers allow.
     /// That is done after keepers have stored something, and at growing intervals while there are
-    /// such versions.
-    pub(crate) fn on_confirmed_timeout(&mut self, cx: &Context) {
-        let Confirmed { doubt_at, quiet_at, .. } = &mut self.keepers.confirmed;
+    /// such versions. Returns whether a search is needed.
+    pub(super) fn on_timeout(&mut self, cx: &Context, view: &View<'_>, client: &Client) -> bool {
+        let Self { doubt_at, quiet_at, .. } = self;
         let [is_due, is_quiet] = [doubt_at, quiet_at].map(|at| at.take_if(|at| *at <= cx.now).is_some());
         if !is_due && !is_quiet {
-            return;
+            return false;
         }
-        let (possible, are_all_here) = (self.possible_spare(), self.expected_back(cx).is_empty());
-        let Confirmed { records, doubt_at, doubts, .. } = &mut self.keepers.confirmed;
+        let (possible, are_all_here) =
+            (possible_spare(view), client.roster.expected_back(view, cx.unix_ms()).is_empty());
+        let Self { records, doubt_at, doubts, .. } = self;
         *doubts += u32::from(is_due);
         let mut has_weak = false;
         for record in records.values_mut().filter(|record| usize::from(record.margin.spare) < possible) {
@@ -216,21 +175,42 @@ impl Space {
         if is_due && has_weak {
             *doubt_at = (*doubts <= DOUBTS).then(|| cx.now + DOUBT_AFTER * (1 << *doubts));
         }
-        if is_due || has_weak {
-            self.store_soon(cx.now);
-        }
-    }
-
-    /// Returns how many keepers may fail without a loss, with the default code.
-    fn possible_spare(&self) -> usize {
-        let keepers = self.replica.members.all_keepers().len();
-        AnyCode::for_nodes(keepers).losses_survived().min(keepers.saturating_sub(1))
+        is_due || has_weak
     }
 }
 
-impl super::Keepers {
-    /// Returns the record of a file's newest content. `None` if keepers may not have all of it.
-    pub(crate) fn confirmation(&self, node: &Node) -> Option<Record> {
-        self.confirmed.records.get(&Listed::short(&node.winner()?.id)).copied()
-    }
+/// Notes an offer, and returns whether it shows a loss or a restored backup. An *offer* is a
+/// keeper's report of its room and losses. The keeper sends a new offer, with a higher number,
+/// after it has stored something. So a repeated number shows a restored backup.
+pub(super) fn note_offer(
+    cx: &mut Context,
+    space: &SpaceId,
+    keeper: &NodeId,
+    losses: u64,
+    number: Option<u64>,
+) -> bool {
+    let key = [RELIED_ON, space.as_bytes(), keeper.as_bytes()].concat();
+    let row = cx.store.local(&key).unwrap_or_default();
+    cx.store.put_local(&key, &[losses, number.unwrap_or(0)].map(u64::to_le_bytes).concat());
+    let [known_losses, last] = row.as_chunks::<8>().0 else { return false };
+    let is_restored = number.is_some_and(|number| number <= u64::from_le_bytes(*last));
+    is_restored || losses != u64::from_le_bytes(*known_losses)
+}
+
+/// Stops relying on all keepers but these. Returns whether the records relied on another one.
+pub(super) fn rely_only_on(cx: &mut Context, space: &SpaceId, keepers: &[NodeId]) -> bool {
+    let mut others = cx.store.local_prefix(&[RELIED_ON, space.as_bytes()].concat());
+    others.retain(|(key, _)| !keepers.iter().any(|keeper| key.ends_with(keeper.as_bytes())));
+    others.iter().for_each(|(key, _)| cx.store.remove_local(key));
+    !others.is_empty()
+}
+
+/// Returns how many keepers may fail without a loss, with the default code.
+fn possible_spare(view: &View<'_>) -> usize {
+    let keepers = view.replica.members.all_keepers().len();
+    AnyCode::for_nodes(keepers).losses_survived().min(keepers.saturating_sub(1))
+}
+
+fn record_key(space: &SpaceId, version: u64) -> Vec<u8> {
+    [RECORD, space.as_bytes(), &version.to_le_bytes()].concat()
 }

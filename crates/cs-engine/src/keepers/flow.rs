@@ -16,7 +16,7 @@ const MEMORY: Duration = Duration::from_secs(2);
 
 /// The reads from one keeper.
 #[derive(Default)]
-pub(crate) struct Flow {
+pub(super) struct Flow {
     /// The length of each open read, by the number of its question.
     open: BTreeMap<u32, u32>,
     owed: u64,
@@ -28,15 +28,15 @@ pub(crate) struct Flow {
 }
 
 /// What a keeper can do now.
-pub(crate) struct Speed {
+pub(super) struct Speed {
     /// The time that [`LEAST_WINDOW`] bytes take. Zero for a keeper that was never asked.
-    pub(crate) pace: Duration,
+    pub(super) pace: Duration,
     /// Whether it may be asked for more.
-    pub(crate) has_room: bool,
+    pub(super) has_room: bool,
 }
 
 impl Flow {
-    pub(crate) fn asked(&mut self, now: Duration, number: u32, length: u32) {
+    pub(super) fn asked(&mut self, now: Duration, number: u32, length: u32) {
         if self.open.is_empty() {
             self.since = now;
         }
@@ -45,7 +45,7 @@ impl Flow {
     }
 
     /// Takes an answer with this many bytes.
-    pub(crate) fn answered(&mut self, now: Duration, number: u32, bytes: usize) {
+    pub(super) fn answered(&mut self, now: Duration, number: u32, bytes: usize) {
         let Some(length) = self.open.remove(&number) else { return };
         self.owed -= u64::from(length);
         if self.took > MEMORY {
@@ -56,11 +56,11 @@ impl Flow {
     }
 
     /// Returns how long this device has waited for the next answer.
-    pub(crate) fn silence(&self, now: Duration) -> Duration {
+    pub(super) fn silence(&self, now: Duration) -> Duration {
         if self.open.is_empty() { Duration::ZERO } else { now - self.since }
     }
 
-    pub(crate) fn speed(&self, now: Duration) -> Speed {
+    pub(super) fn speed(&self, now: Duration) -> Speed {
         let time = self.took + self.silence(now);
         let time_of = |bytes: u64| time.mul_f64(bytes as f64 / self.received.max(LEAST_WINDOW) as f64);
         let has_room =

@@ -10,238 +10,100 @@
 //! *info* lists the chunks and the hashes of the shards ([`cs_store::segment`]). Each keeper stores
 //! infos and some shards in its *vault* ([`cs_store::vault`]).
 //!
-//! | Module | Runs on | What it does |
-//! |---|---|---|
-//! | `shelf` | the keeper | checks and stores objects, and answers the questions of members |
-//! | `inventory` | the keeper | lists its shards, and which segment has which chunk |
-//! | `serving` | the keeper | reads objects for members in turn, and refuses them if it is busy |
-//! | `mending` | the keeper | asks other keepers for their shards, and plans repairs |
-//! | `census` | the keeper | decides which keeper counts for which shard |
-//! | `rebuilding` | the keeper | computes one lost shard, and sends it to its new keeper |
-//! | `scrubbing` | the keeper | reads its objects: slowly all the time, and quickly after one was damaged |
-//! | `renewal` | a device | reports weekly what is in use, so that keepers can remove the rest |
-//! | `packing` | a device | finds what is in use, and packs half-empty segments again |
-//! | `clearing` | a device | removes the chunks of a purged path from keepers |
-//! | `storing` | a device | finds the contents that keepers lack |
-//! | `answers` | a device | chooses the segment that it relies on for a chunk |
-//! | `sending` | a device | packs chunks into segments, and sends their shards |
-//! | `confirmed` | a device | knows which versions the keepers have confirmed |
-//! | `reading` | a device | fetches chunks from keepers |
-//! | `sources` | a device | chooses the shards to read, and computes missing bytes from others |
-//! | `flow` | a device | measures how fast a keeper sends |
-//! | `report` | a device | finds what would be lost with this device |
-//! | `advice` | a device | warns if there are too few keepers, or too many in one place |
-//! | `auditing` | both | checks that keepers have what they claim, and distrusts those that do not |
-//! | `questions` | both | matches answers with questions, and disconnects silent keepers |
+//! The keeper's own role and the audits are in [`cs_keeper`]. This module runs them, and has the
+//! jobs of a device:
+//!
+//! | Module | What it does |
+//! |---|---|
+//! | `dispatch` | gives each input to its job |
+//! | `client` | sends the questions of all jobs, and passes results between them |
+//! | `view` | has what the jobs read of the space |
+//! | `terms` | makes this machine a keeper |
+//! | `uploads` | finds the contents that keepers lack |
+//! | `answers` | chooses the segment that this device relies on for a chunk |
+//! | `sender` | packs chunks into segments, and sends their shards |
+//! | `confirmed` | knows which versions the keepers have confirmed |
+//! | `sweep` | finds what is in use, and packs half-empty segments again |
+//! | `renewal` | reports weekly what is in use, so that keepers can remove the rest |
+//! | `clearing` | removes the chunks of a purged path from keepers |
+//! | `downloads` | fetches chunks from keepers |
+//! | `sources` | chooses the shards to read, and computes missing bytes from others |
+//! | `flow` | measures how fast a keeper sends |
+//! | `advice` | warns if there are too few keepers, or too many in one place |
 
 mod advice;
 mod answers;
-mod auditing;
-mod census;
 mod clearing;
+mod client;
 mod confirmed;
+mod dispatch;
+mod downloads;
 mod flow;
-mod inventory;
-mod mending;
-mod packing;
-mod questions;
-mod reading;
-mod rebuilding;
 mod renewal;
-mod report;
-mod scrubbing;
-mod sending;
-mod serving;
-mod shelf;
+mod sender;
 mod sources;
-mod storing;
+mod sweep;
+mod terms;
+mod uploads;
+mod view;
 
-use std::cell::Cell;
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cs_erasure::{AnyCode, Repair};
-use cs_identity::{NodeId, Rights, Signed, SpaceId};
-use cs_shard::{Config, Member, PartitionMap, Subnet, Weight, Zone};
-use cs_store::segment::{Coding, Piece, SegmentInfo, object_name};
-use cs_store::vault::{Vault, VaultError};
-use cs_store::{Disk, vault};
-use cs_transport::wire::Lane;
-use minicbor::{Decode, Encode};
+use cs_folder::ChunkId;
+use cs_identity::{NodeId, OpId, SpaceId};
+use cs_keeper::{Offer, ShardStore};
 
-pub(crate) use reading::KEEPERS;
-pub(crate) use shelf::Shelf;
+pub(crate) use clearing::{Chunks, chunks_to_purge, clearing_state};
+pub(crate) use confirmed::Record;
+pub(crate) use cs_keeper::is_keeper;
+pub(crate) use downloads::KEEPERS;
+pub(crate) use terms::{KeeperTerms, OpenVault};
+pub(crate) use view::{MOST_PATIENCE_MS, View};
 
 use crate::context::Context;
-use crate::fault::Fault;
+use crate::files::tree::Node;
 use crate::replica::Replica;
 use crate::replication::Links;
-use crate::space::Space;
-use auditing::Auditing;
 use clearing::Clearing;
-use confirmed::Confirmed;
-use cs_proto::wire::{Keeping, MAX_PART, Message};
-use mending::Mending;
-use questions::{Question, Questions};
-use reading::Reading;
-use scrubbing::Scrubbing;
-use sending::Sending;
-use serving::Serving;
-use storing::Storing;
+use client::Client;
+use downloads::Downloads;
+use renewal::Renewal;
+use uploads::Uploads;
 
-/// How long a device that has just reached a keeper waits for the other keepers, before it sends
-/// content.
-const OTHERS_LIMIT: Duration = Duration::from_secs(5);
-
-/// A keeper counts as lost after twice its usual absence, but within these limits.
-const LEAST_PATIENCE_MS: u64 = 60 * 60 * 1000;
-pub(crate) const MOST_PATIENCE_MS: u64 = 7 * 24 * 60 * 60 * 1000;
-
-/// What a keeper offers to a space.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Keeps {
-    /// The bytes that the space may take.
-    #[n(0)]
-    pub(crate) room: u64,
-    /// The bytes of the directory's path. Empty for the default place in the state directory.
-    #[n(1)]
-    #[cbor(with = "minicbor::bytes")]
-    pub(crate) dir: Vec<u8>,
-    /// The user's name for the place where the device is, such as "home". Others only get a hash of
-    /// it.
-    #[n(2)]
-    pub(crate) place: String,
-}
-
-impl Keeps {
-    pub(crate) fn path(&self) -> Option<PathBuf> {
-        (!self.dir.is_empty()).then(|| PathBuf::from(String::from_utf8_lossy(&self.dir).into_owned()))
-    }
-}
-
-/// A vault on a disk of any type.
-pub(crate) trait AnyVault: Send {
-    fn put(&mut self, name: &[u8; 32], parts: &[&[u8]]) -> Result<(), VaultError>;
-    fn get(&self, name: &[u8; 32]) -> Result<Option<Vec<u8>>, VaultError>;
-    fn read(&self, name: &[u8; 32], offset: u32, length: u32) -> Result<Option<Vec<u8>>, VaultError>;
-    fn remove(&mut self, name: &[u8; 32]) -> Result<bool, VaultError>;
-    fn room(&self) -> u64;
-    fn used(&self) -> u64;
-}
-
-impl<D: Disk> AnyVault for Vault<D> {
-    fn put(&mut self, name: &[u8; 32], parts: &[&[u8]]) -> Result<(), VaultError> {
-        Self::put_parts(self, name, parts)
-    }
-
-    fn get(&self, name: &[u8; 32]) -> Result<Option<Vec<u8>>, VaultError> {
-        Self::get(self, name)
-    }
-
-    fn read(&self, name: &[u8; 32], offset: u32, length: u32) -> Result<Option<Vec<u8>>, VaultError> {
-        Self::read(self, name, offset, length)
-    }
-
-    fn remove(&mut self, name: &[u8; 32]) -> Result<bool, VaultError> {
-        Self::remove(self, name)
-    }
-
-    fn room(&self) -> u64 {
-        Self::room(self)
-    }
-
-    fn used(&self) -> u64 {
-        Self::used(self)
-    }
-}
-
-/// Opens the vault of a space with this many bytes of room. A path of `None` means the default
-/// directory of the space.
-pub(crate) type OpenVault =
-    Box<dyn FnMut(&SpaceId, Option<&Path>, u64) -> Result<Box<dyn AnyVault>, vault::VaultError> + Send>;
-
-/// The state of a connected keeper, as it reports it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Offer {
-    room: u64,
-    free: u64,
-    place: u64,
-    losses: u64,
-}
-
-/// The name of a segment. It equals the name of its first shard.
-type Segment = [u8; 32];
-
-/// Returns the name of a segment's info.
-fn info_name(segment: &Segment) -> [u8; 32] {
-    shard_name(segment, usize::from(u8::MAX))
-}
-
-/// Returns the numbers of the shards in a set, which has one bit for each.
-fn shards_in(set: u64) -> impl Iterator<Item = usize> {
-    (0..64).filter(move |shard| set & 1 << shard != 0)
-}
-
-fn shard_name(segment: &Segment, shard: usize) -> [u8; 32] {
-    let mut name = *segment;
-    name[31] = shard as u8;
-    name
-}
-
-/// Returns the segment that a key of a list in the store names.
-fn listed_segment(list: &[u8], key: &[u8]) -> Option<Segment> {
-    Segment::try_from([key.get(list.len()..)?.get(..31)?, &[0]].concat()).ok()
-}
-
-/// Returns up to `most` segments of a list in the store, from `start` on. After the end of the list
-/// comes its beginning.
-fn segments_from(cx: &Context, list: &[u8], start: &Segment, most: usize) -> Vec<Segment> {
-    let from = [list, start].concat();
-    let earlier = cx.store.local_page(list, list, most).into_iter().filter(|(key, _)| *key < from);
-    let rows = cx.store.local_page(list, &from, most).into_iter().chain(earlier).take(most);
-    rows.filter_map(|(key, _)| listed_segment(list, &key)).collect()
-}
-
-/// Returns the info that a keeper has sent, if it is the info of this segment.
-fn info_of(segment: &Segment, bytes: Option<Vec<u8>>) -> Option<SegmentInfo> {
-    let info = Signed::<SegmentInfo>::from_bytes(&bytes?).ok()?;
-    (object_name(&info.id(), None) == info_name(segment)).then(|| info.into_value())
-}
-
-/// Whether an info proves that these are the bytes of a piece, which consists of whole blocks.
-fn proves(info: &SegmentInfo, piece: Piece, bytes: &[u8]) -> bool {
-    bytes.len() == piece.length as usize && info.is_intact(piece.shard, piece.offset, bytes)
-}
-
-/// A member's knowledge of the keepers of a space, and its work with them.
+/// A member's knowledge of the keepers of a space, and its work with them. After each call that
+/// takes a [`View`], the caller must call [`Keepers::finish`].
 #[derive(Default)]
 pub(crate) struct Keepers {
-    offers: BTreeMap<NodeId, Offer>,
-    questions: Questions,
-    pub(crate) confirmed: Confirmed,
-    sending: Sending,
-    /// The last result of [`Space::risk`].
-    risk: Cell<Option<(report::State, report::Risk)>>,
-    /// When this device next checks whether a keeper is lost, or a renewal is due.
-    renew_at: Option<Duration>,
-    pub(crate) storing: Storing,
-    reading: Reading,
-    auditing: Auditing,
-    serving: Serving,
-    mending: Mending,
-    scrubbing: Scrubbing,
+    client: Client,
+    uploads: Uploads,
+    downloads: Downloads,
+    renewal: Renewal,
     clearing: Clearing,
+    /// What this machine offers if it stores the space for others.
+    terms: Option<KeeperTerms>,
+    store: ShardStore,
+}
+
+/// What the space must do for the work with keepers.
+pub(crate) enum Action {
+    /// Read a chunk from the folder, and give it to [`Keepers::take_own_chunk`].
+    ReadChunk(ChunkId),
+    /// Take a fetched chunk. `None` means that the connected keepers do not have it.
+    Deliver { chunk: ChunkId, data: Option<Vec<u8>> },
+    /// Ask again for chunks that nobody had. A keeper may have them now.
+    FetchAgain,
 }
 
 impl Keepers {
+    /// Loads the confirmations and the distrusted keepers of earlier runs.
+    pub(crate) fn load(&mut self, cx: &Context, replica: &Replica) {
+        self.uploads.confirmed.load(cx, &replica.id);
+        self.client.roster.load(&cx.store, &replica.id, replica.members.all_keepers());
+    }
+
     /// Returns the connected members that store the space, and whose vault is open.
     pub(crate) fn connected(&self, links: &Links) -> Vec<NodeId> {
-        self.offers
-            .keys()
-            .copied()
-            .filter(|peer| links.get(peer).is_some_and(|link| is_keeper(link.rights)))
-            .collect()
+        self.client.roster.connected(links)
     }
 
     /// Returns [`KEEPERS`] if a keeper is connected.
@@ -249,223 +111,77 @@ impl Keepers {
         (!self.connected(links).is_empty() && replica.keys.storage().is_some()).then_some(*KEEPERS)
     }
 
-    pub(crate) fn timeout(&self) -> Option<Duration> {
-        let Self { questions, storing, sending, reading, auditing, mending, scrubbing, .. } = self;
-        let waits = [
-            questions.timeout(),
-            storing.timeout(),
-            sending.timeout(),
-            reading.timeout(),
-            auditing.timeout(),
-            mending.timeout(),
-            scrubbing.timeout(),
-        ];
-        let Confirmed { doubt_at, quiet_at, .. } = self.confirmed;
-        let plans = [doubt_at, quiet_at, self.renew_at, self.clearing.at, self.serving.at];
-        waits.into_iter().chain(plans).flatten().min()
-    }
-}
-
-impl Space {
-    /// Runs the due timers of both roles: a device that uses keepers, and a keeper.
-    pub(crate) fn on_keepers_timeout(&mut self, cx: &mut Context) {
-        self.on_questions_timeout(cx);
-        self.on_confirmed_timeout(cx);
-        self.on_renewal_timeout(cx);
-        self.store_more(cx);
-        self.on_reading_timeout(cx);
-        self.on_shelf_timeout(cx);
-        self.on_serving_timeout(cx);
-        self.on_auditing_timeout(cx);
-        self.on_mending_timeout(cx);
-        self.check_witness(cx);
-        self.on_scrubbing_timeout(cx);
+    /// Whether a keeper has failed audits, so that its shards do not count.
+    pub(crate) fn distrusts(&self, keeper: &NodeId) -> bool {
+        self.client.roster.distrusts(keeper)
     }
 
-    fn is_linked_keeper(&self, peer: &NodeId) -> bool {
-        self.links.get(peer).is_some_and(|link| is_keeper(link.rights))
+    pub(crate) fn offer_of(&self, keeper: &NodeId) -> Option<&Offer> {
+        self.client.roster.offers().get(keeper)
     }
 
-    /// Returns the offers of the connected keepers that this member trusts.
-    fn offers(&self) -> impl Iterator<Item = (NodeId, Offer)> {
-        let offers = self.keepers.offers.iter().map(|(peer, offer)| (*peer, *offer));
-        offers.filter(|(peer, _)| self.is_linked_keeper(peer) && !self.keepers.distrusts(peer))
+    /// Returns what this machine stores for others.
+    pub(crate) fn store(&self) -> &ShardStore {
+        &self.store
     }
 
-    /// Returns the same, and the offer of this member if it is a keeper.
-    fn offers_with_own(&self) -> impl Iterator<Item = (NodeId, Offer)> {
-        self.offers().chain(self.shelf.as_ref().map(|shelf| (self.replica.members.me, shelf.own_offer())))
+    /// Returns the record of a file's newest content. `None` if keepers may not have all of it.
+    pub(crate) fn confirmation(&self, node: &Node) -> Option<Record> {
+        self.uploads.confirmed.record(&node.winner()?.id)
     }
 
-    /// Returns the connected keepers whose shards count.
-    fn trusted_keepers(&self) -> Vec<NodeId> {
-        self.offers().map(|(peer, _)| peer).collect()
+    /// Whether keepers have confirmed a version since it was last doubted.
+    pub(crate) fn is_confirmed(&self, version: &OpId) -> bool {
+        !self.uploads.confirmed.is_open(version)
     }
 
-    /// Returns the keepers that are away and expected back.
-    fn expected_back(&self, cx: &Context) -> Vec<NodeId> {
-        let away = self
-            .replica
-            .members
-            .all_keepers()
-            .into_iter()
-            .filter(|id| *id != cx.me && !self.links.contains_key(id));
-        let is_expected = |id: &NodeId| {
-            self.seen.of(id).is_some_and(|seen| {
-                let usual = seen.usual_absence_ms();
-                let patience = usual.saturating_mul(2).clamp(LEAST_PATIENCE_MS, MOST_PATIENCE_MS);
-                cx.unix_ms().saturating_sub(seen.unix_ms) < patience
-            })
-        };
-        away.filter(|id| is_expected(id) && !self.keepers.distrusts(id)).collect()
+    /// Returns how often confirmations have changed since the start.
+    pub(crate) fn confirmation_changes(&self) -> u64 {
+        self.uploads.confirmed.changes
     }
 
-    fn say_keeping(&self, cx: &mut Context, peer: NodeId, lane: Lane, what: Keeping) {
-        self.links.send(cx, peer, lane, &Message::Keeping { space: self.id.into(), what });
+    /// Whether the keepers have answered about all files of the last search.
+    pub(crate) fn is_search_over(&self) -> bool {
+        self.uploads.is_search_over()
     }
 
-    pub(crate) fn on_keeping(&mut self, cx: &mut Context, peer: NodeId, what: Keeping) -> Result<(), Fault> {
-        match what {
-            Keeping::Offer { room, free, place, losses, number } => {
-                self.on_offer(cx, peer, Offer { room, free, place, losses }, number);
-            }
-            Keeping::Found { number, chunks } => self.on_keeper_answer(cx, peer, number, &chunks, None),
-            Keeping::Part { number, data, is_busy } => {
-                self.keepers.reading.note_part(cx.now, peer, number, data.as_ref().map_or(0, |it| it.len()));
-                match is_busy {
-                    Some(true) => self.on_keeper_busy(cx, peer, number),
-                    _ => self.on_keeper_answer(cx, peer, number, &[], data.map(Vec::from)),
-                }
-                self.read_more(cx);
-            }
-            Keeping::Stored { object, outcome } if self.shelf.is_some() => {
-                self.rebuilt_is_stored(cx, peer, object.0, outcome);
-            }
-            Keeping::Stored { object, outcome } => self.on_stored(cx, peer, object.0, outcome),
-            Keeping::Find { .. }
-            | Keeping::Read { .. }
-            | Keeping::Store { .. }
-            | Keeping::Renew { .. }
-            | Keeping::Purge { .. } => {
-                return self.serve_member(cx, peer, what);
-            }
-        }
-        Ok(())
+    /// Plans a search after a change. There may be contents that keepers lack.
+    pub(crate) fn store_soon(&mut self, now: Duration) {
+        self.uploads.store_soon(now, &self.client);
     }
 
-    fn on_offer(&mut self, cx: &mut Context, peer: NodeId, offer: Offer, number: Option<u64>) {
-        if !self.is_linked_keeper(&peer) {
-            return;
-        }
-        let before = self.keepers.offers.insert(peer, offer);
-        if before.is_none() {
-            self.keepers.auditing.keeper_connected(cx.now, peer);
-        }
-        // A keeper also sends an offer after each new segment. That is no reason to compare them all.
-        if before.is_none_or(|before| offer.losses != before.losses || offer.free > before.free) {
-            self.keepers.mending.avoided.remove(&peer);
-            self.compare_soon(cx.now);
-        }
-        if self.keeps.is_some() {
-            return;
-        }
-        if before.is_some_and(|before| offer.free < before.free) {
-            self.keepers.confirmed.keeper_has_more(cx.now);
-        }
-        if before.is_none() {
-            // A sample may have failed only because this keeper was away.
-            self.keepers.storing.unsound.clear();
-            let are_all_here = self.keepers.offers.len() >= self.replica.members.all_keepers().len();
-            self.keepers.storing.rest(if are_all_here { cx.now } else { cx.now + OTHERS_LIMIT });
-            self.keepers.confirmed.doubt_soon(cx.now);
-            self.renew_later(cx.now);
-        }
-        self.heed_offer(cx, &peer, offer.losses, number);
-        // The keeper may have chunks that no connected device had.
-        self.fetch_again(cx);
-        self.store_soon(cx.now);
-        self.keepers.clearing.at.get_or_insert(cx.now);
+    /// Asks the keepers about all files again, without a delay.
+    pub(crate) fn confirm_again(&mut self, cx: &mut Context, view: &View<'_>) {
+        self.uploads.confirm_again(cx, view, &mut self.client);
     }
 
-    /// Handles the end of a connection with a member, which may be a keeper.
-    pub(crate) fn keeper_gone(&mut self, cx: &mut Context, peer: NodeId) {
-        if let Some(shelf) = &mut self.shelf {
-            shelf.peer_gone(&peer);
-        }
-        self.keepers.serving.peer_gone(&peer);
-        if self.keepers.offers.remove(&peer).is_none() {
-            return;
-        }
-        // Without this keeper, a sweep would miss segments.
-        self.keepers.storing.sweep = None;
-        self.keepers.auditing.keeper_gone(&peer);
-        self.forget_holder(&peer);
-        self.end_questions(cx, peer);
-        self.read_more(cx);
-        self.stop_sending_to(cx, &peer);
-        if self.keepers.mending.job().is_some_and(|job| job.to == peer) {
-            self.fail_repair(cx, None);
-        }
-        self.compare_soon(cx.now);
+    /// Makes a renewal due now, so that stored content gets the redundancy of a new policy.
+    pub(crate) fn renew_now(&mut self, cx: &mut Context, space: &SpaceId) {
+        self.renewal.renew_now(cx, space);
     }
 
-    /// Returns which keeper should get which missing shard of a segment. It chooses among the
-    /// trusted keepers, and this device if it is one. `held` lists the keepers that have each
-    /// shard.
-    fn places(
-        &self,
-        info: &SegmentInfo,
-        segment: &Segment,
-        held: &[Vec<NodeId>],
-        may_take: impl Fn(&NodeId) -> bool,
-    ) -> Vec<(usize, NodeId)> {
-        let offers: BTreeMap<NodeId, Offer> = self.offers_with_own().collect();
-        let member = |(id, offer): (&NodeId, &Offer)| {
-            // The weight is the room in GB, within the range of weights.
-            let hundredths = (offer.room / 1_000_000_000).clamp(1, 10_000) as u16;
-            let weight = Weight::from_hundredths(hundredths).unwrap_or_default();
-            Member { id: *id, weight, zone: Zone(offer.place), subnet: Subnet::default() }
-        };
-        let members: Vec<Member> = offers.iter().map(member).collect();
-        let config =
-            Config { partitions: 256, replicas: info.coding.total().min(16) as u8, ..Config::default() };
-        let Ok(map) = PartitionMap::new(config, &members) else { return Vec::new() };
-        let needed = u64::from(info.shard_length());
-        map.place_shards(segment, held, |id| may_take(id) && offers[id].free > needed)
+    /// Begins to remove the chunks of a purged path from keepers.
+    pub(crate) fn clear(&mut self, cx: &mut Context, view: &View<'_>, order: OpId, chunks: Chunks) {
+        self.clearing.begin(cx, view, &mut self.client, order, chunks);
     }
 
-    /// Sends an object to a keeper, in parts of [`MAX_PART`] bytes.
-    fn send_object(&self, cx: &mut Context, keeper: NodeId, lane: Lane, object: [u8; 32], bytes: &[u8]) {
-        for (part, data) in bytes.chunks(MAX_PART).enumerate() {
-            let what = Keeping::Store {
-                object: object.into(),
-                offset: (part * MAX_PART) as u32,
-                length: bytes.len() as u32,
-                data: data.to_vec().into(),
-            };
-            self.say_keeping(cx, keeper, lane, what);
+    pub(crate) fn is_clearing_due(&self, now: Duration) -> bool {
+        self.clearing.at.is_some_and(|at| at <= now)
+    }
+
+    /// Asks the keepers that have not yet carried out these purge orders of this device.
+    pub(crate) fn continue_clearing(&mut self, cx: &mut Context, view: &View<'_>, orders: &[OpId]) {
+        self.clearing.ask(cx, view, &mut self.client, orders, self.uploads.sweep.is_some());
+    }
+
+    /// Forgets all confirmations if they rely on a keeper that was revoked.
+    pub(crate) fn heed_revoked(&mut self, cx: &mut Context, replica: &Replica) {
+        self.rely_only_on(cx, replica, &replica.members.all_keepers());
+    }
+
+    fn rely_only_on(&mut self, cx: &mut Context, replica: &Replica, keepers: &[NodeId]) {
+        if confirmed::rely_only_on(cx, &replica.id, keepers) {
+            self.uploads.forget_confirmed(cx, replica, &mut self.client);
         }
     }
-}
-
-/// Returns the longest time that an upload may take. It assumes 64 kbit/s, which is a quarter of the
-/// lowest rate limit.
-fn time_to_send(bytes: usize) -> Duration {
-    Duration::from_secs(bytes as u64 / 8_000)
-}
-
-/// Returns the erasure code that an info names. `None` for a code that cs-erasure does not know.
-fn code_of(coding: Coding) -> Option<AnyCode> {
-    AnyCode::new(coding.data(), coding.locals(), coding.globals()).ok()
-}
-
-/// Plans to compute a shard from some of `others`, the best first. Any k shards of a plain code will
-/// do. A local code finds the fewest by itself.
-fn repair_from(coding: Coding, others: &[usize], shard: usize) -> Option<Repair> {
-    let others = if coding.locals() == 0 { others.get(..coding.data())? } else { others };
-    code_of(coding)?.repair(others, &[shard]).ok()
-}
-
-pub(crate) fn is_keeper(rights: Rights) -> bool {
-    rights.contains(Rights::RELAY) && !rights.contains(Rights::READ)
 }

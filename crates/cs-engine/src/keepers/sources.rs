@@ -7,35 +7,34 @@ use std::ops::Range;
 
 use cs_erasure::Repair;
 use cs_identity::NodeId;
+use cs_keeper::{Claims, repair_from, shards_in, union};
 use cs_store::segment::{BLOCK, Piece, SegmentInfo};
 
-use crate::keepers::census::{Claims, union};
 use crate::keepers::flow::Speed;
-use crate::keepers::{repair_from, shards_in};
 
 /// A keeper is much slower than another if a byte takes this many times as long.
 const SLOWER: u32 = 4;
 
 /// One piece of a chunk. It is either read directly from one source, or computed from the same
 /// range of several other shards.
-pub(crate) struct Part {
+pub(super) struct Part {
     /// Where the piece is among the bytes that are read.
     range: Range<usize>,
     repair: Option<Repair>,
-    pub(crate) sources: Vec<Source>,
+    pub(super) sources: Vec<Source>,
 }
 
 /// A range of bytes to read. Any keeper in `places` can supply it.
-pub(crate) struct Source {
+pub(super) struct Source {
     /// The keepers that have these bytes, each with the range in its shard.
-    pub(crate) places: Vec<(NodeId, Piece)>,
-    pub(crate) bytes: Option<Vec<u8>>,
+    pub(super) places: Vec<(NodeId, Piece)>,
+    pub(super) bytes: Option<Vec<u8>>,
 }
 
 impl Part {
     /// Chooses the sources of a piece. With `is_checked`, whole blocks are read, which the info
     /// can prove. `None` if the holders have too few shards.
-    pub(crate) fn plan(
+    pub(super) fn plan(
         info: &SegmentInfo,
         holders: &Claims,
         wanted: &Piece,
@@ -68,7 +67,7 @@ impl Part {
         Some(part(Some(repair), sources))
     }
 
-    pub(crate) fn bytes(&self) -> Option<Vec<u8>> {
+    pub(super) fn bytes(&self) -> Option<Vec<u8>> {
         let sources = self.sources.iter().map(|source| source.bytes.as_ref()?.get(self.range.clone()));
         let sources: Vec<&[u8]> = sources.collect::<Option<_>>()?;
         let Some(repair) = &self.repair else { return sources.first().map(|bytes| bytes.to_vec()) };
@@ -80,7 +79,7 @@ impl Part {
 }
 
 impl Source {
-    pub(crate) fn keepers(&self) -> impl Iterator<Item = NodeId> {
+    pub(super) fn keepers(&self) -> impl Iterator<Item = NodeId> {
         self.places.iter().map(|(keeper, _)| *keeper)
     }
 

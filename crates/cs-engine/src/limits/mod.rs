@@ -119,7 +119,7 @@ impl Limits {
         for space in spaces.values_mut().filter(|space| !space.paused) {
             space.ask_for_chunks(cx);
             if has_waited {
-                space.store_soon(cx.now);
+                space.keepers.store_soon(cx.now);
             }
         }
     }

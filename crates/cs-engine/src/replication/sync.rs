@@ -93,7 +93,7 @@ impl Space {
         let at = now + if self.is_flooding(now) { FLOOD_SUMMARY_AFTER } else { SUMMARY_AFTER };
         self.summary_at = self.summary_at.min(at);
         self.files.deletions.look_again(now);
-        self.store_soon(now);
+        self.keepers.store_soon(now);
     }
 
     /// Plans a new summary while files arrive one after the other, so that others see the progress

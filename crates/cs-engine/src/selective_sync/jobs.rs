@@ -122,7 +122,7 @@ impl Space {
         };
         let has_all = |link: &Link| link.rights.contains(Rights::READ) && link.is_complete(&self.summary());
         let needs_keepers = matches!(goal, Goal::Leave) && !self.links.values().any(has_all);
-        if needs_keepers && !self.keepers.storing.is_search_over() {
+        if needs_keepers && !self.keepers.is_search_over() {
             return false;
         }
 
@@ -211,7 +211,7 @@ impl Space {
         let is_old = |link: &&Link| link.rights.contains(Rights::READ) && !link.can(ABILITY_FREEING);
         let version = self.tree.node(path).and_then(Node::winner);
         self.links.values().filter(is_old).any(|link| link.is_complete(&mine))
-            || version.is_some_and(|version| !self.keepers.confirmed.is_open(&version.id))
+            || version.is_some_and(|version| self.keepers.is_confirmed(&version.id))
     }
 
     /// Answers the first job if it is done.

@@ -71,21 +71,21 @@ impl Space {
         let mine = self.replica.members.rights_of(cx, &cx.me);
         if let Some([why, advice]) = self.lost_access(cx) {
             findings.say(Level::Problem, why.into(), Some(advice));
-        } else if self.keeps.is_some() {
+        } else if self.keepers.is_keeper() {
             let finding = "This device stores the space for others, and cannot read it.";
             findings.say(Level::Fine, finding.into(), None);
-            if let Some(failure) = self.shelf_failure() {
+            if let Some(failure) = self.keepers.failure_notice() {
                 let advice = "Check that its disk is mounted and has room. If the directory was removed, \
                               `cosync down` and `cosync up` make it again.";
                 findings.say(Level::Problem, failure, Some(advice));
             }
-            if let spoiled @ 1.. = self.spoiled_shards() {
+            if let spoiled @ 1.. = self.keepers.store().counters().spoiled {
                 let pieces = counted(spoiled, "piece was", "pieces were");
                 let finding = format!("Since the start, {pieces} damaged or missing on its disk.");
                 let advice = "Other keepers and devices replace them. Check that disk: it may be failing.";
                 findings.say(Level::Waiting, finding, Some(advice));
             }
-            let rebuilt = self.rebuilt_shards();
+            let rebuilt = self.keepers.store().counters().rebuilt;
             if rebuilt > 0 {
                 let finding =
                     format!("It has rebuilt {} that keepers had lost.", counted(rebuilt, "piece", "pieces"));
@@ -143,7 +143,11 @@ impl Space {
         }
         let notices =
             [self.nowhere_notice(), self.fork_notice(), self.rollback_notice(cx), self.recovery_warning(cx)];
-        let of_keepers = [self.too_few_keepers_notice(), self.crowded_place_notice(), self.no_room_notice()];
+        let of_keepers = [
+            self.keepers.too_few_keepers_notice(&self.replica.members),
+            self.keepers.crowded_place_notice(&self.replica.members, &self.links),
+            self.keepers.no_room_notice(&self.tree),
+        ];
         for notice in notices.into_iter().chain(of_keepers).chain([self.pruning_view().notice(cx)]).flatten()
         {
             findings.say(Level::Waiting, notice, None);
@@ -188,7 +192,7 @@ impl Space {
                 None,
             );
         }
-        if !self.replica.sealed.is_empty() && self.keeps.is_none() {
+        if !self.replica.sealed.is_empty() && !self.keepers.is_keeper() {
             findings.say(
                 Level::Waiting,
                 format!(

@@ -17,9 +17,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_identity::control::{Action, DocumentId, MAX_STATEMENTS, Reason, Verdict};
-use cs_identity::{NodeId, OpId, Rights, SecretKey, Signed};
-use cs_store::Operation;
+use cs_identity::control::{Action, DocumentId, MAX_STATEMENTS, Verdict};
+use cs_identity::{NodeId, OpId, Rights, SecretKey};
 
 use crate::context::Context;
 use crate::replica::Body;

@@ -31,6 +31,7 @@ mod documents;
 mod findings;
 mod forks;
 pub(crate) mod holders;
+mod keepers;
 pub(crate) mod members;
 mod merge;
 mod messages;
@@ -57,8 +58,9 @@ pub(crate) use crate::files::{Files, FolderState};
 pub(crate) use crate::space::settings::settings_key;
 
 use crate::context::Context;
+use crate::copies::RiskCache;
 use crate::health::Delays;
-use crate::keepers::{Keepers, Keeps, Shelf};
+use crate::keepers::Keepers;
 use crate::merging::{Merging, Questions};
 
 use crate::documents::Documents;
@@ -96,10 +98,8 @@ pub(crate) struct Space {
     pub(crate) tree: Tree,
     pub(crate) documents: Documents,
     pub(crate) files: Files,
-    /// What this device offers if it stores the space for others.
-    pub(crate) keeps: Option<Keeps>,
-    pub(crate) shelf: Option<Shelf>,
     pub(crate) keepers: Keepers,
+    risk: RiskCache,
     pub(crate) delays: Delays,
     pub(crate) merging: Merging,
     pub(crate) questions: Questions,
@@ -161,9 +161,8 @@ impl Space {
             tree: Tree::default(),
             documents: Documents::default(),
             files: Files::new(dir),
-            keeps: None,
-            shelf: None,
             keepers: Keepers::default(),
+            risk: RiskCache::default(),
             delays: Delays::default(),
             merging: Merging::default(),
             questions: Questions::default(),
@@ -261,7 +260,6 @@ impl Space {
             self.purging.timeout(),
             self.pruning.timeout(),
             self.projection.timeout(),
-            self.shelf.as_ref().and_then(Shelf::timeout),
         ]
         .into_iter()
         .flatten()

@@ -21,7 +21,7 @@ impl Space {
     pub(crate) fn order_purge(&mut self, cx: &mut Context, path: &RelPath) -> Result<(), Fault> {
         let (purging, view) = self.purging();
         let Some(blind) = purging.check_order(cx, &view, path)? else { return Ok(()) };
-        let chunks = self.chunks_to_purge(cx, &blind);
+        let chunks = crate::keepers::chunks_to_purge(cx, &self.replica, &blind);
         self.delete(cx, std::slice::from_ref(path))?;
         let (purging, view) = self.purging();
         let order = purging.order(cx, &view, blind);
@@ -35,8 +35,11 @@ impl Space {
             return;
         }
         let view = purging::View { replica: &self.replica, tree: &self.tree, links: &self.links };
-        let device =
-            Device { summary: self.summary(), folder: &self.files.state, is_keeper: self.keeps.is_some() };
+        let device = Device {
+            summary: self.summary(),
+            folder: &self.files.state,
+            is_keeper: self.keepers.is_keeper(),
+        };
         for action in self.purging.carry_out(cx, &view, &device) {
             match action {
                 Action::AcceptDeletion(path) => {
@@ -53,7 +56,9 @@ impl Space {
     /// Lists the orders to purge, with the state of each device and keeper.
     pub(crate) fn list_purges(&self, cx: &Context) -> Vec<api::Purge> {
         let view = purging::View { replica: &self.replica, tree: &self.tree, links: &self.links };
-        self.purging.list(cx, &view, |order, keeper| self.clearing_state(cx, order, keeper))
+        self.purging.list(cx, &view, |order, keeper| {
+            crate::keepers::clearing_state(cx, &self.id, &self.tree, order, keeper)
+        })
     }
 
     pub(crate) fn pruning_view(&self) -> pruning::View<'_> {

@@ -107,10 +107,7 @@ impl Space {
             problems: self.problems(cx),
             devices: self.devices(cx),
             files_elsewhere: self.tree.absent().files,
-            keeps: self.shelf.as_ref().map(|shelf| {
-                let (used, room) = shelf.use_of_room();
-                api::Keeps::new(used, room)
-            }),
+            keeps: self.keepers.store().use_of_room().map(|(used, room)| api::Keeps::new(used, room)),
         }
     }
 
@@ -212,7 +209,7 @@ impl Space {
     /// Returns why this device has no access, with advice. `None` if it has access. A keeper needs
     /// only the right to relay.
     pub(crate) fn lost_access(&self, cx: &Context) -> Option<[&'static str; 2]> {
-        let needed = if self.keeps.is_some() { Rights::RELAY } else { Rights::READ };
+        let needed = if self.keepers.is_keeper() { Rights::RELAY } else { Rights::READ };
         let why = || match self.replica.members.graph.root() {
             None => FORGOTTEN,
             Some(_) if self.replica.members.ended_at(cx, &cx.me).is_some() => ENDED,

@@ -8,7 +8,7 @@ use minicbor::{Decode, Encode};
 
 use crate::Event;
 use crate::context::Context;
-use crate::keepers::Keeps;
+use crate::keepers::KeeperTerms;
 use crate::replica::keys::Keyring;
 use crate::selective_sync::Parts;
 use crate::space::Space;
@@ -30,7 +30,7 @@ pub(crate) struct Settings {
     pub(crate) paused: bool,
     /// What this device offers if it stores the space for others.
     #[n(3)]
-    pub(crate) keeps: Option<Keeps>,
+    pub(crate) keeps: Option<KeeperTerms>,
     /// Which parts of the space this device keeps. `None` for all.
     #[n(4)]
     pub(crate) parts: Option<Parts>,
@@ -70,14 +70,15 @@ pub(crate) fn load_spaces(cx: &mut Context, spaces: &mut Spaces) {
         space.paused = settings.paused;
         space.paused_until = settings.paused_until;
         space.is_restored = settings.is_restored.unwrap_or_default();
-        space.keeps = settings.keeps;
+        if let Some(terms) = settings.keeps {
+            space.keepers.set_terms(terms);
+        }
         space.moved.load(settings.wanted.unwrap_or_default());
         space.tree.keep_parts(settings.parts.unwrap_or_default());
         space.load(cx);
         space.load_joining(cx);
         space.load_deletions(cx);
-        space.load_confirmed(cx);
-        space.load_distrusted(cx);
+        space.keepers.load(cx, &space.replica);
         space.load_promises(cx);
         space.purging.load(cx, &space.id);
         space.seen.load(&id, cx);
@@ -106,7 +107,7 @@ impl Space {
             name: self.name.clone(),
             folder,
             paused: self.paused,
-            keeps: self.keeps.clone(),
+            keeps: self.keepers.terms().cloned(),
             parts,
             paused_until: self.paused_until,
             is_restored: self.is_restored.then_some(true),

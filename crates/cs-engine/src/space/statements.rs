@@ -157,7 +157,7 @@ impl Space {
             self.seen.doubt_from(0, &self.id, cx);
         }
         if effect == Effect::Any || is_shortened {
-            self.heed_revoked_keepers(cx);
+            self.keepers.heed_revoked(cx, &self.replica);
             self.rebuild(cx);
         } else if effect == Effect::Adds {
             // An endorsement only adds content, so a short delay does no harm.

@@ -7,16 +7,13 @@ use std::time::Duration;
 
 use cs_erasure::Repair;
 use cs_identity::{NodeId, Signed};
-use cs_store::segment::{Piece, SegmentInfo};
-use cs_transport::wire::Lane;
-
-use crate::context::Context;
-use crate::keepers::census::Census;
-use crate::keepers::{
-    Question, Segment, info_name, proves, repair_from, shard_name, shards_in, time_to_send,
-};
-use crate::space::Space;
 use cs_proto::wire::{MAX_PART, Outcome};
+use cs_store::segment::{Piece, SegmentInfo};
+
+use crate::census::Census;
+use crate::repair::{Question, Repairs, Site};
+use crate::segments::{info_name, proves, shard_name};
+use crate::{Context, Query, Segment, place_shards, repair_from, shards_in, time_to_send};
 
 /// A job without progress for this time is given up. Several keepers may share one slow source.
 const PATIENCE: Duration = Duration::from_secs(10 * 60);
@@ -60,17 +57,23 @@ impl Job {
     }
 }
 
-impl Space {
+impl Repairs {
     /// Chooses a missing shard, its new keeper and its sources. `None` if no shard is missing, no
     /// keeper has room, or too few shards are left.
-    pub(crate) fn plan_job(&self, segment: Segment, census: &Census, now: Duration) -> Option<Job> {
+    pub(crate) fn plan_job(
+        &self,
+        cx: &Context,
+        site: &Site<'_>,
+        segment: Segment,
+        census: &Census,
+    ) -> Option<Job> {
         let shard = shards_in(census.missing()).next()?;
-        let (info, avoided) = (self.info_here(&segment)?, &self.keepers.mending.avoided);
+        let (info, avoided) = (site.storage.info_here(&segment)?, &self.avoided);
         let held: Vec<Vec<NodeId>> = census.holders.iter().map(|keeper| Vec::from_iter(*keeper)).collect();
-        let may_take = |keeper: &NodeId| self.keepers.mending.may_send(&segment, keeper);
-        let (_, to) = *self.places(&info, &segment, &held, may_take).first()?;
+        let may_take = |keeper: &NodeId| self.may_send(&segment, keeper);
+        let (_, to) = *place_shards(site.offers(cx), &info, &segment, &held, may_take).first()?;
 
-        let cost = |keeper: &NodeId| (*keeper != self.replica.members.me, avoided.contains(keeper));
+        let cost = |keeper: &NodeId| (*keeper != cx.me, avoided.contains(keeper));
         let holder = |shard: usize| {
             let all = census.claims.iter().filter(|(_, shards)| *shards & 1 << shard != 0);
             all.map(|(keeper, _)| *keeper).min_by_key(cost)
@@ -91,41 +94,49 @@ impl Space {
             .iter()
             .map(source)
             .collect::<Option<_>>()?;
-        Some(Job { segment, info, shard, to, until: now + PATIENCE, repair, sources, rebuilt: None })
+        Some(Job { segment, info, shard, to, until: cx.now + PATIENCE, repair, sources, rebuilt: None })
     }
 
     /// Asks for all parts of the sources.
-    pub(crate) fn read_sources(&mut self, cx: &mut Context) {
-        let Some(job) = self.keepers.mending.job() else { return };
+    pub(crate) fn read_sources(&mut self, cx: &mut Context, site: &mut Site<'_>) {
+        let Some(job) = self.job() else { return };
         let (segment, length) = (job.segment, job.info.shard_length());
         let sources = job.sources.iter().map(|source| (source.keeper, source.shard));
         let (own, others): (Vec<_>, Vec<_>) = sources.partition(|(keeper, _)| *keeper == cx.me);
         for (keeper, shard) in others {
             for offset in (0..length).step_by(MAX_PART) {
                 let piece = Piece { shard, offset, length: (length - offset).min(MAX_PART as u32) };
-                self.read_shard(cx, keeper, &segment, piece, Question::Rebuild(piece));
+                let number = site.roster.ask(cx, keeper, Query::Piece(segment, piece));
+                self.asked.insert(number, Question::Rebuild(piece));
             }
         }
         for (me, shard) in own {
-            let data = self.read_object(shard_name(&segment, shard), 0, length);
-            self.take_range(cx, me, Piece { shard, offset: 0, length }, data);
+            let data = site.storage.read_object(shard_name(&segment, shard), 0, length);
+            self.take_range(cx, site, me, Piece { shard, offset: 0, length }, data.as_deref());
         }
     }
 
     /// Takes a part of a source. After the last one, computes the shard.
-    pub(crate) fn take_range(&mut self, cx: &mut Context, from: NodeId, piece: Piece, data: Option<Vec<u8>>) {
-        let Some(job) = self.keepers.mending.job() else { return };
+    pub(crate) fn take_range(
+        &mut self,
+        cx: &mut Context,
+        site: &mut Site<'_>,
+        from: NodeId,
+        piece: Piece,
+        data: Option<&[u8]>,
+    ) {
+        let Some(job) = self.job() else { return };
         let Some(source) = job.sources.iter_mut().find(|source| source.shard == piece.shard) else { return };
         let segment = job.segment;
         let Some(data) = data.filter(|data| proves(&job.info, piece, data)) else {
             if from == cx.me {
-                self.check_own_some(cx, &[segment]);
+                site.scrubber.check_own_some(cx, site.storage, &[segment]);
             } else {
-                self.suspect(cx.now, from, segment, Some(piece));
+                site.roster.suspect(cx.now, from, segment, Some(piece));
             }
             return self.fail_repair(cx, Some(from).filter(|from| *from != cx.me));
         };
-        source.bytes[piece.offset as usize..][..data.len()].copy_from_slice(&data);
+        source.bytes[piece.offset as usize..][..data.len()].copy_from_slice(data);
         source.lacking -= piece.length;
         job.until = cx.now + PATIENCE;
         if job.sources.iter().any(|source| source.lacking > 0) {
@@ -134,18 +145,19 @@ impl Space {
         let Some(bytes) = job.compute() else { return self.fail_repair(cx, None) };
         let (to, name) = (job.to, shard_name(&segment, job.shard));
         if to == cx.me {
-            let outcome = self.keep_object(cx, name, &[&bytes]);
-            return self.rebuilt_is_stored(cx, to, name, outcome);
+            let outcome = site.storage.keep_object(cx, name, &[&bytes]);
+            return self.rebuilt_is_stored(cx, site, to, name, outcome);
         }
         job.rebuilt = Some(bytes);
         let info = job.info.bytes().to_vec();
-        self.send_object(cx, to, Lane::Normal, info_name(&segment), &info);
+        cx.send_object(to, info_name(&segment), &info);
     }
 
     /// Takes the answer of the keeper that gets the rebuilt shard.
     pub(crate) fn rebuilt_is_stored(
         &mut self,
         cx: &mut Context,
+        site: &mut Site<'_>,
         from: NodeId,
         object: [u8; 32],
         outcome: Outcome,
@@ -153,16 +165,16 @@ impl Space {
         let is_it = |job: &&mut Job| {
             job.to == from && job.segment == shard_name(&object, 0) && job.sources.is_empty()
         };
-        let Some(job) = self.keepers.mending.job().filter(is_it) else { return };
+        let Some(job) = self.job().filter(is_it) else { return };
         match (outcome, job.rebuilt.take()) {
             (Outcome::Kept, Some(bytes)) => {
                 job.until = cx.now + PATIENCE + time_to_send(bytes.len());
                 let name = shard_name(&job.segment, job.shard);
-                self.send_object(cx, from, Lane::Bulk, name, &bytes);
+                cx.send_object(from, name, &bytes);
             }
-            (Outcome::Kept, None) => self.check_repair(cx),
+            (Outcome::Kept, None) => self.check_repair(cx, site),
             (Outcome::Refused, _) => {
-                self.keepers.mending.note_refusal(shard_name(&object, 0), from);
+                self.note_refusal(shard_name(&object, 0), from);
                 self.fail_repair(cx, None);
             }
             (Outcome::Full | Outcome::Failed, _) => self.fail_repair(cx, Some(from)),

@@ -10,7 +10,7 @@ use cs_identity::NodeId;
 use cs_shard::counted_shards;
 
 /// The shards that keepers claim to have of a segment, one bit each.
-pub(crate) type Claims = BTreeMap<NodeId, u64>;
+pub type Claims = BTreeMap<NodeId, u64>;
 
 /// The stored form of a keeper's ID. Equal tags only delay a repair until the absence ends.
 type Tag = [u8; 4];
@@ -66,7 +66,7 @@ impl Census {
 }
 
 /// Returns the shards that any keeper claims.
-pub(crate) fn union(claims: &Claims) -> u64 {
+pub fn union(claims: &Claims) -> u64 {
     claims.values().fold(0, |all, shards| all | shards)
 }
 

@@ -3,7 +3,7 @@
 //! For [`Fetch`](crate::files::fetch::Fetch), all connected keepers together are one
 //! peer, [`KEEPERS`]. This module finds the segment that holds a chunk, and the keepers that have
 //! its shards. Once enough of them have answered, it waits only briefly for the others.
-//! `sources` chooses the shards to read, and [`Holders`](crate::space::holders::Holders)
+//! `sources` chooses the shards to read, and [`Holders`]
 //! chooses among the keepers that have a shard. A chunk waits here while they have enough to do
 //! (`flow`). It is then checked and decrypted, and goes to the folder like any other.
 //!
@@ -15,19 +15,19 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use cs_crypto::sealed::StorageSecret;
+use cs_folder::ChunkId;
 use cs_identity::{NodeId, OpId, SecretKey};
+use cs_keeper::{Claims, Query, Segment, info_of, union};
+use cs_proto::wire::{FoundChunk, MAX_NAMES};
 use cs_store::segment::SegmentInfo;
 
 use crate::context::Context;
 use crate::files::fetch::PATIENCE;
-use crate::keepers::census::{Claims, union};
+use crate::keepers::client::{Client, Question, Task};
 use crate::keepers::flow::{Flow, Speed};
 use crate::keepers::sources::{Part, Source};
-use crate::keepers::{Question, Segment, info_of};
-use crate::space::Space;
-use crate::space::holders::Need;
-use cs_folder::ChunkId;
-use cs_proto::wire::{FoundChunk, MAX_NAMES};
+use crate::keepers::{Action, View};
+use crate::space::holders::{Holders, Need};
 
 /// Maximum number of cached `SegmentInfo` values. Neighbouring chunks are mostly in the same
 /// segment.
@@ -45,7 +45,7 @@ pub(crate) static KEEPERS: LazyLock<NodeId> =
 
 /// The chunks that are being fetched from keepers.
 #[derive(Default)]
-pub(crate) struct Reading {
+pub(super) struct Downloads {
     chunks: BTreeMap<ChunkId, Sought>,
     /// Maps the name under which keepers store a sealed chunk to the ID of that chunk.
     names: BTreeMap<[u8; 32], ChunkId>,
@@ -57,6 +57,13 @@ pub(crate) struct Reading {
     flows: BTreeMap<NodeId, Flow>,
     /// Chunks that wait until their keepers have less to do.
     held_back: VecDeque<ChunkId>,
+}
+
+/// What a download borrows to reach the keepers.
+pub(super) struct Route<'a> {
+    pub(super) view: &'a View<'a>,
+    pub(super) client: &'a mut Client,
+    pub(super) holders: &'a mut Holders,
 }
 
 #[derive(Default)]
@@ -113,8 +120,8 @@ impl Sought {
     }
 }
 
-impl Reading {
-    pub(crate) fn timeout(&self) -> Option<Duration> {
+impl Downloads {
+    pub(super) fn timeout(&self) -> Option<Duration> {
         self.readable.front().map(|(at, _)| *at)
     }
 
@@ -123,7 +130,7 @@ impl Reading {
     }
 
     /// Notes that a keeper has answered a read with this many bytes.
-    pub(crate) fn note_part(&mut self, now: Duration, keeper: NodeId, number: u32, bytes: usize) {
+    pub(super) fn note_part(&mut self, now: Duration, keeper: NodeId, number: u32, bytes: usize) {
         self.flows.entry(keeper).and_modify(|flow| flow.answered(now, number, bytes));
     }
 
@@ -153,167 +160,166 @@ impl Reading {
         holders.retain(|keeper, _| !left_out.iter().any(|some| some.contains(keeper)));
         holders
     }
-}
 
-impl Space {
     /// Fetches chunks. Each comes with a version that needs it.
-    pub(crate) fn read_from_keepers(&mut self, cx: &mut Context, pairs: &[(OpId, ChunkId)]) {
-        self.pass_over_silent(cx);
-        self.ask_all_for_infos(cx, pairs);
+    pub(super) fn fetch(&mut self, cx: &mut Context, route: &mut Route<'_>, pairs: &[(OpId, ChunkId)]) {
+        self.pass_over_silent(cx, route);
+        self.ask_all_for_infos(cx, route, pairs);
         let mut wanted = Vec::new();
         for (version, chunk) in pairs {
-            let epoch = self.replica.stored_operation(cx, version).map(|operation| operation.epoch);
-            let secrets = self.replica.keys.storage_secrets(epoch);
-            let reading = &mut self.keepers.reading;
+            let epoch = route.view.replica.stored_operation(cx, version).map(|operation| operation.epoch);
+            let secrets = route.view.replica.keys.storage_secrets(epoch);
             // A late chunk is requested again. The reads that are under way for it still count.
-            let sought = reading.chunks.entry(*chunk).or_default();
+            let sought = self.chunks.entry(*chunk).or_default();
             sought.secrets.extend(secrets.into_iter().map(|secret| (secret.name(chunk), secret)));
             sought.is_fetched = true;
-            reading.names.extend(sought.secrets.keys().map(|name| (*name, *chunk)));
+            self.names.extend(sought.secrets.keys().map(|name| (*name, *chunk)));
             wanted.extend(sought.secrets.keys().map(|name| (*name, *chunk)));
         }
         for wanted in wanted.chunks(MAX_NAMES) {
             let chunks: BTreeSet<ChunkId> = wanted.iter().map(|(_, chunk)| *chunk).collect();
             let names: Vec<u8> = wanted.iter().flat_map(|(name, _)| *name).collect();
-            for keeper in self.keepers.connected(&self.links) {
+            for keeper in route.client.roster.connected(route.view.links) {
                 for chunk in &chunks {
-                    if let Some(sought) = self.keepers.reading.chunks.get_mut(chunk) {
+                    if let Some(sought) = self.chunks.get_mut(chunk) {
                         sought.unanswered += 1;
                     }
                 }
-                self.find_at(cx, keeper, &names, Question::ToRead(chunks.iter().copied().collect()));
+                let why = Question::ToRead(chunks.iter().copied().collect());
+                route.client.ask(cx, route.view, keeper, Query::Find(&names), why);
             }
         }
     }
 
     /// Treats keepers that have sent nothing for a long time as busy, where others can replace them.
-    fn pass_over_silent(&mut self, cx: &mut Context) {
-        let silent =
-            self.keepers.reading.flows.iter().filter(|(_, flow)| flow.silence(cx.now) >= PATIENCE / 2);
+    fn pass_over_silent(&mut self, cx: &mut Context, route: &mut Route<'_>) {
+        let silent = self.flows.iter().filter(|(_, flow)| flow.silence(cx.now) >= PATIENCE / 2);
         for keeper in silent.map(|(keeper, _)| *keeper).collect::<Vec<_>>() {
-            let open = self.keepers.questions.open_to(keeper);
+            let open = route.client.open_to(keeper);
             let replaceable = open.filter(|(_, it)| matches!(it, Question::Source { has_others: true, .. }));
             for number in replaceable.map(|(number, _)| number).collect::<Vec<_>>() {
-                self.on_keeper_busy(cx, keeper, number);
+                if let Some(Question::Source { chunk, piece, source, .. }) = route.client.take(keeper, number)
+                {
+                    self.source_is_busy(cx, route, keeper, chunk, (piece, source));
+                }
             }
         }
-        self.read_more(cx);
+        self.read_more(cx, route);
     }
 
     /// Asks all holders for the infos for which late chunks still wait.
-    fn ask_all_for_infos(&mut self, cx: &mut Context, late: &[(OpId, ChunkId)]) {
-        let awaited = |(_, chunk): &(_, ChunkId)| self.keepers.reading.chunks.get(chunk)?.awaited_info();
+    fn ask_all_for_infos(&mut self, cx: &mut Context, route: &mut Route<'_>, late: &[(OpId, ChunkId)]) {
+        let awaited = |(_, chunk): &(_, ChunkId)| self.chunks.get(chunk)?.awaited_info();
         for segment in late.iter().filter_map(awaited).collect::<BTreeSet<_>>() {
-            for keeper in self.keepers.reading.holders_without(&segment, &[]).into_keys() {
+            for keeper in self.holders_without(&segment, &[]).into_keys() {
                 let is_it = |(_, it): (_, &Question)| matches!(it, Question::Info(of) if *of == segment);
-                if !self.keepers.questions.open_to(keeper).any(is_it) {
-                    self.read_info(cx, keeper, &segment, Question::Info(segment));
+                if !route.client.open_to(keeper).any(is_it) {
+                    route.client.ask(cx, route.view, keeper, Query::Info(segment), Question::Info(segment));
                 }
             }
         }
     }
 
     /// Asks for the chunks that were held back, as far as their keepers have room now.
-    pub(crate) fn read_more(&mut self, cx: &mut Context) {
-        while let Some(chunk) = self.keepers.reading.held_back.pop_front() {
+    pub(super) fn read_more(&mut self, cx: &mut Context, route: &mut Route<'_>) {
+        while let Some(chunk) = self.held_back.pop_front() {
             let waits = |sought: &Sought| matches!(sought.step, Step::HeldBack(_));
-            if self.keepers.reading.chunks.get(&chunk).is_some_and(waits) {
-                self.begin_chunk(cx, chunk);
+            if self.chunks.get(&chunk).is_some_and(waits) {
+                self.begin_chunk(cx, route, chunk);
             }
-            let reading = &mut self.keepers.reading;
-            if reading.chunks.get(&chunk).is_some_and(waits) {
+            if self.chunks.get(&chunk).is_some_and(waits) {
                 // It was queued again, and stays the first.
-                return reading.held_back.rotate_right(1);
+                return self.held_back.rotate_right(1);
             }
         }
     }
 
     /// Reads a chunk from one segment, only to check that segment.
-    pub(crate) fn read_sample(&mut self, cx: &mut Context, segment: Segment, pair: (OpId, ChunkId)) {
-        let is_fetched = self.keepers.reading.forget(&pair.1).is_fetched;
-        self.read_from_keepers(cx, &[pair]);
-        if let Some(sought) = self.keepers.reading.chunks.get_mut(&pair.1) {
+    pub(super) fn read_sample(
+        &mut self,
+        cx: &mut Context,
+        route: &mut Route<'_>,
+        segment: Segment,
+        pair: (OpId, ChunkId),
+    ) {
+        let is_fetched = self.forget(&pair.1).is_fetched;
+        self.fetch(cx, route, &[pair]);
+        if let Some(sought) = self.chunks.get_mut(&pair.1) {
             (sought.sample_of, sought.is_fetched) = (Some(segment), is_fetched);
         }
     }
 
     /// Takes a keeper's answer about which chunks it has.
-    pub(crate) fn found_to_read(
+    pub(super) fn found_to_read(
         &mut self,
         cx: &mut Context,
+        route: &mut Route<'_>,
         from: NodeId,
         chunks: Vec<ChunkId>,
         found: &[FoundChunk],
     ) {
-        let reading = &mut self.keepers.reading;
         for found in found {
             let (name, segment) = (found.name.0, found.segment.0);
-            let Some(sought) = reading.names.get(&name).and_then(|id| reading.chunks.get_mut(id)) else {
+            let Some(sought) = self.names.get(&name).and_then(|id| self.chunks.get_mut(id)) else {
                 continue;
             };
             if sought.places.len() < PLACES && sought.sample_of.is_none_or(|only| only == segment) {
                 sought.places.insert(segment, (name, found.enough));
             }
-            reading
-                .holders
-                .entry(segment)
-                .or_default()
-                .insert(from, found.shards | found.damaged.unwrap_or(0));
+            self.holders.entry(segment).or_default().insert(from, found.shards | found.damaged.unwrap_or(0));
         }
         for chunk in chunks {
-            let reading = &mut self.keepers.reading;
-            let Some(sought) = reading.chunks.get_mut(&chunk) else { continue };
+            let Some(sought) = self.chunks.get_mut(&chunk) else { continue };
             sought.unanswered = sought.unanswered.saturating_sub(1);
             if sought.place().is_some() {
                 continue;
             }
             if sought.unanswered == 0 {
-                self.begin_chunk(cx, chunk);
-            } else if reading.best_place(&reading.chunks[&chunk]).is_some_and(|(spare, _)| spare >= 0) {
-                reading.readable.push_back((cx.now + GRACE, chunk));
+                self.begin_chunk(cx, route, chunk);
+            } else if self.best_place(&self.chunks[&chunk]).is_some_and(|(spare, _)| spare >= 0) {
+                self.readable.push_back((cx.now + GRACE, chunk));
             }
         }
     }
 
     /// Begins to read the chunks that wait only for the answers of slow keepers.
-    pub(crate) fn on_reading_timeout(&mut self, cx: &mut Context) {
-        while let Some((_, chunk)) = self.keepers.reading.readable.pop_front_if(|(at, _)| *at <= cx.now) {
-            if self.keepers.reading.chunks.get(&chunk).is_some_and(|sought| sought.place().is_none()) {
-                self.begin_chunk(cx, chunk);
+    pub(super) fn on_timeout(&mut self, cx: &mut Context, route: &mut Route<'_>) {
+        while let Some((_, chunk)) = self.readable.pop_front_if(|(at, _)| *at <= cx.now) {
+            if self.chunks.get(&chunk).is_some_and(|sought| sought.place().is_none()) {
+                self.begin_chunk(cx, route, chunk);
             }
         }
     }
 
     /// Asks for the pieces of a chunk. If the info of its segment is not known, it is asked for
     /// first.
-    fn begin_chunk(&mut self, cx: &mut Context, chunk: ChunkId) {
-        let reading = &mut self.keepers.reading;
-        let Some(sought) = reading.chunks.get(&chunk) else { return };
-        let Some(place @ (name, segment)) = sought.place().or_else(|| Some(reading.best_place(sought)?.1))
+    fn begin_chunk(&mut self, cx: &mut Context, route: &mut Route<'_>, chunk: ChunkId) {
+        let Some(sought) = self.chunks.get(&chunk) else { return };
+        let Some(place @ (name, segment)) = sought.place().or_else(|| Some(self.best_place(sought)?.1))
         else {
             if sought.unanswered == 0 {
-                self.end_chunk(cx, chunk, None);
+                self.end_chunk(route, chunk, None);
             }
             return;
         };
         let avoided = if sought.busy.len() == 1 { &sought.busy[..] } else { &[] };
-        let holders = reading.holders_without(&segment, &[&sought.failed, avoided]);
+        let holders = self.holders_without(&segment, &[&sought.failed, avoided]);
         let is_suspect = sought.is_suspect;
-        reading.set_step(chunk, Step::Info(place));
-        let Some(info) = reading.infos.get(&segment).cloned() else {
-            if self.keepers.questions.any(|question| matches!(question, Question::Info(of) if *of == segment))
-            {
+        self.set_step(chunk, Step::Info(place));
+        let Some(info) = self.infos.get(&segment).cloned() else {
+            if route.client.any(|question| matches!(question, Question::Info(of) if *of == segment)) {
                 return;
             }
-            let holder = holders.into_keys().min_by_key(|it| reading.speed(cx.now, it).pace);
-            let Some(holder) = holder else { return self.try_other_segment(cx, chunk) };
-            return self.read_info(cx, holder, &segment, Question::Info(segment));
+            let holder = holders.into_keys().min_by_key(|it| self.speed(cx.now, it).pace);
+            let Some(holder) = holder else { return self.try_other_segment(cx, route, chunk) };
+            route.client.ask(cx, route.view, holder, Query::Info(segment), Question::Info(segment));
+            return;
         };
         let part =
-            |piece| Part::plan(&info, &holders, &piece, is_suspect, |keeper| reading.speed(cx.now, keeper));
+            |piece| Part::plan(&info, &holders, &piece, is_suspect, |keeper| self.speed(cx.now, keeper));
         match info.pieces(&name).and_then(|pieces| pieces.into_iter().map(part).collect()) {
-            Some(parts) => self.ask_for_parts(cx, chunk, place, parts, is_suspect.then_some(info)),
-            None => self.try_other_segment(cx, chunk),
+            Some(parts) => self.ask_for_parts(cx, route, chunk, place, parts, is_suspect.then_some(info)),
+            None => self.try_other_segment(cx, route, chunk),
         }
     }
 
@@ -321,81 +327,84 @@ impl Space {
     fn ask_for_parts(
         &mut self,
         cx: &mut Context,
+        route: &mut Route<'_>,
         chunk: ChunkId,
         place: Place,
         parts: Vec<Part>,
         checked_by: Option<Arc<SegmentInfo>>,
     ) {
-        let reading = &mut self.keepers.reading;
-        let has_room = |keeper: &NodeId| reading.speed(cx.now, keeper).has_room;
+        let has_room = |keeper: &NodeId| self.speed(cx.now, keeper).has_room;
         let is_ready = |source: &Source| source.keepers().any(|keeper| has_room(&keeper));
         if !parts.iter().flat_map(|part| &part.sources).all(is_ready) {
-            reading.set_step(chunk, Step::HeldBack(place));
-            return reading.held_back.push_back(chunk);
+            self.set_step(chunk, Step::HeldBack(place));
+            return self.held_back.push_back(chunk);
         }
         let mut asked = Vec::new();
         for (piece, part) in parts.iter().enumerate() {
             for (source, keepers) in part.sources.iter().map(Source::keepers).enumerate() {
                 let (ready, others): (Vec<NodeId>, Vec<NodeId>) = keepers.partition(has_room);
                 let need = Need::Source { chunk, piece, source };
-                let keeper = self.files.fetch.holders.choose(cx.now, need, &ready, &others);
+                let keeper = route.holders.choose(cx.now, need, &ready, &others);
                 asked.extend(keeper.map(|keeper| ((piece, source), keeper)));
             }
         }
-        reading.set_step(chunk, Step::Pieces { place, parts, checked_by });
-        asked.into_iter().for_each(|(source, keeper)| self.ask_source(cx, chunk, source, keeper));
+        self.set_step(chunk, Step::Pieces { place, parts, checked_by });
+        asked.into_iter().for_each(|(source, keeper)| self.ask_source(cx, route, chunk, source, keeper));
     }
 
     /// Asks a keeper for one source of a piece.
-    pub(crate) fn ask_source(
+    pub(super) fn ask_source(
         &mut self,
         cx: &mut Context,
+        route: &mut Route<'_>,
         chunk: ChunkId,
         (piece, source): (usize, usize),
         keeper: NodeId,
     ) {
-        let Some(sought) = self.keepers.reading.chunks.get(&chunk) else { return };
+        let Some(sought) = self.chunks.get(&chunk) else { return };
         let Step::Pieces { place: (_, segment), ref parts, .. } = sought.step else { return };
         let places = parts.get(piece).and_then(|part| part.sources.get(source));
         let place = places.and_then(|source| source.places.iter().find(|(holder, _)| *holder == keeper));
         let Some(&(_, asked)) = place else { return };
-        if !self.keepers.offers.contains_key(&keeper) {
+        if !route.client.roster.offers().contains_key(&keeper) {
             // A second holder has disconnected since the sources were chosen.
             return;
         }
-        let others = self.keepers.reading.holders_without(&segment, &[&sought.failed, &[keeper]]);
+        let others = self.holders_without(&segment, &[&sought.failed, &[keeper]]);
         let are_enough = |(_, enough): &(_, u8)| union(&others).count_ones() >= u32::from(*enough);
         let has_others = sought.busy.len() < 2 && sought.places.get(&segment).is_some_and(are_enough);
         let question = Question::Source { chunk, piece, source, has_others };
-        let number = self.read_shard(cx, keeper, &segment, asked, question);
-        self.keepers.reading.flows.entry(keeper).or_default().asked(cx.now, number, asked.length);
+        let query = if has_others { Query::PieceUnlessBusy } else { Query::Piece };
+        let number = route.client.ask(cx, route.view, keeper, query(segment, asked), question);
+        self.flows.entry(keeper).or_default().asked(cx.now, number, asked.length);
     }
 
     /// Chooses other sources for a chunk, since a keeper is busy.
-    pub(crate) fn source_is_busy(
+    pub(super) fn source_is_busy(
         &mut self,
         cx: &mut Context,
+        route: &mut Route<'_>,
         from: NodeId,
         chunk: ChunkId,
         (piece, source): (usize, usize),
     ) {
-        let Some(sought) = self.keepers.reading.chunks.get_mut(&chunk) else { return };
-        self.files.fetch.holders.refused(cx.now, &Need::Source { chunk, piece, source }, &from);
+        let Some(sought) = self.chunks.get_mut(&chunk) else { return };
+        route.holders.refused(cx.now, &Need::Source { chunk, piece, source }, &from);
         sought.busy.push(from);
-        self.begin_again(cx, chunk);
+        self.begin_again(cx, route, chunk);
     }
 
     /// Takes one source of a piece. `None` means that the keeper does not have it.
-    pub(crate) fn take_source(
+    pub(super) fn take_source(
         &mut self,
         cx: &mut Context,
+        route: &mut Route<'_>,
         from: NodeId,
         chunk: ChunkId,
         (piece, source): (usize, usize),
         data: Option<Vec<u8>>,
     ) {
-        let reading = &mut self.keepers.reading;
-        let Some(sought) = reading.chunks.get_mut(&chunk) else { return };
+        let Some(sought) = self.chunks.get_mut(&chunk) else { return };
         let need = Need::Source { chunk, piece, source };
         let Step::Pieces { place: (_, segment), ref mut parts, ref checked_by } = sought.step else { return };
         let source = parts.get_mut(piece).and_then(|part| part.sources.get_mut(source));
@@ -409,105 +418,102 @@ impl Space {
             sought.failed.push(from);
             // A busy keeper may be needed now.
             sought.busy.clear();
-            self.files.fetch.holders.refused(cx.now, &need, &from);
+            route.holders.refused(cx.now, &need, &from);
             let blocks = checked_by.is_some().then_some(*asked);
-            self.suspect(cx.now, from, segment, blocks);
-            return self.begin_again(cx, chunk);
+            route.client.roster.suspect(cx.now, from, segment, blocks);
+            return self.begin_again(cx, route, chunk);
         };
-        self.files.fetch.holders.answered(cx.now, &need, &from);
+        route.holders.answered(cx.now, &need, &from);
         source.bytes = Some(data);
         if parts.iter().all(|part| part.sources.iter().all(|source| source.bytes.is_some())) {
-            self.open_chunk(cx, chunk);
+            self.open_chunk(cx, route, chunk);
         }
     }
 
     /// Takes the info of a segment, and continues with the chunks that waited for it.
-    pub(crate) fn take_info(
+    pub(super) fn take_info(
         &mut self,
         cx: &mut Context,
+        route: &mut Route<'_>,
         from: NodeId,
         segment: [u8; 32],
         data: Option<Vec<u8>>,
     ) {
-        let reading = &mut self.keepers.reading;
-        match info_of(&segment, data).filter(|info| info.space == self.id) {
+        match info_of(&segment, data).filter(|info| info.space == route.view.id) {
             Some(info) => {
-                if reading.infos.len() >= INFOS {
-                    reading.infos.clear();
-                    let needed: BTreeSet<_> =
-                        reading.chunks.values().flat_map(|it| it.places.keys()).collect();
-                    reading.holders.retain(|segment, _| needed.contains(segment));
+                if self.infos.len() >= INFOS {
+                    self.infos.clear();
+                    let needed: BTreeSet<_> = self.chunks.values().flat_map(|it| it.places.keys()).collect();
+                    self.holders.retain(|segment, _| needed.contains(segment));
                 }
-                reading.infos.insert(segment, Arc::new(info));
+                self.infos.insert(segment, Arc::new(info));
             }
             None => {
-                if let Some(holders) = reading.holders.get_mut(&segment) {
+                if let Some(holders) = self.holders.get_mut(&segment) {
                     holders.remove(&from);
                 }
             }
         }
         let waits = |sought: &Sought| sought.awaited_info() == Some(segment);
         let waiting: Vec<ChunkId> =
-            reading.chunks.iter().filter(|(_, sought)| waits(sought)).map(|(chunk, _)| *chunk).collect();
-        waiting.into_iter().for_each(|chunk| self.begin_chunk(cx, chunk));
+            self.chunks.iter().filter(|(_, sought)| waits(sought)).map(|(chunk, _)| *chunk).collect();
+        waiting.into_iter().for_each(|chunk| self.begin_chunk(cx, route, chunk));
     }
 
     /// Decrypts a chunk whose pieces are all here, and delivers it like a chunk from another
     /// device.
-    fn open_chunk(&mut self, cx: &mut Context, chunk: ChunkId) {
-        let Some(sought) = self.keepers.reading.chunks.get_mut(&chunk) else { return };
+    fn open_chunk(&mut self, cx: &mut Context, route: &mut Route<'_>, chunk: ChunkId) {
+        let Some(sought) = self.chunks.get_mut(&chunk) else { return };
         let Step::Pieces { place: (name, _), parts, .. } = &sought.step else { return };
         let open = || {
             let sealed = parts.iter().map(Part::bytes).collect::<Option<Vec<_>>>()?.concat();
-            sought.secrets.get(name)?.open(&self.replica.keys.storage()?.1, &chunk, &sealed).ok()
+            sought.secrets.get(name)?.open(&route.view.replica.keys.storage()?.1, &chunk, &sealed).ok()
         };
         if let Some(data) = open() {
-            self.end_chunk(cx, chunk, Some(data));
+            self.end_chunk(route, chunk, Some(data));
         } else if std::mem::replace(&mut sought.is_suspect, true) {
             // The bytes match the signed hashes, so the maker of the segment stored wrong bytes.
-            self.try_other_segment(cx, chunk);
+            self.try_other_segment(cx, route, chunk);
         } else {
-            self.begin_again(cx, chunk);
+            self.begin_again(cx, route, chunk);
         }
     }
 
-    fn try_other_segment(&mut self, cx: &mut Context, chunk: ChunkId) {
-        if let Some(sought) = self.keepers.reading.chunks.get_mut(&chunk)
+    fn try_other_segment(&mut self, cx: &mut Context, route: &mut Route<'_>, chunk: ChunkId) {
+        if let Some(sought) = self.chunks.get_mut(&chunk)
             && let Some((_, segment)) = sought.place()
         {
             sought.places.remove(&segment);
             (sought.step, sought.failed, sought.busy) = Default::default();
         }
-        self.begin_again(cx, chunk);
+        self.begin_again(cx, route, chunk);
     }
 
     /// Drops the received pieces and open requests of a chunk, and chooses its sources again.
-    fn begin_again(&mut self, cx: &mut Context, chunk: ChunkId) {
-        self.keepers
-            .questions
-            .withdraw(|it| matches!(it, Question::Source { chunk: of, .. } if *of == chunk));
-        self.files.fetch.holders.drop_sources(&chunk);
-        self.begin_chunk(cx, chunk);
+    fn begin_again(&mut self, cx: &mut Context, route: &mut Route<'_>, chunk: ChunkId) {
+        route.client.withdraw(|it| matches!(it, Question::Source { chunk: of, .. } if *of == chunk));
+        route.holders.drop_sources(&chunk);
+        self.begin_chunk(cx, route, chunk);
     }
 
     /// Delivers a chunk. `None` means that the connected keepers do not have it.
-    fn end_chunk(&mut self, cx: &mut Context, chunk: ChunkId, data: Option<Vec<u8>>) {
+    fn end_chunk(&mut self, route: &mut Route<'_>, chunk: ChunkId, data: Option<Vec<u8>>) {
         if data.is_none() {
-            self.files.fetch.holders.drop_sources(&chunk);
+            route.holders.drop_sources(&chunk);
         }
-        let Sought { sample_of, is_fetched, .. } = self.keepers.reading.forget(&chunk);
+        let Sought { sample_of, is_fetched, .. } = self.forget(&chunk);
         if let Some(segment) = sample_of {
-            self.sampled(cx, segment, data.is_some());
+            route.client.tasks.push_back(Task::Sampled { segment, is_sound: data.is_some() });
         }
         if is_fetched {
-            self.on_chunk(cx, *KEEPERS, chunk, data);
+            route.client.actions.push(Action::Deliver { chunk, data });
         }
     }
 
     /// Forgets which shards a keeper has, after it disconnected.
-    pub(crate) fn forget_holder(&mut self, keeper: &NodeId) {
-        self.keepers.reading.flows.remove(keeper);
-        for holders in self.keepers.reading.holders.values_mut() {
+    pub(super) fn forget_holder(&mut self, keeper: &NodeId) {
+        self.flows.remove(keeper);
+        for holders in self.holders.values_mut() {
             holders.remove(keeper);
         }
     }

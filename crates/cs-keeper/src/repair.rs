@@ -9,7 +9,7 @@
 //! |---|---|
 //! | a pause | ask about the next page, or else the next incomplete segment, or else end the round |
 //! | asking about a page | a pause |
-//! | asking before a repair | `rebuilding` if a shard is still missing, or else a pause |
+//! | asking before a repair | `rebuild` if a shard is still missing, or else a pause |
 //! | rebuilding | ask whether the shard has arrived, or a pause after a failure |
 //! | asking after a repair | a pause that keeps to the limit of bandwidth |
 //!
@@ -21,15 +21,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_identity::NodeId;
-
-use crate::context::{Context, at_the_latest};
-use crate::health::healing::{Of, Trouble};
-use crate::keepers::census::{Census, Claims, draw};
-use crate::keepers::inventory::{Row, Walk};
-use crate::keepers::rebuilding::Job;
-use crate::keepers::{Question, Segment, code_of};
-use crate::space::Space;
 use cs_proto::wire::FoundChunk;
+use cs_store::segment::Piece;
+
+use crate::census::{Census, Claims, draw};
+use crate::context::at_the_latest;
+use crate::inventory::{self, Row, Walk};
+use crate::rebuild::Job;
+use crate::scrub::Scrubber;
+use crate::segments::code_of;
+use crate::storage::Storage;
+use crate::{Answer, Context, Offer, Output, Query, Roster, Segment};
 
 /// The time between two rounds.
 const INTERVAL: Duration = Duration::from_secs(60 * 60);
@@ -52,7 +54,7 @@ const RATE: u64 = 8_000_000;
 
 /// The work of a keeper on incomplete segments.
 #[derive(Default)]
-pub(crate) struct Mending {
+pub(crate) struct Repairs {
     /// When the next round begins, if the last one is over by then.
     round_at: Option<Duration>,
     step: Step,
@@ -67,6 +69,29 @@ pub(crate) struct Mending {
     hopeless: usize,
     /// The number of shards that this keeper has rebuilt since it started.
     pub(crate) rebuilt: u64,
+    /// The open questions to other keepers, by their numbers.
+    pub(crate) asked: BTreeMap<u32, Question>,
+}
+
+pub(crate) enum Question {
+    /// Which shards of some segments the keeper has.
+    Compare,
+    /// A part of a shard, to rebuild another one.
+    Rebuild(Piece),
+}
+
+/// The parts of a keeper that repairs read from and write to.
+pub(crate) struct Site<'a> {
+    pub(crate) storage: &'a mut Storage,
+    pub(crate) scrubber: &'a mut Scrubber,
+    pub(crate) roster: &'a mut Roster,
+}
+
+impl Site<'_> {
+    /// Returns the offers of the trusted keepers, and that of this keeper.
+    pub(crate) fn offers(&self, cx: &Context) -> impl Iterator<Item = (NodeId, Offer)> {
+        self.roster.trusted_offers(cx.links()).chain(self.storage.own_offer().map(|offer| (cx.me, offer)))
+    }
 }
 
 #[derive(Default)]
@@ -118,7 +143,7 @@ struct Planned {
     free: u64,
 }
 
-impl Mending {
+impl Repairs {
     pub(crate) fn timeout(&self) -> Option<Duration> {
         match &self.step {
             Step::Idle => self.round_at,
@@ -152,114 +177,121 @@ impl Mending {
     fn avoid(&mut self, keeper: NodeId) {
         self.round.is_unfinished |= self.avoided.insert(keeper);
     }
-}
 
-impl Space {
     /// Plans a round after a change among the keepers.
     pub(crate) fn compare_soon(&mut self, now: Duration) {
-        if self.shelf.is_some() {
-            at_the_latest(&mut self.keepers.mending.round_at, now + SETTLING);
-        }
+        at_the_latest(&mut self.round_at, now + SETTLING);
     }
 
-    pub(crate) fn on_mending_timeout(&mut self, cx: &mut Context) {
-        while self.keepers.mending.timeout().is_some_and(|at| at <= cx.now) {
-            let mending = &mut self.keepers.mending;
-            if let Step::Idle = mending.step {
-                mending.round = Round { walk: Some(Walk::default()), ..Round::default() };
-                mending.round_at = None;
-                mending.pause(cx.now, 0);
-            } else if let Some(job) = mending.job() {
+    pub(crate) fn on_timeout(&mut self, cx: &mut Context, site: &mut Site<'_>) {
+        while self.timeout().is_some_and(|at| at <= cx.now) {
+            if let Step::Idle = self.step {
+                self.round = Round { walk: Some(Walk::default()), ..Round::default() };
+                self.round_at = None;
+                self.pause(cx.now, 0);
+            } else if let Some(job) = self.job() {
                 let silent = job.awaited();
                 self.fail_repair(cx, Some(silent));
             } else {
-                self.continue_round(cx);
+                self.continue_round(cx, site);
             }
         }
     }
 
-    fn continue_round(&mut self, cx: &mut Context) {
-        self.keepers.mending.pause(cx.now, 0);
-        if let Some(mut walk) = self.keepers.mending.round.walk.take() {
-            let page = self.next_segments(cx, &mut walk, PAGE);
-            let round = &mut self.keepers.mending.round;
+    fn continue_round(&mut self, cx: &mut Context, site: &mut Site<'_>) {
+        self.pause(cx.now, 0);
+        if let Some(mut walk) = self.round.walk.take() {
+            let page = inventory::next_segments(cx, &mut walk, PAGE);
+            let round = &mut self.round;
             if !page.is_empty() {
                 (round.walk, round.pages) = (Some(walk), round.pages + 1);
-                self.ask_for_claims(cx, &page, Why::Page);
+                self.ask_for_claims(cx, site, &page, Why::Page);
             }
-        } else if let Some(Planned { segment, free, .. }) = self.keepers.mending.round.repairs.pop_first() {
-            match self.info_here(&segment) {
+        } else if let Some(Planned { segment, free, .. }) = self.round.repairs.pop_first() {
+            match site.storage.info_here(&segment) {
                 Some(info) if free <= info.shard_length().into() => {}
                 // Another keeper may have repaired it meanwhile, or a lost one may be back.
-                Some(_) => self.ask_for_claims(cx, &[segment], Why::BeforeRepair),
-                None => _ = self.check_own_some(cx, &[segment]),
+                Some(_) => self.ask_for_claims(cx, site, &[segment], Why::BeforeRepair),
+                None => _ = site.scrubber.check_own_some(cx, site.storage, &[segment]),
             }
         } else {
-            self.end_round(cx);
+            self.end_round(cx, site);
         }
     }
 
-    fn end_round(&mut self, cx: &mut Context) {
-        let are_all_here = self.expected_back(cx).is_empty();
-        let mending = &mut self.keepers.mending;
-        let Round { pages, has_incomplete, is_unfinished, hopeless, .. } = mending.round;
+    fn end_round(&mut self, cx: &mut Context, site: &mut Site<'_>) {
+        let are_all_here = site.roster.expected_back(cx.members, cx.unix_ms).is_empty();
+        let Round { pages, has_incomplete, is_unfinished, hopeless, .. } = self.round;
         let rest = if are_all_here { INTERVAL.max(INTERVAL_FOR_PAGE * pages) } else { INTERVAL };
-        at_the_latest(&mut mending.round_at, cx.now + if is_unfinished { SETTLING } else { rest });
-        (mending.step, mending.rank) = (Step::Idle, if has_incomplete { mending.rank + 1 } else { 0 });
+        at_the_latest(&mut self.round_at, cx.now + if is_unfinished { SETTLING } else { rest });
+        (self.step, self.rank) = (Step::Idle, if has_incomplete { self.rank + 1 } else { 0 });
         if !is_unfinished {
-            mending.avoided.clear();
-            mending.refused.clear();
+            self.avoided.clear();
+            self.refused.clear();
         }
         if !has_incomplete && hopeless == 0 {
-            cx.healed(Trouble::Shards, Of::Space(self.id));
+            cx.push(Output::Repaired);
         }
-        if std::mem::replace(&mut mending.hopeless, hopeless) < hopeless {
+        if std::mem::replace(&mut self.hopeless, hopeless) < hopeless {
             // Devices that have the files send them again. The remaining shards stay, since a
             // keeper that seems to have lost a shard may still have it.
-            self.report_loss(cx);
+            site.storage.report_loss(cx);
         }
     }
 
-    fn ask_for_claims(&mut self, cx: &mut Context, segments: &[Segment], why: Why) {
-        let (keepers, names) = (self.trusted_keepers(), segments.concat());
+    fn ask_for_claims(&mut self, cx: &mut Context, site: &mut Site<'_>, segments: &[Segment], why: Why) {
+        let (keepers, names) = (site.roster.trusted(cx.links()), segments.concat());
         let claims = segments.iter().map(|segment| (*segment, Claims::new())).collect();
-        self.keepers.mending.step = Step::Asking { why, claims, unanswered: keepers.len() };
-        keepers.iter().for_each(|keeper| self.find_at(cx, *keeper, &names, Question::Compare));
-        self.judge_if_answered(cx);
+        self.step = Step::Asking { why, claims, unanswered: keepers.len() };
+        for keeper in keepers {
+            self.asked.insert(site.roster.ask(cx, keeper, Query::Find(&names)), Question::Compare);
+        }
+        self.judge_if_answered(cx, site);
+    }
+
+    /// Takes an answer, if a repair has asked for it.
+    pub(crate) fn on_answer(&mut self, cx: &mut Context, site: &mut Site<'_>, answer: &Answer) {
+        match self.asked.remove(&answer.number) {
+            Some(Question::Compare) => self.take_claims(cx, site, answer.from, &answer.found),
+            Some(Question::Rebuild(piece)) => {
+                self.take_range(cx, site, answer.from, piece, answer.data.as_deref())
+            }
+            None => {}
+        }
     }
 
     /// Takes another keeper's answer about which shards it has.
-    pub(crate) fn take_claims(&mut self, cx: &mut Context, from: NodeId, found: &[FoundChunk]) {
-        let Step::Asking { claims, unanswered, .. } = &mut self.keepers.mending.step else { return };
+    fn take_claims(&mut self, cx: &mut Context, site: &mut Site<'_>, from: NodeId, found: &[FoundChunk]) {
+        let Step::Asking { claims, unanswered, .. } = &mut self.step else { return };
         let found: BTreeMap<Segment, u64> = found.iter().map(|it| (it.segment.0, it.shards)).collect();
         for (segment, claims) in claims {
             claims.insert(from, found.get(segment).copied().unwrap_or(0));
         }
         *unanswered -= 1;
-        self.judge_if_answered(cx);
+        self.judge_if_answered(cx, site);
     }
 
-    fn judge_if_answered(&mut self, cx: &mut Context) {
-        let Step::Asking { why, claims, unanswered: 0 } = &mut self.keepers.mending.step else { return };
+    fn judge_if_answered(&mut self, cx: &mut Context, site: &mut Site<'_>) {
+        let Step::Asking { why, claims, unanswered: 0 } = &mut self.step else { return };
         let (why, claims) = (*why, std::mem::take(claims));
-        self.keepers.mending.pause(cx.now, 0);
-        let trusted = self.trusted_keepers();
+        self.pause(cx.now, 0);
+        let trusted = site.roster.trusted(cx.links());
         // A keeper that has connected since the question has no claims, and counts as away.
-        let away = [&trusted[..], &self.expected_back(cx)].concat();
+        let away = [&trusted[..], &site.roster.expected_back(cx.members, cx.unix_ms)].concat();
         for (segment, mut claims) in claims {
-            let Some(row) = self.shards_here(cx, &segment) else { continue };
+            let Some(row) = inventory::shards_here(cx, &segment) else { continue };
             claims.retain(|keeper, _| trusted.contains(keeper));
             claims.insert(cx.me, row.shards);
-            let key = self.census_key(&segment);
-            let last = cx.store.local(&key);
+            let key = inventory::census_key(cx, &segment);
+            let last = cx.records.get(&key);
             let census = Census::new(row.total, claims, &away, last.as_deref());
             let stored = census.to_bytes();
             if last.as_ref() != Some(&stored) {
-                cx.store.put_local(&key, &stored);
+                cx.records.put(&key, &stored);
             }
             match why {
-                Why::Page => self.plan_repair(cx, segment, row, &census),
-                Why::BeforeRepair => self.begin_repair(cx, segment, &census),
+                Why::Page => self.plan_repair(cx, site, segment, row, &census),
+                Why::BeforeRepair => self.begin_repair(cx, site, segment, &census),
                 Why::AfterRepair { to, shard, length } => {
                     let has_arrived = census.claims.get(&to).is_some_and(|shards| shards & 1 << shard != 0);
                     self.end_repair(cx, to, has_arrived, length);
@@ -269,24 +301,31 @@ impl Space {
     }
 
     /// Plans the repair of a segment, if it needs one and this keeper is responsible.
-    fn plan_repair(&mut self, cx: &mut Context, segment: Segment, row: Row, census: &Census) {
+    fn plan_repair(
+        &mut self,
+        cx: &mut Context,
+        site: &mut Site<'_>,
+        segment: Segment,
+        row: Row,
+        census: &Census,
+    ) {
         let (present, missing) = (census.present(), census.missing());
         if missing == 0 && row.damaged == 0 {
-            self.keepers.mending.refused.remove(&segment);
+            self.refused.remove(&segment);
             return;
         }
-        if !self.are_enough(&segment, row, present) {
-            let is_hopeless = !self.are_enough(&segment, row, present | !missing);
-            self.keepers.mending.round.hopeless += usize::from(is_hopeless);
+        if !are_enough(site.storage, &segment, row, present) {
+            let is_hopeless = !are_enough(site.storage, &segment, row, present | !missing);
+            self.round.hopeless += usize::from(is_hopeless);
             return;
         }
-        if row.damaged != 0 && self.are_enough(&segment, row, present & !missing) {
-            self.remove_damaged(cx, &segment, row);
+        if row.damaged != 0 && are_enough(site.storage, &segment, row, present & !missing) {
+            site.storage.remove_damaged(cx, &segment, row);
         }
-        let takers = self.offers_with_own().filter(|(keeper, _)| !census.holders.contains(&Some(*keeper)));
+        let takers = site.offers(cx).filter(|(keeper, _)| !census.holders.contains(&Some(*keeper)));
         let free = takers.map(|(_, offer)| offer.free).max().filter(|_| missing != 0);
         let (Some(free), Some(rank)) = (free, census.rank(&segment, &cx.me)) else { return };
-        let Mending { round, rank: last_rank, .. } = &mut self.keepers.mending;
+        let Self { round, rank: last_rank, .. } = self;
         round.has_incomplete = true;
         if rank > *last_rank {
             round.is_unfinished = true;
@@ -299,50 +338,48 @@ impl Space {
         }
     }
 
-    /// Whether a segment can be computed from these shards. A code with local parities can often do
-    /// that with fewer shards than `row.enough`, which is the worst case.
-    fn are_enough(&self, segment: &Segment, row: Row, shards: u64) -> bool {
-        let (have, lack): (Vec<usize>, Vec<usize>) =
-            (0..row.total.into()).partition(|shard| shards & 1 << shard != 0);
-        let code = || code_of(self.info_here(segment)?.coding);
-        have.len() >= row.enough.into() || code().is_some_and(|code| code.repair(&have, &lack).is_ok())
-    }
-
-    fn begin_repair(&mut self, cx: &mut Context, segment: Segment, census: &Census) {
-        if let Some(job) = self.plan_job(segment, census, cx.now) {
-            self.keepers.mending.step = Step::Rebuilding(Box::new(job));
-            cx.trouble(Trouble::Shards, Of::Space(self.id));
-            self.read_sources(cx);
+    fn begin_repair(&mut self, cx: &mut Context, site: &mut Site<'_>, segment: Segment, census: &Census) {
+        if let Some(job) = self.plan_job(cx, site, segment, census) {
+            self.step = Step::Rebuilding(Box::new(job));
+            cx.push(Output::RepairBegun);
+            self.read_sources(cx, site);
         }
     }
 
     /// Asks whether the rebuilt shard has arrived. A keeper that only says that it stores shards
     /// would otherwise get them again and again.
-    pub(crate) fn check_repair(&mut self, cx: &mut Context) {
-        let Some(job) = self.keepers.mending.job() else { return };
+    pub(crate) fn check_repair(&mut self, cx: &mut Context, site: &mut Site<'_>) {
+        let Some(job) = self.job() else { return };
         let why = Why::AfterRepair { to: job.to, shard: job.shard, length: job.info.shard_length() };
         let segment = job.segment;
-        self.ask_for_claims(cx, &[segment], why);
+        self.ask_for_claims(cx, site, &[segment], why);
     }
 
     fn end_repair(&mut self, cx: &mut Context, to: NodeId, has_arrived: bool, length: u32) {
-        let mending = &mut self.keepers.mending;
-        mending.pause(cx.now, length);
+        self.pause(cx.now, length);
         if !has_arrived {
-            return mending.avoid(to);
+            return self.avoid(to);
         }
         // The segment may lack more shards.
-        mending.round.is_unfinished = true;
-        mending.rebuilt += 1;
-        cx.healed(Trouble::Shards, Of::Space(self.id));
+        self.round.is_unfinished = true;
+        self.rebuilt += 1;
+        cx.push(Output::Repaired);
     }
 
     /// Gives up the running repair. `cause` is the keeper through which it has failed.
     pub(crate) fn fail_repair(&mut self, cx: &Context, cause: Option<NodeId>) {
-        self.keepers.questions.withdraw(|question| matches!(question, Question::Rebuild(_)));
-        let mending = &mut self.keepers.mending;
-        let length = mending.job().map_or(0, |job| job.info.shard_length());
-        mending.pause(cx.now, length);
-        cause.into_iter().for_each(|keeper| mending.avoid(keeper));
+        self.asked.retain(|_, question| !matches!(question, Question::Rebuild(_)));
+        let length = self.job().map_or(0, |job| job.info.shard_length());
+        self.pause(cx.now, length);
+        cause.into_iter().for_each(|keeper| self.avoid(keeper));
     }
+}
+
+/// Whether a segment can be computed from these shards. A code with local parities can often do
+/// that with fewer shards than `row.enough`, which is the worst case.
+fn are_enough(storage: &Storage, segment: &Segment, row: Row, shards: u64) -> bool {
+    let (have, lack): (Vec<usize>, Vec<usize>) =
+        (0..row.total.into()).partition(|shard| shards & 1 << shard != 0);
+    let code = || code_of(storage.info_here(segment)?.coding);
+    have.len() >= row.enough.into() || code().is_some_and(|code| code.repair(&have, &lack).is_ok())
 }

@@ -21,13 +21,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cs_identity::NodeId;
+use cs_identity::{NodeId, SpaceId};
 use cs_store::segment::{Piece, SegmentInfo};
 
-use crate::context::Context;
-use crate::keepers::{Question, Segment, info_of, proves, segments_from, shards_in};
-use crate::space::Space;
-use cs_proto::wire::FoundChunk;
+use crate::questions::Questions;
+use crate::segments::{proves, segments_from};
+use crate::{Answer, Context, Event, Query, Records, Segment, info_of, shards_in};
 
 /// The key prefix of distrusted keepers. The IDs of the space and the keeper follow. The row has
 /// the segment of the last failure.
@@ -53,16 +52,19 @@ const INTERRUPTIONS: u32 = 8;
 const CANDIDATES: usize = 16;
 
 /// The audits of a member.
-#[derive(Default)]
-pub(crate) struct Auditing {
+#[derive(Debug, Default)]
+pub(crate) struct Audits {
     /// When the next audit of each connected keeper begins, or the running one fails.
     at: BTreeMap<NodeId, Duration>,
     /// The keepers that are suspect or distrusted.
     doubts: BTreeMap<NodeId, Doubt>,
     /// The keepers that had no audit since they last connected.
     unaudited: BTreeSet<NodeId>,
+    /// The running audits, each with the number of its open question.
+    running: BTreeMap<NodeId, (u32, Step)>,
 }
 
+#[derive(Debug)]
 struct Doubt {
     segment: Segment,
     /// The blocks that were wrong, if they are known.
@@ -74,13 +76,14 @@ struct Doubt {
 }
 
 /// What an audit has asked for.
+#[derive(Debug)]
 pub(crate) enum Step {
     Claims { candidates: Vec<Segment> },
     Info { segment: Segment, shard: usize },
     Proof { segment: Segment, piece: Piece, info: Box<SegmentInfo> },
 }
 
-impl Auditing {
+impl Audits {
     pub(crate) fn timeout(&self) -> Option<Duration> {
         self.at.values().min().copied()
     }
@@ -93,79 +96,82 @@ impl Auditing {
     pub(crate) fn keeper_gone(&mut self, keeper: &NodeId) {
         self.at.remove(keeper);
     }
-}
-
-impl Space {
-    fn distrusted_key(&self, keeper: &[u8]) -> Vec<u8> {
-        [DISTRUSTED, self.id.as_bytes(), keeper].concat()
-    }
 
     /// Loads the keepers that were distrusted in earlier runs.
-    pub(crate) fn load_distrusted(&mut self, cx: &Context) {
+    pub(crate) fn load(&mut self, records: &dyn Records, space: &SpaceId, keepers: Vec<NodeId>) {
         let doubt = |keeper: NodeId| {
-            let segment = cx.store.local(&self.distrusted_key(keeper.as_bytes()))?.try_into().ok()?;
+            let segment = records.get(&distrusted_key(space, &keeper))?.try_into().ok()?;
             Some((keeper, Doubt { segment, piece: None, probation: Some(PROBATION), interrupted: None }))
         };
-        self.keepers.auditing.doubts =
-            self.replica.members.all_keepers().into_iter().filter_map(doubt).collect();
+        self.doubts = keepers.into_iter().filter_map(doubt).collect();
     }
 
     /// Makes a connected keeper suspect, since it could not show these bytes of a segment.
     pub(crate) fn suspect(&mut self, now: Duration, keeper: NodeId, segment: Segment, piece: Option<Piece>) {
         let is_audited = self.is_audited(keeper);
-        let Auditing { at, doubts, .. } = &mut self.keepers.auditing;
+        let Self { at, doubts, .. } = self;
         if at.contains_key(&keeper) && !doubts.contains_key(&keeper) && !is_audited {
             doubts.insert(keeper, Doubt { segment, piece, probation: None, interrupted: None });
             at.insert(keeper, now + SOON);
         }
     }
 
-    fn is_audited(&self, keeper: NodeId) -> bool {
-        self.keepers.questions.open_to(keeper).any(|(_, question)| matches!(question, Question::Audit(_)))
+    pub(crate) fn is_audited(&self, keeper: NodeId) -> bool {
+        self.running.contains_key(&keeper)
     }
 
-    pub(crate) fn on_auditing_timeout(&mut self, cx: &mut Context) {
-        let due = self.keepers.auditing.at.iter().filter(|(_, at)| **at <= cx.now);
-        for keeper in due.map(|(keeper, _)| *keeper).collect::<Vec<_>>() {
-            if self.is_audited(keeper) {
-                self.end_questions(cx, keeper);
-            } else {
-                self.begin_audit(cx, keeper);
-            }
-        }
+    /// Whether a keeper has failed audits, so that its shards do not count.
+    pub(crate) fn distrusts(&self, keeper: &NodeId) -> bool {
+        self.doubts.get(keeper).is_some_and(|doubt| doubt.probation.is_some())
     }
 
-    fn begin_audit(&mut self, cx: &mut Context, keeper: NodeId) {
+    /// Returns the keepers whose next audit begins now, or whose running audit has taken too long.
+    pub(crate) fn due(&self, now: Duration) -> Vec<NodeId> {
+        self.at.iter().filter(|(_, at)| **at <= now).map(|(keeper, _)| *keeper).collect()
+    }
+
+    /// Returns what an audit has asked for, if this is the answer to it.
+    pub(crate) fn take_step(&mut self, answer: &Answer) -> Option<Step> {
+        self.running.get(&answer.from).filter(|(number, _)| *number == answer.number)?;
+        self.running.remove(&answer.from).map(|(_, step)| step)
+    }
+
+    pub(crate) fn begin_audit(
+        &mut self,
+        cx: &mut Context,
+        questions: &mut Questions,
+        keeper: NodeId,
+        list: &[u8],
+    ) {
         let start = cx.random();
-        let list = if self.keeps.is_some() { self.shelf_list() } else { self.sound_key(&[]) };
-        let known = segments_from(cx, &list, &start, CANDIDATES);
-        let auditing = &mut self.keepers.auditing;
-        auditing.unaudited.remove(&keeper);
-        let doubted = auditing.doubts.get(&keeper).map(|doubt| doubt.segment);
+        let known = segments_from(cx, list, &start, CANDIDATES);
+        self.unaudited.remove(&keeper);
+        let doubted = self.doubts.get(&keeper).map(|doubt| doubt.segment);
         let candidates: Vec<Segment> = doubted.into_iter().chain(known).collect();
         if candidates.is_empty() {
-            auditing.at.insert(keeper, cx.now + SHORT_INTERVAL);
+            self.at.insert(keeper, cx.now + SHORT_INTERVAL);
             return;
         }
-        auditing.at.insert(keeper, cx.now + PATIENCE);
+        self.at.insert(keeper, cx.now + PATIENCE);
         let names = candidates.concat();
-        self.find_doubting(cx, keeper, &names, doubted, Question::Audit(Step::Claims { candidates }));
+        let query = doubted.map_or(Query::Find(&names), |segment| Query::FindDoubting(&names, segment));
+        self.running.insert(keeper, (questions.ask(cx, keeper, query), Step::Claims { candidates }));
     }
 
     /// Takes a keeper's answer in an audit, and asks the next question.
     pub(crate) fn continue_audit(
         &mut self,
         cx: &mut Context,
-        keeper: NodeId,
+        questions: &mut Questions,
         step: Step,
-        found: &[FoundChunk],
-        data: Option<Vec<u8>>,
+        answer: Answer,
     ) {
-        if !self.keepers.auditing.at.contains_key(&keeper) {
+        let Answer { from: keeper, found, data, .. } = answer;
+        if !self.at.contains_key(&keeper) {
             return self.interrupt_audit(cx, keeper, &step);
         }
         let chance = u64::from_le_bytes(*cx.random().first_chunk().expect("32 bytes"));
-        let doubt = self.keepers.auditing.doubts.get(&keeper);
+        let doubt = self.doubts.get(&keeper);
         let wrong_in = |segment| doubt.filter(|doubt| doubt.segment == segment)?.piece;
         match step {
             Step::Claims { candidates } => {
@@ -179,7 +185,8 @@ impl Space {
                 let Some((segment, shard)) = candidates.into_iter().find_map(claim) else {
                     return self.pass_audit(cx, keeper, SHORT_INTERVAL);
                 };
-                self.read_info(cx, keeper, &segment, Question::Audit(Step::Info { segment, shard }));
+                let number = questions.ask(cx, keeper, Query::Info(segment));
+                self.running.insert(keeper, (number, Step::Info { segment, shard }));
             }
             Step::Info { segment, shard } => {
                 let Some(info) = info_of(&segment, data) else {
@@ -188,7 +195,7 @@ impl Space {
                 let again = wrong_in(segment).filter(|piece| piece.shard == shard);
                 let piece = again.unwrap_or_else(|| info.audit(shard, chance));
                 let step = Step::Proof { segment, piece, info: Box::new(info) };
-                self.read_shard(cx, keeper, &segment, piece, Question::Audit(step));
+                self.running.insert(keeper, (questions.ask(cx, keeper, Query::Piece(segment, piece)), step));
             }
             Step::Proof { segment, piece, info } => {
                 if data.is_some_and(|data| proves(&info, piece, &data)) {
@@ -202,7 +209,7 @@ impl Space {
 
     /// Ends an audit without a failure. If the keeper is trusted then, the next one is after `wait`.
     fn pass_audit(&mut self, cx: &mut Context, keeper: NodeId, wait: Duration) {
-        let Auditing { at, doubts, .. } = &mut self.keepers.auditing;
+        let Self { at, doubts, .. } = self;
         if let Some(Doubt { probation: Some(left @ 2..), interrupted, .. }) = doubts.get_mut(&keeper) {
             (*left, *interrupted) = (*left - 1, None);
             at.insert(keeper, cx.now + SHORT_INTERVAL);
@@ -210,10 +217,8 @@ impl Space {
         }
         at.insert(keeper, cx.now + wait);
         if doubts.remove(&keeper).is_some_and(|doubt| doubt.probation.is_some()) {
-            cx.store.remove_local(&self.distrusted_key(keeper.as_bytes()));
-            self.compare_soon(cx.now);
-            self.keepers.confirmed.doubt_soon(cx.now);
-            self.store_soon(cx.now);
+            cx.records.remove(&distrusted_key(&cx.space, &keeper));
+            cx.event(Event::Trusted(keeper));
         }
     }
 
@@ -225,7 +230,7 @@ impl Space {
             Step::Proof { segment, piece, .. } => (*segment, Some(*piece)),
         };
         let new = Doubt { segment, piece, probation: None, interrupted: None };
-        let doubt = self.keepers.auditing.doubts.entry(keeper).or_insert(new);
+        let doubt = self.doubts.entry(keeper).or_insert(new);
         if doubt.segment != segment || piece.is_some() {
             (doubt.segment, doubt.piece) = (segment, piece);
         }
@@ -237,9 +242,8 @@ impl Space {
     }
 
     fn fail_audit(&mut self, cx: &mut Context, keeper: NodeId, segment: Segment, piece: Option<Piece>) {
-        let auditing = &mut self.keepers.auditing;
-        if auditing.doubts.contains_key(&keeper) {
-            auditing.at.insert(keeper, cx.now + SHORT_INTERVAL);
+        if self.doubts.contains_key(&keeper) {
+            self.at.insert(keeper, cx.now + SHORT_INTERVAL);
             self.begin_probation(cx, keeper, segment, piece);
         } else {
             self.suspect(cx.now, keeper, segment, piece);
@@ -248,21 +252,14 @@ impl Space {
 
     fn begin_probation(&mut self, cx: &mut Context, keeper: NodeId, segment: Segment, piece: Option<Piece>) {
         let doubt = Doubt { segment, piece, probation: Some(PROBATION), interrupted: None };
-        let before = self.keepers.auditing.doubts.insert(keeper, doubt);
-        cx.store.put_local(&self.distrusted_key(keeper.as_bytes()), &segment);
-        if before.is_some_and(|before| before.probation.is_some()) {
-            return;
-        }
-        self.compare_soon(cx.now);
-        if self.keeps.is_none() {
-            self.forget_confirmed(cx);
+        let before = self.doubts.insert(keeper, doubt);
+        cx.records.put(&distrusted_key(&cx.space, &keeper), &segment);
+        if before.is_none_or(|before| before.probation.is_none()) {
+            cx.event(Event::Distrusted(keeper));
         }
     }
 }
 
-impl super::Keepers {
-    /// Whether a keeper has failed audits, so that its shards do not count.
-    pub(crate) fn distrusts(&self, keeper: &NodeId) -> bool {
-        self.auditing.doubts.get(keeper).is_some_and(|doubt| doubt.probation.is_some())
-    }
+fn distrusted_key(space: &SpaceId, keeper: &NodeId) -> Vec<u8> {
+    [DISTRUSTED, space.as_bytes(), keeper.as_bytes()].concat()
 }

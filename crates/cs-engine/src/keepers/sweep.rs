@@ -3,7 +3,7 @@
 //!
 //! The weekly `renewal` repacks segments of which less than half is in use, and those with less
 //! redundancy than a policy asks for. A purge repacks all segments that have chunks of the purged
-//! path. To repack a segment, this module marks its chunks as missing. So `storing` sends the
+//! path. To repack a segment, this module marks its chunks as missing. So `uploads` sends the
 //! chunks in use in new segments, and the old segment is not renewed.
 //!
 //! A chunk may also be in another old segment, which is then used instead. That one may be half
@@ -12,27 +12,28 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cs_crypto::sealed::CHUNK_OVERHEAD;
+use cs_folder::{ChunkId, ChunkRef};
 use cs_identity::{NodeId, OpId};
+use cs_keeper::{Query, SEGMENTS_OF_CHUNK, Segment, info_of};
 use cs_store::segment::MAX_SEGMENT;
 
 use crate::context::Context;
 use crate::health::upkeep::Improved;
-use crate::keepers::inventory::SEGMENTS_OF_CHUNK;
-use crate::keepers::{Question, Segment, info_of};
-use crate::space::Space;
-use cs_folder::{ChunkId, ChunkRef};
+use crate::keepers::View;
+use crate::keepers::client::{Client, Question, Task};
+use crate::keepers::uploads::Uploads;
 
 /// A search through all files.
 #[derive(Debug, Default)]
-pub(crate) struct Sweep {
+pub(super) struct Sweep {
     /// The segments in use, each with the number of its bytes that are in use.
     in_use: BTreeMap<Segment, u64>,
     /// A keeper that has the info of a segment.
     holders: BTreeMap<Segment, NodeId>,
     /// The segments whose chunks count as missing.
-    pub(crate) emptied: BTreeSet<Segment>,
+    pub(super) emptied: BTreeSet<Segment>,
     /// Segments in use whose code survives fewer losses than the policy of a file asks for.
-    pub(crate) weak: BTreeSet<Segment>,
+    pub(super) weak: BTreeSet<Segment>,
     /// The segments whose sizes were asked for.
     asked: BTreeSet<Segment>,
     /// The number of unanswered questions about the sizes of segments.
@@ -45,7 +46,7 @@ pub(crate) struct Sweep {
     /// For a purge: the ID of its order, and the chunks of the purged path. Chunks that other files
     /// also use are noted in `shared`.
     purge: Option<(OpId, BTreeSet<ChunkId>)>,
-    pub(crate) shared: BTreeSet<ChunkId>,
+    pub(super) shared: BTreeSet<ChunkId>,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -58,22 +59,14 @@ enum Step {
     Weighing { emptied: usize },
 }
 
-/// The result of a sweep.
-pub(crate) enum Swept {
-    /// A renewal: the segments in use.
-    InUse(Vec<Segment>),
-    /// A purge: nothing in these segments is in use any more.
-    Emptied(OpId, Box<Sweep>),
-}
-
 impl Sweep {
     /// Begins to repack these segments, without the chunks that only a purged path had.
-    pub(crate) fn purge(order: OpId, emptied: BTreeSet<Segment>, purged: BTreeSet<ChunkId>) -> Self {
+    pub(super) fn purge(order: OpId, emptied: BTreeSet<Segment>, purged: BTreeSet<ChunkId>) -> Self {
         Self { emptied, purge: Some((order, purged)), ..Self::default() }
     }
 
     /// Notes a chunk of a file, and the segment that has it.
-    pub(crate) fn note(&mut self, chunk: &ChunkRef, segment: Option<Segment>) {
+    pub(super) fn note(&mut self, chunk: &ChunkRef, segment: Option<Segment>) {
         if self.purge.as_ref().is_some_and(|(_, purged)| purged.contains(&chunk.id)) {
             self.shared.insert(chunk.id);
         }
@@ -82,7 +75,7 @@ impl Sweep {
         }
     }
 
-    pub(crate) fn note_holder(&mut self, segment: Segment, keeper: NodeId) {
+    pub(super) fn note_holder(&mut self, segment: Segment, keeper: NodeId) {
         self.holders.insert(segment, keeper);
     }
 
@@ -102,39 +95,42 @@ impl Sweep {
     }
 }
 
-impl Space {
-    /// Continues a sweep after the search has gone through all files. Returns the result at its
-    /// end.
-    pub(crate) fn sweep_on(&mut self, cx: &mut Context) -> Option<Swept> {
-        let storing = &mut self.keepers.storing;
-        let is_over = storing.is_search_over();
-        let mut sweep = storing.sweep.take_if(|sweep| is_over && sweep.unweighed == 0)?;
-        if !self.has_everything() {
+impl Uploads {
+    pub(super) fn begin_sweep(&mut self, cx: &Context, client: &mut Client, sweep: Sweep) {
+        self.sweep = Some(sweep);
+        self.look_for_all(cx.now, client);
+    }
+
+    /// Continues a sweep after the search has gone through all files. At its end, it leaves its
+    /// result as a [`Task`].
+    pub(super) fn continue_sweep(&mut self, cx: &mut Context, view: &View<'_>, client: &mut Client) {
+        let is_over = self.is_search_over();
+        let Some(mut sweep) = self.sweep.take_if(|sweep| is_over && sweep.unweighed == 0) else { return };
+        if !view.has_everything(&client.roster) {
             // Something changed in the meantime. The sweep is dropped, and the next one starts from
             // the beginning.
-            return None;
+            return;
         }
         if let Some((order, _)) = sweep.purge {
             sweep.emptied.retain(|segment| !sweep.in_use.contains_key(segment));
-            return Some(Swept::Emptied(order, Box::new(sweep)));
+            return client.tasks.push_back(Task::Purge(order, Box::new(sweep)));
         }
         match sweep.step {
             Step::Finding => {
                 let questions = sweep.begin_weighing();
-                self.keepers.storing.sweep = Some(sweep);
+                self.sweep = Some(sweep);
                 for (segment, keeper) in questions {
-                    self.read_info(cx, keeper, &segment, Question::Weigh(segment));
+                    client.ask(cx, view, keeper, Query::Info(segment), Question::Weigh(segment));
                 }
-                self.sweep_on(cx)
+                self.continue_sweep(cx, view, client);
             }
             Step::Weighing { emptied }
                 if emptied < sweep.emptied.len() && sweep.repeats < SEGMENTS_OF_CHUNK =>
             {
                 sweep.in_use.clear();
                 (sweep.step, sweep.repeats) = (Step::Finding, sweep.repeats + 1);
-                self.keepers.storing.sweep = Some(sweep);
-                self.look_for_all(cx.now);
-                None
+                self.sweep = Some(sweep);
+                self.look_for_all(cx.now, client);
             }
             Step::Weighing { .. } => {
                 sweep.weights.retain(|segment, _| !sweep.in_use.contains_key(segment));
@@ -144,14 +140,21 @@ impl Space {
                     weights().map(|it| it.0).sum(),
                     weights().map(|it| it.1).sum(),
                 );
-                Some(Swept::InUse(sweep.in_use.into_keys().collect()))
+                client.tasks.push_back(Task::Renew(sweep.in_use.into_keys().collect()));
             }
         }
     }
 
     /// Takes the info of a segment. If less than half of the segment is in use, repacks it.
-    pub(crate) fn weighed(&mut self, cx: &mut Context, segment: Segment, info: Option<Vec<u8>>) {
-        let Some(sweep) = self.keepers.storing.sweep.as_mut().filter(|sweep| sweep.unweighed > 0) else {
+    pub(super) fn weighed(
+        &mut self,
+        cx: &mut Context,
+        view: &View<'_>,
+        client: &mut Client,
+        segment: Segment,
+        info: Option<Vec<u8>>,
+    ) {
+        let Some(sweep) = self.sweep.as_mut().filter(|sweep| sweep.unweighed > 0) else {
             return;
         };
         sweep.unweighed -= 1;
@@ -163,7 +166,7 @@ impl Space {
             }
         }
         if sweep.unweighed == 0 {
-            self.end_sweep(cx);
+            self.continue_sweep(cx, view, client);
         }
     }
 }

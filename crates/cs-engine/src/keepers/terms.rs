@@ -1,0 +1,84 @@
+//! Makes this machine a keeper, on the terms that the user has chosen.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use cs_identity::{NodeId, SpaceId};
+use cs_keeper::AnyVault;
+use cs_shard::Subnet;
+use cs_store::vault::VaultError;
+use minicbor::{Decode, Encode};
+
+use crate::context::Context;
+use crate::keepers::{Keepers, View};
+
+/// What a keeper offers to a space.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct KeeperTerms {
+    /// The bytes that the space may take.
+    #[n(0)]
+    pub(crate) room: u64,
+    /// The bytes of the directory's path. Empty for the default place in the state directory.
+    #[n(1)]
+    #[cbor(with = "minicbor::bytes")]
+    pub(crate) dir: Vec<u8>,
+    /// The user's name for the place where the device is, such as "home". Others only get a hash of
+    /// it.
+    #[n(2)]
+    pub(crate) place: String,
+}
+
+impl KeeperTerms {
+    pub(crate) fn path(&self) -> Option<PathBuf> {
+        (!self.dir.is_empty()).then(|| PathBuf::from(String::from_utf8_lossy(&self.dir).into_owned()))
+    }
+}
+
+/// Opens the vault of a space with this many bytes of room. A path of `None` means the default
+/// directory of the space.
+pub(crate) type OpenVault =
+    Box<dyn FnMut(&SpaceId, Option<&Path>, u64) -> Result<Box<dyn AnyVault>, VaultError> + Send>;
+
+impl Keepers {
+    /// Whether this machine stores the space for others.
+    pub(crate) fn is_keeper(&self) -> bool {
+        self.terms.is_some()
+    }
+
+    pub(crate) fn terms(&self) -> Option<&KeeperTerms> {
+        self.terms.as_ref()
+    }
+
+    /// Takes new terms, and closes the vault. A directory or place that is not given stays as it
+    /// was.
+    pub(crate) fn set_terms(&mut self, mut terms: KeeperTerms) {
+        if let Some(former) = self.terms.take() {
+            terms.dir = if terms.dir.is_empty() { former.dir } else { terms.dir };
+            terms.place = if terms.place.is_empty() { former.place } else { terms.place };
+        }
+        self.terms = Some(terms);
+        self.store.close();
+    }
+
+    /// Opens the vault. Returns `None` if there is nothing to open, or no way to open it yet.
+    pub(crate) fn open_vault(&mut self, cx: &mut Context, view: &View<'_>) -> Option<Result<(), VaultError>> {
+        let terms = self.terms.as_ref().filter(|_| !self.store.is_open())?;
+        let opened = cx.open_vault.as_mut()?(&view.id, terms.path().as_deref(), terms.room);
+        Some(opened.map(|vault| self.client.run(cx, view, |cx, _| self.store.open(cx, vault, &terms.place))))
+    }
+
+    /// Takes the public network of this machine as its place, unless the user has named one.
+    pub(crate) fn set_network(&mut self, now: Duration, network: impl FnOnce() -> Option<Subnet>) {
+        if self.store.is_open()
+            && self.terms().is_some_and(|terms| terms.place.trim().is_empty())
+            && let Some(network) = network()
+        {
+            self.store.set_network(now, network);
+        }
+    }
+
+    /// Reports to one member how much room is free here, if it understands the message.
+    pub(crate) fn offer_to(&mut self, cx: &mut Context, view: &View<'_>, peer: NodeId) {
+        self.client.run(cx, view, |cx, _| self.store.offer_to(cx, peer));
+    }
+}

@@ -1,0 +1,157 @@
+//! Connects a space with its [`Keepers`], and with the rules about [`copies`].
+
+use cs_folder::{ChunkId, FolderCommand, RelPath};
+use cs_identity::{NodeId, OpId};
+use cs_proto::api::{Problem, ProblemCode, Safety};
+use cs_proto::wire::Keeping;
+
+use crate::context::Context;
+use crate::copies::{self, Risk};
+use crate::fault::Fault;
+use crate::files::tree::Totals;
+use crate::keepers::{Action, Chunks, KEEPERS, KeeperTerms, Keepers, View};
+use crate::space::holders::Holders;
+use crate::space::{FolderState, Space};
+
+impl Space {
+    /// Calls the keepers, and carries out their actions.
+    fn with_keepers<T>(
+        &mut self,
+        cx: &mut Context,
+        call: impl FnOnce(&mut Keepers, &mut Context, &View<'_>, &mut Holders) -> T,
+    ) -> T {
+        let view = View {
+            id: self.id,
+            replica: &self.replica,
+            links: &self.links,
+            tree: &self.tree,
+            seen: &self.seen,
+            distant: &self.neighbours.distant,
+            summary: self.summary(),
+            may_upload: self.files.state == FolderState::Ready && !self.paused,
+            is_leaving: self.freeing.is_leaving(),
+        };
+        let holders = &mut self.files.fetch.holders;
+        let result = call(&mut self.keepers, cx, &view, holders);
+        for action in self.keepers.finish(cx, &view, holders) {
+            match action {
+                Action::ReadChunk(id) => self.tell_folder(cx, FolderCommand::ReadChunk { peer: cx.me, id }),
+                Action::Deliver { chunk, data } => self.on_chunk(cx, *KEEPERS, chunk, data),
+                Action::FetchAgain => self.fetch_again(cx),
+            }
+        }
+        result
+    }
+
+    pub(crate) fn on_keepers_timeout(&mut self, cx: &mut Context) {
+        self.with_keepers(cx, Keepers::on_timeout);
+    }
+
+    pub(crate) fn on_keeping(&mut self, cx: &mut Context, peer: NodeId, what: Keeping) -> Result<(), Fault> {
+        self.with_keepers(cx, |keepers, cx, view, holders| keepers.on_message(cx, view, holders, peer, what))
+    }
+
+    pub(crate) fn keeper_gone(&mut self, cx: &mut Context, peer: NodeId) {
+        self.with_keepers(cx, |keepers, cx, view, _| keepers.peer_gone(cx, view, peer));
+    }
+
+    pub(crate) fn offer_to(&mut self, cx: &mut Context, peer: NodeId) {
+        self.with_keepers(cx, |keepers, cx, view, _| keepers.offer_to(cx, view, peer));
+    }
+
+    pub(crate) fn read_from_keepers(&mut self, cx: &mut Context, pairs: &[(OpId, ChunkId)]) {
+        self.with_keepers(cx, |keepers, cx, view, holders| keepers.fetch(cx, view, holders, pairs));
+    }
+
+    pub(crate) fn ask_source(
+        &mut self,
+        cx: &mut Context,
+        chunk: ChunkId,
+        source: (usize, usize),
+        keeper: NodeId,
+    ) {
+        self.with_keepers(cx, |keepers, cx, view, holders| {
+            keepers.ask_source(cx, view, holders, chunk, source, keeper)
+        });
+    }
+
+    pub(crate) fn read_own_chunks(&self, cx: &mut Context, ids: Vec<ChunkId>) {
+        for id in ids {
+            self.tell_folder(cx, FolderCommand::ReadChunk { peer: cx.me, id });
+        }
+    }
+
+    pub(crate) fn take_own_chunk(&mut self, cx: &mut Context, id: ChunkId, data: Option<Vec<u8>>) {
+        self.with_keepers(cx, |keepers, cx, view, _| keepers.take_own_chunk(cx, view, id, data));
+    }
+
+    pub(crate) fn confirm_again(&mut self, cx: &mut Context) {
+        self.with_keepers(cx, |keepers, cx, view, _| keepers.confirm_again(cx, view));
+    }
+
+    pub(crate) fn clear_keepers(&mut self, cx: &mut Context, order: OpId, chunks: Chunks) {
+        self.with_keepers(cx, |keepers, cx, view, _| keepers.clear(cx, view, order, chunks));
+    }
+
+    pub(crate) fn on_clearing_timeout(&mut self, cx: &mut Context) {
+        if self.keepers.is_clearing_due(cx.now) {
+            let own = self.purging.orders().filter(|order| order.by == cx.me);
+            let orders: Vec<OpId> = own.map(|order| order.id).collect();
+            self.with_keepers(cx, |keepers, cx, view, _| keepers.continue_clearing(cx, view, &orders));
+        }
+    }
+
+    /// Stores the space for others on these terms from now on.
+    pub(crate) fn become_keeper(&mut self, cx: &mut Context, terms: KeeperTerms) -> Result<(), Problem> {
+        self.keepers.set_terms(terms);
+        self.open_vault(cx);
+        match self.files.notice.clone().filter(|_| !self.keepers.store().is_open()) {
+            Some(why) => Err(Problem::new(
+                ProblemCode::Folder,
+                why,
+                "Run `cosync keep` again with another `--dir`. Each space needs a directory of its own.",
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Opens the vault of a space that this device stores for others. If that fails, `doctor` shows
+    /// why.
+    pub(crate) fn open_vault(&mut self, cx: &mut Context) {
+        if let Some(opened) = self.with_keepers(cx, |keepers, cx, view, _| keepers.open_vault(cx, view)) {
+            self.files.notice =
+                opened.err().map(|error| format!("The storage for others cannot be opened: {error}."));
+        }
+    }
+
+    pub(crate) fn copies(&self) -> copies::View<'_> {
+        let without_size = self.unread_paths().chain(&self.vouching.waiting);
+        let without_size = without_size.map(|path| (path, Totals { files: 1, bytes: 0 }));
+        let refused = self.files.refused.iter().map(|(path, size)| (path, *size));
+        copies::View {
+            replica: &self.replica,
+            links: &self.links,
+            tree: &self.tree,
+            documents: &self.documents,
+            seen: &self.seen,
+            distant: &self.neighbours.distant,
+            keepers: &self.keepers,
+            summary: self.summary(),
+            unshared: without_size.chain(self.held_contents()).chain(refused).collect(),
+        }
+    }
+
+    /// Returns how safe the files at and below a path are, or all files.
+    pub(crate) fn safety(&self, cx: &Context, only: Option<&RelPath>) -> Safety {
+        let mut safety = self.copies().safety(cx, only);
+        safety.devices = self.devices_with_everything().len() as u64;
+        safety.unchecked =
+            self.folder_is_ready().err().filter(|_| self.files.dir.is_some()).map(|problem| problem.message);
+        safety.warning = self.recovery_warning(cx);
+        safety
+    }
+
+    pub(crate) fn risk(&self, cx: &Context) -> Risk {
+        self.copies().risk(cx, &self.risk)
+    }
+}

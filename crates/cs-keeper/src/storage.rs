@@ -1,0 +1,355 @@
+//! Stores sealed contents on a keeper, and reports its room and losses to members.
+//!
+//! The keeper trusts nobody. A member that may write must have signed the info of a segment. Each
+//! shard must have the hash that the info names.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cs_identity::{NodeId, Signed, Unverified};
+use cs_proto::wire::{Keeping, Outcome, RETENTION_DAYS, split_ids};
+use cs_shard::Zone;
+use cs_store::segment::{BLOCK, MAX_SEGMENT, SegmentInfo, object_name, parse_name};
+use cs_store::vault::VaultError;
+
+use crate::inventory::{self, Row, Walk};
+use crate::segments::{code_of, info_name, shard_name};
+use crate::{AnyVault, Context, Offer, PeerFault, Segment, shards_in};
+
+/// The key prefix of segments that were purged. Another keeper may still have one, but it is not
+/// stored here again. The space's ID and the segment's name follow.
+const PURGED: &[u8] = b"shelf/purged/";
+
+/// The key prefix of the number of losses. The space's ID follows.
+const LOSSES: &[u8] = b"shelf/losses/";
+
+/// The key prefix of the number of offers to a member (NODE-38). The IDs of the space and the
+/// member follow.
+const OFFERS: &[u8] = b"shelf/offers/";
+
+/// The key prefix of the bytes in the vault at the last offer. The space's ID follows.
+const USED: &[u8] = b"shelf/used/";
+
+/// The time from a change of the vault to the message that reports its free room and its losses.
+const TELL_AFTER: Duration = Duration::from_millis(200);
+
+/// The time after which members may try again if the disk was full.
+const RETRY_AFTER: Duration = Duration::from_secs(120);
+
+fn today(cx: &Context) -> u32 {
+    u32::try_from(cx.unix_ms / (24 * 60 * 60 * 1000)).unwrap_or(u32::MAX)
+}
+
+/// The contents that a keeper stores for the members of a space.
+#[derive(Default)]
+pub(crate) struct Storage {
+    /// `None` while the vault is closed.
+    vault: Option<Box<dyn AnyVault>>,
+    place: u64,
+    /// How often shards were lost here, or could not be rebuilt.
+    losses: u64,
+    /// Objects of which only some parts have arrived: at most one from each peer.
+    arriving: BTreeMap<NodeId, Arriving>,
+    /// When this keeper next reports its free room to members.
+    offer_at: Option<Duration>,
+    /// When it does so after the disk was full. Members send nothing until then.
+    retry_at: Option<Duration>,
+    /// Why the disk refused the last object.
+    pub(crate) failure: Option<VaultError>,
+    /// A segment whose info was here when it was last read or written. If that info disappears, the
+    /// vault is probably gone.
+    pub(crate) witness: Option<Segment>,
+}
+
+struct Arriving {
+    object: [u8; 32],
+    length: usize,
+    /// The parts by offset, since messages in the bulk lane may overtake each other.
+    parts: BTreeMap<u32, Vec<u8>>,
+}
+
+impl Storage {
+    /// Takes a vault. Returns whether its size shows that it has changed while it was closed.
+    pub(crate) fn open(&mut self, cx: &Context, vault: Box<dyn AnyVault>, place: &str) -> bool {
+        // Without a name, a keeper is a place of its own until it knows its network.
+        let place = Some(place.trim().to_lowercase()).filter(|place| !place.is_empty());
+        Zone(self.place) = Zone::named(&place.unwrap_or_else(|| cx.me.to_string()));
+        self.losses = cx.count(&[LOSSES, cx.space.as_bytes()].concat());
+        let (used, before) = (vault.used(), cx.count(&[USED, cx.space.as_bytes()].concat()));
+        self.vault = Some(vault);
+        // With less, the vault is an older copy, or somebody removed files. With more, a disk that
+        // was missing may be back.
+        used < before || used > before && self.losses > 0
+    }
+
+    pub(crate) fn close(&mut self) {
+        *self = Self { witness: self.witness, ..Self::default() };
+    }
+
+    pub(crate) fn set_place(&mut self, now: Duration, place: u64) {
+        if std::mem::replace(&mut self.place, place) != place {
+            self.offer_at.get_or_insert(now + TELL_AFTER);
+        }
+    }
+
+    /// Returns the bytes that are used, and all bytes that may be used.
+    pub(crate) fn use_of_room(&self) -> Option<(u64, u64)> {
+        self.vault.as_ref().map(|vault| (vault.used(), vault.room()))
+    }
+
+    pub(crate) fn own_offer(&self) -> Option<Offer> {
+        let (used, room) = self.use_of_room()?;
+        Some(Offer { room, free: room.saturating_sub(used), place: self.place, losses: self.losses })
+    }
+
+    /// Whether the vault has changed since the last offer.
+    pub(crate) fn is_offer_due(&self) -> bool {
+        self.offer_at.is_some()
+    }
+
+    /// Reports to all members how much room is free here.
+    pub(crate) fn offer(&self, cx: &mut Context) {
+        self.offer_to(cx, |_| true);
+    }
+
+    /// Does the same for some members.
+    pub(crate) fn offer_to(&self, cx: &mut Context, is_chosen: impl Fn(&NodeId) -> bool) {
+        let Some(Offer { room, free, place, losses }) = self.own_offer() else { return };
+        for peer in cx.links().listeners().into_iter().filter(is_chosen) {
+            let key = [OFFERS, cx.space.as_bytes(), peer.as_bytes()].concat();
+            let number = cx.count(&key) + 1;
+            cx.records.put(&key, &number.to_le_bytes());
+            self.note_used(cx);
+            cx.send(peer, Keeping::Offer { room, free, place, losses, number: Some(number) });
+        }
+    }
+
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        self.offer_at.into_iter().chain(self.retry_at).min()
+    }
+
+    /// Stores the size of the vault, so that the next start notices a change.
+    fn note_used(&self, cx: &mut Context) {
+        if let Some(vault) = &self.vault {
+            cx.records.put(&[USED, cx.space.as_bytes()].concat(), &vault.used().to_le_bytes());
+        }
+    }
+
+    pub(crate) fn peer_gone(&mut self, peer: &NodeId) {
+        self.arriving.remove(peer);
+    }
+
+    /// Takes a part of an object. Returns all its parts in order, once the last one has come.
+    pub(crate) fn take_part(
+        &mut self,
+        peer: NodeId,
+        object: [u8; 32],
+        offset: u32,
+        length: u32,
+        data: Vec<u8>,
+    ) -> Result<Option<Vec<Vec<u8>>>, PeerFault> {
+        let length = length as usize;
+        if length > 2 * MAX_SEGMENT {
+            return Err(PeerFault::Flood);
+        }
+        let arriving =
+            self.arriving.entry(peer).or_insert(Arriving { object, length, parts: BTreeMap::new() });
+        if (arriving.object, arriving.length) != (object, length) {
+            *arriving = Arriving { object, length, parts: BTreeMap::new() };
+        }
+        arriving.parts.insert(offset, data);
+        // Millions of tiny parts would take gigabytes of memory, and hours to add up.
+        if arriving.parts.len() > length.div_ceil(BLOCK) {
+            return Err(PeerFault::Flood);
+        }
+        let arrived: usize = arriving.parts.values().map(Vec::len).sum();
+        if arrived < length {
+            return Ok(None);
+        }
+        let parts = self.arriving.remove(&peer).map(|arriving| arriving.parts).unwrap_or_default();
+        // The offsets only give the order. The caller checks the bytes against their hashes.
+        Ok(Some(parts.into_values().collect()))
+    }
+
+    /// Notes that shards were lost here. Members get the new number of losses, and then look
+    /// for missing contents.
+    pub(crate) fn report_loss(&mut self, cx: &mut Context) {
+        let losses = cx.count(&[LOSSES, cx.space.as_bytes()].concat()) + 1;
+        cx.records.put(&[LOSSES, cx.space.as_bytes()].concat(), &losses.to_le_bytes());
+        self.note_used(cx);
+        self.losses = losses;
+        self.offer_at.get_or_insert(cx.now + TELL_AFTER);
+    }
+
+    pub(crate) fn on_timeout(&mut self, cx: &mut Context) {
+        let due = [&mut self.offer_at, &mut self.retry_at].map(|at| at.take_if(|at| *at <= cx.now));
+        if due.iter().any(Option::is_some) {
+            self.offer(cx);
+        }
+    }
+
+    /// Takes the list of segments in use. After its last part, the others are marked as unused, and
+    /// removed if they were marked 30 days ago. The time since the last list does not count: a
+    /// conflict stops the lists for months, and a file may have been deleted only yesterday.
+    pub(crate) fn renew(&mut self, cx: &mut Context, segments: &[u8], is_last: bool) {
+        let today = today(cx);
+        for segment in split_ids(segments) {
+            if let Some(row) =
+                inventory::shards_here(cx, &segment).filter(|row| row.is_unused || row.day != today)
+            {
+                inventory::note_shards(cx, &segment, Row { is_unused: false, day: today, ..row });
+            }
+        }
+        if !is_last {
+            return;
+        }
+        let mut walk = Walk::default();
+        while let Some(segment) = inventory::next_segments(cx, &mut walk, 1).pop() {
+            let Some(row) = inventory::shards_here(cx, &segment).filter(|row| row.day != today) else {
+                continue;
+            };
+            if !row.is_unused || row.day > today {
+                inventory::note_shards(cx, &segment, Row { is_unused: true, day: today, ..row });
+            } else if row.day + RETENTION_DAYS < today {
+                self.remove_segment(cx, &segment);
+            }
+        }
+        self.offer(cx);
+    }
+
+    /// Removes segments at once, and refuses to store them again.
+    pub(crate) fn purge(&mut self, cx: &mut Context, segments: &[u8]) {
+        for segment in split_ids(segments) {
+            cx.records.put(&[PURGED, cx.space.as_bytes(), &segment[..31]].concat(), &[]);
+            self.remove_segment(cx, &segment);
+        }
+        self.offer(cx);
+    }
+
+    fn remove_segment(&mut self, cx: &mut Context, segment: &Segment) {
+        let row = inventory::shards_here(cx, segment).unwrap_or_default();
+        if let Some(info) = self.info_here(segment) {
+            inventory::unlist_chunks(cx, segment, &info);
+        }
+        let Some(vault) = &mut self.vault else { return };
+        // A shard that could not be read is on the disk, and not in the row.
+        let shards = (0..row.total.into()).map(|shard| shard_name(segment, shard));
+        let is_gone = shards.chain([info_name(segment)]).all(|object| vault.remove(&object).is_ok());
+        if is_gone {
+            // If the disk refuses, the next renewal tries again.
+            inventory::unlist_segment(cx, segment);
+        }
+    }
+
+    pub(crate) fn read_object(&self, object: [u8; 32], offset: u32, length: u32) -> Option<Vec<u8>> {
+        let vault = self.vault.as_ref()?;
+        // A damaged object counts as missing. The device that asks then tries another keeper.
+        let found = if length == 0 { vault.get(&object) } else { vault.read(&object, offset, length) };
+        found.ok().flatten()
+    }
+
+    /// Checks that an object matches its name, and stores it.
+    pub(crate) fn keep_object(&mut self, cx: &mut Context, object: [u8; 32], parts: &[&[u8]]) -> Outcome {
+        let stored = match parse_name(&object) {
+            Some((_, None)) => self.keep_info(cx, object, &parts.concat()),
+            Some((_, Some(shard))) => self.keep_shard(cx, object, shard, parts),
+            None => Err(Outcome::Refused),
+        };
+        match stored {
+            Ok(()) => {
+                self.offer_at.get_or_insert(cx.now + TELL_AFTER);
+                Outcome::Kept
+            }
+            Err(outcome) => outcome,
+        }
+    }
+
+    fn keep_info(&mut self, cx: &mut Context, object: [u8; 32], bytes: &[u8]) -> Result<(), Outcome> {
+        let info = Signed::<SegmentInfo>::from_bytes(bytes).map_err(|_| Outcome::Refused)?;
+
+        let is_purged = cx.records.get(&[PURGED, cx.space.as_bytes(), &object[..31]].concat()).is_some();
+        // The segments of a revoked member stay in use, and must be repaired like all others.
+        if object_name(&info.id(), None) != object
+            || info.space != cx.space
+            || !cx.members.was_ever_writer(&info.maker)
+            || is_purged
+        {
+            return Err(Outcome::Refused);
+        }
+        self.put_object(cx, &object, &[bytes])?;
+        let segment = object_name(&info.id(), Some(0));
+        self.witness = Some(segment);
+        if inventory::shards_here(cx, &segment).is_none() {
+            let total = info.coding.total() as u8;
+            let enough = total - code_of(info.coding).map_or(0, |code| code.losses_survived() as u8);
+            inventory::note_shards(cx, &segment, Row { enough, total, day: today(cx), ..Row::default() });
+        }
+        inventory::list_chunks(cx, segment, &info);
+        Ok(())
+    }
+
+    fn keep_shard(
+        &mut self,
+        cx: &mut Context,
+        object: [u8; 32],
+        shard: usize,
+        parts: &[&[u8]],
+    ) -> Result<(), Outcome> {
+        let segment = shard_name(&object, 0);
+        let row = inventory::shards_here(cx, &segment).ok_or(Outcome::Refused)?;
+        let info = self.info_here(&segment).ok_or(Outcome::Failed)?;
+        let check = |at, part: &&[u8]| info.is_intact(shard, at, part).then(|| at + part.len() as u32);
+        if parts.iter().try_fold(0, check) != Some(info.shard_length()) {
+            return Err(Outcome::Refused);
+        }
+        self.put_object(cx, &object, parts)?;
+        let (shards, damaged) = (row.shards | 1 << shard, row.damaged & !(1 << shard));
+        inventory::note_shards(cx, &segment, Row { shards, damaged, ..row });
+        Ok(())
+    }
+
+    /// Returns the info of a segment. It was verified before it was stored, and the vault checks
+    /// its bytes at each reading.
+    pub(crate) fn info_here(&self, segment: &Segment) -> Option<Signed<SegmentInfo>> {
+        let bytes = self.read_object(info_name(segment), 0, 0)?;
+        Some(Unverified::<SegmentInfo>::from_bytes(&bytes).ok()?.assume_verified())
+    }
+
+    /// Reads a shard, and returns whether it is intact. `None` if it is missing, or if the disk
+    /// refuses to open it. Without its info, a shard counts as damaged.
+    pub(crate) fn is_intact(
+        &self,
+        segment: &Segment,
+        shard: usize,
+        info: Option<&SegmentInfo>,
+    ) -> Option<bool> {
+        let length = info.map_or(0, SegmentInfo::shard_length);
+        match self.vault.as_ref()?.read(&shard_name(segment, shard), 0, length) {
+            Ok(data) => data.map(|data| info.is_some_and(|info| info.is_intact(shard, 0, &data))),
+            Err(VaultError::Failed(_)) => None,
+            Err(_) => Some(false),
+        }
+    }
+
+    /// Removes the damaged shards of a segment, which the intact shards of keepers can replace.
+    pub(crate) fn remove_damaged(&mut self, cx: &mut Context, segment: &Segment, row: Row) {
+        let Some(vault) = &mut self.vault else { return };
+        if shards_in(row.damaged).all(|shard| vault.remove(&shard_name(segment, shard)).is_ok()) {
+            self.offer_at.get_or_insert(cx.now + TELL_AFTER);
+            inventory::note_shards(cx, segment, Row { damaged: 0, ..row });
+        }
+    }
+
+    fn put_object(&mut self, cx: &Context, object: &[u8; 32], parts: &[&[u8]]) -> Result<(), Outcome> {
+        let vault = self.vault.as_mut().ok_or(Outcome::Failed)?;
+        let stored = vault.put(object, parts);
+        self.failure = stored.err().filter(|it| matches!(it, VaultError::DiskFull | VaultError::Failed(_)));
+        if stored == Err(VaultError::DiskFull) {
+            self.retry_at.get_or_insert(cx.now + RETRY_AFTER);
+        }
+        stored.map_err(|error| match error {
+            VaultError::Full { .. } | VaultError::DiskFull => Outcome::Full,
+            _ => Outcome::Failed,
+        })
+    }
+}

@@ -1,0 +1,46 @@
+//! Hides the type of the disk on which a vault is.
+
+use cs_store::Disk;
+use cs_store::vault::{Vault, VaultError};
+
+/// A vault on a disk of any type.
+pub trait AnyVault: Send {
+    /// See [`Vault::put_parts`].
+    fn put(&mut self, name: &[u8; 32], parts: &[&[u8]]) -> Result<(), VaultError>;
+    /// See [`Vault::get`].
+    fn get(&self, name: &[u8; 32]) -> Result<Option<Vec<u8>>, VaultError>;
+    /// See [`Vault::read`].
+    fn read(&self, name: &[u8; 32], offset: u32, length: u32) -> Result<Option<Vec<u8>>, VaultError>;
+    /// See [`Vault::remove`].
+    fn remove(&mut self, name: &[u8; 32]) -> Result<bool, VaultError>;
+    /// See [`Vault::room`].
+    fn room(&self) -> u64;
+    /// See [`Vault::used`].
+    fn used(&self) -> u64;
+}
+
+impl<D: Disk> AnyVault for Vault<D> {
+    fn put(&mut self, name: &[u8; 32], parts: &[&[u8]]) -> Result<(), VaultError> {
+        Self::put_parts(self, name, parts)
+    }
+
+    fn get(&self, name: &[u8; 32]) -> Result<Option<Vec<u8>>, VaultError> {
+        Self::get(self, name)
+    }
+
+    fn read(&self, name: &[u8; 32], offset: u32, length: u32) -> Result<Option<Vec<u8>>, VaultError> {
+        Self::read(self, name, offset, length)
+    }
+
+    fn remove(&mut self, name: &[u8; 32]) -> Result<bool, VaultError> {
+        Self::remove(self, name)
+    }
+
+    fn room(&self) -> u64 {
+        Self::room(self)
+    }
+
+    fn used(&self) -> u64 {
+        Self::used(self)
+    }
+}
