@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
+mod absent;
 mod archive;
 mod changes;
 mod clocks;
@@ -36,6 +37,7 @@ mod pruning;
 mod purging;
 mod replica;
 mod replication;
+mod restore;
 mod selective_sync;
 mod space;
 mod spaces;

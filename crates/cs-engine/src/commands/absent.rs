@@ -21,7 +21,7 @@ pub(crate) fn absent(cx: &Context, spaces: &Spaces, named: Option<&str>, path: S
         space: id.to_string(),
         name: space.name.clone(),
         folder: space.files.dir.as_ref().map(|dir| dir.display().to_string()),
-        entries: space.absent(cx, dir.as_ref()),
+        entries: space.absent().children(cx, dir.as_ref()),
     })))
 }
 
@@ -58,7 +58,7 @@ pub(crate) fn relocate(
         let what = format!("`{}` cannot be renamed to `{}`.", show(&from), show(&to));
         return refused(ProblemCode::Usage, what, "Choose a path at which nothing is.");
     }
-    if space.has_conflict_in(&from) {
+    if space.absent().has_conflict_in(&from) {
         let what = format!("There is a conflict in `{}`.", show(&from));
         return refused(ProblemCode::NeedsDecision, what, "Decide it first: `cosync conflicts`.");
     }

@@ -93,7 +93,9 @@ pub(crate) fn settle_conflict(
         };
         let exec = matches!(winner.content, Content::File { exec: true, .. });
         let deps = decided(node.heads(), seen);
-        space.write_text(cx, command, path, deps, (&bytes, exec)).map(|()| None)
+        space
+            .project(cx, |it, cx, view| it.write_text(cx, view, command, path, deps, (&bytes, exec)))
+            .map(|()| None)
     });
     begun.transpose()
 }

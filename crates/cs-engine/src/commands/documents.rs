@@ -78,7 +78,10 @@ pub(crate) fn put_each(
     }
     let space = spaces.get_mut(&id).expect("it was found");
     for (path, value) in &checked {
-        space.check_size(cx, path, "", value).map_err(|fault| problem_at(path, fault))?;
+        space
+            .projection
+            .check_size(cx, &space.replica, &mut space.documents, path, "", value)
+            .map_err(|fault| problem_at(path, fault))?;
     }
     let written = checked.iter().try_for_each(|(path, value)| {
         space.put(cx, path, value).map(drop).map_err(|fault| problem_at(path, fault))
@@ -100,7 +103,9 @@ fn document_path(spaces: &Spaces, id: SpaceId, dir: &str, name: &str) -> Result<
         return usage(what, "Leave it out. `cosync put` without `--each` changes a JSON file.");
     }
     let space = &spaces[&id];
-    if let (None, Some((hidden, _))) = (space.documents.entry(&path), space.left_without_file(&path)) {
+    if let (None, Some((hidden, _))) =
+        (space.documents.entry(&path), space.document_places().left_without_file(&path))
+    {
         let what =
             format!("With a document at `{}`, the folder could not show `{}`.", show(&path), show(&hidden));
         return usage(
@@ -179,7 +184,7 @@ fn change_document(
         Change::Put(value) | Change::Merge(_, value) => ("", document(value)?),
         Change::Set(place, value) => (place.as_str(), document(value)?),
     };
-    space.check_size(cx, rel, place, &value)?;
+    space.projection.check_size(cx, &space.replica, &mut space.documents, rel, place, &value)?;
     let changed = match change {
         Change::Put(_) => space.put(cx, rel, &value),
         // Nothing has changed since that version, so the old version need not be rebuilt.
@@ -193,16 +198,17 @@ fn change_document(
                     "Give what `cosync get --json` calls `at`, or the beginning of an ID that `cosync log PATH` lists.",
                 )
             })?;
-            space.merge(cx, rel, &base, &value)
+            let then = space.documents.value_at(cx, &space.replica, rel, &base);
+            then.and_then(|then| space.put_since(cx, rel, &base.heads, (&then, &value)))
         }
-        Change::Set(..) => space.put_at(cx, rel, place, &value),
+        Change::Set(..) => space.edit(cx, rel, place, |tx, place| tx.merge(place, &value)),
     };
     // A revoked device lacks the newest key too, but waiting for it would not help.
     let may_write = space.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE);
     let changed = changed
         .map_err(|fault| if fault == Fault::NoKey && !may_write { Fault::Forbidden } else { fault })?;
     space.settle(cx);
-    match space.left_without_file(rel).filter(|_| is_new) {
+    match space.document_places().left_without_file(rel).filter(|_| is_new) {
         Some((hidden, why)) => done(format!("`{path}` is written. Note on `{}`: {why}.", show(&hidden))),
         None => written(path, changed),
     }

@@ -1,4 +1,4 @@
-//! Shows documents as versions, for `conflicts`, `cat` and `diff`, and decides conflicts in them.
+//! Shows documents as versions, for `conflicts`, `cat` and `diff`, and chooses among them.
 //!
 //! Concurrent edits of a document merge. If two devices changed the same place, the document keeps
 //! both values and shows the later one. A [`Side`] is the document as one of these devices would
@@ -11,11 +11,11 @@ use serde_json::Value;
 
 use crate::commands::not_found;
 use crate::context::Context;
-use crate::documents::Documents;
-use crate::documents::past;
-use crate::documents::version;
+use crate::documents::history::past;
+use crate::documents::{Documents, version};
 use crate::files::tree::Tree;
 use crate::json;
+use crate::merging::rules::Rule;
 use crate::projection::text;
 use crate::replica::Replica;
 use crate::space::report::show;
@@ -147,6 +147,27 @@ impl Documents {
         }
         Some(Side { value, ..sides.pop()? })
     }
+
+    /// Returns the conflicts for which people have set a rule, each with the side to keep. Only the
+    /// author of the newest change decides them.
+    pub(crate) fn ruled_conflicts(
+        &self,
+        replica: &Replica,
+        rule: impl Fn(&RelPath) -> Rule,
+    ) -> Vec<(RelPath, &'static str)> {
+        let is_mine = |path: &&RelPath| {
+            self.entry(path)
+                .and_then(|entry| entry.author)
+                .is_some_and(|author| replica.members.is_own(&author))
+        };
+        let choice = |path: &RelPath| match rule(path) {
+            Rule::Newest => Some((path.clone(), "newest")),
+            Rule::KeepBoth => Some((path.clone(), "both")),
+            _ => None,
+        };
+
+        self.in_conflict.iter().filter(is_mine).filter_map(choice).collect()
+    }
 }
 
 fn side(
@@ -182,4 +203,16 @@ fn side(
         what: value.to_string(),
     };
     Side { id: newest.map_or(OpId::from_bytes(actor), |change| change.id()), version, value, chosen }
+}
+
+/// Returns the side that a word such as `mine`, or the beginning of an ID, names.
+pub(crate) fn choose<'a>(sides: &'a [Side], keep: &str) -> Option<&'a Side> {
+    let newest = |side: &&Side| side.version.unix_ms;
+    match keep {
+        "mine" => sides.iter().find(|side| side.version.mine),
+        "theirs" => sides.iter().filter(|side| !side.version.mine).max_by_key(newest),
+        "newest" => sides.iter().max_by_key(newest),
+        "both" => sides.first(),
+        id => sides.iter().find(|side| !id.is_empty() && side.version.id.starts_with(id)),
+    }
 }

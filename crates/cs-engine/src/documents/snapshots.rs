@@ -12,8 +12,8 @@ use cs_store::{MAX_LOCAL_VALUE, Operation};
 
 use crate::context::Context;
 use crate::documents::Documents;
+use crate::documents::history::{blank, past};
 use crate::documents::open::applies_fully;
-use crate::documents::{blank, past};
 use crate::fault::Fault;
 use crate::replica::{Body, Replica};
 use cs_folder::RelPath;
@@ -68,7 +68,7 @@ fn key(space: &SpaceId, path: &RelPath) -> Vec<u8> {
 impl Documents {
     /// Stores a snapshot of a document, which must have exactly the changes that count. Returns its
     /// size in bytes.
-    pub(crate) fn store_snapshot(
+    pub(super) fn store_snapshot(
         &self,
         cx: &mut Context,
         replica: &Replica,
@@ -87,13 +87,13 @@ impl Documents {
     }
 
     /// Whether all stored changes of a document count. A snapshot cannot leave out a change later.
-    pub(crate) fn counts_fully(&self, replica: &Replica, path: &RelPath) -> bool {
+    pub(super) fn counts_fully(&self, replica: &Replica, path: &RelPath) -> bool {
         self.hidden_changes(replica, path).is_ok_and(|hidden| hidden.is_empty())
     }
 
     /// Opens a document from its snapshot. Also returns how many later changes were applied.
     /// Returns `None` if there is no snapshot, or if it does not fit.
-    pub(crate) fn resume(
+    pub(super) fn resume(
         &self,
         cx: &Context,
         replica: &Replica,
@@ -104,7 +104,7 @@ impl Documents {
     }
 
     /// Returns the history of a document, from a version that is not after `version`.
-    pub(crate) fn history_for(
+    pub(super) fn history_for(
         &self,
         cx: &Context,
         replica: &Replica,

@@ -11,22 +11,38 @@ use cs_identity::OpId;
 
 use crate::context::Context;
 use crate::documents::Documents;
+use crate::documents::list::Entry;
 use crate::documents::version::Version;
 use crate::fault::Fault;
 use crate::replica::Replica;
 use cs_folder::RelPath;
 
 impl Documents {
+    /// Returns the places of a document that one device may have removed while another edited them.
+    pub(crate) fn remnants(
+        &mut self,
+        cx: &Context,
+        replica: &Replica,
+        path: &RelPath,
+    ) -> Result<Vec<Path>, Fault> {
+        Ok(match self.entry(path).filter(|entry| entry.heads.len() > 1) {
+            None => Vec::new(),
+            Some(entry) if entry.edits().count() < entry.heads.len() => vec![Path::root()],
+            Some(_) => self.document(cx, replica, path)?.remnants(),
+        })
+    }
+
     /// Returns the places that this device must write again, each with its value. That value is the
-    /// merge of those `edits` in which the place still exists.
+    /// merge of the newest edits in which the place still exists.
     pub(crate) fn whole_values(
         &self,
         cx: &Context,
         replica: &Replica,
         path: &RelPath,
-        edits: &BTreeSet<OpId>,
+
         places: Vec<Path>,
     ) -> Result<Vec<(Path, Value)>, Fault> {
+        let edits: BTreeSet<OpId> = self.entry(path).into_iter().flat_map(Entry::edits).collect();
         let at = |heads| self.document_at(cx, replica, path, &Version { heads, hidden: BTreeSet::new() });
         let sides = edits.iter().map(|edit| Ok((*edit, at([*edit].into())?)));
         let sides = sides.collect::<Result<Vec<_>, Fault>>()?;

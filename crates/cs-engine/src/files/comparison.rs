@@ -233,7 +233,7 @@ impl Space {
         self.doubt_ignore_file();
         self.take_found(cx, ours, found)?;
         for (change, value) in std::mem::take(&mut self.files.joining.documents) {
-            self.take_found_text(cx, change, value);
+            self.project(cx, |it, cx, view| it.take_found_text(cx, view, change, value));
         }
         if self.files.state == FolderState::Ready {
             if self.scans_again(cx) {

@@ -217,7 +217,7 @@ impl Files {
 impl Space {
     /// Handles an event of the folder.
     pub(crate) fn on_folder(&mut self, cx: &mut Context, event: FolderEvent) -> Result<(), Fault> {
-        let Some(event) = self.take_document_news(cx, event)? else { return Ok(()) };
+        let Some(event) = self.take_document_news(cx, event) else { return Ok(()) };
         match event {
             FolderEvent::Holds { paths } => {
                 self.begin_opening();

@@ -181,7 +181,7 @@ impl Space {
         }
         for path in documents {
             self.files.refused.remove(&path);
-            self.render_again(path);
+            self.projection.render_again(path);
         }
         self.render_documents(cx);
         reverted.len() + replaced.len()

@@ -6,21 +6,19 @@
 //! document was renamed.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cs_crdt::{Path, Value};
 use cs_identity::OpId;
 
-use crate::context::{Context, at_the_latest};
+use crate::context::Context;
 use crate::fault::Fault;
 use crate::merging::Reading;
-use crate::projection::shown::Shown;
-use crate::projection::{Job, Left, text};
-use crate::space::Space;
+use crate::projection::actions::Then;
+use crate::projection::shown::{Shown, shown_before_crash, shown_value};
+use crate::projection::{Action, Job, Left, Projection, Update, View, text};
 use cs_folder::{ChunkRef, Content, FileVersion, FolderCommand, LocalChange, RelPath};
-
-/// The wait before a file is read again, if it changed while it was read.
-const READ_AGAIN: Duration = Duration::from_secs(1);
 
 /// A rename appears as a deleted file and a new one, and a scan may find only one of them. This is
 /// how long this device waits for the second half after the scan.
@@ -40,273 +38,264 @@ const MAX_TEXT: u64 = 64 << 20;
 /// The most deleted files that are remembered, in case they were renamed.
 const MAX_LEFT: usize = 1_000;
 
-impl Space {
-    /// Takes the changes that are about files of documents, and returns the others.
-    pub(crate) fn take_document_changes(
+impl Projection {
+    /// Finds out which text of a document, if any, a change of the folder is based on.
+    pub(crate) fn find_base(&mut self, cx: &mut Context, view: &View<'_>, change: &LocalChange) {
+        if change.base.is_empty() {
+            // The folder is an old copy. So this edit is not based on the last text that was
+            // written there.
+            self.forget_shown(cx, view, &change.path);
+        } else if !self.is_shown(&change.path) {
+            // If the folder's index is from a backup, this edit may be its first report of the file.
+            self.find_shown(cx, view, &change.path, &change.base);
+        }
+    }
+
+    /// Takes a change after [`Self::find_base`]. Returns it if it must become the version of a
+    /// file. `texts` is from [`Self::shown_among`].
+    pub(crate) fn take_change(
         &mut self,
         cx: &mut Context,
-        changes: Vec<LocalChange>,
-    ) -> Vec<LocalChange> {
-        let (mut others, texts) = (Vec::new(), self.shown_among(&changes));
-        for change in changes {
-            let path = &change.path;
-            if change.base.is_empty() {
-                // The folder is an old copy. So this edit is not based on the last text that was
-                // written there.
-                self.forget_shown(cx, path);
-            } else if !self.projection.is_shown(path) {
-                // If the folder's index is from a backup, this edit may be its first report of the
-                // file.
-                self.find_shown(cx, path, &change.base);
+        view: &mut View<'_>,
+        texts: &BTreeSet<Vec<ChunkRef>>,
+        change: LocalChange,
+    ) -> Option<LocalChange> {
+        if !self.is_of_document(view, &change) {
+            if let Some(value) = self.take_left(cx, view, &change) {
+                self.import(change, value);
+            } else if texts.contains(change.content.refs()) && view.is_new(&change) {
+                // The file may be a document that was renamed.
+                self.moved.push(change);
+                self.moved_until.get_or_insert(cx.now + MOVE_LIMIT);
+            } else {
+                self.make_room_for_file(view.documents, view.files, &change.path);
+                return Some(change);
             }
-            if !self.is_of_document(&change) {
-                if let Some(value) = self.take_left(cx, &change) {
-                    let LocalChange { path, content, .. } = change;
-                    match self.put(cx, &path, &value) {
-                        Ok(_) => self.confirm_text(cx, &path, content, &value),
-                        Err(fault) => self.withdraw(cx, path, &content, fault),
-                    }
-                } else if texts.contains(change.content.refs()) && self.is_new(&change) {
-                    // The file may be a document that was renamed.
-                    self.projection.moved.push(change);
-                    self.projection.moved_until.get_or_insert(cx.now + MOVE_LIMIT);
-                } else {
-                    self.make_room_for_file(path);
-                    others.push(change);
-                }
-                continue;
+            return None;
+        }
+        let path = change.path.clone();
+        self.act(Action::Edited(path.clone()));
+        match &change.content {
+            Content::File { size: ..=MAX_TEXT, .. } => {
+                self.read_text(cx, view, &path, change.content.clone(), Some(change));
             }
-            self.files.take_back(path);
-            self.files.unwritten.remove(path);
-            match &change.content {
-                Content::File { size: ..=MAX_TEXT, .. } => {
-                    let (path, content) = (path.clone(), change.content.clone());
-                    self.read_text(cx, &path, content, Some(change));
-                }
-                Content::File { .. } => {
-                    self.leave_edit(cx, path.clone(), TOO_LARGE.to_owned());
-                }
-                Content::Deleted => self.take_deletion(cx, change),
-                Content::Dir | Content::Symlink { .. } => {
-                    // The document is deleted. The directory or link becomes a version.
-                    if self.delete_with_file(cx, path).is_ok() {
-                        self.forget_shown(cx, path);
-                    }
-                    others.push(change);
-                }
+            Content::File { .. } => self.act(Action::Leave(path, TOO_LARGE.to_owned())),
+            Content::Deleted => self.delete_with_file(cx, view, change),
+            Content::Dir | Content::Symlink { .. } => {
+                // The document is deleted. The directory or link becomes a version.
+                self.delete_with_file(cx, view, change.clone());
+                return Some(change);
             }
         }
-        others
+        None
     }
 
-    /// Reads the file of a draft as the text of a document, if a document has arrived at its path.
+    /// Reads the file of a draft as the text of the document at its path, if it can be that.
     /// Returns whether it did so.
-    pub(crate) fn take_as_text(&mut self, cx: &mut Context, draft: OpId, file: &FileVersion) -> bool {
+    pub(crate) fn take_draft(&mut self, cx: &mut Context, view: &mut View<'_>, file: &FileVersion) -> bool {
         let FileVersion { path, content, .. } = file;
-        let is_here =
-            self.files.is_open() && self.tree.node(path).is_some_and(|node| node.on_disk == [draft]);
-        if !is_here || self.documents.entry_ever(path).is_none() || content.size() > MAX_TEXT {
-            return false;
-        }
-        self.tree.set_on_disk(path, Vec::new());
         let change = LocalChange { path: path.clone(), base: Vec::new(), content: content.clone() };
-        if !self.is_of_document(&change) {
-            self.tree.set_on_disk(path, vec![draft]);
-            return false;
+        let is_text = content.size() <= MAX_TEXT && self.is_of_document(view, &change);
+        if is_text {
+            self.read_text(cx, view, path, content.clone(), Some(change));
         }
-        self.read_text(cx, path, content.clone(), Some(change));
-        true
+        is_text
     }
 
-    fn is_of_document(&self, change: &LocalChange) -> bool {
+    fn is_of_document(&self, view: &View<'_>, change: &LocalChange) -> bool {
         let is_file = || matches!(change.content, Content::File { .. });
-        let was_no_file = || self.tree.node(&change.path).is_none_or(|node| node.heads().is_empty());
-        self.projection.is_shown(&change.path)
-            || is_file() && self.has_room(&change.path) && {
-                let entry = self.documents.entry_ever(&change.path);
+        let was_no_file = || view.tree.node(&change.path).is_none_or(|node| node.heads().is_empty());
+        self.is_shown(&change.path)
+            || is_file() && view.places().has_room(&change.path) && {
+                let entry = view.documents.entry_ever(&change.path);
                 entry.is_some_and(|entry| !entry.is_gone() || was_no_file())
             }
     }
 
     /// Returns the chunks of each new file that has the same bytes as the file of a document.
-    fn shown_among(&self, changes: &[LocalChange]) -> BTreeSet<Vec<ChunkRef>> {
+    pub(crate) fn shown_among(&self, changes: &[LocalChange]) -> BTreeSet<Vec<ChunkRef>> {
         let new = changes.iter().filter(|change| change.base.is_empty()).map(|change| change.content.refs());
         let new: BTreeSet<&[ChunkRef]> = new.filter(|chunks| !chunks.is_empty()).collect();
         if new.is_empty() {
             return BTreeSet::new();
         }
         let is_new = |chunks: &&[ChunkRef]| new.contains(chunks);
-        let shown =
-            self.projection.shown.pick(|_, shown| Some(shown.content.refs()).filter(is_new).map(Vec::from));
+        let shown = self.shown.pick(|_, shown| Some(shown.content.refs()).filter(is_new).map(Vec::from));
         shown.into_iter().collect()
-    }
-
-    fn is_new(&self, change: &LocalChange) -> bool {
-        change.base.is_empty() && !self.has_file(&change.path) && self.files.joining.ours.is_none()
     }
 
     /// Returns the value of a document that was renamed: its old file was found missing before the
     /// new one was found.
-    fn take_left(&mut self, cx: &Context, change: &LocalChange) -> Option<Value> {
-        self.projection.left.retain(|left| left.until > cx.now);
+    fn take_left(&mut self, cx: &Context, view: &View<'_>, change: &LocalChange) -> Option<Value> {
+        self.left.retain(|left| left.until > cx.now);
         let is_it = |left: &Left| left.content.same_bytes(&change.content);
-        let at = self.projection.left.iter().position(is_it).filter(|_| self.is_new(change))?;
-        Some(self.projection.left.remove(at).value)
+        let at = self.left.iter().position(is_it).filter(|_| view.is_new(change))?;
+        Some(self.left.remove(at).value)
     }
 
     /// Handles the end of a scan. The next scan may find the other half of a rename.
-    pub(crate) fn await_moves(&mut self, cx: &Context) {
+    pub(super) fn await_moves(&mut self, cx: &Context) {
         let at = cx.now + MOVE_AFTER;
-        self.projection.moved_until = self.projection.moved_until.map(|planned| planned.min(at));
+        self.moved_until = self.moved_until.map(|planned| planned.min(at));
     }
 
     /// Treats new files that turned out not to be renamed documents as ordinary files.
-    pub(crate) fn take_copies(&mut self, cx: &mut Context) -> Result<(), Fault> {
-        self.projection.moved_until = None;
-        let copies = std::mem::take(&mut self.projection.moved);
-        if copies.is_empty() { Ok(()) } else { self.take_local_changes(cx, copies) }
+    pub(super) fn take_copies(&mut self) {
+        self.moved_until = None;
+        if !self.moved.is_empty() {
+            self.actions.push(Action::TakeAsFiles(std::mem::take(&mut self.moved)));
+        }
     }
 
     /// Asks the folder to read the text of a file, for an edit or before the file is written again.
-    pub(crate) fn read_text(
+    pub(super) fn read_text(
         &mut self,
         cx: &mut Context,
+        view: &mut View<'_>,
         path: &RelPath,
         content: Content,
         edit: Option<LocalChange>,
     ) {
         let reading = Reading::new(cx.now, vec![(OpId::from_bytes([0; 32]), content)]);
-        self.read_own_chunks(cx, reading.ids().collect());
+        self.actions
+            .extend(reading.ids().map(|id| Action::Folder(FolderCommand::ReadChunk { peer: cx.me, id })));
         let is_complete = reading.is_complete();
-        self.projection.begin(path, Job::Reading { reading, edit });
+        self.begin(path, Job::Reading { reading, edit });
         if is_complete {
-            self.finish_reading(cx, path);
+            self.finish_reading(cx, view, path);
         }
     }
 
     /// Continues after a text was read, or could not be read.
-    pub(crate) fn finish_reading(&mut self, cx: &mut Context, path: &RelPath) {
-        let Some(Job::Reading { reading, edit }) = self.projection.jobs.remove(path) else { return };
+    pub(crate) fn finish_reading(&mut self, cx: &mut Context, view: &mut View<'_>, path: &RelPath) {
+        let Some(Job::Reading { reading, edit }) = self.jobs.remove(path) else { return };
         if let Some(content) = reading.listed() {
-            return self.read_text(cx, path, content, edit);
+            return self.read_text(cx, view, path, content, edit);
         }
         let text = reading.is_complete().then(|| reading.contents().concat());
         match (edit, text) {
             (None, old) => {
-                let text = self.make_text(cx, path, old.as_deref());
-                self.place(cx, text);
+                let text = self.make_text(cx, view, path, old.as_deref());
+                self.act(Action::Place(Vec::from_iter(text)));
             }
-            (Some(edit), Some(text)) => self.take_edit(cx, edit, &text),
-            (Some(_), None) => self.read_again(cx, path),
+            (Some(edit), Some(text)) => self.take_edit(cx, view, edit, &text),
+            (Some(_), None) => self.act(Action::ReadAgain(path.clone())),
         }
     }
 
-    /// Schedules reading an edited file again, because it changed while it was read.
-    pub(crate) fn read_again(&mut self, cx: &mut Context, path: &RelPath) {
-        self.tell_folder(cx, FolderCommand::Withdraw { path: path.clone() });
-        self.files.unwritten.insert(path.clone());
-        let at = cx.now + READ_AGAIN;
-        at_the_latest(&mut self.files.retry_at, at);
-    }
-
-    fn take_edit(&mut self, cx: &mut Context, change: LocalChange, text: &[u8]) {
-        if let Some(shown) = self.shown_before_crash(cx, &change) {
-            self.confirm(cx, &change.path, change.content, vec![shown.id]);
-            self.note_shown(cx, &change.path, shown);
-            self.projection.due.insert(change.path);
+    fn take_edit(&mut self, cx: &mut Context, view: &mut View<'_>, change: LocalChange, text: &[u8]) {
+        if let Some(shown) = shown_before_crash(cx, view, &change) {
+            self.act(Action::Confirm(change.path.clone(), change.content, vec![shown.id]));
+            self.note_shown(cx, view, &change.path, shown);
+            self.due.insert(change.path);
             return;
         }
-        let Some(shown) = self.projection.shown.get(&change.path).cloned() else {
-            return self.take_found_text(cx, change, text::read(text).ok());
+        let Some(shown) = self.shown.get(&change.path).cloned() else {
+            return self.take_found_text(cx, view, change, text::read(text).ok());
         };
-        let LocalChange { path, content, .. } = change;
         let value = match text::read(text) {
-            Ok(value) => value,
+            Ok(value) => Arc::new(value),
             Err(why) => {
                 let why = format!("{why}; until that is corrected, this edit stays here");
-                return self.leave_edit(cx, path, why);
+                return self.act(Action::Leave(change.path, why));
             }
         };
-        match self.edit_with_file(cx, &path, &shown, &value) {
-            Ok(()) => self.confirm_text(cx, &path, content, &value),
-            Err(Fault::TooLarge) => self.leave_edit(cx, path, TOO_LARGE.to_owned()),
-            Err(fault) => self.withdraw(cx, path, &content, fault),
+        let then = Then::ConfirmEdit(Arc::clone(&value));
+        match self.update_for(cx, view, &change.path, &shown, value) {
+            Ok(update) => self.update(update, change, then),
+            Err(fault) => self.updated(cx, view, change, then, Err(fault)),
         }
     }
 
-    /// Applies what a user changed in a file to the present value of the document.
-    fn edit_with_file(
-        &mut self,
-        cx: &mut Context,
+    /// Returns the update that applies what a user changed in a file to its document.
+    fn update_for(
+        &self,
+        cx: &Context,
+        view: &mut View<'_>,
         path: &RelPath,
         shown: &Shown,
-        value: &Value,
-    ) -> Result<(), Fault> {
-        self.check_size(cx, path, "", value)?;
-        let now = self.documents.document(cx, &self.replica, path)?.value(Path::root());
-        match self.shown_value(cx, path, shown) {
+        value: Arc<Value>,
+    ) -> Result<Update, Fault> {
+        self.check_size(cx, view.replica, view.documents, path, "", &value)?;
+        let now = view.documents.document(cx, view.replica, path)?.value(Path::root());
+        Ok(match shown_value(cx, view, path, shown) {
             Some(base) if now.as_ref().is_some_and(|now| *now != base) => {
-                self.put_since(cx, path, &shown.seen().iter().copied().collect(), (&base, value))?
+                Update::PutSince { since: shown.seen().iter().copied().collect(), base, value }
             }
             // An edit restores a document that was deleted at the same time.
-            _ => self.put(cx, path, value)?,
-        };
-        Ok(())
-    }
-
-    fn take_deletion(&mut self, cx: &mut Context, change: LocalChange) {
-        let LocalChange { path, content, .. } = change;
-        match self.delete_with_file(cx, &path) {
-            Ok(()) => {
-                self.confirm(cx, &path, content, Vec::new());
-                self.forget_shown(cx, &path);
-                self.projection.due.insert(path);
-            }
-            Err(fault) => self.withdraw(cx, path, &content, fault),
-        }
+            _ => Update::Put(value),
+        })
     }
 
     /// Deletes a document whose file was deleted or renamed. The document stays if it has changes
     /// that the user had not seen.
-    fn delete_with_file(&mut self, cx: &mut Context, path: &RelPath) -> Result<(), Fault> {
-        let Some(shown) = self.projection.shown.get(path).cloned() else { return Ok(()) };
-        let Some(seen) = self.shown_value(cx, path, &shown) else { return Ok(()) };
-        let is_it = |moved: &LocalChange| moved.content.same_bytes(&shown.content);
-        if let Some(at) = self.projection.moved.iter().position(is_it) {
-            self.put(cx, &self.projection.moved[at].path.clone(), &seen)?;
-            let LocalChange { path, content, .. } = self.projection.moved.remove(at);
-            self.confirm_text(cx, &path, content, &seen);
-        } else if self.projection.left.len() < MAX_LEFT {
-            let left = Left { content: shown.content, value: seen.clone(), until: cx.now + MOVE_LIMIT };
-            self.projection.left.push(left);
+    fn delete_with_file(&mut self, cx: &mut Context, view: &mut View<'_>, change: LocalChange) {
+        let shown = self.shown.get(&change.path);
+        let seen = shown.and_then(|shown| shown_value(cx, view, &change.path, shown));
+        let (Some(shown), Some(seen)) = (shown, seen) else {
+            return self.end_deletion(cx, view, change, Ok(()));
+        };
+        if let Some(new) = self.moved.iter().find(|moved| moved.content.same_bytes(&shown.content)).cloned() {
+            let seen = Arc::new(seen);
+            return self.update(Update::Put(Arc::clone(&seen)), new, Then::DeleteOld(change, seen));
         }
-        if self.documents.document(cx, &self.replica, path)?.value(Path::root()) == Some(seen) {
-            self.delete_document(cx, path)?;
+        if self.left.len() < MAX_LEFT {
+            let content = shown.content.clone();
+            self.left.push(Left { content, value: seen.clone(), until: cx.now + MOVE_LIMIT });
         }
-        Ok(())
+        self.update(Update::DeleteIf(Arc::new(seen)), change, Then::EndDeletion);
     }
 
-    /// Signs the edit of a draft: the change from `base` to `value`, or a deletion. `since` are the
-    /// changes that the edit had seen.
-    pub(crate) fn edit_since(
+    fn end_deletion(
         &mut self,
         cx: &mut Context,
-        path: &RelPath,
-        since: &[OpId],
-        (base, value): (&Value, Option<&Value>),
-    ) -> Result<bool, Fault> {
-        let is_new = *base == Value::NULL;
-        let is_gone = self.documents.entry(path).is_none();
-        match value {
-            // The document already had this value: this device had forgotten that, and then found
-            // the value in its folder. So it is not an edit.
-            Some(value) if (is_new || !since.is_empty()) && self.has_had(cx, path, since, value) => Ok(false),
-            Some(value) if is_gone => self.put(cx, path, value),
-            Some(value) => self.put_since(cx, path, &since.iter().copied().collect(), (base, value)),
-            None if self.documents.document(cx, &self.replica, path)?.to_json() == *base => {
-                self.delete_document(cx, path)
+        view: &View<'_>,
+        change: LocalChange,
+        result: Result<(), Fault>,
+    ) {
+        if result.is_ok() {
+            self.forget_shown(cx, view, &change.path);
+        }
+        match result {
+            // A directory or link in the file's place is confirmed with its own version.
+            _ if change.content != Content::Deleted => {}
+            Ok(()) => self.replace_text(change),
+            Err(fault) => self.act(Action::Withdraw(change, fault)),
+        }
+    }
+
+    /// Asks the space to update the document at the path of a change.
+    pub(super) fn update(&mut self, update: Update, change: LocalChange, then: Then) {
+        self.act(Action::Update(update, change, Box::new(then)));
+    }
+
+    /// Continues with the result of an [`Action::Update`].
+    pub(crate) fn updated(
+        &mut self,
+        cx: &mut Context,
+        view: &mut View<'_>,
+        change: LocalChange,
+        then: Then,
+        result: Result<(), Fault>,
+    ) {
+        match (then, result) {
+            (Then::EndDeletion, _) => self.end_deletion(cx, view, change, result),
+            (Then::DeleteOld(old, value), Ok(())) => {
+                if let Some(at) = self.moved.iter().position(|moved| *moved == change) {
+                    self.moved.remove(at);
+                }
+                self.confirm_text(cx, view, &change.path, change.content, &value);
+                self.update(Update::DeleteIf(value), old, Then::EndDeletion);
             }
-            None => Ok(false),
+            (Then::DeleteOld(old, _), Err(_)) => self.end_deletion(cx, view, old, result),
+            (Then::ConfirmEdit(value) | Then::ConfirmImport(value), Ok(())) => {
+                self.confirm_text(cx, view, &change.path, change.content, &value);
+            }
+            (Then::Replace, Ok(())) => self.replace_text(change),
+            (Then::ConfirmEdit(_), Err(Fault::TooLarge)) => {
+                self.act(Action::Leave(change.path, TOO_LARGE.to_owned()));
+            }
+            (_, Err(fault)) => self.act(Action::Withdraw(change, fault)),
         }
     }
 }

@@ -7,7 +7,7 @@ use cs_crdt::{Document, Path};
 use cs_identity::{OpId, Rights};
 use serde_json::Value;
 
-use crate::commands::{Answer, written};
+use crate::commands::written;
 use crate::commented::{self, Commented};
 use crate::context::Context;
 use crate::documents::{merged, write};
@@ -15,8 +15,7 @@ use crate::fault::Fault;
 use crate::files::made::Made;
 use crate::json;
 use crate::ports::{CommandId, Output};
-use crate::projection::{Job, PATIENCE, text};
-use crate::space::Space;
+use crate::projection::{Action, Job, PATIENCE, Projection, View, text};
 use crate::space::report::show;
 use cs_folder::{Content, LocalChange, RelPath};
 use cs_proto::api::{Problem, ProblemCode, Reply};
@@ -55,32 +54,37 @@ pub(crate) struct Asked {
 
 /// A file that a command has changed. It becomes a version once the folder holds it.
 #[derive(Debug)]
-pub(crate) struct Written {
+pub(super) struct Written {
     command: CommandId,
     /// The ID by which the folder knows the file until then. No version ever gets this ID.
-    pub(crate) id: OpId,
+    pub(super) id: OpId,
     change: LocalChange,
 }
 
 impl Written {
-    pub(crate) fn refuse(self, cx: &mut Context, why: &str) {
+    pub(super) fn finish(self) -> Action {
+        Action::FinishWriting(self.command, self.change)
+    }
+
+    pub(super) fn refuse(self, cx: &mut Context, why: &str) {
         let message = format!("`{}` could not be written: {why}.", show(&self.change.path));
         let problem = Problem::new(ProblemCode::Failed, message, "Nothing was changed. Try again.");
         cx.push(Output::Answer { id: self.command, result: Err(problem) });
     }
 }
 
-impl Space {
+impl Projection {
     /// Continues a command whose texts are here. The last one is the text of the file. For a merge,
     /// the text that the edit was made on comes before it.
     pub(crate) fn answer_json(
         &mut self,
         cx: &mut Context,
+        view: &View<'_>,
         command: CommandId,
         asked: Asked,
         texts: &[Vec<u8>],
     ) {
-        if let Some(result) = self.use_json(cx, command, asked, texts).transpose() {
+        if let Some(result) = self.use_json(cx, view, command, asked, texts).transpose() {
             cx.push(Output::Answer { id: command, result });
         }
     }
@@ -89,6 +93,7 @@ impl Space {
     fn use_json(
         &mut self,
         cx: &mut Context,
+        view: &View<'_>,
         command: CommandId,
         asked: Asked,
         texts: &[Vec<u8>],
@@ -114,7 +119,7 @@ impl Space {
         }
         let exec = matches!(asked.content, Content::File { exec: true, .. });
         let text = rewrite(&path, text, &new)?;
-        self.write_text(cx, command, asked.path, asked.deps, (&text, exec))?;
+        self.write_text(cx, view, command, asked.path, asked.deps, (&text, exec))?;
         Ok(None)
     }
 
@@ -122,23 +127,24 @@ impl Space {
     pub(crate) fn write_text(
         &mut self,
         cx: &mut Context,
+        view: &View<'_>,
         command: CommandId,
         path: RelPath,
         base: Vec<OpId>,
         (text, exec): (&[u8], bool),
     ) -> Result<(), Problem> {
-        if !self.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE) {
+        if !view.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE) {
             return Err(Fault::Forbidden.into());
         }
-        let key = self.replica.keys.cutting().ok_or(Fault::NoKey)?;
-        if !self.files.is_open() {
+        let key = view.replica.keys.cutting().ok_or(Fault::NoKey)?;
+        if !view.files.is_open() {
             return Err(Problem::new(
                 ProblemCode::Folder,
                 format!("`{}` is a file, and this device has no folder to write it in.", show(&path)),
                 "Change it on a device that has the folder, or put a document under another name.",
             ));
         }
-        if self.projection.jobs.contains_key(&path) {
+        if self.jobs.contains_key(&path) {
             return Err(Problem::new(
                 ProblemCode::Failed,
                 format!("`{}` is being written by another command.", show(&path)),
@@ -150,23 +156,9 @@ impl Space {
         let (id, content) = (OpId::from_bytes(cx.random()), made.content.clone());
         let change = LocalChange { path: path.clone(), base, content };
         let written = Box::new(Written { command, id, change });
-        self.projection.begin(&path, Job::Writing { written, until: cx.now + PATIENCE });
-        self.place(cx, [(path, made, vec![id])]);
+        self.begin(&path, Job::Writing { written, until: cx.now + PATIENCE });
+        self.act(Action::Place(vec![(path, made, vec![id])]));
         Ok(())
-    }
-
-    /// Makes a version of the file that a command has changed, now that the folder holds it.
-    pub(crate) fn finish_writing(&mut self, cx: &mut Context, path: &RelPath, done: Written) {
-        let result: Answer = match self.write_edit(cx, &done.change) {
-            Ok(id) => {
-                self.tree.set_on_disk(path, vec![id]);
-                self.confirm(cx, path, done.change.content, vec![id]);
-                written(&show(path), true)
-            }
-            Err(fault) => Err(fault.into()),
-        };
-        cx.push(Output::Answer { id: done.command, result });
-        self.settle(cx);
     }
 }
 

@@ -2,98 +2,72 @@
 //!
 //! The folder or this device may have been restored from a backup, or the file was there before the
 //! folder joined the space. So a missing JSON key does not count as removed, and an old value is
-//! not an edit. Only values that the document never had are new ([`Space::with_news`]).
+//! not an edit. Only values that the document never had are new ([`with_news`]).
 
-use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use cs_crdt::{Document, Path, Value};
+use cs_crdt::{Path, Value};
 use cs_identity::OpId;
 
 use crate::context::Context;
-use crate::space::Space;
+use crate::projection::actions::Then;
+use crate::projection::{Action, Projection, Update, View};
 use cs_folder::{LocalChange, RelPath};
 use cs_proto::api::Ours;
 
-/// The most old values of a document that are compared with a file.
-const MAX_PAST: usize = 1_000;
-
-impl Space {
+impl Projection {
     /// Imports an unknown file at the path of a document. The file may be from before the folder
     /// joined the space.
-    pub(crate) fn take_found_text(&mut self, cx: &mut Context, change: LocalChange, value: Option<Value>) {
-        let now = self
+    pub(crate) fn take_found_text(
+        &mut self,
+        cx: &Context,
+        view: &mut View<'_>,
+        change: LocalChange,
+        value: Option<Value>,
+    ) {
+        let now = view
             .documents
-            .document(cx, &self.replica, &change.path)
+            .document(cx, view.replica, &change.path)
             .ok()
             .and_then(|document| document.value(Path::root()));
-        let is_old = || value.as_ref().is_some_and(|value| self.has_had(cx, &change.path, &[], value));
-        let ours = match self.files.joining.ours.or(self.files.joining.ours_before) {
+        let is_old = || {
+            value
+                .as_ref()
+                .is_some_and(|value| view.documents.has_had(cx, view.replica, &change.path, &[], value))
+        };
+        let ours = match view.files.joining.ours.or(view.files.joining.ours_before) {
             Some(_) if is_old() => Ours::Theirs,
             ours => ours.unwrap_or(Ours::Keep),
         };
         if ours == Ours::Ask {
-            return self.files.joining.documents.push((change, value));
+            return self.act(Action::AskUser(change, value));
         }
         let is_chosen = now.is_none() || now == value || ours == Ours::Mine;
-        let with_news = |value: &Value| self.with_news(cx, &change.path, now.as_ref()?, value);
+        let with_news = |value: &Value| with_news(cx, view, &change.path, now.as_ref()?, value);
         let both = value.as_ref().filter(|_| !is_chosen && ours == Ours::Keep).and_then(with_news);
-        let result = match (&value, &both) {
-            (Some(value), _) if is_chosen => self.put(cx, &change.path, value).map(drop),
-            (_, Some(both)) => self.put(cx, &change.path, both).map(drop),
-            (None, _) if now.is_none() => {
-                // A fault of this edit shows as trouble of its path.
-                let _ = self.take_local_changes(cx, vec![change]);
-                return;
-            }
-            (Some(_), _) if ours == Ours::Theirs => Ok(()),
+        let update = match (value, both) {
+            (Some(value), _) if is_chosen => return self.import(change, value),
+            (_, Some(both)) => Update::Put(Arc::new(both)),
+            (None, _) if now.is_none() => return self.act(Action::TakeAsFiles(vec![change])),
+            (Some(_), _) if ours == Ours::Theirs => return self.replace_text(change),
             _ => {
                 let name = change.content.refs().first().map_or([0; 32], |chunk| chunk.id);
-                self.keep_beside(cx, &change.path, &OpId::from_bytes(name), change.content.clone()).map(drop)
+                Update::KeepBeside(OpId::from_bytes(name), change.content.clone())
             }
         };
-        let LocalChange { path, content, .. } = change;
-        match (result, value) {
-            (Err(fault), _) => self.withdraw(cx, path, &content, fault),
-            (Ok(()), Some(value)) if is_chosen => self.confirm_text(cx, &path, content, &value),
-            (Ok(()), _) => {
-                self.confirm(cx, &path, content, Vec::new());
-                self.projection.due.insert(path);
-            }
-        }
+        self.update(update, change, Then::Replace);
     }
 
-    /// Whether a document had this value at some time after the changes `since`.
-    pub(crate) fn has_had(&self, cx: &Context, path: &RelPath, since: &[OpId], value: &Value) -> bool {
-        let Ok(changes) = self.documents.document_changes(cx, &self.replica, path) else { return false };
-        let mut missing: BTreeSet<OpId> = since.iter().copied().collect();
-        let mut document = Document::new([0; 32]);
-        let Ok(hidden) = self.documents.hidden_changes(&self.replica, path) else { return false };
-        changes.iter().enumerate().any(|(at, change)| {
-            crate::documents::replay(&self.replica, &hidden, &mut document, change);
-            let is_later = missing.is_empty() && at + MAX_PAST >= changes.len();
-            missing.remove(&change.id());
-            is_later && document.to_json() == *value
-        })
+    /// Makes the value of a file that of its document.
+    pub(super) fn import(&mut self, change: LocalChange, value: Value) {
+        let value = Arc::new(value);
+        self.update(Update::Put(Arc::clone(&value)), change, Then::ConfirmImport(value));
     }
 
-    /// Returns the present value of a document, plus the values in `text` that the document never
-    /// had. Returns `None` if such a new value would replace an existing one.
-    fn with_news(&self, cx: &Context, path: &RelPath, now: &Value, text: &Value) -> Option<Value> {
-        let mut new = Vec::new();
-        parts(text, &mut Vec::new(), &mut new);
-        let changes = self.documents.document_changes(cx, &self.replica, path).ok()?;
-        let hidden = self.documents.hidden_changes(&self.replica, path).ok()?;
-        let mut document = Document::new([0; 32]);
-        for (at, change) in changes.iter().enumerate() {
-            crate::documents::replay(&self.replica, &hidden, &mut document, change);
-            if at + MAX_PAST >= changes.len() {
-                let then = document.to_json();
-                new.retain(|(place, part)| part_at(&then, place) != Some(*part));
-            }
-        }
-        let mut both = now.clone();
-        new.into_iter().try_for_each(|(place, part)| add(&mut both, &place, part))?;
-        Some(both)
+    /// Lets the document replace what the folder has reported at its path.
+    pub(super) fn replace_text(&mut self, LocalChange { path, content, .. }: LocalChange) {
+        self.act(Action::Confirm(path.clone(), content, Vec::new()));
+        self.due.insert(path);
     }
 }
 
@@ -129,6 +103,19 @@ fn add(value: &mut Value, place: &[&str], part: &Value) -> Option<()> {
             Some(())
         }
     }
+}
+
+/// Returns the present value of a document, plus the values in `text` that the document never
+/// had. Returns `None` if such a new value would replace an existing one.
+fn with_news(cx: &Context, view: &View<'_>, path: &RelPath, now: &Value, text: &Value) -> Option<Value> {
+    let mut new = Vec::new();
+    parts(text, &mut Vec::new(), &mut new);
+    for then in view.documents.recent_values(cx, view.replica, path).ok()? {
+        new.retain(|(place, part)| part_at(&then, place) != Some(*part));
+    }
+    let mut both = now.clone();
+    new.into_iter().try_for_each(|(place, part)| add(&mut both, &place, part))?;
+    Some(both)
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Shows each document as a JSON file in the folder (NODE-27).
 //!
-//! The file is a *rendering* of the document's value. Each device writes its own, and no operation
+//! The file is a *projection* of the document. Each device writes its own, and no operation
 //! describes the file. Changes flow in both directions:
 //!
 //! - **The document changed**: the old file is read. Only what differs is written again, so the
@@ -8,19 +8,21 @@
 //! - **The user changed the file**: it is read. The user's changes since the file was written are
 //!   applied to the document.
 //!
+//! [`Projection`] reads the rest of the space through a [`View`]. It changes nothing there itself,
+//! but queues [`Action`]s. The space carries them out after each call.
+//!
 //! | Module | What it does |
 //! |---|---|
+//! | `actions` | lists what the space does for this module |
 //! | `shown` | knows which value of a document the folder holds, also after a crash |
 //! | `shown_files` | holds that for all documents, in little memory |
 //! | `news` | takes the events of the folder that are about such files |
 //! | `edits` | turns an edit of such a file into a change of the document |
 //! | `found` | imports a text whose base version is unknown |
 //! | `places` | finds documents that can have no file, because something else is at their path |
-//! | `absent` | lists and renames documents that have no file here, for the mount |
 //! | `readers` | keeps private files private on all devices |
 //! | `size` | refuses edits that make a document too large |
 //! | `text` | writes and reads JSON values |
-//! | `sides` | shows documents as versions, and decides conflicts in them |
 //! | `files` | lets `get`, `put` and `set` work on JSON files that are not documents |
 //!
 //! A new document gets no file in a part that this device does not keep (NODE-24). After a start,
@@ -29,7 +31,7 @@
 //! documents do not wait for a decision, since every device keeps the history of documents. Older
 //! versions of cosync show a deleted document as empty.
 
-mod absent;
+mod actions;
 mod edits;
 mod files;
 mod found;
@@ -41,25 +43,31 @@ mod shown_files;
 mod size;
 pub(crate) mod text;
 
+pub(crate) use actions::{Action, Update};
 pub(crate) use files::{Ask, Asked, Change, document};
+pub(crate) use places::Places;
+pub(crate) use readers::with_readers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_crdt::{Path, Value};
-use cs_identity::{OpId, Rights};
+use cs_identity::Rights;
 
 use crate::context::{Context, at_the_latest};
+use crate::documents::Documents;
 use crate::documents::list::Entry;
 use crate::files::made::{Made, ToPlace};
+use crate::files::tree::Tree;
+use crate::files::{Files, FolderState};
 use crate::json;
 use crate::merging::Reading;
 use crate::projection::files::Written;
 use crate::projection::shown::Shown;
 use crate::projection::shown_files::ShownFiles;
+use crate::replica::Replica;
 use crate::replica::drafts::Edit;
-use crate::space::{FolderState, Space};
-use cs_folder::{Access, Content, FolderCommand, LocalChange, RelPath};
+use cs_folder::{Access, Content, FolderCommand, LocalChange, RelPath, shows_document};
 
 /// The most files that are read and written for documents at once. It bounds the memory for many
 /// documents.
@@ -79,7 +87,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub(crate) struct Projection {
     /// The documents that are in the folder, and the state of their files.
-    pub(crate) shown: ShownFiles,
+    shown: ShownFiles,
     /// Documents that could have no file when they were last checked, since something was in the
     /// way.
     blocked: BTreeSet<RelPath>,
@@ -102,6 +110,65 @@ pub(crate) struct Projection {
     /// another name, the document was renamed.
     left: Vec<Left>,
     readers: readers::Readers,
+    actions: Vec<Action>,
+}
+
+/// The parts of a space that the projection reads.
+pub(crate) struct View<'a> {
+    pub(crate) replica: &'a Replica,
+    pub(crate) tree: &'a Tree,
+    pub(crate) files: &'a Files,
+    /// Mutable only because reading a document opens it.
+    pub(crate) documents: &'a mut Documents,
+}
+
+impl View<'_> {
+    fn places(&self) -> Places<'_> {
+        Places { tree: self.tree, documents: self.documents }
+    }
+
+    /// Returns the value that belongs in the file of a document. Returns `None` if the document is
+    /// deleted, or if only a part of an edit has arrived. Also `None` if there are both drafts and
+    /// newer changes: the file then changes once the drafts are signed.
+    fn settled_value(&mut self, cx: &Context, path: &RelPath) -> Option<Value> {
+        if self.documents.unfinished.contains_key(path) {
+            return None;
+        }
+        let value = self.documents.document(cx, self.replica, path).ok()?.value(Path::root())?;
+        let is_last = match self.replica.drafts.of(path).last().map(|(_, draft)| &draft.edit) {
+            Some(Edit::Document { value: last, .. }) => last.as_ref() == Some(&value),
+            _ => true,
+        };
+        is_last.then_some(value)
+    }
+
+    /// Whether the folder holds a text whose row is lost, as after a restore. Its document
+    /// replaces it.
+    fn has_unknown_text(&self, path: &RelPath) -> bool {
+        self.tree.node(path).is_some_and(|node| shows_document(&node.on_disk))
+    }
+
+    fn is_new(&self, change: &LocalChange) -> bool {
+        change.base.is_empty() && !self.places().has_file(&change.path) && self.files.joining.ours.is_none()
+    }
+}
+
+/// One round of writing files.
+#[derive(Default)]
+pub(crate) struct Round {
+    /// Whether this device has caught up with another member since its start.
+    is_caught_up: bool,
+    is_leaving: bool,
+    /// The documents that must wait for a later round.
+    skipped: Vec<RelPath>,
+    texts: Vec<ToPlace>,
+    bytes: u64,
+}
+
+impl Round {
+    pub(crate) fn new(is_caught_up: bool, is_leaving: bool) -> Self {
+        Self { is_caught_up, is_leaving, ..Self::default() }
+    }
 }
 
 /// The deleted file of a document.
@@ -140,6 +207,25 @@ impl Projection {
         [late_at, self.moved_until, self.is_round_due.then_some(self.round_at)].into_iter().flatten().min()
     }
 
+    /// Returns what the space must do now, in order.
+    pub(crate) fn take_actions(&mut self) -> Vec<Action> {
+        std::mem::take(&mut self.actions)
+    }
+
+    fn act(&mut self, action: Action) {
+        self.actions.push(action);
+    }
+
+    /// Frees the memory that reading many paths has taken.
+    pub(crate) fn limit_memory(&mut self) {
+        self.shown.limit_memory();
+    }
+
+    /// Frees all memory that only speeds up the next reads.
+    pub(crate) fn rest(&mut self) {
+        self.shown.rest();
+    }
+
     fn begin(&mut self, path: &RelPath, job: Job) {
         at_the_latest(&mut self.late_at, job.until());
         self.jobs.insert(path.clone(), job);
@@ -174,11 +260,7 @@ impl Projection {
 
     /// Returns who may read the file of a document that is being placed, if a user chose that.
     pub(crate) fn readers_of(&self, path: &RelPath) -> Option<Access> {
-        self.readers
-            .of
-            .get(path)
-            .copied()
-            .filter(|_| matches!(self.jobs.get(path), Some(Job::Placing { .. })))
+        self.chosen_readers(path).filter(|_| matches!(self.jobs.get(path), Some(Job::Placing { .. })))
     }
 
     /// Forgets what the folder holds. The folder reports that again when it is opened.
@@ -192,220 +274,213 @@ impl Projection {
     pub(crate) fn doubt_all(&mut self) {
         self.doubted.extend(self.shown.paths());
     }
-}
 
-impl Space {
-    /// Updates the files of documents that have changed.
-    pub(crate) fn render_documents(&mut self, cx: &mut Context) {
-        self.decide_by_rules(cx);
-        for path in self.documents.take_changed() {
-            // If that fails, the edits are still in the log.
-            let _ = self.outlive_removals(cx, &path);
-            self.documents.note_conflict(cx, &self.replica, &path);
-            if path == readers::document() {
-                self.heed_readers(cx);
-            }
-            self.check_documents_above(&path);
-            self.projection.due.insert(path);
+    /// Notes that a document may have changed.
+    pub(crate) fn note_changed(&mut self, cx: &Context, view: &mut View<'_>, path: RelPath) {
+        if path == readers::document() {
+            self.heed_readers(cx, view);
         }
-        self.documents.trim_documents(cx, &self.replica);
-        self.end_late_jobs(cx);
-        self.files.joining.ours_before.take_if(|_| self.projection.edits().next().is_none());
-        let rendering = &mut self.projection;
-        let is_ready = self.files.state == FolderState::Ready && !self.files.joining.is_asking();
-        let is_full = rendering.jobs.is_empty() && rendering.due.len() >= MAX_JOBS;
-        rendering.is_round_due =
-            is_ready && !rendering.due.is_empty() && cx.now < rendering.round_at && !is_full;
-        if is_ready && !rendering.is_round_due {
-            self.render_round(cx);
-        }
+        self.check_documents_above(view.documents, &path);
+        self.due.insert(path);
     }
 
-    fn render_round(&mut self, cx: &mut Context) {
-        let (mut left, mut texts, mut bytes) = (Vec::new(), Vec::new(), 0);
-        while self.projection.jobs.len() < MAX_JOBS
-            && bytes < ROUND_BYTES
-            && let Some(path) = self.projection.due.pop_first()
+    /// Returns whether a round of writing files begins now. If it must wait, sets the timer.
+    pub(crate) fn begins_round(&mut self, cx: &Context, files: &Files) -> bool {
+        let has_work =
+            files.state == FolderState::Ready && !files.joining.is_asking() && !self.due.is_empty();
+        let is_full = self.jobs.is_empty() && self.due.len() >= MAX_JOBS;
+        self.is_round_due = has_work && cx.now < self.round_at && !is_full;
+        has_work && !self.is_round_due
+    }
+
+    /// Begins the work on the next document of a round, and returns its path. If there is none,
+    /// ends the round and places its files.
+    pub(crate) fn render_next(
+        &mut self,
+        cx: &mut Context,
+        view: &mut View<'_>,
+        round: &mut Round,
+    ) -> Option<RelPath> {
+        while self.jobs.len() < MAX_JOBS
+            && round.bytes < ROUND_BYTES
+            && let Some(path) = self.due.pop_first()
         {
-            if self.documents.unfinished.contains_key(&path) {
+            if view.documents.unfinished.contains_key(&path) {
                 // The rest of the edit makes the document due again.
                 continue;
             }
-            if self.projection.jobs.contains_key(&path) || self.files.is_stuck(&path) {
-                left.push(path);
+            if self.jobs.contains_key(&path) || view.files.is_stuck(&path) {
+                round.skipped.push(path);
                 continue;
             }
-            texts.extend(self.render(cx, &path));
-            self.documents.forget_first(&path);
-            self.documents.trim_documents(cx, &self.replica);
-            self.limit_memory();
-            let Some(job) = self.projection.jobs.get(&path) else { continue };
-            let shown = if let Job::Placing { shown, .. } = job {
-                Some(&**shown)
-            } else {
-                self.projection.shown.get(&path)
-            };
-            bytes += shown.map_or(0, |shown| shown.content.size());
-            self.projection.round_at = cx.now + PAUSE;
+            let text = self.render(cx, view, round, &path);
+            round.texts.extend(text);
+            if let Some(job) = self.jobs.get(&path) {
+                let shown = match job {
+                    Job::Placing { shown, .. } => Some(&**shown),
+                    _ => self.shown.get(&path),
+                };
+                round.bytes += shown.map_or(0, |shown| shown.content.size());
+                self.round_at = cx.now + PAUSE;
+            }
+            return Some(path);
         }
-        self.projection.due.extend(left);
-        self.place(cx, texts);
+        self.due.extend(round.skipped.drain(..));
+        self.act(Action::Place(std::mem::take(&mut round.texts)));
+        None
     }
 
     /// Whether files of documents are still to be changed. Files that wait for the user do not
     /// count: those with invalid JSON, and those whose name another file has.
-    pub(crate) fn is_rendering(&self) -> bool {
-        !self.projection.jobs.is_empty() || !self.projection.due.iter().all(|path| self.files.is_stuck(path))
+    pub(crate) fn is_busy(&self, files: &Files) -> bool {
+        !self.jobs.is_empty() || !self.due.iter().all(|path| files.is_stuck(path))
     }
 
     /// Checks the files of all documents.
-    pub(crate) fn render_all(&mut self) {
-        let documents = self.documents.list.present().map(|(path, _)| path);
-        self.projection.due.extend(documents.chain(self.projection.shown.paths()));
+    pub(crate) fn render_all(&mut self, documents: &Documents) {
+        let documents = documents.list.present().map(|(path, _)| path);
+        self.due.extend(documents.chain(self.shown.paths()));
     }
 
     /// Checks the files of documents of which no change counts any more, as after a revocation.
-    pub(crate) fn render_void(&mut self, cx: &Context) {
-        let if_void = |path: &RelPath, shown: &Shown| self.is_void(cx, shown).then(|| path.clone());
-        let mut paths = self.projection.shown.pick(if_void);
-        paths.extend(self.projection.jobs.iter().filter_map(|(path, job)| match job {
+    pub(crate) fn render_void(&mut self, cx: &Context, replica: &Replica, tree: &Tree) {
+        let if_void = |path: &RelPath, shown: &Shown| is_void(cx, replica, tree, shown).then(|| path.clone());
+        let mut paths = self.shown.pick(if_void);
+        paths.extend(self.jobs.iter().filter_map(|(path, job)| match job {
             Job::Placing { shown, .. } => if_void(path, shown),
             _ => None,
         }));
-        self.projection.due.extend(paths);
-    }
-
-    /// Whether a file shows only changes that do not count. A revoked device keeps its files.
-    fn is_void(&self, cx: &Context, shown: &Shown) -> bool {
-        !shown.seen().is_empty()
-            && shown.seen().iter().all(|change| self.tree.is_void(change))
-            && self.replica.members.rights_of(cx, &cx.me).contains(Rights::READ)
+        self.due.extend(paths);
     }
 
     /// Notes that the file at this path may differ from its document.
     pub(crate) fn render_again(&mut self, path: RelPath) {
-        self.projection.doubted.insert(path.clone());
-        self.projection.due.insert(path);
+        self.doubted.insert(path.clone());
+        self.due.insert(path);
     }
 
     /// Begins the work that the file of a document needs. Returns the text of a new file, which the
     /// caller must place.
-    fn render(&mut self, cx: &mut Context, path: &RelPath) -> Option<ToPlace> {
+    fn render(
+        &mut self,
+        cx: &mut Context,
+        view: &mut View<'_>,
+        round: &Round,
+        path: &RelPath,
+    ) -> Option<ToPlace> {
         // After a start, this device may not know the newest changes. So it makes no new file
         // before another member has sent them.
-        let is_early = !self.is_caught_up(cx) && self.replica.drafts.of(path).is_empty();
-        let is_doubted = self.projection.doubted.remove(path);
-        let has_room = self.check_room(path);
-        let shown = self.projection.shown.get(path);
+        let is_early = !round.is_caught_up && view.replica.drafts.of(path).is_empty();
+        let is_doubted = self.doubted.remove(path);
+        let has_room = self.check_room(view, path);
+        let shown = self.shown.get(path);
         // A file that exists stays in sync, unless this device leaves the space.
-        let stays = shown.is_some() && !self.freeing.is_leaving();
-        let is_kept = stays || self.tree.parts().keeps(path);
-        let entry = self.documents.entry(path).filter(|_| is_kept && has_room);
+        let stays = shown.is_some() && !round.is_leaving;
+        let is_kept = stays || view.tree.parts().keeps(path);
+        let entry = view.documents.entry(path).filter(|_| is_kept && has_room);
         let (Some(_), Some(shown)) = (entry, shown) else {
-            let is_deleted = self.documents.entry_ever(path).is_some_and(Entry::is_gone);
+            let is_deleted = view.documents.entry_ever(path).is_some_and(Entry::is_gone);
             match (entry, shown) {
                 (Some(_), _) if is_early => {}
-                (Some(_), _) => return self.make_text(cx, path, None),
+                (Some(_), _) => return self.make_text(cx, view, path, None),
                 // If an ordinary file has this name, it replaces the document's file, and nothing
                 // must be removed.
-                (None, _) if self.has_file(path) => {}
+                (None, _) if view.places().has_file(path) => {}
                 (None, Some(_)) => self.remove_text(cx, path),
-                (None, None) if self.has_unknown_text(path) && is_deleted => self.remove_text(cx, path),
+                (None, None) if view.has_unknown_text(path) && is_deleted => self.remove_text(cx, path),
                 _ => {}
             }
             return None;
         };
-        let is_current = shown.says(&self.documents.version_now(&self.replica, path))
-            && self.replica.drafts.of(path).is_empty();
+        let is_current = shown.says(&view.documents.version_now(view.replica, path))
+            && view.replica.drafts.of(path).is_empty();
         if !is_current || is_doubted {
             let content = shown.content.clone();
-            self.read_text(cx, path, content, None);
+            self.read_text(cx, view, path, content, None);
         }
         None
     }
 
-    fn remove_text(&mut self, cx: &mut Context, path: &RelPath) {
-        self.projection.begin(path, Job::Removing { until: cx.now + PATIENCE });
+    fn remove_text(&mut self, cx: &Context, path: &RelPath) {
+        self.begin(path, Job::Removing { until: cx.now + PATIENCE });
         let versions = vec![(path.clone(), Content::Deleted, Vec::new())];
-        self.tell_folder(cx, FolderCommand::Apply { versions });
+        self.act(Action::Folder(FolderCommand::Apply { versions }));
     }
 
     /// Returns the next text of a document, which the caller must place. `old` is its present text.
     /// Values that are the same keep their layout.
-    fn make_text(&mut self, cx: &mut Context, path: &RelPath, old: Option<&[u8]>) -> Option<ToPlace> {
-        let value = self.settled_value(cx, path)?;
+    fn make_text(
+        &mut self,
+        cx: &mut Context,
+        view: &mut View<'_>,
+        path: &RelPath,
+        old: Option<&[u8]>,
+    ) -> Option<ToPlace> {
+        let value = view.settled_value(cx, path)?;
         let text = text::rewrite(old.unwrap_or_default(), &json::from_document(&value));
-        let has_same_readers = !self.projection.readers.changed.remove(path);
-        let before = self.projection.shown.get(path).map(|shown| &shown.content);
+        let has_same_readers = !self.readers.changed.remove(path);
+        let before = self.shown.get(path).map(|shown| &shown.content);
         if let (Some(content), true) = (before.cloned(), has_same_readers && old == Some(text.as_slice())) {
-            self.confirm_text(cx, path, content, &value);
+            self.confirm_text(cx, view, path, content, &value);
             return None;
         }
         let exec = matches!(before, Some(Content::File { exec: true, .. }));
-        let mtime_ns = self.documents.entry(path).map_or(0, Entry::mtime_ns);
-        let made = Made::new(self.replica.keys.cutting()?, &text, exec, mtime_ns);
-        let shown = self.describe(cx, path, (&value, true), made.content.clone());
+        let mtime_ns = view.documents.entry(path).map_or(0, Entry::mtime_ns);
+        let made = Made::new(view.replica.keys.cutting()?, &text, exec, mtime_ns);
+        let shown = self.describe(cx, view, path, (&value, true), made.content.clone());
         let versions = vec![shown.id];
-        self.projection.begin(path, Job::Placing { shown: Box::new(shown), until: cx.now + PATIENCE });
+        self.begin(path, Job::Placing { shown: Box::new(shown), until: cx.now + PATIENCE });
         Some((path.clone(), made, versions))
     }
 
-    /// Returns the value that belongs in the file of a document. Returns `None` if the document is
-    /// deleted, or if only a part of an edit has arrived. Also `None` if there are both drafts and
-    /// newer changes: the file then changes once the drafts are signed.
-    fn settled_value(&mut self, cx: &Context, path: &RelPath) -> Option<Value> {
-        if self.documents.unfinished.contains_key(path) {
-            return None;
-        }
-        let value = self.documents.document(cx, &self.replica, path).ok()?.value(Path::root())?;
-        let is_last = match self.replica.drafts.of(path).last().map(|(_, draft)| &draft.edit) {
-            Some(Edit::Document { value: last, .. }) => last.as_ref() == Some(&value),
-            _ => true,
-        };
-        is_last.then_some(value)
-    }
-
     /// Notes that the folder holds a text with the value `value` of a document.
-    fn confirm_text(&mut self, cx: &mut Context, path: &RelPath, content: Content, value: &Value) {
-        self.share_readers(cx, path);
+    fn confirm_text(
+        &mut self,
+        cx: &mut Context,
+        view: &mut View<'_>,
+        path: &RelPath,
+        content: Content,
+        value: &Value,
+    ) {
+        self.share_readers(view, path);
         let now =
-            self.documents.document(cx, &self.replica, path).map(|document| document.value(Path::root()));
+            view.documents.document(cx, view.replica, path).map(|document| document.value(Path::root()));
         let is_current = now.as_ref().is_ok_and(|now| now.as_ref() == Some(value));
-        let shown = self.describe(cx, path, (value, is_current), content.clone());
-        self.confirm(cx, path, content, vec![shown.id]);
-        self.note_shown(cx, path, shown);
+        let shown = self.describe(cx, view, path, (value, is_current), content.clone());
+        self.act(Action::Confirm(path.clone(), content, vec![shown.id]));
+        self.note_shown(cx, view, path, shown);
         if now.is_ok() && !is_current {
-            self.projection.due.insert(path.clone());
+            self.due.insert(path.clone());
         }
     }
 
-    fn confirm(&mut self, cx: &mut Context, path: &RelPath, content: Content, versions: Vec<OpId>) {
-        self.files.no_trouble(path);
-        self.files.refused.remove(path);
-        self.files.chosen.remove(path);
-        self.tell_folder(cx, FolderCommand::Confirm { changes: vec![(path.clone(), content, versions)] });
-    }
-
-    fn end_late_jobs(&mut self, cx: &mut Context) {
-        for path in self.projection.take_late(cx.now) {
+    /// Ends the jobs that are late, and the wait for the other half of a rename.
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context) {
+        for path in self.take_late(cx.now) {
             self.end_rendering(cx, &path, "the folder did not answer");
         }
-        if self.projection.moved_until.is_some_and(|at| at <= cx.now) {
-            // Errors are already reported as problems of the paths.
-            let _ = self.take_copies(cx);
+        if self.moved_until.is_some_and(|at| at <= cx.now) {
+            self.take_copies();
         }
     }
 
     /// Ends the failed work on a file. The work begins again if it is still needed.
     fn end_rendering(&mut self, cx: &mut Context, path: &RelPath, why: &str) {
-        match self.projection.jobs.remove(path) {
+        match self.jobs.remove(path) {
             None => return,
-            Some(Job::Reading { edit: Some(_), .. }) => self.read_again(cx, path),
+            Some(Job::Reading { edit: Some(_), .. }) => self.act(Action::ReadAgain(path.clone())),
             Some(Job::Writing { written, .. }) => written.refuse(cx, why),
             Some(_) => {}
         }
-        self.projection.due.insert(path.clone());
+        self.due.insert(path.clone());
     }
+}
+
+/// Whether a file shows only changes that do not count. A revoked device keeps its files.
+fn is_void(cx: &Context, replica: &Replica, tree: &Tree, shown: &Shown) -> bool {
+    !shown.seen().is_empty()
+        && shown.seen().iter().all(|change| tree.is_void(change))
+        && replica.members.rights_of(cx, &cx.me).contains(Rights::READ)
 }
 
 #[cfg(test)]

@@ -3,8 +3,10 @@
 //! The obstacle is a file, link or directory at the same path, anything below that path, or a file
 //! above it. Documents below `.cosync` never have a file.
 
-use crate::files::tree::Node;
-use crate::space::{FolderState, Space};
+use crate::documents::Documents;
+use crate::files::tree::{Node, Tree};
+use crate::files::{Files, FolderState};
+use crate::projection::{Projection, View};
 use cs_folder::{RelPath, is_reserved, shows_document};
 
 /// Shown by `status` and `doctor` for a document that has no file.
@@ -20,27 +22,22 @@ const IS_RESERVED: &str = "the name `.cosync` is reserved for cosync, so `ls` an
 const UNFINISHED: &str = "only a part of a large edit has arrived, so the folder has the version before it. \
      If its device does not come back, run `cosync restore` for this document";
 
-impl Space {
+/// The paths that files and documents have taken.
+#[derive(Clone, Copy)]
+pub(crate) struct Places<'a> {
+    pub(crate) tree: &'a Tree,
+    pub(crate) documents: &'a Documents,
+}
+
+impl Places<'_> {
     /// Whether the folder has, or is about to have, something at a path that is not the file of a
     /// document.
-    pub(crate) fn has_file(&self, path: &RelPath) -> bool {
+    pub(super) fn has_file(&self, path: &RelPath) -> bool {
         self.tree.node(path).is_some_and(is_there)
     }
 
     pub(crate) fn has_room(&self, path: &RelPath) -> bool {
         !is_reserved(path) && self.obstacle(path).is_none()
-    }
-
-    /// Returns whether there is a document at a path that can have a file. If it cannot, notes that
-    /// for [`Space::hidden_documents`].
-    pub(crate) fn check_room(&mut self, path: &RelPath) -> bool {
-        let is_of_user = self.documents.entry(path).is_some() && !is_reserved(path);
-        if is_of_user && self.obstacle(path).is_some() {
-            self.projection.blocked.insert(path.clone());
-            return false;
-        }
-        self.projection.blocked.remove(path);
-        is_of_user
     }
 
     /// Returns what keeps a document from having a file.
@@ -59,36 +56,56 @@ impl Space {
         path.ancestors().any(|above| is_file(&above)).then_some(IS_BELOW_FILE)
     }
 
-    /// Returns the documents that have no file, and why. Documents that cosync itself uses are left
-    /// out.
-    pub(crate) fn hidden_documents(&self) -> impl Iterator<Item = (&RelPath, &str)> {
-        let is_hidden =
-            |path: &&RelPath| self.documents.entry(path).is_some() && !self.projection.is_shown(path);
-        let blocked = self.projection.blocked.iter().filter(|_| self.files.state != FolderState::None);
-        let unfinished = self.documents.unfinished.keys().map(|path| (path, UNFINISHED));
-        blocked.filter(is_hidden).filter_map(|path| Some((path, self.obstacle(path)?))).chain(unfinished)
-    }
-
-    /// Checks the documents near a path again, after a file appeared or disappeared there.
-    pub(crate) fn make_room_for_file(&mut self, path: &RelPath) {
-        if self.files.state != FolderState::Ready {
-            // All documents are checked when the folder is ready.
-            return;
-        }
-        self.check_documents_above(path);
-        self.projection.due.extend(self.documents.within(path).map(|(path, _)| path.clone()));
-    }
-
-    /// Checks the documents that have the name of a directory of this path.
-    pub(crate) fn check_documents_above(&mut self, path: &RelPath) {
-        self.projection.due.extend(path.ancestors().filter(|above| self.documents.entry(above).is_some()));
-    }
-
     /// Returns the document that would have no file if a document were at this path, and why.
     pub(crate) fn left_without_file(&self, path: &RelPath) -> Option<(RelPath, &'static str)> {
         let own = if is_reserved(path) { Some(IS_RESERVED) } else { self.obstacle(path) };
         let above = || path.ancestors().find(|above| self.documents.entry(above).is_some());
         own.map(|why| (path.clone(), why)).or_else(|| Some((above()?, HAS_DIRECTORY)))
+    }
+}
+
+impl Projection {
+    /// Returns whether there is a document at a path that can have a file. If it cannot, notes that
+    /// for [`Self::hidden_documents`].
+    pub(super) fn check_room(&mut self, view: &View<'_>, path: &RelPath) -> bool {
+        let is_of_user = view.documents.entry(path).is_some() && !is_reserved(path);
+        if is_of_user && view.places().obstacle(path).is_some() {
+            self.blocked.insert(path.clone());
+            return false;
+        }
+        self.blocked.remove(path);
+        is_of_user
+    }
+
+    /// Returns the documents that have no file, and why. Documents that cosync itself uses are left
+    /// out.
+    pub(crate) fn hidden_documents<'a>(
+        &'a self,
+        places: Places<'a>,
+        files: &Files,
+    ) -> impl Iterator<Item = (&'a RelPath, &'a str)> {
+        let is_hidden = move |path: &&RelPath| places.documents.entry(path).is_some() && !self.is_shown(path);
+        let blocked = self.blocked.iter().filter(|_| files.state != FolderState::None);
+        let unfinished = places.documents.unfinished.keys().map(|path| (path, UNFINISHED));
+        blocked
+            .filter(is_hidden)
+            .filter_map(move |path| Some((path, places.obstacle(path)?)))
+            .chain(unfinished)
+    }
+
+    /// Checks the documents near a path again, after a file appeared or disappeared there.
+    pub(crate) fn make_room_for_file(&mut self, documents: &Documents, files: &Files, path: &RelPath) {
+        if files.state != FolderState::Ready {
+            // All documents are checked when the folder is ready.
+            return;
+        }
+        self.check_documents_above(documents, path);
+        self.due.extend(documents.within(path).map(|(path, _)| path.clone()));
+    }
+
+    /// Checks the documents that have the name of a directory of this path.
+    pub(super) fn check_documents_above(&mut self, documents: &Documents, path: &RelPath) {
+        self.due.extend(path.ancestors().filter(|above| documents.entry(above).is_some()));
     }
 }
 

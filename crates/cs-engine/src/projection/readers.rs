@@ -8,8 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use cs_crdt::Value;
 
 use crate::context::Context;
-use crate::fault::Fault;
-use crate::space::Space;
+use crate::documents::Documents;
+use crate::projection::{Action, Projection, View};
+use crate::replica::Replica;
 use crate::space::report::show;
 use cs_folder::{Access, RESERVED, RelPath};
 
@@ -18,60 +19,68 @@ const WORDS: [(&str, Access); 3] =
 
 /// The users of a machine who may read the files of documents.
 #[derive(Debug, Default)]
-pub(crate) struct Readers {
-    pub(crate) of: BTreeMap<RelPath, Access>,
+pub(super) struct Readers {
+    of: BTreeMap<RelPath, Access>,
     /// Files that must be placed again to change their permissions, even if the text is the same.
-    pub(crate) changed: BTreeSet<RelPath>,
+    pub(super) changed: BTreeSet<RelPath>,
 }
 
-pub(crate) fn document() -> RelPath {
+pub(super) fn document() -> RelPath {
     RelPath::new(format!("{RESERVED}/readers").as_bytes()).expect("both names are valid")
 }
 
-impl Space {
-    fn stated_readers(&mut self, cx: &Context) -> BTreeMap<String, Value> {
-        match self.documents.document(cx, &self.replica, &document()).map(|document| document.to_json()) {
-            Ok(Value::Object(members)) => members,
-            _ => BTreeMap::new(),
-        }
+fn stated(cx: &Context, replica: &Replica, documents: &mut Documents) -> BTreeMap<String, Value> {
+    match documents.document(cx, replica, &document()).map(|document| document.to_json()) {
+        Ok(Value::Object(members)) => members,
+        _ => BTreeMap::new(),
+    }
+}
+
+/// Returns the path of `.cosync/readers`, and its value with this choice for a document's file.
+pub(crate) fn with_readers(
+    cx: &Context,
+    replica: &Replica,
+    documents: &mut Documents,
+    path: &RelPath,
+    access: Access,
+) -> Option<(RelPath, Value)> {
+    let (word, _) = WORDS.iter().find(|(_, it)| *it == access)?;
+    let mut stated = stated(cx, replica, documents);
+    stated.insert(show(path), Value::from(*word));
+    Some((document(), Value::Object(stated)))
+}
+
+impl Projection {
+    /// Returns who may read the file of a document, if a user chose that.
+    pub(crate) fn chosen_readers(&self, path: &RelPath) -> Option<Access> {
+        self.readers.of.get(path).copied()
+    }
+
+    /// Notes a choice that this device has written to `.cosync/readers`.
+    pub(crate) fn note_readers(&mut self, path: &RelPath, access: Access) {
+        self.readers.of.insert(path.clone(), access);
     }
 
     /// Reads `.cosync/readers` after it has changed.
-    pub(crate) fn heed_readers(&mut self, cx: &Context) {
-        for (path, word) in self.stated_readers(cx) {
+    pub(super) fn heed_readers(&mut self, cx: &Context, view: &mut View<'_>) {
+        for (path, word) in stated(cx, view.replica, view.documents) {
             let known = WORDS.iter().find(|(known, _)| word == Value::from(*known));
             let (Ok(path), Some((_, access))) = (RelPath::new(path.as_bytes()), known) else { continue };
-            if self.projection.readers.of.insert(path.clone(), *access) != Some(*access) {
-                self.projection.readers.changed.insert(path.clone());
+            if self.readers.of.insert(path.clone(), *access) != Some(*access) {
+                self.readers.changed.insert(path.clone());
                 self.render_again(path);
             }
         }
     }
 
     /// Shares who may read a file, if the user of this device has just changed that.
-    pub(crate) fn share_readers(&mut self, cx: &mut Context, path: &RelPath) {
-        let Some(access) = self.files.chosen.get(path).copied() else { return };
-        let before = self.projection.readers.of.get(path).copied().unwrap_or_default();
+    pub(super) fn share_readers(&mut self, view: &View<'_>, path: &RelPath) {
+        let Some(access) = view.files.chosen.get(path).copied() else { return };
+        let before = self.readers.of.get(path).copied().unwrap_or_default();
         // A copy from elsewhere, such as a memory stick, does not make a private file public.
-        if access == before || access < before && !self.projection.is_shown(path) {
+        if access == before || access < before && !self.is_shown(path) {
             return;
         }
-        // On a device that may only read, this fails, and the choice applies only to its own file.
-        let _ = self.state_readers(cx, path, access);
-    }
-
-    /// Writes to `.cosync/readers` who may read the file of a document.
-    pub(crate) fn state_readers(
-        &mut self,
-        cx: &mut Context,
-        path: &RelPath,
-        access: Access,
-    ) -> Result<(), Fault> {
-        let Some((word, _)) = WORDS.iter().find(|(_, it)| *it == access) else { return Ok(()) };
-        let mut stated = self.stated_readers(cx);
-        stated.insert(show(path), Value::from(*word));
-        self.put(cx, &document(), &Value::Object(stated))?;
-        self.projection.readers.of.insert(path.clone(), access);
-        Ok(())
+        self.act(Action::ShareReaders(path.clone(), access));
     }
 }

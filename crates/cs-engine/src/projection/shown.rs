@@ -12,8 +12,7 @@ use minicbor::{Decode, Encode};
 
 use crate::context::Context;
 use crate::documents::version::Version;
-use crate::projection::Job;
-use crate::space::Space;
+use crate::projection::{Action, Job, Projection, View, is_void};
 use cs_folder::{Content, LocalChange, RelPath, shows_document, version_of_document};
 
 /// The key prefix of the rows. The space's ID, a hash of the path, and the ID of the text follow.
@@ -21,19 +20,19 @@ const SHOWN: &[u8] = b"shown/";
 
 /// The file of a document, as the folder holds it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Shown {
+pub(super) struct Shown {
     /// The ID by which the folder knows the file.
-    pub(crate) id: OpId,
-    pub(crate) content: Content,
+    pub(super) id: OpId,
+    pub(super) content: Content,
     /// The [`Version`] of the document when the file was written, in ascending lists. Its sets
     /// would take 400 bytes for each document.
-    pub(crate) heads: Box<[OpId]>,
-    pub(crate) hidden: Box<[OpId]>,
+    pub(super) heads: Box<[OpId]>,
+    pub(super) hidden: Box<[OpId]>,
     /// The value of the file. `None` if it is the value of the document at this version.
-    pub(crate) value: Option<Box<Value>>,
+    pub(super) value: Option<Box<Value>>,
     /// The ID of the text before this one. If a crash undid the last steps of the folder, the
     /// folder still knows the file by that ID.
-    pub(crate) before: Option<OpId>,
+    pub(super) before: Option<OpId>,
 }
 
 #[derive(Encode, Decode)]
@@ -53,12 +52,12 @@ struct Row {
 impl Shown {
     /// Whether the file has the value of the document at this version. Compares the versions, not
     /// the values.
-    pub(crate) fn says(&self, version: &Version) -> bool {
+    pub(super) fn says(&self, version: &Version) -> bool {
         self.value.is_none() && self.heads.iter().eq(&version.heads) && self.hidden.iter().eq(&version.hidden)
     }
 
     /// Returns the newest changes of the document when the file was written.
-    pub(crate) fn seen(&self) -> &[OpId] {
+    pub(super) fn seen(&self) -> &[OpId] {
         &self.heads
     }
 
@@ -103,19 +102,20 @@ fn key(space: &SpaceId, path: &RelPath) -> Vec<u8> {
     [SHOWN, space.as_bytes(), &path].concat()
 }
 
-impl Space {
+impl Projection {
     /// Makes an ID for a text with the value `value`, and stores what the ID stands for. The folder
     /// gets the text afterwards. `is_current` is whether the document has this value now.
-    pub(crate) fn describe(
+    pub(super) fn describe(
         &self,
         cx: &mut Context,
+        view: &View<'_>,
         path: &RelPath,
         (value, is_current): (&Value, bool),
         content: Content,
     ) -> Shown {
         let (version, is_said) = (
-            self.documents.version_now(&self.replica, path),
-            is_current && self.replica.drafts.of(path).is_empty(),
+            view.documents.version_now(view.replica, path),
+            is_current && view.replica.drafts.of(path).is_empty(),
         );
         let mut shown = Shown {
             id: OpId::from_bytes([0; 32]),
@@ -123,9 +123,9 @@ impl Space {
             heads: version.heads.into_iter().collect(),
             hidden: version.hidden.into_iter().collect(),
             value: (!is_said).then(|| Box::new(value.clone())),
-            before: self.projection.shown.get(path).map(|shown| shown.id),
+            before: self.shown.get(path).map(|shown| shown.id),
         };
-        let (key, mut row) = (key(&self.id, path), shown.to_row());
+        let (key, mut row) = (key(&view.replica.id, path), shown.to_row());
         if row.len() > cs_store::MAX_LOCAL_VALUE {
             // Without the value, the next edit is compared with the value at this version.
             shown.value = None;
@@ -138,77 +138,78 @@ impl Space {
     }
 
     /// Notes that the folder holds this text now.
-    pub(crate) fn note_shown(&mut self, cx: &mut Context, path: &RelPath, shown: Shown) {
-        self.forget_unknown_text(path);
+    pub(super) fn note_shown(&mut self, cx: &mut Context, view: &View<'_>, path: &RelPath, shown: Shown) {
+        self.forget_unknown_text(view, path);
         let id = shown.id;
-        let before = self.projection.shown.replace(path, Some(shown));
+        let before = self.shown.replace(path, Some(shown));
         if let Some(oldest) = before.filter(|before| before.id != id).and_then(|before| before.before) {
-            cx.store.remove_local(&[key(&self.id, path).as_slice(), oldest.as_bytes()].concat());
+            cx.store.remove_local(&[key(&view.replica.id, path).as_slice(), oldest.as_bytes()].concat());
         }
     }
 
     /// Notes that the folder no longer holds a file of this document.
-    pub(crate) fn forget_shown(&mut self, cx: &mut Context, path: &RelPath) {
-        self.forget_unknown_text(path);
-        if self.projection.shown.replace(path, None).is_none() {
+    pub(super) fn forget_shown(&mut self, cx: &mut Context, view: &View<'_>, path: &RelPath) {
+        self.forget_unknown_text(view, path);
+        if self.shown.replace(path, None).is_none() {
             return;
         }
-        let placing = match self.projection.jobs.get(path) {
+        let placing = match self.jobs.get(path) {
             Some(Job::Placing { shown, .. }) => Some(shown.id),
             _ => None,
         };
-        for (key, _) in cx.store.local_prefix(&key(&self.id, path)) {
+        for (key, _) in cx.store.local_prefix(&key(&view.replica.id, path)) {
             if placing.is_none_or(|id| !key.ends_with(id.as_bytes())) {
                 cx.store.remove_local(&key);
             }
         }
     }
 
-    /// Whether the folder holds a text whose row is lost, as after a restore. Its document
-    /// replaces it.
-    pub(crate) fn has_unknown_text(&self, path: &RelPath) -> bool {
-        self.tree.node(path).is_some_and(|node| shows_document(&node.on_disk))
-    }
-
-    fn forget_unknown_text(&mut self, path: &RelPath) {
-        if self.has_unknown_text(path) {
-            self.tree.set_on_disk(path, Vec::new());
+    fn forget_unknown_text(&mut self, view: &View<'_>, path: &RelPath) {
+        if view.has_unknown_text(path) {
+            self.act(Action::ClearOnDisk(path.clone()));
         }
     }
 
     /// Takes a file that the folder reports. Returns `true` if it is the file of a document.
-    pub(crate) fn find_shown(&mut self, cx: &Context, path: &RelPath, versions: &[OpId]) -> bool {
+    pub(super) fn find_shown(
+        &mut self,
+        cx: &Context,
+        view: &View<'_>,
+        path: &RelPath,
+        versions: &[OpId],
+    ) -> bool {
         let ([id], true) = (versions, shows_document(versions)) else { return false };
-        let row = cx.store.local(&[key(&self.id, path).as_slice(), id.as_bytes()].concat());
+        let row = cx.store.local(&[key(&view.replica.id, path).as_slice(), id.as_bytes()].concat());
         let shown = row.and_then(|row| Shown::from_row(*id, &row));
-        let shown =
-            shown.filter(|shown| self.documents.entry_ever(path).is_some() || self.is_void(cx, shown));
-        shown.map(|shown| self.projection.shown.replace(path, Some(shown))).is_some()
-    }
-
-    /// Finds a text that this device had placed or taken before a crash, and that the folder now
-    /// reports as an edit.
-    pub(crate) fn shown_before_crash(&self, cx: &Context, change: &LocalChange) -> Option<Shown> {
-        let base = change.base.first().filter(|_| self.files.is_scanning())?;
-        let rows = cx.store.local_prefix(&key(&self.id, &change.path));
-        let shown = rows.iter().filter_map(|(key, row)| {
-            let id = key.last_chunk::<32>().map(|id| OpId::from_bytes(*id))?;
-            Shown::from_row(id, row)
+        let shown = shown.filter(|shown| {
+            view.documents.entry_ever(path).is_some() || is_void(cx, view.replica, view.tree, shown)
         });
-        shown.into_iter().find(|shown| shown.before == Some(*base) && shown.content == change.content)
+        shown.map(|shown| self.shown.replace(path, Some(shown))).is_some()
     }
+}
 
-    /// Returns the value in the file of a document.
-    pub(crate) fn shown_value(&mut self, cx: &Context, path: &RelPath, shown: &Shown) -> Option<Value> {
-        if let Some(value) = &shown.value {
-            return Some(Value::clone(value));
-        }
-        if self.replica.drafts.of(path).is_empty()
-            && self.documents.entry(path).is_some()
-            && shown.says(&self.documents.version_now(&self.replica, path))
-        {
-            return Some(self.documents.document(cx, &self.replica, path).ok()?.to_json());
-        }
-        self.documents.value_at(cx, &self.replica, path, &shown.version()).ok()
+/// Finds a text that this device had placed or taken before a crash, and that the folder now
+/// reports as an edit.
+pub(super) fn shown_before_crash(cx: &Context, view: &View<'_>, change: &LocalChange) -> Option<Shown> {
+    let base = change.base.first().filter(|_| view.files.is_scanning())?;
+    let rows = cx.store.local_prefix(&key(&view.replica.id, &change.path));
+    let shown = rows.iter().filter_map(|(key, row)| {
+        let id = key.last_chunk::<32>().map(|id| OpId::from_bytes(*id))?;
+        Shown::from_row(id, row)
+    });
+    shown.into_iter().find(|shown| shown.before == Some(*base) && shown.content == change.content)
+}
+
+/// Returns the value in the file of a document.
+pub(super) fn shown_value(cx: &Context, view: &mut View<'_>, path: &RelPath, shown: &Shown) -> Option<Value> {
+    if let Some(value) = &shown.value {
+        return Some(Value::clone(value));
     }
+    if view.replica.drafts.of(path).is_empty()
+        && view.documents.entry(path).is_some()
+        && shown.says(&view.documents.version_now(view.replica, path))
+    {
+        return Some(view.documents.document(cx, view.replica, path).ok()?.to_json());
+    }
+    view.documents.value_at(cx, view.replica, path, &shown.version()).ok()
 }

@@ -9,29 +9,29 @@ use cs_folder::RelPath;
 
 /// The state of the file of each document that is in the folder.
 #[derive(Debug, Default)]
-pub(crate) struct ShownFiles {
+pub(super) struct ShownFiles {
     plain: Pages<Option<Shown>>,
     /// The few files with a value of their own, which may be too large to pack again and again.
     with_value: BTreeMap<RelPath, Shown>,
 }
 
 impl ShownFiles {
-    pub(crate) fn get(&self, path: &RelPath) -> Option<&Shown> {
+    pub(super) fn get(&self, path: &RelPath) -> Option<&Shown> {
         self.with_value.get(path).or_else(|| self.plain.value(path))
     }
 
     /// Returns the paths and states for which `pick` returns something, in no special order.
-    pub(crate) fn pick<T>(&self, pick: impl Fn(&RelPath, &Shown) -> Option<T>) -> Vec<T> {
+    pub(super) fn pick<T>(&self, pick: impl Fn(&RelPath, &Shown) -> Option<T>) -> Vec<T> {
         let plain = self.plain.values().filter_map(|(path, shown)| pick(&path, &shown));
         plain.chain(self.with_value.iter().filter_map(|(path, shown)| pick(path, shown))).collect()
     }
 
-    pub(crate) fn paths(&self) -> Vec<RelPath> {
+    pub(super) fn paths(&self) -> Vec<RelPath> {
         self.pick(|path, _| Some(path.clone()))
     }
 
     /// Sets or removes the state of a path. Returns the former one.
-    pub(crate) fn replace(&mut self, path: &RelPath, mut shown: Option<Shown>) -> Option<Shown> {
+    pub(super) fn replace(&mut self, path: &RelPath, mut shown: Option<Shown>) -> Option<Shown> {
         let former = match shown.take_if(|shown| shown.value.is_some()) {
             Some(shown) => self.with_value.insert(path.clone(), shown),
             None => self.with_value.remove(path),
@@ -40,12 +40,12 @@ impl ShownFiles {
     }
 
     /// Frees the memory that reading many paths has taken.
-    pub(crate) fn limit_memory(&mut self) {
+    pub(super) fn limit_memory(&mut self) {
         self.plain.limit_open();
     }
 
     /// Frees all memory that only speeds up the next reads.
-    pub(crate) fn rest(&mut self) {
+    pub(super) fn rest(&mut self) {
         self.plain.close();
     }
 }

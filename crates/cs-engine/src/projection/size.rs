@@ -3,20 +3,24 @@
 use cs_crdt::{Path, Value};
 
 use crate::context::Context;
+use crate::documents::Documents;
 use crate::fault::Fault;
-use crate::space::Space;
+use crate::projection::Projection;
+use crate::replica::Replica;
 use cs_folder::RelPath;
 use cs_proto::api::MAX_DOCUMENT;
 
 /// The most bytes of an edit that is checked without measuring the document.
 const SMALL_EDIT: usize = 4 << 10;
 
-impl Space {
+impl Projection {
     /// Fails if a document would be too large with `value` at the place that a JSON pointer names.
     /// A merge can make a document too large, so an edit that does not grow it is always allowed.
     pub(crate) fn check_size(
-        &mut self,
+        &self,
         cx: &Context,
+        replica: &Replica,
+        documents: &mut Documents,
         path: &RelPath,
         pointer: &str,
         value: &Value,
@@ -25,12 +29,12 @@ impl Space {
         let new = value.to_string().len();
         // Measuring a large document takes long. For a small edit, the length of its file will do,
         // although the file may lack the edits of the last moment.
-        let file = self.projection.shown.get(path).filter(|_| new <= SMALL_EDIT).map(|it| it.content.size());
+        let file = self.shown.get(path).filter(|_| new <= SMALL_EDIT).map(|it| it.content.size());
         let rest = if pointer.is_empty() { Some(0) } else { file };
         if rest.is_some_and(|rest| rest + new as u64 <= MAX_DOCUMENT as u64) {
             return Ok(());
         }
-        let document = self.documents.document(cx, &self.replica, path)?;
+        let document = documents.document(cx, replica, path)?;
         let (all, old) =
             (size(document.value(Path::root())), size(document.value(document.pointer(pointer)?)));
         if new > old && all - old + new > MAX_DOCUMENT { Err(Fault::TooLarge) } else { Ok(()) }

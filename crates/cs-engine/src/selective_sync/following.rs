@@ -34,7 +34,7 @@ impl Space {
         let deleted = std::mem::take(&mut self.moved.deleted);
         for (dir, _) in deleted.iter().filter(|(_, content)| **content == Content::Dir) {
             let has_absent = self.tree.below(dir).any(|(_, node)| !node.is_gone())
-                || self.absent_documents(dir).next().is_some();
+                || self.absent().documents_in(dir).next().is_some();
             let to = has_absent.then(|| self.new_name(cx, dir, &deleted)).flatten();
             if let Some(to) = to.filter(|to| self.may_follow(cx, dir, to)) {
                 // If this fails, the files stay under the old name.
@@ -63,9 +63,9 @@ impl Space {
     fn may_follow(&self, cx: &Context, from: &RelPath, to: &RelPath) -> bool {
         let files = self.tree.below(from).filter(|(_, node)| !node.is_gone() && !node.is_dir());
         let is_free = |new: RelPath| !self.tree.has(&new) && self.documents.entry(&new).is_none();
-        let mut paths = files.map(|(path, _)| path).chain(self.absent_documents(from));
+        let mut paths = files.map(|(path, _)| path).chain(self.absent().documents_in(from));
         paths.all(|path| path.moved(from, to).is_some_and(is_free))
-            && !self.has_conflict_in(from)
+            && !self.absent().has_conflict_in(from)
             && self.survives_rename(cx, from)
     }
 }

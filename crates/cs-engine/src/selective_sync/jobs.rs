@@ -216,7 +216,7 @@ impl Space {
 
     /// Answers the first job if it is done.
     pub(crate) fn end_job(&mut self, cx: &mut Context) -> bool {
-        if self.freeing.is_leaving() && self.is_rendering() {
+        if self.freeing.is_leaving() && self.projection.is_busy(&self.files) {
             return false;
         }
         let job = self.freeing.jobs.0.pop_front_if(|job| job.parts.is_some() && job.left.is_empty());

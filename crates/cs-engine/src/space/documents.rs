@@ -3,23 +3,23 @@
 use std::collections::BTreeSet;
 
 use cs_crdt::{EditError, Path, Transaction, Value};
-use cs_folder::RelPath;
+use cs_folder::{Content, FileVersion, RelPath};
 use cs_identity::{OpId, Rights};
-use cs_proto::api::{Problem, ProblemCode};
+use cs_proto::api::{Arrival, Problem, ProblemCode};
 
+use crate::absent::{Absent, arrival};
 use crate::commands::no_such_side;
 use crate::context::Context;
-use crate::documents::sides::Side;
-use crate::documents::version::Version;
-use crate::documents::{GOES_ON, merged, write};
+use crate::copies::has_recent_keeper;
+use crate::documents::{Unsigned, next_clock, sides};
 use crate::fault::Fault;
+use crate::files::tree::Node;
 use crate::merging::beside::beside;
-use crate::merging::rules::Rule;
 use crate::projection::{document, text};
 use crate::replica::Body;
 use crate::replica::body::KIND_JSON;
-use crate::replica::drafts::Edit;
 use crate::replica::keys::document_id;
+use crate::restore::{Past, Restoration};
 use crate::space::Space;
 use crate::space::report::show;
 
@@ -34,57 +34,18 @@ impl Space {
         })
     }
 
-    /// Takes the edits that turned the version `base` into `value`, and applies them to the present
-    /// document. Returns `false` if that changes nothing.
-    pub(crate) fn merge(
-        &mut self,
-        cx: &mut Context,
-        path: &RelPath,
-        base: &Version,
-        value: &Value,
-    ) -> Result<bool, Fault> {
-        let value_then = self.documents.value_at(cx, &self.replica, path, base)?;
-        self.put_since(cx, path, &base.heads, (&value_then, value))
-    }
-
-    /// Applies an edit that turned the value `base` into `value`. The author of the edit had seen
-    /// only the changes up to `since`. Returns `false` if that changes nothing.
-    ///
-    /// Changes that others have made since then are concurrent to it. If both changed the same
-    /// place, the document keeps both values, and the place is in conflict.
+    /// Applies an edit of an earlier version, given as the old value and the new one. Returns
+    /// `false` if that changes nothing.
     pub(crate) fn put_since(
         &mut self,
         cx: &mut Context,
         path: &RelPath,
         since: &BTreeSet<OpId>,
-        (base, value): (&Value, &Value),
+        values: (&Value, &Value),
     ) -> Result<bool, Fault> {
-        if base == value {
-            return Ok(false);
-        }
-        if !self.may_sign(cx) {
-            let edit = Edit::Document { path: path.clone(), base: base.clone(), value: Some(value.clone()) };
-            return self.draft(cx, edit, since.iter().copied().collect()).map(|_| true);
-        }
-        let (mut document, deps) = self.documents.document_since(cx, &self.replica, path, since)?;
-        let merged = merged(base, &document.to_json(), value).map_err(|_| Fault::TooLarge)?;
-        let changes = write(&mut document, cx.edit_ms(), |tx| tx.merge(Path::root(), &merged))?;
-        // The open document lacks these changes, so it is read again from the store.
-        self.documents.close(path);
-        let has_changed = !changes.is_empty();
-        self.sign_changes(cx, path, changes, deps).map(|()| has_changed)
-    }
-
-    /// Changes one place of the document into `value`. `pointer` is a JSON pointer. Returns `false`
-    /// if it was equal.
-    pub(crate) fn put_at(
-        &mut self,
-        cx: &mut Context,
-        path: &RelPath,
-        pointer: &str,
-        value: &Value,
-    ) -> Result<bool, Fault> {
-        self.edit(cx, path, pointer, |tx, place| tx.merge(place, value))
+        let may_sign = self.may_sign(cx);
+        let unsigned = self.documents.edit_since(cx, &self.replica, may_sign, path, since, values)?;
+        self.store_edit(cx, path, unsigned)
     }
 
     /// Deletes a document. A concurrent edit on another device keeps the document. Returns `false`
@@ -105,64 +66,31 @@ impl Space {
         pointer: &str,
         edit: impl FnOnce(&mut Transaction<'_>, Path) -> Result<(), EditError>,
     ) -> Result<bool, Fault> {
-        let unix_ms = cx.edit_ms();
         let may_sign = self.may_sign(cx);
-        let deps = self.documents.entry_ever(path).map(|e| e.heads.clone()).unwrap_or_default();
-        // Signing may settle other work, which must not find this document due for a snapshot.
-        self.documents.document(cx, &self.replica, path)?;
-        self.documents.trim_documents(cx, &self.replica);
-        let document = self.documents.document(cx, &self.replica, path)?;
-        let base = (!may_sign).then(|| document.to_json());
-        let place = document.pointer(pointer)?;
-        let changes = write(document, unix_ms, |tx| edit(tx, place))?;
-        if changes.is_empty() {
-            return Ok(false);
-        }
-        let written = match base {
-            None => self.sign_changes(cx, path, changes, deps),
-            Some(base) => {
-                let edit = Edit::Document { path: path.clone(), base, value: document.value(Path::root()) };
-                self.draft(cx, edit, deps).map(drop)
-            }
-        };
-        if written.is_err() {
-            // The open document has the change, and the store does not.
-            self.documents.close(path);
-        }
-        written.map(|()| true)
+        let unsigned = self.documents.edit(cx, &self.replica, may_sign, path, pointer, edit)?;
+        self.store_edit(cx, path, unsigned).inspect_err(|_| self.documents.close(path))
     }
 
-    /// Signs and stores changes as a chain: the first depends on `deps`, and each other on the one
-    /// before it.
-    fn sign_changes(
-        &mut self,
-        cx: &mut Context,
-        path: &RelPath,
-        changes: Vec<Vec<u8>>,
-        mut deps: Vec<OpId>,
-    ) -> Result<(), Fault> {
+    /// Signs an edit, or keeps it as a draft. Returns `false` if it changes nothing.
+    fn store_edit(&mut self, cx: &mut Context, path: &RelPath, unsigned: Unsigned) -> Result<bool, Fault> {
+        let (changes, mut deps) = match unsigned {
+            Unsigned::Nothing => return Ok(false),
+            Unsigned::Draft { edit, deps } => return self.draft(cx, *edit, deps).map(|_| true),
+            Unsigned::Changes { changes, deps } => (changes, deps),
+        };
         let blind = self.replica.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
         let own_end = self.own_end(cx, document_id(KIND_JSON, &blind)).map(|end| end.id);
         let mut clock = self.replica.latest(cx, &[&deps, own_end.as_slice()].concat()).unwrap_or(0);
         for (left, change) in (0..changes.len()).rev().zip(changes) {
-            clock = cx.tick().max(clock + 1);
-            clock = if left > 0 { clock | GOES_ON } else { clock + u64::from(clock & GOES_ON == GOES_ON) };
+            clock = next_clock(cx, clock, left > 0);
             deps = vec![self.sign_at(cx, Body::Json { path: path.clone(), change }, deps, clock)?];
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Writes again what was removed from a document while this device edited it.
     pub(crate) fn outlive_removals(&mut self, cx: &mut Context, path: &RelPath) -> Result<(), Fault> {
-        let Some(entry) = self.documents.entry(path).filter(|entry| entry.heads.len() > 1) else {
-            return Ok(());
-        };
-        let edits: BTreeSet<OpId> = entry.edits().collect();
-        let places = if edits.len() < entry.heads.len() {
-            vec![Path::root()]
-        } else {
-            self.documents.document(cx, &self.replica, path)?.remnants()
-        };
+        let places = self.documents.remnants(cx, &self.replica, path)?;
         if places.is_empty() {
             return Ok(());
         }
@@ -170,7 +98,7 @@ impl Space {
             self.documents.note_changed(path);
             return Ok(());
         }
-        let whole = self.documents.whole_values(cx, &self.replica, path, &edits, places)?;
+        let whole = self.documents.whole_values(cx, &self.replica, path, places)?;
         self.edit(cx, path, "", |tx, _| {
             whole.into_iter().try_for_each(|(place, value)| tx.merge(place, &value))
         })?;
@@ -185,15 +113,7 @@ impl Space {
         keep: &str,
     ) -> Result<String, Problem> {
         let sides = self.documents.sides(cx, &self.replica, path);
-        let newest = |side: &&Side| side.version.unix_ms;
-        let side = match keep {
-            "mine" => sides.iter().find(|side| side.version.mine),
-            "theirs" => sides.iter().filter(|side| !side.version.mine).max_by_key(newest),
-            "newest" => sides.iter().max_by_key(newest),
-            "both" => sides.first(),
-            id => sides.iter().find(|side| !id.is_empty() && side.version.id.starts_with(id)),
-        };
-        let side = side.ok_or_else(|| no_such_side(path, keep))?;
+        let side = sides::choose(&sides, keep).ok_or_else(|| no_such_side(path, keep))?;
         self.may_decide(cx)?;
         for other in sides.iter().skip(1).filter(|_| keep == "both") {
             self.put(cx, &beside(path, &other.id)?, &document(&other.value)?)?;
@@ -202,30 +122,6 @@ impl Space {
             side.chosen.iter().try_for_each(|(place, chosen)| tx.resolve(place.clone(), chosen))
         })?;
         Ok(side.version.id.clone())
-    }
-
-    /// Decides the conflicts for which people have set a rule. Only the author of the newest change
-    /// does this.
-    pub(crate) fn decide_by_rules(&mut self, cx: &mut Context) {
-        let is_mine = |path: &&RelPath| {
-            self.documents
-                .entry(path)
-                .and_then(|entry| entry.author)
-                .is_some_and(|author| self.replica.members.is_own(&author))
-        };
-        let choice = |path: &RelPath| match self.merging.rule(path) {
-            Rule::Newest => Some((path.clone(), "newest")),
-            Rule::KeepBoth => Some((path.clone(), "both")),
-            _ => None,
-        };
-        for (path, keep) in
-            self.documents.in_conflict.iter().filter(is_mine).filter_map(choice).collect::<Vec<_>>()
-        {
-            if self.may_sign(cx) && self.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE) {
-                // If this fails, the conflict stays for a person.
-                let _ = self.choose_side(cx, &path, keep);
-            }
-        }
     }
 
     /// Ends all conflicts of a document with a text that the user wrote. Fails if the document has
@@ -269,5 +165,138 @@ impl Space {
                 "Try again when another device is connected: `cosync who` lists them.",
             )
         })
+    }
+
+    /// Decides the conflicts for which people have set a rule.
+    pub(super) fn decide_by_rules(&mut self, cx: &mut Context) {
+        for (path, keep) in self.documents.ruled_conflicts(&self.replica, |path| self.merging.rule(path)) {
+            if self.may_sign(cx) && self.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE) {
+                // If this fails, the conflict stays for a person.
+                let _ = self.choose_side(cx, &path, keep);
+            }
+        }
+    }
+
+    /// Signs the edit of a draft: the change from `base` to `value`, or a deletion. `since` are the
+    /// changes that the edit had seen.
+    pub(crate) fn edit_since(
+        &mut self,
+        cx: &mut Context,
+        path: &RelPath,
+        since: &[OpId],
+        (base, value): (&Value, Option<&Value>),
+    ) -> Result<bool, Fault> {
+        let is_new = *base == Value::NULL;
+        let is_gone = self.documents.entry(path).is_none();
+        let has_had = |value| self.documents.has_had(cx, &self.replica, path, since, value);
+        match value {
+            // The document already had this value: this device had forgotten that, and then found
+            // the value in its folder. So it is not an edit.
+            Some(value) if (is_new || !since.is_empty()) && has_had(value) => Ok(false),
+            Some(value) if is_gone => self.put(cx, path, value),
+            Some(value) => self.put_since(cx, path, &since.iter().copied().collect(), (base, value)),
+            None if self.documents.document(cx, &self.replica, path)?.to_json() == *base => {
+                self.delete_document(cx, path)
+            }
+            None => Ok(false),
+        }
+    }
+
+    /// Restores a path to an older version, for all devices. `version` is the beginning of a
+    /// version's ID. Without it, the path gets the last content that differs from the present one,
+    /// and a directory gets back what was last deleted below it. Returns a restored version, or
+    /// `None` if nothing was restored.
+    pub(crate) fn restore(
+        &mut self,
+        cx: &mut Context,
+        path: &RelPath,
+        version: Option<&str>,
+    ) -> Result<Option<OpId>, Fault> {
+        let mut restored = None;
+        for path in self.past().paths_to_restore(path, version) {
+            let Some((id, restoration)) = self.past().restoration(cx, &path, version)? else { continue };
+            match restoration {
+                Restoration::Nothing => {}
+                Restoration::File { content, deps } => {
+                    // Earlier trouble with this path is settled by this edit.
+                    self.files.no_trouble(&path);
+                    self.write(cx, FileVersion::new(path, content), deps)?;
+                }
+                Restoration::Document(Some(value)) => _ = self.put(cx, &path, &value)?,
+                Restoration::Document(None) => _ = self.delete_document(cx, &path)?,
+            }
+            restored.get_or_insert(id);
+        }
+        self.settle(cx);
+        Ok(restored)
+    }
+
+    fn past(&self) -> Past<'_> {
+        Past { replica: &self.replica, tree: &self.tree, documents: &self.documents, purging: &self.purging }
+    }
+
+    /// Returns the entries that are missing from this device's folder.
+    pub(crate) fn absent(&self) -> Absent<'_> {
+        Absent {
+            replica: &self.replica,
+            tree: &self.tree,
+            documents: &self.documents,
+            projection: &self.projection,
+        }
+    }
+
+    /// Returns how much of a path, and of everything below it, is in the folder.
+    pub(crate) fn arrival(&self, path: &RelPath) -> Arrival {
+        let has_source =
+            self.links.connected_devices() > 0 || self.keepers.as_peer(&self.replica, &self.links).is_some();
+        arrival(&self.tree, &self.files, has_source, path)
+    }
+
+    /// Whether the content at and below a path would still be stored after a rename.
+    pub(crate) fn survives_rename(&self, cx: &Context, path: &RelPath) -> bool {
+        let keepers_count = has_recent_keeper(cx, &self.replica.members, &self.links, &self.seen);
+        let is_with_keepers = |node: &Node| keepers_count && self.keepers.confirmation(node).is_some();
+        self.absent().survives_rename(&self.seen, is_with_keepers, path)
+    }
+
+    /// Renames the entries at and below `from` that this folder lacks, on all devices. Returns the
+    /// number of renamed files, documents and directories. No content moves.
+    pub(crate) fn relocate(
+        &mut self,
+        cx: &mut Context,
+        from: &RelPath,
+        to: &RelPath,
+    ) -> Result<usize, Fault> {
+        let moved = self.absent().files_in(from);
+        let documents: Vec<RelPath> = self.absent().documents_in(from).cloned().collect();
+        let renamed = |path: &RelPath| path.moved(from, to).ok_or(Fault::TooLarge);
+        for path in &documents {
+            self.rename_document(cx, path, &renamed(path)?)?;
+        }
+        for (path, head) in &moved {
+            let new = renamed(path)?;
+            let former = self.tree.node(&new).map(Node::winning).unwrap_or_default();
+            let version = FileVersion::new(new, head.content.clone());
+            self.write(cx, version.with_access(self.tree.access(&head.id)), former)?;
+        }
+        for (path, _) in moved.iter().rev() {
+            let heads = self.tree.node(path).map(Node::winning).unwrap_or_default();
+            self.write(cx, FileVersion::new(path.clone(), Content::Deleted), heads)?;
+        }
+        self.settle(cx);
+        Ok(moved.len() + documents.len())
+    }
+
+    /// Gives a document another name, on all devices.
+    fn rename_document(&mut self, cx: &mut Context, from: &RelPath, to: &RelPath) -> Result<(), Fault> {
+        let Some(value) = self.documents.document(cx, &self.replica, from)?.value(Path::root()) else {
+            return Ok(());
+        };
+        // The readers come first, so that no device shows a private document to everybody.
+        if let Some(access) = self.projection.chosen_readers(from) {
+            self.state_readers(cx, to, access)?;
+        }
+        self.put(cx, to, &value)?;
+        self.delete_document(cx, from).map(drop)
     }
 }

@@ -47,7 +47,7 @@ impl Space {
         for path in self.files.replaced.iter().take(20) {
             findings.say(Level::Waiting, format!("{}: {REPLACED}.", show(path)), None);
         }
-        for (path, why) in self.hidden_documents().take(20) {
+        for (path, why) in self.projection.hidden_documents(self.document_places(), &self.files).take(20) {
             findings.say(Level::Waiting, format!("{}: {why}.", show(path)), None);
         }
         let held = self.held_deletions().count() as u64;

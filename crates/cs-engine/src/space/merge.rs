@@ -108,7 +108,9 @@ impl Space {
         {
             match outcome {
                 Outcome::Answer(result) => cx.push(Output::Answer { id, result: *result }),
-                Outcome::Json(asked, texts) => self.answer_json(cx, id, *asked, &texts),
+                Outcome::Json(asked, texts) => {
+                    self.project(cx, |it, cx, view| it.answer_json(cx, view, id, *asked, &texts))
+                }
             }
         }
     }

@@ -14,11 +14,10 @@
 //! - **Rights and keys**: `members`, `keys`. `ending` handles time-limited access.
 //! - **Keys that are used on two machines**: `logs` finds forked logs, `forks` rescues their
 //!   content, and `spare_keys` gives the device another key to write with.
-//! - **Content**: `files` is the folder, `documents` and `document_list` the JSON documents,
-//!   `deletions` the protection against mass deletion, and `past` the old versions. `orphans` has
-//!   the old versions whose operations are lost. `snapshots` opens a document without its past.
-//!   `pages` holds many paths in little memory.
-//! - **Files that are only on other devices**: `absent` lists and renames them.
+//! - **Content**: `files` is the folder, and `deletions` the protection against mass deletion.
+//!   `documents` signs edits of documents, and `projection` connects them with their files.
+//!   `orphans` has the old versions whose operations are lost. `pages` holds many paths in little
+//!   memory.
 //! - **Local choices**: `settings` has the name, the folder and the parts that this device keeps.
 //! - **Answers to the user**: `report` for `status`, `findings` for `doctor`, `history` for `log`.
 //!
@@ -26,7 +25,6 @@
 //! *names* the operations and statements whose IDs it contains. Two devices are *level* if they
 //! have the same statements and operations. `PROTOCOL.md` defines the other terms.
 
-mod absent;
 mod documents;
 mod findings;
 mod forks;
@@ -38,7 +36,7 @@ mod messages;
 pub(crate) mod operations;
 pub(crate) mod orphans;
 pub(crate) mod pages;
-mod past;
+mod projection;
 mod removal;
 pub(crate) mod report;
 pub(crate) mod restored;
@@ -190,14 +188,14 @@ impl Space {
     pub(crate) fn limit_memory(&mut self) {
         self.tree.limit_memory();
         self.documents.list.limit_memory();
-        self.projection.shown.limit_memory();
+        self.projection.limit_memory();
     }
 
     /// Frees all memory that only speeds up the next reads.
     pub(crate) fn free_caches(&mut self) {
         self.tree.rest();
         self.documents.list.rest();
-        self.projection.shown.rest();
+        self.projection.rest();
     }
 
     /// Pauses or resumes the sync. A paused space has no links, so no peer waits for an answer

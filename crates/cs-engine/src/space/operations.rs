@@ -271,7 +271,7 @@ impl Space {
                 self.tree.set_access(operation.id(), &operation.deps, version.access());
                 self.tree.set_rollback(&version.path, version.is_rollback().then(|| operation.id()));
                 let FileVersion { path, content, .. } = version;
-                self.make_room_for_file(&path);
+                self.projection.make_room_for_file(&self.documents, &self.files, &path);
                 let author = self.replica.members.device_of(&operation.author);
                 let head = Head { id: operation.id(), author, clock: operation.clock, content };
                 self.tree.add(&path, &replaced, head);
@@ -304,7 +304,7 @@ impl Space {
             self.apply(&operation, self.replica.judge(&odd, &operation), None);
         }
         self.show_drafts();
-        self.render_void(cx);
+        self.projection.render_void(cx, &self.replica, &self.tree);
         for (path, versions) in on_disk {
             self.tree.set_on_disk(&path, versions);
         }

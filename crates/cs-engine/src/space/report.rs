@@ -121,8 +121,10 @@ impl Space {
 
     /// Whether changes are still to be written to the folder.
     fn is_unsettled(&self) -> bool {
-        let is_changing =
-            || self.tree.count_unsettled() > self.held_deletions().count() || self.is_rendering();
+        let is_changing = || {
+            self.tree.count_unsettled() > self.held_deletions().count()
+                || self.projection.is_busy(&self.files)
+        };
         self.files.state != FolderState::None && is_changing()
     }
 
@@ -258,7 +260,11 @@ impl Space {
         let paths = self.files.troubles.iter().map(|(path, why)| (path, why.as_str()));
         let refused = self.files.refused.keys().map(|path| (path, REFUSED));
         let replaced = self.files.replaced.iter().map(|path| (path, REPLACED));
-        let paths = paths.chain(refused).chain(replaced).chain(self.hidden_documents()).take(100);
+        let paths = paths
+            .chain(refused)
+            .chain(replaced)
+            .chain(self.projection.hidden_documents(self.document_places(), &self.files))
+            .take(100);
         let paths = paths.map(|(path, why)| api::PathProblem { path: show(path), why: why.to_owned() });
         notices.chain(paths).collect()
     }

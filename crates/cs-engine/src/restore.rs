@@ -1,83 +1,55 @@
-//! Old versions: restores files and documents, and reports how much of a path has arrived.
+//! Finds the old versions of files and documents that `restore` brings back.
 //!
 //! A restoration is an edit like any other, so it reaches all devices. The content of an old
 //! version may have to come from devices that still keep it.
 
+use cs_crdt::Value;
 use cs_identity::control::Verdict;
 use cs_identity::{NodeId, OpId};
 
 use crate::context::Context;
-use crate::documents::before_last_edit;
 use crate::documents::list::Entry;
+use crate::documents::{Documents, before_last_edit};
 use crate::fault::Fault;
-use crate::files::tree::Node;
+use crate::files::tree::{Node, Tree};
 use crate::pruning;
-use crate::replica::Body;
+use crate::purging::Purging;
 use crate::replica::body::{KIND_FILE, KIND_JSON};
 use crate::replica::keys::document_id;
-use crate::space::{FolderState, Space};
+use crate::replica::{Body, Replica};
 use cs_folder::{Content, FileVersion, RelPath};
-use cs_proto::api;
 
 /// If a device deletes a directory and files in it within this time, they count as deleted
 /// together. One minute, in units of the hybrid clock.
 const TOGETHER: u64 = 60_000 << 16;
 
-impl Space {
-    /// Restores a path to an older version, for all devices. `version` is the beginning of a
-    /// version's ID. Without it, the path gets the last content that differs from the present one,
-    /// and a directory gets back what was last deleted below it. Returns a restored version, or
-    /// `None` if nothing was restored.
-    pub(crate) fn restore(
-        &mut self,
-        cx: &mut Context,
-        path: &RelPath,
-        version: Option<&str>,
-    ) -> Result<Option<OpId>, Fault> {
-        let below = if version.is_none() { self.deleted_below(path) } else { Vec::new() };
-        let is_there = self.tree.node(path).is_some_and(|node| !node.is_gone());
-        // A directory that is still there has no earlier version to restore.
-        let mut restored =
-            if is_there && !below.is_empty() { None } else { self.restore_one(cx, path, version)? };
-        for path in below {
-            let one = self.restore_one(cx, &path, None)?;
-            restored = restored.or(one);
-        }
-        self.settle(cx);
-        Ok(restored)
-    }
+/// The history of all paths of a space.
+pub(crate) struct Past<'a> {
+    pub(crate) replica: &'a Replica,
+    pub(crate) tree: &'a Tree,
+    pub(crate) documents: &'a Documents,
+    pub(crate) purging: &'a Purging,
+}
 
-    /// Returns how much of a path, and of everything below it, is in the folder.
-    pub(crate) fn arrival(&self, path: &RelPath) -> api::Arrival {
-        let has_source =
-            self.links.connected_devices() > 0 || self.keepers.as_peer(&self.replica, &self.links).is_some();
-        let mut arrival = api::Arrival::default();
-        for (below, node) in self.tree.below(path) {
-            let Some(Content::File { size, mtime_ns, .. }) = node.winner().map(|winner| &winner.content)
-            else {
-                continue;
-            };
-            arrival.files += 1;
-            arrival.bytes += size;
-            let modified_ms = u64::try_from(mtime_ns / 1_000_000).unwrap_or(0);
-            arrival.modified_unix_ms = arrival.modified_unix_ms.max(modified_ms);
-            if self.tree.is_elsewhere(below) {
-                arrival.files_elsewhere += 1;
-                continue;
-            }
-            if node.is_settled() || self.files.state == FolderState::None {
-                continue;
-            }
-            arrival.files_missing += 1;
-            arrival.bytes_missing += size;
-            if self.files.is_unavailable(below, has_source) {
-                arrival.files_unavailable += 1;
-            }
-            if arrival.problem.is_none() {
-                arrival.problem = self.files.troubles.get(below).cloned();
-            }
+/// The edit that restores a path.
+pub(crate) enum Restoration {
+    /// The file has that content already.
+    Nothing,
+    /// A version of a file that replaces `deps`.
+    File { content: Content, deps: Vec<OpId> },
+    /// The value of a document. `None` deletes it.
+    Document(Option<Value>),
+}
+
+impl Past<'_> {
+    /// Returns `path`, and what was deleted below it unless a version is named.
+    pub(crate) fn paths_to_restore(&self, path: &RelPath, version: Option<&str>) -> Vec<RelPath> {
+        let mut paths = if version.is_none() { self.deleted_below(path) } else { Vec::new() };
+        // A directory that is still there has no earlier version to restore.
+        if paths.is_empty() || self.tree.node(path).is_none_or(Node::is_gone) {
+            paths.insert(0, path.clone());
         }
-        arrival
+        paths
     }
 
     /// Returns the files and documents that were deleted together with a directory. If it was not
@@ -103,28 +75,30 @@ impl Space {
         gone.iter().filter(is_with_it).map(|(path, ..)| path.clone()).collect()
     }
 
-    fn restore_one(
-        &mut self,
-        cx: &mut Context,
+    /// Returns the version to restore, and the edit that does so. `None` if there is no such
+    /// version.
+    pub(crate) fn restoration(
+        &self,
+        cx: &Context,
         path: &RelPath,
         version: Option<&str>,
-    ) -> Result<Option<OpId>, Fault> {
+    ) -> Result<Option<(OpId, Restoration)>, Fault> {
         let document = self.documents.entry_ever(path);
         if document.is_some_and(|entry| !entry.is_gone() || !self.tree.has(path)) {
-            self.restore_document(cx, path, version)
+            self.of_document(cx, path, version)
         } else {
-            self.restore_file(cx, path, version)
+            self.of_file(cx, path, version)
         }
     }
 
-    fn restore_file(
-        &mut self,
-        cx: &mut Context,
+    fn of_file(
+        &self,
+        cx: &Context,
         path: &RelPath,
         version: Option<&str>,
-    ) -> Result<Option<OpId>, Fault> {
+    ) -> Result<Option<(OpId, Restoration)>, Fault> {
         let node = self.tree.node(path);
-        let heads = node.map(Node::winning).unwrap_or_default();
+        let deps = node.map(Node::winning).unwrap_or_default();
         let shows = |content: &Content| node.is_some_and(|node| node.shows(content));
         let is_wanted = |id: &OpId, content: &Content| match version {
             Some(prefix) => id.to_string().starts_with(prefix),
@@ -132,7 +106,7 @@ impl Space {
         };
         // A version that the user names is restored even if it does not count, such as one after a
         // fork.
-        let past = self.past(cx, KIND_FILE, path, version.is_none())?;
+        let past = self.changes(cx, KIND_FILE, path, version.is_none())?;
         let blind = self.replica.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
         let is_purged = |id: &OpId| {
             cx.store.operation(id).is_some_and(|operation| self.purging.covers(&blind, operation.clock))
@@ -142,21 +116,19 @@ impl Space {
             _ => None,
         });
         let Some((id, content)) = found else { return Ok(None) };
-        if !shows(&content) {
-            // Earlier trouble with this path is settled by this edit.
-            self.files.no_trouble(path);
-            self.write(cx, FileVersion::new(path.clone(), content), heads)?;
-        }
-        Ok(Some(id))
+        Ok(Some((
+            id,
+            if shows(&content) { Restoration::Nothing } else { Restoration::File { content, deps } },
+        )))
     }
 
-    fn restore_document(
-        &mut self,
-        cx: &mut Context,
+    fn of_document(
+        &self,
+        cx: &Context,
         path: &RelPath,
         version: Option<&str>,
-    ) -> Result<Option<OpId>, Fault> {
-        let changes = self.past(cx, KIND_JSON, path, true)?;
+    ) -> Result<Option<(OpId, Restoration)>, Fault> {
+        let changes = self.changes(cx, KIND_JSON, path, true)?;
         let last = match version {
             Some(prefix) => changes.iter().rposition(|(id, _)| id.to_string().starts_with(prefix)),
             None => before_last_edit(&changes),
@@ -165,20 +137,20 @@ impl Space {
             // The first edit of a document can only be undone while it is incomplete.
             let is_undone = version.is_none()
                 && self.documents.unfinished.contains_key(path)
-                && self.delete_document(cx, path)?;
-            return Ok(changes.first().filter(|_| is_undone).map(|(id, _)| *id));
+                && self.documents.entry(path).is_some();
+            return Ok(changes
+                .first()
+                .filter(|_| is_undone)
+                .map(|(id, _)| (*id, Restoration::Document(None))));
         };
         let last = changes[last].0;
-        match self.documents.document_until(cx, &self.replica, path, last)?.value(cs_crdt::Path::root()) {
-            Some(then) => self.put(cx, path, &then)?,
-            None => self.delete_document(cx, path)?,
-        };
-        Ok(Some(last))
+        let then = self.documents.document_until(cx, self.replica, path, last)?.value(cs_crdt::Path::root());
+        Ok(Some((last, Restoration::Document(then))))
     }
 
     /// Returns the changes of a path in order: all that can be decrypted, or only those that count.
     /// Versions whose operations are lost come first.
-    fn past(
+    fn changes(
         &self,
         cx: &Context,
         kind: u8,
@@ -186,7 +158,7 @@ impl Space {
         must_count: bool,
     ) -> Result<Vec<(OpId, Body)>, Fault> {
         let blind = self.replica.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
-        let mut operations = cx.store.document(&self.id, &document_id(kind, &blind));
+        let mut operations = cx.store.document(&self.replica.id, &document_id(kind, &blind));
         if must_count {
             let verdicts = self.replica.verdicts(cx, &operations);
             operations.retain(|operation| verdicts.get(&operation.id()) == Some(&Verdict::Valid));
@@ -194,7 +166,7 @@ impl Space {
         let lost = self.replica.orphans_of(path).map(|orphan| (orphan.id, orphan.content.clone()));
         let version = |(id, content)| (id, Body::File(FileVersion::new(path.clone(), content)));
         let orphans = lost
-            .chain(pruning::removed_on_disk(cx, &self.replica, &self.tree, path))
+            .chain(pruning::removed_on_disk(cx, self.replica, self.tree, path))
             .filter(|_| kind == KIND_FILE)
             .map(version);
         let signed = operations

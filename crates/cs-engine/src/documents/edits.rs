@@ -1,0 +1,183 @@
+//! Turns an edit of a document into the changes that this device must sign.
+
+use std::collections::BTreeSet;
+
+use cs_crdt::{Document, EditError, Path, Transaction, Value};
+use cs_folder::RelPath;
+use cs_identity::OpId;
+use cs_store::MAX_SEALED;
+
+use crate::context::Context;
+use crate::documents::Documents;
+use crate::fault::Fault;
+use crate::replica::Replica;
+use crate::replica::drafts::Edit;
+
+/// The most bytes of a change, so that an operation can hold it with the longest path. A larger
+/// edit becomes several changes.
+const MAX_CHANGE: usize = MAX_SEALED - (8 << 10);
+
+/// Marks a change whose edit continues in another change (NODE-27). The mark is this value in the
+/// counter of the hybrid clock. Older nodes refuse any new field in an operation, but accept this
+/// value as an ordinary time.
+const GOES_ON: u64 = 0xffff;
+
+/// An older node can reach that counter by chance. So the mark is recognised only on changes of at
+/// least this many bytes.
+const LEAST_PART: usize = 1 << 10;
+
+/// An edit that is not stored yet, with the changes that it depends on.
+#[must_use]
+pub(crate) enum Unsigned {
+    /// The edit changes nothing.
+    Nothing,
+    /// A chain: the first change depends on `deps`, and each other on the one before it.
+    Changes { changes: Vec<Vec<u8>>, deps: Vec<OpId> },
+    /// This device may not sign yet.
+    Draft { edit: Box<Edit>, deps: Vec<OpId> },
+}
+
+impl Documents {
+    /// Edits the place of a document that a JSON pointer names. The open document has the edit
+    /// at once, so a caller that cannot store it must [close](Self::close) the document.
+    pub(crate) fn edit(
+        &mut self,
+        cx: &mut Context,
+        replica: &Replica,
+        may_sign: bool,
+        path: &RelPath,
+        pointer: &str,
+        edit: impl FnOnce(&mut Transaction<'_>, Path) -> Result<(), EditError>,
+    ) -> Result<Unsigned, Fault> {
+        let unix_ms = cx.edit_ms();
+        let deps = self.entry_ever(path).map(|entry| entry.heads.clone()).unwrap_or_default();
+        // Signing may settle other work, which must not find this document due for a snapshot.
+        self.document(cx, replica, path)?;
+        self.trim_documents(cx, replica);
+        let document = self.document(cx, replica, path)?;
+        let base = (!may_sign).then(|| document.to_json());
+        let place = document.pointer(pointer)?;
+        let changes = write(document, unix_ms, |tx| edit(tx, place))?;
+        Ok(match base {
+            _ if changes.is_empty() => Unsigned::Nothing,
+            None => Unsigned::Changes { changes, deps },
+            Some(base) => {
+                let edit = Edit::Document { path: path.clone(), base, value: document.value(Path::root()) };
+                Unsigned::Draft { edit: Box::new(edit), deps }
+            }
+        })
+    }
+
+    /// Makes the edit that turned the value `base` into `value`. The author of the edit had seen
+    /// only the changes up to `since`.
+    ///
+    /// Changes that others have made since then are concurrent to it. If both changed the same
+    /// place, the document keeps both values, and the place is in conflict.
+    pub(crate) fn edit_since(
+        &mut self,
+        cx: &mut Context,
+        replica: &Replica,
+        may_sign: bool,
+        path: &RelPath,
+        since: &BTreeSet<OpId>,
+        (base, value): (&Value, &Value),
+    ) -> Result<Unsigned, Fault> {
+        if base == value {
+            return Ok(Unsigned::Nothing);
+        }
+        if !may_sign {
+            let edit = Edit::Document { path: path.clone(), base: base.clone(), value: Some(value.clone()) };
+            return Ok(Unsigned::Draft { edit: Box::new(edit), deps: since.iter().copied().collect() });
+        }
+        let (mut document, deps) = self.document_since(cx, replica, path, since)?;
+        let merged = merged(base, &document.to_json(), value).map_err(|_| Fault::TooLarge)?;
+        let changes = write(&mut document, cx.edit_ms(), |tx| tx.merge(Path::root(), &merged))?;
+        // The open document lacks these changes, so it is read again from the store.
+        self.close(path);
+        Ok(if changes.is_empty() { Unsigned::Nothing } else { Unsigned::Changes { changes, deps } })
+    }
+}
+
+/// Returns the time for a change that follows one dated `before`. It shows whether the edit
+/// continues in another change.
+pub(crate) fn next_clock(cx: &mut Context, before: u64, goes_on: bool) -> u64 {
+    let clock = cx.tick().max(before + 1);
+    if goes_on { clock | GOES_ON } else { clock + u64::from(clock & GOES_ON == GOES_ON) }
+}
+
+/// Whether the edit of a change with this time continues in another change.
+pub(super) fn goes_on(clock: u64, change: &[u8]) -> bool {
+    clock & GOES_ON == GOES_ON && change.len() >= LEAST_PART
+}
+
+/// Edits a document. Returns the edit as changes that are small enough for one operation each.
+pub(crate) fn write(
+    document: &mut Document,
+    unix_ms: u64,
+    edit: impl FnOnce(&mut Transaction<'_>) -> Result<(), EditError>,
+) -> Result<Vec<Vec<u8>>, EditError> {
+    document.edit_in_parts(unix_ms, MAX_CHANGE, edit)
+}
+
+impl From<EditError> for Fault {
+    fn from(error: EditError) -> Self {
+        match error {
+            EditError::TooDeep | EditError::TooLarge => Self::TooLarge,
+            _ => Self::NoPlace,
+        }
+    }
+}
+
+/// Merges two values that were both made from `base`, as two replicas would. Where both changed the
+/// same place, `mine` wins.
+pub(crate) fn merged(base: &Value, theirs: &Value, mine: &Value) -> Result<Value, EditError> {
+    let apply = |document: &mut Document, changes: &[Vec<u8>]| {
+        for change in changes {
+            let _ = document.apply(change);
+        }
+    };
+    let replica = |actor: u8, changes: &[Vec<u8>]| {
+        let mut document = Document::new([actor; 32]);
+        apply(&mut document, changes);
+        document
+    };
+    let first = write(&mut Document::new([1; 32]), 0, |tx| tx.merge(Path::root(), base))?;
+    let mine = write(&mut replica(2, &first), 2, |tx| tx.merge(Path::root(), mine))?;
+    let mut document = replica(3, &first);
+    write(&mut document, 1, |tx| tx.merge(Path::root(), theirs))?;
+    apply(&mut document, &mine);
+    Ok(document.to_json())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use cs_crdt::Scalar;
+    use proptest::prelude::*;
+
+    fn value() -> impl Strategy<Value = Value> {
+        let leaf = prop_oneof![
+            any::<bool>().prop_map(|b| Value::Scalar(Scalar::Bool(b))),
+            (0..9i64).prop_map(|n| Value::Scalar(Scalar::Int(n))),
+            "[ab]{0,3}".prop_map(|s| Value::Scalar(Scalar::String(s.as_str().into()))),
+        ];
+        leaf.prop_recursive(3, 24, 5, |inner| {
+            prop_oneof![
+                proptest::collection::vec(inner.clone(), 0..5).prop_map(Value::Array),
+                proptest::collection::btree_map("[abc]", inner, 0..4).prop_map(Value::Object),
+            ]
+        })
+    }
+
+    fn object() -> impl Strategy<Value = Value> {
+        proptest::collection::btree_map("[abcd]", value(), 0..5).prop_map(Value::Object)
+    }
+
+    proptest! {
+        #[test]
+        fn a_change_by_only_one_side_merges_to_exactly_that_change(base in object(), changed in object()) {
+            prop_assert_eq!(merged(&base, &base, &changed), Ok(changed.clone()));
+            prop_assert_eq!(merged(&base, &changed, &base), Ok(changed));
+        }
+    }
+}

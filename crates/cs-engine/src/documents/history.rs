@@ -1,0 +1,313 @@
+//! Rebuilds a document from its stored changes: as it is now, or at an earlier version.
+
+use std::collections::BTreeSet;
+
+use cs_crdt::{Document, Path, Value};
+use cs_folder::RelPath;
+use cs_identity::{OpId, Signed};
+use cs_store::Operation;
+
+use crate::context::Context;
+use crate::documents::snapshots::History;
+use crate::documents::version::Version;
+use crate::documents::{Documents, merged, write};
+use crate::fault::Fault;
+use crate::files::tree::resolve;
+use crate::replica::body::{KIND_JSON, Span};
+use crate::replica::drafts::Edit;
+use crate::replica::keys::document_id;
+use crate::replica::{Body, Replica};
+
+/// The most old values of a document that are compared with a file.
+const MAX_PAST: usize = 1_000;
+
+impl Documents {
+    /// Rebuilds a document as it was after the change `last`.
+    pub(crate) fn document_until(
+        &self,
+        cx: &Context,
+        replica: &Replica,
+        path: &RelPath,
+        last: OpId,
+    ) -> Result<Document, Fault> {
+        let (mut document, hidden) = (blank(cx), self.hidden_changes(replica, path)?);
+        for operation in self.each_change(cx, replica, path)? {
+            replay(replica, &hidden, &mut document, &operation);
+            if operation.id() == last {
+                break;
+            }
+        }
+        Ok(document)
+    }
+
+    /// Rebuilds a document from its stored changes. Also returns how many of them were applied.
+    fn read_signed(
+        &self,
+        cx: &Context,
+        replica: &Replica,
+        path: &RelPath,
+    ) -> Result<(Document, usize), Fault> {
+        let (mut document, hidden) = (blank(cx), self.hidden_changes(replica, path)?);
+        if let Some(changes) = self.in_memory(path).filter(|_| hidden.is_empty()) {
+            changes.iter().for_each(|change| _ = document.apply(change));
+            return Ok((document, changes.len()));
+        }
+        if let Some(resumed) = self.resume(cx, replica, path) {
+            return Ok(resumed);
+        }
+        let mut count = 0;
+        for operation in self.each_change(cx, replica, path)? {
+            replay(replica, &hidden, &mut document, &operation);
+            count += 1;
+        }
+        Ok((document, count))
+    }
+
+    /// Rebuilds a document with its drafts. Also returns how many stored changes were applied.
+    pub(super) fn read_document(
+        &self,
+        cx: &Context,
+        replica: &Replica,
+        path: &RelPath,
+    ) -> Result<(Document, usize), Fault> {
+        let (mut document, changes) = self.read_signed(cx, replica, path)?;
+        for (_, draft) in replica.drafts.of(path) {
+            // The draft is visible only on this device. The change for others is made when it is
+            // signed.
+            let shown = match &draft.edit {
+                Edit::Document { base, value: Some(value), .. } => {
+                    let merged = merged(base, &document.to_json(), value);
+                    merged.and_then(|value| {
+                        write(&mut document, cx.unix_ms(), |tx| tx.merge(Path::root(), &value))
+                    })
+                }
+                Edit::Document { value: None, .. } => {
+                    write(&mut document, cx.unix_ms(), |tx| tx.remove(Path::root()))
+                }
+                Edit::File(_) => continue,
+            };
+            shown.map_err(|_| Fault::TooLarge)?;
+        }
+        Ok((document, changes))
+    }
+
+    /// Returns all changes of a document, each after those that it names. Changes that are dated
+    /// too far ahead are left out. Otherwise a new change could depend on them and yet have an
+    /// earlier time.
+    pub(super) fn document_changes(
+        &self,
+        cx: &Context,
+        replica: &Replica,
+        path: &RelPath,
+    ) -> Result<Vec<Signed<Operation>>, Fault> {
+        Ok(self.each_change(cx, replica, path)?.collect())
+    }
+
+    /// Does the same as [`Self::document_changes`], but reads one change at a time.
+    fn each_change<'a>(
+        &'a self,
+        cx: &'a Context,
+        replica: &'a Replica,
+        path: &RelPath,
+    ) -> Result<impl Iterator<Item = Signed<Operation>> + use<'a>, Fault> {
+        let blind = replica.blind_or_root(Some(path))?;
+        let changes = cx.store.each_of_document(&replica.id, document_id(KIND_JSON, &blind));
+        Ok(changes.filter(|change| !replica.early.contains(&change.id())))
+    }
+
+    /// Returns the changes of a document that do not count now.
+    pub(super) fn hidden_changes(&self, replica: &Replica, path: &RelPath) -> Result<BTreeSet<OpId>, Fault> {
+        if self.hidden.is_empty() {
+            return Ok(BTreeSet::new());
+        }
+        let blind = replica.blind_or_root(Some(path))?;
+        Ok(self.hidden.get(&document_id(KIND_JSON, &blind)).cloned().unwrap_or_default())
+    }
+
+    /// Returns the present version of a document, also of a deleted one.
+    pub(crate) fn version_now(&self, replica: &Replica, path: &RelPath) -> Version {
+        let heads = self.entry_ever(path).map(|entry| entry.heads.iter().copied().collect());
+        let hidden = self.hidden_changes(replica, path);
+        Version { heads: heads.unwrap_or_default(), hidden: hidden.unwrap_or_default() }
+    }
+
+    /// Whether `name` names the present version of a document, and no draft has changed the
+    /// document since.
+    pub(crate) fn is_at_version(&self, replica: &Replica, path: &RelPath, name: &str) -> bool {
+        self.entry(path).is_some()
+            && replica.drafts.of(path).is_empty()
+            && self.version_now(replica, path).to_string() == name
+    }
+
+    /// Returns the version of a document with this name. See [`Version::read`].
+    pub(crate) fn document_version(
+        &self,
+        cx: &Context,
+        replica: &Replica,
+        path: &RelPath,
+        name: &str,
+    ) -> Option<Version> {
+        let changes: Vec<OpId> =
+            self.document_changes(cx, replica, path).ok()?.iter().map(|change| change.id()).collect();
+        Version::read(name, &changes)
+    }
+
+    /// Returns the value of a document at a version.
+    pub(crate) fn value_at(
+        &self,
+        cx: &Context,
+        replica: &Replica,
+        path: &RelPath,
+        version: &Version,
+    ) -> Result<Value, Fault> {
+        Ok(self.document_at(cx, replica, path, version)?.to_json())
+    }
+
+    /// Returns a document as it was at a version, for reading.
+    pub(super) fn document_at(
+        &self,
+        cx: &Context,
+        replica: &Replica,
+        path: &RelPath,
+        version: &Version,
+    ) -> Result<Document, Fault> {
+        // A snapshot has no hidden changes, so it fits only a version without them.
+        let whole = if version.hidden.is_empty() { &version.heads } else { &BTreeSet::new() };
+        let History { start: mut document, changes, .. } = self.history_for(cx, replica, path, whole)?;
+        let mut hidden = &version.hidden | &self.hidden_changes(replica, path)?;
+        // A change may depend on one that its author did not see. So all changes are applied, and
+        // those outside this version are hidden.
+        let past = past(&changes, version.heads.clone());
+        hidden.extend(changes.iter().map(|change| change.id()).filter(|id| !past.contains(id)));
+        for change in changes {
+            replay(replica, &hidden, &mut document, &change);
+        }
+        Ok(document)
+    }
+
+    /// Returns the document as an edit saw it, and the newest changes in that state. It contains
+    /// `since`, this device's own changes, and everything before them. Own changes are included
+    /// because a device's next change always follows its last one.
+    pub(super) fn document_since(
+        &self,
+        cx: &Context,
+        replica: &Replica,
+        path: &RelPath,
+        since: &BTreeSet<OpId>,
+    ) -> Result<(Document, Vec<OpId>), Fault> {
+        let History { start: mut document, mut heads, changes } =
+            self.history_for(cx, replica, path, since)?;
+        let own =
+            changes.iter().filter(|change| replica.members.is_own(&change.author)).map(|change| change.id());
+        let seen = since.iter().copied().chain(own).collect();
+        let hidden = self.hidden_changes(replica, path)?;
+        let past = past(&changes, seen);
+        for change in changes.iter().filter(|change| past.contains(&change.id())) {
+            replay(replica, &hidden, &mut document, change);
+            if !self.transparent.contains_key(&change.id()) {
+                let superseded = resolve(&self.transparent, &change.deps);
+                heads.retain(|head| !superseded.contains(head));
+                heads.push(change.id());
+            }
+        }
+        Ok((document, heads))
+    }
+
+    /// Whether a document had this value at some time after the changes `since`.
+    pub(crate) fn has_had(
+        &self,
+        cx: &Context,
+        replica: &Replica,
+        path: &RelPath,
+        since: &[OpId],
+        value: &Value,
+    ) -> bool {
+        let Ok(changes) = self.document_changes(cx, replica, path) else { return false };
+        let mut missing: BTreeSet<OpId> = since.iter().copied().collect();
+        let mut document = Document::new([0; 32]);
+        let Ok(hidden) = self.hidden_changes(replica, path) else { return false };
+        changes.iter().enumerate().any(|(at, change)| {
+            replay(replica, &hidden, &mut document, change);
+            let is_later = missing.is_empty() && at + MAX_PAST >= changes.len();
+            missing.remove(&change.id());
+            is_later && document.to_json() == *value
+        })
+    }
+
+    /// Returns the last values that a document had, oldest first.
+    pub(crate) fn recent_values(
+        &self,
+        cx: &Context,
+        replica: &Replica,
+        path: &RelPath,
+    ) -> Result<impl Iterator<Item = Value>, Fault> {
+        let changes = self.document_changes(cx, replica, path)?;
+        let hidden = self.hidden_changes(replica, path)?;
+        let (mut document, first) = (Document::new([0; 32]), changes.len().saturating_sub(MAX_PAST));
+        Ok(changes.into_iter().enumerate().filter_map(move |(at, change)| {
+            replay(replica, &hidden, &mut document, &change);
+            (at >= first).then(|| document.to_json())
+        }))
+    }
+}
+
+/// Returns an empty document for edits of this device.
+///
+/// The device may have lost the record of its earlier edits, or another machine may use the same
+/// key. So the document is cloned, which gives it a new actor (CRDT-16). Its edits then never reuse
+/// the IDs of earlier edits.
+pub(super) fn blank(cx: &Context) -> Document {
+    Document::new(*cx.me.as_bytes()).clone()
+}
+
+/// Returns `seen` and all changes before those. `changes` must be in causal order.
+pub(super) fn past(changes: &[Signed<Operation>], mut seen: BTreeSet<OpId>) -> BTreeSet<OpId> {
+    for change in changes.iter().rev() {
+        if seen.contains(&change.id()) {
+            seen.extend(change.deps.iter().chain(&change.backlink));
+        }
+    }
+    seen
+}
+
+/// Applies a change to a document. A change that is in `hidden` does not affect the visible
+/// value.
+fn replay(
+    replica: &Replica,
+    hidden: &BTreeSet<OpId>,
+    document: &mut Document,
+    operation: &Signed<Operation>,
+) {
+    let Some(Body::Json { change, .. }) = replica.open_body(operation) else { return };
+    // A change that does not apply is a mistake of its author, and changes nothing else.
+    let _ = match hidden.contains(&operation.id()) {
+        false => document.apply(&change),
+        // Later changes may depend on this one.
+        true => document.apply_hidden(&change),
+    };
+}
+
+/// Returns the last change of a document before the edit that `version` belongs to.
+pub(crate) fn document_before(
+    cx: &Context,
+    replica: &Replica,
+    path: &RelPath,
+    version: &str,
+) -> Option<String> {
+    let document = document_id(KIND_JSON, &replica.blind_or_root(Some(path)).ok()?);
+    let open = |change: &Signed<Operation>| Some((change.id(), replica.open_body(change)?));
+    let changes: Vec<_> = cx.store.document(&replica.id, &document).iter().filter_map(open).collect();
+    let at = changes.iter().position(|(id, _)| id.to_string() == version)?;
+    Some(changes[before_last_edit(&changes[..=at])?].0.to_string())
+}
+
+/// Returns the last change before the last edit. An edit may be several changes.
+pub(crate) fn before_last_edit(changes: &[(OpId, Body)]) -> Option<usize> {
+    let spans: Vec<Option<Span>> = changes.iter().map(|(_, body)| body.span()).collect();
+    let goes_on = |pair: &[Option<Span>]| match pair {
+        [Some(before), Some(span)] => span.continues(before),
+        _ => false,
+    };
+    let parts = spans.windows(2).rev().take_while(|pair| goes_on(pair)).count();
+    changes.len().checked_sub(parts + 2)
+}
