@@ -4,6 +4,7 @@ pub mod conversation;
 pub mod crdt;
 pub mod crypto;
 pub mod dht;
+pub mod folder;
 pub mod gossip;
 pub mod identity;
 mod laws;
@@ -52,6 +53,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "dht_record", run: dht::record, seeds: dht::record_seeds },
     Target { name: "dht_reply", run: dht::reply, seeds: dht::reply_seeds },
     Target { name: "dht_request", run: dht::request, seeds: dht::request_seeds },
+    Target { name: "folder_kept_list", run: folder::kept_list, seeds: folder::kept_list_seeds },
     Target { name: "gossip_machine", run: gossip::machine, seeds: gossip::machine_seeds },
     Target { name: "gossip_message", run: gossip::message, seeds: gossip::message_seeds },
     Target { name: "gossip_reconcile", run: gossip::reconcile, seeds: gossip::reconcile_seeds },

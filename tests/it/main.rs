@@ -8,6 +8,7 @@ mod copying;
 mod deletions;
 mod documents;
 mod drafts;
+mod drivers;
 mod epochs;
 mod forked_keys;
 mod freeing;

@@ -71,7 +71,7 @@ fn a_backup_that_is_copied_over_the_folder_is_named() {
 /// The machine was copied after the draft was signed, and before its folder learned of that.
 #[test]
 fn a_file_that_the_folder_knows_only_as_a_draft_is_protected() {
-    let (mut world, _) = world_of(76, &[Access::Write]);
+    let mut world = crate::drivers::pair(76, true);
     world.partition(|node| node == 1);
     world.kill(1);
     world.start_after(1, SECOND);

@@ -195,7 +195,8 @@ pub(crate) fn arrival(tree: &Tree, files: &Files, has_source: bool, path: &RelPa
             arrival.files_unavailable += 1;
         }
         if arrival.problem.is_none() {
-            arrival.problem = files.troubles.get(below).cloned();
+            arrival.problem = files.paths.failure(below).cloned();
+            arrival.is_disk_full = files.paths.lacks_room(below);
         }
     }
     arrival

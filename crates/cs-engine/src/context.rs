@@ -17,7 +17,7 @@ use crate::health::healing::Troubles;
 use crate::health::upkeep::Improvements;
 use crate::keepers::OpenVault;
 use crate::logs::Journal;
-use crate::ports::{CommandId, Event, Output, SessionId, Severity};
+use crate::ports::{CommandId, Effect, Event, Output, SessionId, Severity};
 use cs_proto::api::{Problem, Response};
 use cs_proto::wire::Message;
 
@@ -74,7 +74,7 @@ pub(crate) struct Context {
     pub(crate) improvements: Improvements,
     /// The answers to calls, for which [`Output`] has no variant.
     pub(crate) responses: VecDeque<(CommandId, Result<Response, Problem>)>,
-    pub(crate) outbox: VecDeque<Output>,
+    pub(crate) outbox: VecDeque<Effect>,
 }
 
 impl Context {
@@ -193,7 +193,7 @@ impl Context {
     }
 
     pub(crate) fn push(&mut self, output: Output) {
-        self.outbox.push_back(output);
+        self.outbox.push_back(Effect::Output(output));
     }
 
     pub(crate) fn send(&mut self, session: SessionId, lane: Lane, message: &Message) {

@@ -14,7 +14,7 @@ use crate::files::reader::{Reader, STALLED};
 use crate::files::tree::Tree;
 use crate::replica::Replica;
 use crate::spaces::Spaces;
-use cs_folder::{ChunkId, ChunkKey, ChunkList, ChunkRef, Content, FolderCommand, FolderEvent, RelPath};
+use cs_folder::{ChunkId, ChunkKey, ChunkList, ChunkRef, Command, Content, Event, RelPath};
 
 /// If fewer bytes than this are missing, they are fetched, since searching other folders would not
 /// be faster.
@@ -104,9 +104,9 @@ impl Copying {
         cx: &Context,
         spaces: &Spaces,
         into: SpaceId,
-        event: &FolderEvent,
+        event: &Event,
     ) -> bool {
-        let FolderEvent::Needs { path, chunks } = event else { return false };
+        let Event::Needs { path, chunks } = event else { return false };
         let copy = self.find_copy(cx, spaces, into, path, chunks);
         let is_found = copy.is_some();
         self.waiting.extend(copy);
@@ -182,9 +182,9 @@ impl Copying {
         cx: &mut Context,
         spaces: &mut Spaces,
         from: SpaceId,
-        event: &FolderEvent,
+        event: &Event,
     ) {
-        let FolderEvent::ChunkRead { peer, id, data } = event else { return };
+        let Event::ChunkRead { peer, id, data } = event else { return };
         let Some(copy) = self.waiting.front_mut().filter(|copy| copy.from == from) else { return };
         if *peer != cx.me {
             return;
@@ -192,9 +192,9 @@ impl Copying {
         let Some(bytes) = copy.reader.take(cx.now, id, data.as_deref()) else { return };
         let found = copy.cut(bytes);
         let Some(space) = spaces.get_mut(&copy.into).filter(|_| !found.is_empty()) else { return };
-        space.files.fetch.hand_over(found.iter().map(|(chunk, _)| u64::from(chunk.len)).sum());
+        space.files.transfers.fetch.hand_over(found.iter().map(|(chunk, _)| u64::from(chunk.len)).sum());
         let chunks = found.into_iter().map(|(chunk, bytes)| (cx.me, chunk.id, bytes)).collect();
-        space.tell_folder(cx, FolderCommand::WriteChunks { chunks });
+        space.tell_folder(cx, Command::WriteChunks { chunks });
     }
 
     /// Continues the first copy. Ends copies that are complete or have failed.
@@ -206,10 +206,10 @@ impl Copying {
                 self.end_copy(cx, spaces);
                 continue;
             };
-            if spaces.get(&copy.into).is_some_and(|into| into.files.fetch.has_room()) {
+            if spaces.get(&copy.into).is_some_and(|into| into.files.transfers.fetch.has_room()) {
                 let peer = cx.me;
                 for id in copy.reader.take_wanted() {
-                    from.tell_folder(cx, FolderCommand::ReadChunk { peer, id });
+                    from.tell_folder(cx, Command::read(peer, id));
                 }
             }
             return;
@@ -231,7 +231,7 @@ impl Copying {
             .and_then(|node| node.winner())
             .is_some_and(|winner| winner.id == copy.version)
         {
-            space.want_chunks(&copy.path, &missing);
+            space.files.want_chunks(&space.tree, &copy.path, &missing);
         }
     }
 

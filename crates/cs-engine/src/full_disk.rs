@@ -7,7 +7,7 @@
 
 use crate::health::healing::{Of, Trouble};
 use crate::node::{COMMIT_RETRY, Node};
-use crate::ports::{CommandId, Event, Output};
+use crate::ports::{CommandId, Effect, Event, Output};
 use cs_proto::api::{Call, DhtAsk, Problem, ProblemCode, Request, Response};
 
 /// Whether a request changes nothing in the store, so that its answer need not wait for a write.
@@ -67,7 +67,7 @@ impl Node {
         self.commit_retry_at.get_or_insert(self.cx.now + COMMIT_RETRY);
         if !std::mem::replace(&mut self.is_disk_full, true) {
             self.cx.trouble(Trouble::Disk, Of::Me);
-            self.cx.outbox.push_front(Output::Event(Event::StoreFull));
+            self.cx.outbox.push_front(Effect::Output(Output::Event(Event::StoreFull)));
         }
     }
 
@@ -86,11 +86,13 @@ impl Node {
     /// request, a refusal, or the end of a session or of the node. A command that changed something
     /// is answered with an error, since its change is not saved.
     pub(crate) fn poll_without_disk(&mut self) -> Option<Output> {
-        let leaves = |output: &Output| {
+        let leaves = |effect: &Effect| {
+            let Effect::Output(output) = effect else { return false };
             matches!(output, Output::Answer { .. } | Output::Event(_) | Output::Close { .. } | Output::Stop)
         };
         let at = self.cx.outbox.iter().position(leaves)?;
-        match self.cx.outbox.remove(at)? {
+        let Effect::Output(output) = self.cx.outbox.remove(at)? else { return None };
+        match output {
             Output::Answer { id, result } if !self.questions.remove(&id) => {
                 Some(Output::Answer { id, result: result.and(Err(not_saved())) })
             }

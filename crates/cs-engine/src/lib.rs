@@ -7,6 +7,7 @@ mod changes;
 mod clocks;
 mod commands;
 mod commented;
+mod compat;
 mod context;
 mod copies;
 mod copying;
@@ -48,6 +49,6 @@ pub use cs_folder::{FolderCommand, FolderEvent};
 pub use machine::{Config, NodeCore, PeerFault};
 pub use network::Network;
 pub use overview::Overview;
-pub use ports::{CommandId, Event, Input, Moved, Output, SessionId, Severity};
+pub use ports::{CommandId, Effect, Event, Input, Moved, Output, SessionId, Severity};
 #[doc(hidden)]
 pub use {guests::overlaps, json::rounded};

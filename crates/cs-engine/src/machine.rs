@@ -7,18 +7,18 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cs_dht::Contact;
-use cs_identity::{NodeId, OpId, SecretKey, SpaceId};
+use cs_identity::{NodeId, SecretKey, SpaceId};
 use cs_proto::api::{Call, Problem, Response};
 use cs_store::vault::{Vault, VaultError};
 use cs_store::{Disk, IndexState, Store, StoreError};
 use cs_transport::net::{Rates, Relay};
 
 use crate::archive::Archive;
+use crate::compat::Unknown;
 use crate::health::healing::{Of, Trouble};
 use crate::node::Node;
 use crate::space::restored;
-use crate::{CommandId, Entropy, Input, Moved, Output};
-use cs_folder::{Access, FolderCommand, RelPath};
+use crate::{CommandId, Effect, Entropy, Input, Moved};
 
 /// The settings with which a node starts.
 #[derive(Clone, Debug, Default)]
@@ -57,7 +57,8 @@ pub struct PeerFault {
 
 /// A node whose store is on a disk of type `D`.
 pub struct NodeCore<D: Disk> {
-    node: Node,
+    pub(crate) node: Node,
+    pub(crate) unknown: Unknown,
     disk: PhantomData<D>,
 }
 
@@ -71,7 +72,7 @@ impl<D: Disk> NodeCore<D> {
     /// Starts a node from the state in its store. All keys and nonces are made from `entropy`.
     pub fn new(config: Config, secret: SecretKey, store: Store<D>, now: Duration, entropy: Entropy) -> Self {
         let node = Node::new(config, secret, Archive::new(store), now, entropy);
-        Self { node, disk: PhantomData }
+        Self { node, unknown: Unknown::default(), disk: PhantomData }
     }
 
     /// Returns this node's ID.
@@ -85,10 +86,11 @@ impl<D: Disk> NodeCore<D> {
     /// [`PeerFault`] blames the sender of a message. If the message has several items, the valid
     /// ones were kept.
     pub fn handle_input(&mut self, now: Duration, input: Input<'_>) -> Result<(), PeerFault> {
+        self.unknown.note(&self.node, &input);
         self.node.handle_input(now, input)
     }
 
-    /// Handles a request on the local API. It gets one answer: an [`Output::Answer`], or one from
+    /// Handles a request on the local API. It gets one answer: an [`Answer`](crate::Output::Answer), or one from
     /// [`Self::poll_response`]. A [`Call::Request`] always gets the former.
     pub fn handle_call(&mut self, now: Duration, id: CommandId, call: Call) {
         self.node.handle_call(now, id, call);
@@ -98,6 +100,11 @@ impl<D: Disk> NodeCore<D> {
     #[must_use]
     pub fn poll_response(&mut self) -> Option<(CommandId, Result<Response, Problem>)> {
         self.node.poll_response()
+    }
+
+    /// Handles an event of the [`Worker`](cs_folder::Worker) of a folder.
+    pub fn handle_folder(&mut self, now: Duration, space: SpaceId, event: cs_folder::Event) {
+        self.node.handle_folder(now, space, event);
     }
 
     /// Handles a host name that now resolves to other addresses.
@@ -123,8 +130,8 @@ impl<D: Disk> NodeCore<D> {
     /// returned: events, answers to read-only requests, refusals of commands, and the end of a
     /// session or of the node.
     #[must_use]
-    pub fn poll_output(&mut self) -> Option<Output> {
-        self.node.poll_output()
+    pub fn poll_effect(&mut self) -> Option<Effect> {
+        self.node.poll_effect()
     }
 
     /// Returns the next deadline. After `handle_timeout(now)` it is later than `now`, so a timer
@@ -151,53 +158,6 @@ impl<D: Disk> NodeCore<D> {
     /// report changes in the folder.
     pub fn set_folder_notice(&mut self, space: &SpaceId, notice: Option<String>, is_watched: bool) {
         self.node.set_folder_notice(space, notice, is_watched);
-    }
-
-    /// Notes who may read these paths of a folder, as the user of this device decided. Call it
-    /// before you pass in the edits of these paths. See
-    /// [`Agent::chosen_access`](cs_folder::Agent::chosen_access).
-    pub fn note_access(&mut self, space: &SpaceId, chosen: Vec<(RelPath, Access)>) {
-        self.node.note_access(space, chosen);
-    }
-
-    /// Returns the versions of all open conflicts of a space, for
-    /// [`Agent::protect`](cs_folder::Agent::protect). Pass them to a newly opened folder before it
-    /// applies any version.
-    pub fn open_sides(&self, space: &SpaceId) -> BTreeSet<OpId> {
-        self.node.open_sides(space)
-    }
-
-    /// Returns who may read the paths of a command, for
-    /// [`Agent::expect_access`](cs_folder::Agent::expect_access).
-    pub fn access_of(&self, space: &SpaceId, command: &FolderCommand) -> Vec<(RelPath, Access)> {
-        self.node.access_of(space, command)
-    }
-
-    /// Returns the paths that a command removes only from this device. Each comes with the Unix
-    /// time in milliseconds until which other devices have promised to keep its content. Pass them
-    /// to [`Agent::expect_freed`](cs_folder::Agent::expect_freed). Otherwise the folder moves the
-    /// content to its old versions, which frees no room.
-    pub fn freed_by(&self, space: &SpaceId, command: &FolderCommand) -> Vec<(RelPath, u64)> {
-        self.node.freed_by(space, command)
-    }
-
-    /// Returns the paths whose old versions the folder must remove when it executes a command. Pass
-    /// them to [`Agent::purge`](cs_folder::Agent::purge). Otherwise this device never confirms a purge.
-    pub fn purged_by(&self, space: &SpaceId, command: &FolderCommand) -> Vec<RelPath> {
-        self.node.spaces.get(space).map(|space| space.purging.purged_by(command)).unwrap_or_default()
-    }
-
-    /// Notes the paths whose old versions a folder has removed. See
-    /// [`Agent::take_purged`](cs_folder::Agent::take_purged).
-    pub fn note_purged(&mut self, now: Duration, space: &SpaceId, paths: &[RelPath]) {
-        self.node.note_purged(now, space, paths);
-    }
-
-    /// If the command reads a chunk for a peer, returns the file version of that chunk. A driver
-    /// that delays such commands can then alternate between versions, so that a small edit does not
-    /// wait for a large file.
-    pub fn version_read(&self, space: &SpaceId, command: &FolderCommand) -> Option<OpId> {
-        self.node.spaces.get(space)?.version_read(command)
     }
 
     /// Returns the directory of a space, for programs that embed a node.

@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use cs_dht::Contact;
-use cs_identity::{NodeId, OpId, SecretKey, SpaceId};
+use cs_identity::{NodeId, SecretKey, SpaceId};
 use cs_transport::wire::Lane;
 
 use crate::archive::Archive;
@@ -39,12 +39,12 @@ use crate::peers::Peer;
 use crate::peers::Peers;
 use crate::people::claims::Claims;
 use crate::ports::Moved;
-use crate::ports::{CommandId, Event, Input, Output};
+use crate::ports::{CommandId, Effect, Event, Input, Output};
 use crate::space::Space;
 use crate::space::settings;
 use crate::spaces::Spaces;
 use crate::{Config, PeerFault};
-use cs_folder::{Access, FolderCommand, FolderEvent, RelPath};
+use cs_folder::Event as FolderEvent;
 use cs_proto::api::{Call, Problem, ProblemCode};
 use cs_proto::wire::MAX_NAME;
 
@@ -174,41 +174,6 @@ impl Node {
         self.spaces.values_mut().for_each(|space| space.open_vault(&mut self.cx));
     }
 
-    pub(crate) fn note_access(&mut self, space: &SpaceId, chosen: Vec<(RelPath, Access)>) {
-        if let Some(space) = self.spaces.get_mut(space) {
-            space.note_access(chosen);
-        }
-    }
-
-    pub(crate) fn open_sides(&self, space: &SpaceId) -> BTreeSet<OpId> {
-        self.spaces.get(space).map_or_else(BTreeSet::new, Space::open_sides)
-    }
-
-    pub(crate) fn access_of(&self, space: &SpaceId, command: &FolderCommand) -> Vec<(RelPath, Access)> {
-        let (Some(space), FolderCommand::Apply { versions }) = (self.spaces.get(space), command) else {
-            return Vec::new();
-        };
-        let access = |path: &RelPath| Some((path.clone(), space.access_of(path)?));
-        versions.iter().filter_map(|(path, ..)| access(path)).collect()
-    }
-
-    pub(crate) fn freed_by(&self, space: &SpaceId, command: &FolderCommand) -> Vec<(RelPath, u64)> {
-        let (Some(space), FolderCommand::Apply { versions }) = (self.spaces.get(space), command) else {
-            return Vec::new();
-        };
-        let until = |path: &RelPath| Some((path.clone(), space.freeing.may_remove_until(path)?));
-        versions.iter().filter_map(|(path, ..)| until(path)).collect()
-    }
-
-    pub(crate) fn note_purged(&mut self, now: Duration, space: &SpaceId, paths: &[RelPath]) {
-        self.cx.now = self.cx.now.max(now);
-        if let Some(space) = self.spaces.get_mut(space) {
-            let (purging, view) = space.purging();
-            paths.iter().for_each(|path| purging.note_purged(&mut self.cx, &view, path));
-        }
-        self.after();
-    }
-
     pub(crate) fn handle_input(&mut self, now: Duration, input: Input<'_>) -> Result<(), PeerFault> {
         self.cx.now = self.cx.now.max(now);
         let done = self.dispatch(input);
@@ -219,6 +184,12 @@ impl Node {
     pub(crate) fn handle_call(&mut self, now: Duration, id: CommandId, call: Call) {
         self.cx.now = self.cx.now.max(now);
         self.take_call(id, call);
+        self.after();
+    }
+
+    pub(crate) fn handle_folder(&mut self, now: Duration, space: SpaceId, event: FolderEvent) {
+        self.cx.now = self.cx.now.max(now);
+        self.on_folder(space, event);
         self.after();
     }
 
@@ -274,7 +245,7 @@ impl Node {
                 self.discovery.network_changed(&mut self.cx, addrs);
                 self.mind_role();
             }
-            Input::Folder { space, event } => self.on_folder(space, event),
+            Input::Folder { space, event } => self.on_folder(space, event.into()),
             Input::Command { id, request } => self.take_call(id, request.into()),
             Input::WallClock { unix_ms } => {
                 self.set_wall_clock(unix_ms);
@@ -355,9 +326,9 @@ impl Node {
         }
     }
 
-    pub(crate) fn poll_output(&mut self) -> Option<Output> {
+    pub(crate) fn poll_effect(&mut self) -> Option<Effect> {
         if self.cx.outbox.is_empty() {
-            let due = self.spaces.values_mut().filter(|space| space.files.is_ask_due);
+            let due = self.spaces.values_mut().filter(|space| space.files.transfers.is_ask_due());
             due.for_each(|space| space.ask_for_chunks(&mut self.cx));
         }
         if self.cx.outbox.is_empty() {
@@ -365,13 +336,13 @@ impl Node {
         }
         if self.commit_retry_at.is_some() || self.cx.store.commit().is_err() {
             self.wait_for_disk();
-            return self.poll_without_disk();
+            return self.poll_without_disk().map(Effect::Output);
         }
         if std::mem::take(&mut self.is_disk_full) {
             self.cx.healed(Trouble::Disk, Of::Me);
         }
         let output = self.cx.outbox.pop_front();
-        if let Some(Output::Answer { id, .. }) = &output {
+        if let Some(Effect::Output(Output::Answer { id, .. })) = &output {
             self.questions.remove(id);
         }
         output

@@ -222,6 +222,21 @@ pub enum Output {
     Stop,
 }
 
+/// Something to be done outside: the successor of [`Output`], which cannot grow.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum Effect {
+    /// Any output except [`Output::Folder`].
+    Output(Output),
+    /// A command for the [`Worker`](cs_folder::Worker) of an open folder.
+    Folder {
+        /// The space it belongs to.
+        space: SpaceId,
+        /// What the folder must do.
+        command: cs_folder::Command,
+    },
+}
+
 /// The severity of an [`Event`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]

@@ -84,7 +84,7 @@ impl<F: Vfs> Folder<F> {
         unix_ms: u64,
     ) -> Result<Applied, FolderError> {
         self.overtaken.remove(path);
-        self.keeping.unix_ms = unix_ms;
+        self.room.unix_ms = unix_ms;
         let applied = self.apply_inner(path, content, versions, unix_ms)?;
         match &applied {
             Applied::Done => self.note_placed(path),
@@ -204,7 +204,9 @@ impl<F: Vfs> Folder<F> {
                 results.push((path, placed));
             }
         }
-        self.hold_limit(unix_ms)?;
+        if self.is_over_limit() {
+            self.hold_limit(unix_ms)?;
+        }
         self.complete_list()?;
         Ok(results)
     }
@@ -442,6 +444,7 @@ impl<F: Vfs> Folder<F> {
             // It stays in the list of kept files until it is in place. After a crash, recovery
             // moves it back to `kept/`.
             self.unsynced = true;
+            self.releases.remove(source, &kept);
             let becomes = Some((path.clone(), versions.to_vec()));
             self.index.put_kept(source, &Kept { content: content.clone(), becomes, ..kept })?;
             self.index.put_place(source, &Place::Path(tmp.clone()))?;
@@ -478,7 +481,7 @@ impl<F: Vfs> Folder<F> {
         let source = match staged.source {
             Some(source) => {
                 self.index.remove_kept(source)?;
-                self.keeping.bytes = self.keeping.bytes.saturating_sub(stat.size);
+                self.room.bytes = self.room.bytes.saturating_sub(stat.size);
                 self.index.put_place(source, &place)?;
                 Some(source)
             }
@@ -493,8 +496,9 @@ impl<F: Vfs> Folder<F> {
     fn record(&mut self, path: &RelPath, entry: Entry) -> Result<Placed, FolderError> {
         self.unsynced = true;
         self.expected.remove(path);
+        self.releases.expect_replaced(path, Vec::new());
         if entry.is_present() {
-            self.keeping.is_back(path);
+            self.room.is_back(path);
             self.placed += 1;
         }
         self.index.put_entry(path, &entry)?;

@@ -118,7 +118,7 @@ impl<F: Vfs> Folder<F> {
             return Ok(0);
         };
         let is_copy = |(_, kept): &(u64, Kept)| kept.content.same_bytes(&entry.content);
-        if self.keeping.bytes.saturating_add(*size) > room
+        if self.room.bytes.saturating_add(*size) > room
             || !self.is_text(&path, *size)
             || self.index.kept_with(&first.id)?.iter().any(is_copy)
         {
@@ -139,7 +139,7 @@ impl<F: Vfs> Folder<F> {
         let Entry { content, versions, .. } = entry;
         let kept = Kept { path, content, versions, kept_unix_ms: unix_ms, stat, becomes: None };
         self.index.put_kept(source, &kept)?;
-        self.keeping.bytes = self.keeping.bytes.saturating_add(stat.size);
+        self.room.bytes = self.room.bytes.saturating_add(stat.size);
         Ok(stat.size)
     }
 
@@ -173,9 +173,11 @@ impl<F: Vfs> Folder<F> {
     /// copy counts from now.
     pub(crate) fn retire_base(&mut self, content: &Content) -> Result<(), FolderError> {
         let Some(first) = content.refs().first().filter(|_| self.bases.is_on) else { return Ok(()) };
-        let kept_unix_ms = self.keeping.unix_ms;
+        let kept_unix_ms = self.room.unix_ms;
         for (source, kept) in self.index.kept_with(&first.id)? {
             if kept.content.same_bytes(content) && kept.kept_unix_ms < kept_unix_ms {
+                self.releases.remove(source, &kept);
+                self.releases.add(source);
                 self.index.put_kept(source, &Kept { kept_unix_ms, ..kept })?;
             }
         }

@@ -111,7 +111,7 @@ impl Content {
             other => other.encode(&mut bytes),
         }
         let hash = blake3::hash(&bytes);
-        hash.as_bytes()[..8].iter().map(|byte| format!("{byte:02x}")).collect()
+        data_encoding::HEXLOWER.encode(&hash.as_bytes()[..8])
     }
 
     /// Returns whether both are files with the same bytes, whatever their executable bit.

@@ -12,7 +12,8 @@ use crate::kept_list::Strays;
 use crate::kept_walk::KeptWalk;
 use crate::place::Staged;
 use crate::record::Entry;
-use crate::retention::Keeping;
+use crate::releases::Releases;
+use crate::retention::KeptRoom;
 use crate::{
     Access, ChunkKey, Content, IgnoreRules, Index, IndexError, LocalChange, Materialised, RESERVED, RelPath,
     Version, Vfs, VfsError, Why, marker, missing, recover,
@@ -128,7 +129,8 @@ pub struct Folder<F: Vfs> {
     pub(crate) apply_problems: BTreeMap<RelPath, Why>,
     /// Whether there were renames or changes of the index since the last sync and commit.
     pub(crate) unsynced: bool,
-    pub(crate) keeping: Keeping,
+    pub(crate) room: KeptRoom,
+    pub(crate) releases: Releases,
     pub(crate) bases: Bases,
     pub(crate) strays: Strays,
     /// Paths that were freed since the last flush, each with the number of its file in `kept/`.
@@ -161,11 +163,12 @@ impl<F: Vfs> Folder<F> {
         index.commit()?;
         let is_replaced = marker::is_replaced(&vfs, &mut index)?;
         let ran_until = marker::ran_until(&vfs, &mut index)?;
-        let (mut bytes, mut walk) = (0, KeptWalk::default());
-        while let Some((_, kept)) = walk.next(&mut index)? {
+        let (mut bytes, mut walk, mut releases) = (0, KeptWalk::default(), Releases::default());
+        while let Some((source, kept)) = walk.next(&mut index)? {
+            releases.add(source);
             bytes += kept.stat.size;
         }
-        let keeping = Keeping::of(bytes);
+        let room = KeptRoom::of(bytes);
         let mut rules = IgnoreRules::none();
         rules.refresh(&vfs, &[]);
         let former = index.meta(missing::RULES)?;
@@ -206,7 +209,8 @@ impl<F: Vfs> Folder<F> {
             scan_problems: BTreeMap::new(),
             apply_problems: BTreeMap::new(),
             unsynced: false,
-            keeping,
+            room,
+            releases,
             bases: Bases::default(),
             strays: Strays::default(),
             freed: Vec::new(),
@@ -345,7 +349,7 @@ impl<F: Vfs> Folder<F> {
     /// Closes all open files, so that the disk can be unmounted while the folder is idle.
     ///
     /// Call [`Folder::check_root`] before the next call, since another disk may be mounted by then.
-    pub(crate) fn release(&mut self) {
+    pub(crate) fn close_files(&mut self) {
         self.vfs.release();
     }
 

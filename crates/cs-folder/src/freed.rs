@@ -21,7 +21,7 @@ impl<F: Vfs> Folder<F> {
         versions: &[Version],
         unix_ms: u64,
     ) -> Result<Placed, FolderError> {
-        self.keeping.unix_ms = unix_ms;
+        self.room.unix_ms = unix_ms;
         let is_content = |entry: &Entry| entry.is_present() && entry.content != Content::Dir;
         let Some(entry) = self.index.entry(path)?.filter(is_content) else { return Ok(Placed::Edited) };
         let placed = match self.look(path, Some(&entry), false, unix_ms)? {

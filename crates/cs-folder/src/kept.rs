@@ -26,6 +26,13 @@ pub struct KeptVersion {
     pub kept_unix_ms: u64,
 }
 
+impl Kept {
+    fn into_version(self) -> KeptVersion {
+        let Self { path, content, versions, kept_unix_ms, .. } = self;
+        KeptVersion { path, content, versions, kept_unix_ms }
+    }
+}
+
 impl<F: Vfs> Folder<F> {
     /// Returns the old versions, in no particular order.
     pub fn kept(&mut self) -> Result<Vec<KeptVersion>, FolderError> {
@@ -33,21 +40,61 @@ impl<F: Vfs> Folder<F> {
         let mut walk = KeptWalk::default();
         while let Some((_, kept)) = walk.next(&mut self.index)? {
             if !self.is_base(&kept)? {
-                let Kept { path, content, versions, kept_unix_ms, .. } = kept;
-                old.push(KeptVersion { path, content, versions, kept_unix_ms });
+                old.push(kept.into_version());
             }
         }
         Ok(old)
+    }
+
+    /// Returns the old versions among the next `most` kept files that the core does not know.
+    pub(crate) fn report_kept(&mut self, most: usize) -> Result<Vec<KeptVersion>, FolderError> {
+        let mut old = Vec::new();
+        for _ in 0..most {
+            let Some(source) = self.releases.next_unreported() else { break };
+            if let Some(kept) = self.index.kept(source)?
+                && !self.is_base(&kept)?
+            {
+                old.push((source, kept.into_version()));
+            }
+        }
+        self.releases.reported(&old);
+        Ok(old.into_iter().map(|(_, version)| version).collect())
+    }
+
+    /// Takes back the release of the old versions with these bytes, or of all.
+    pub(crate) fn retain(&mut self, contents: Option<&[Content]>) {
+        let Some(contents) = contents else { return self.releases.retain_all() };
+        for first in contents.iter().filter_map(|content| content.refs().first()) {
+            let Ok(found) = self.index.kept_with(&first.id) else { return self.releases.retain_all() };
+            found.iter().for_each(|(source, _)| self.releases.add(*source));
+        }
+    }
+
+    /// Removes all old versions of a path and of everything below it, whatever their age. Versions
+    /// that a merge or a conflict may need are removed too. Call this when
+    /// [`Folder::adopt_kept`] has nothing left to do. Returns the number of removed files (NODE-34).
+    pub fn purge(&mut self, path: &RelPath) -> Result<usize, FolderError> {
+        let mut removed = 0;
+        let mut walk = KeptWalk::default();
+        while let Some((source, kept)) = walk.next(&mut self.index)? {
+            if path.holds(&kept.path) {
+                self.forget_kept(source, &kept)?;
+                removed += 1;
+            }
+        }
+        // Rewrites the list of old versions, since it still has the paths of the removed files.
+        self.write_list()?;
+        Ok(removed)
     }
 
     /// Removes old versions beyond the [`Retention`](super::Retention) and the [`KeptLimit`]. Also
     /// removes files that crashes left in `.cosync`, once they exceed the same age. Returns the
     /// number of removed files. Call this every few minutes. It checks each kept file.
     pub fn expire(&mut self, unix_ms: u64) -> Result<usize, FolderError> {
-        self.keeping.unix_ms = unix_ms;
+        self.room.unix_ms = unix_ms;
         self.rescue_late_writes()?;
         let age_max = u64::try_from(self.options.retention.age_max.as_millis()).unwrap_or(u64::MAX);
-        let mut removed = match self.keeping.limit {
+        let mut removed = match self.room.limit {
             KeptLimit::Retention => self.drop_oldest(unix_ms, age_max)?,
             _ => self.drop_old(unix_ms, age_max)? + self.review_limit(unix_ms)?,
         };
@@ -100,10 +147,9 @@ impl<F: Vfs> Folder<F> {
 
     fn drop_oldest(&mut self, unix_ms: u64, age_max: u64) -> Result<usize, FolderError> {
         let (mut all, mut bytes, mut removed) = (Vec::new(), 0, 0);
-        self.visit_removable(|_, source, kept| {
+        self.visit_removable(|source, kept, _| {
             all.push((kept.kept_unix_ms, source));
             bytes += kept.stat.size;
-            Ok(())
         })?;
         all.sort_unstable();
         for (_, source) in all {
@@ -129,8 +175,9 @@ impl<F: Vfs> Folder<F> {
 
     /// Removes an old version from the index, but leaves its file.
     pub(crate) fn forget_row(&mut self, source: u64, kept: &Kept) -> Result<(), FolderError> {
-        self.keeping.bytes = self.keeping.bytes.saturating_sub(kept.stat.size);
-        self.keeping.warned.remove(&source);
+        self.room.bytes = self.room.bytes.saturating_sub(kept.stat.size);
+        self.room.warned.remove(&source);
+        self.releases.remove(source, kept);
         let full = self.full_list(&kept.content)?.unwrap_or_default();
         let blobs: Vec<_> = full.blobs.iter().map(|(chunk, _)| *chunk).collect();
         self.index.remove_source(source, &full.list, &blobs)?;

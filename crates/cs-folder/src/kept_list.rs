@@ -13,13 +13,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use data_encoding::HEXLOWER;
+use data_encoding::{HEXLOWER, HEXUPPER_PERMISSIVE};
 
 use super::chunker::Chunker;
 use super::content::Version;
 use super::index::SourceId;
 use super::kept_walk::{KeptFiles, KeptWalk, number};
 use super::record::{Kept, Place};
+use super::recover::forget_base;
 use super::source::kept_path;
 use super::vfs::{Rename, Stat, Vfs, VfsError, VfsFile};
 use super::{Folder, FolderError, KEPT, RelPath, own, shows_document};
@@ -66,16 +67,16 @@ impl<F: Vfs> Folder<F> {
             // A part of a line would spoil the next one.
             file.write_at(end, lines).or_else(|error| file.set_len(end).and(Err(error)))
         });
-        self.keeping.is_list_behind |= appended.is_err();
+        self.room.is_list_behind |= appended.is_err();
         appended
     }
 
     /// Adds the old versions that the list lacks, if it may lack any.
     pub(crate) fn complete_list(&mut self) -> Result<(), FolderError> {
-        if !self.keeping.is_list_behind || self.vfs.free_bytes() == Some(0) {
+        if !self.room.is_list_behind || self.vfs.free_bytes() == Some(0) {
             return Ok(());
         }
-        self.keeping.is_list_behind = false;
+        self.room.is_list_behind = false;
         let (listed, mut lacking) = (read_list(&self.vfs), Vec::new());
         let mut walk = KeptWalk::default();
         while let Some((source, kept)) = walk.next(&mut self.index)? {
@@ -147,6 +148,31 @@ impl<F: Vfs> Folder<F> {
         Ok(strays.into_values().collect())
     }
 
+    /// Forgets the files of the index that the folder has replaced since. The proof is in `strays`,
+    /// the kept files that the index does not know. A stray has the inode of such a file, unless the
+    /// folder was copied in between. Then its line in the list still names the path.
+    pub(crate) fn forget_replaced(&mut self, strays: &[Stat]) -> Result<(), FolderError> {
+        if strays.is_empty() {
+            return Ok(());
+        }
+        let strays: BTreeMap<u64, &Stat> = strays.iter().map(|stat| (stat.inode, stat)).collect();
+        let is_kept = |stat: Stat| strays.get(&stat.inode).is_some_and(|stray| stray.same_file(&stat));
+        let mut replaced = BTreeMap::from_iter(self.index.all(|entry| entry.stat.is_some_and(is_kept))?);
+        for path in self.strays.paths() {
+            let entry = self.index.entry(path)?.filter(|entry| entry.source.is_some());
+            replaced.extend(entry.map(|entry| (path.clone(), entry)));
+        }
+        for (path, entry) in replaced {
+            // A file with several names can be in both places.
+            if self.vfs.stat(&path).ok().zip(entry.stat).is_none_or(|(now, then)| !now.may_be_copy(&then)) {
+                self.forget_source(&entry)?;
+                forget_base(&mut self.index, &path, entry.versions)?;
+                self.unsynced = true;
+            }
+        }
+        Ok(())
+    }
+
     /// Reads a part of a kept file that the index does not know, so that the version can be
     /// restored again. Returns false if there is none. Call this when nothing else is to be done. A
     /// call takes as long as reading 16 MiB.
@@ -192,7 +218,8 @@ impl<F: Vfs> Folder<F> {
         }
         self.index.put_source(source, &Place::Kept, &full.list, &full.blobs)?;
         self.index.put_kept(source, &kept)?;
-        self.keeping.bytes = self.keeping.bytes.saturating_add(stat.size);
+        self.releases.add(source);
+        self.room.bytes = self.room.bytes.saturating_add(stat.size);
         self.unsynced = true;
         Ok(())
     }
@@ -261,7 +288,7 @@ fn parse(line: &[u8]) -> Option<(SourceId, Line)> {
         escaped = rest;
         if *byte == b'%' {
             let (digits, rest) = escaped.split_first_chunk::<2>()?;
-            path.push(u8::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()?);
+            path.extend(HEXUPPER_PERMISSIVE.decode(digits).ok()?);
             escaped = rest;
         } else {
             path.push(*byte);

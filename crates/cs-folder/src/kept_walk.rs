@@ -65,6 +65,6 @@ impl KeptFiles {
 
 /// Returns the number of a kept file with this name.
 pub(crate) fn number(name: &[u8]) -> Option<SourceId> {
-    let name = std::str::from_utf8(name).ok().filter(|name| name.len() == 16)?;
-    u64::from_str_radix(name, 16).ok().filter(|number| *number < u64::MAX)
+    let bytes = data_encoding::HEXLOWER_PERMISSIVE.decode(name).ok()?;
+    Some(u64::from_be_bytes(bytes.try_into().ok()?)).filter(|number| *number < u64::MAX)
 }

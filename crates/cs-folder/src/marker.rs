@@ -37,7 +37,7 @@ pub(crate) fn read(vfs: &impl Vfs) -> Result<Option<Vec<u8>>, FolderError> {
 
 /// Creates the marker of a new folder.
 pub(crate) fn create(vfs: &impl Vfs, id: &[u8; 16]) -> Result<Vec<u8>, FolderError> {
-    let text: String = id.iter().map(|byte| format!("{byte:02x}")).collect();
+    let text = data_encoding::HEXLOWER.encode(id);
     write(vfs, format!("{text}\n").into_bytes())
 }
 

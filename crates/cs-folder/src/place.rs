@@ -227,7 +227,7 @@ impl<F: Vfs> Folder<F> {
         let Some(source) = entry.source else { return Ok(()) };
         if self.vfs.rename(&kept_path(source), path, Rename::NoReplace).is_ok() {
             self.index.remove_kept(source)?;
-            self.keeping.bytes = self.keeping.bytes.saturating_sub(entry.stat.map_or(0, |stat| stat.size));
+            self.room.bytes = self.room.bytes.saturating_sub(entry.stat.map_or(0, |stat| stat.size));
             self.index.put_place(source, &Place::Path(path.clone()))?;
             let stat = self.vfs.stat(path).ok();
             self.index.put_entry(path, &Entry { stat, ..entry.clone() })?;
@@ -291,10 +291,9 @@ impl<F: Vfs> Folder<F> {
             // The index was restored, and does not know that file yet. Its line must stay.
             return Ok(Err(Placed::Refused(why(VfsError::Exists))));
         }
-        // Only protected files need their line. Others go without it, so that deleting can still
-        // free a full disk.
+        // A replaced file may go without its line, so that deleting can still free a full disk.
         if let Err(error) = self.list_kept(source, &kept)
-            && self.keeping.protects(&kept)
+            && !self.releases.is_replaced(&kept)
         {
             return Ok(Err(Placed::Refused(why(error))));
         }
@@ -310,8 +309,9 @@ impl<F: Vfs> Folder<F> {
             return Ok(Err(Placed::Edited));
         }
         self.index.put_kept(source, &kept)?;
+        self.releases.add(source);
         self.index.put_place(source, &Place::Kept)?;
-        self.keeping.bytes = self.keeping.bytes.saturating_add(kept.stat.size);
+        self.room.bytes = self.room.bytes.saturating_add(kept.stat.size);
         self.drop_copies(source, &kept)?;
         Ok(Ok(()))
     }

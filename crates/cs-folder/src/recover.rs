@@ -15,7 +15,7 @@ use super::kept_walk::{KeptFiles, KeptWalk};
 use super::record::{Entry, Kept, Place};
 use super::source::kept_path;
 use super::vfs::{Kind, Rename, Stat, Vfs, VfsError};
-use super::{Folder, FolderError, RelPath, TMP, own, shows_document};
+use super::{FolderError, RelPath, TMP, own, shows_document};
 
 /// Corrects the index and `kept/`, and numbers new sources above those that exist. Reads two
 /// directories, and the whole index if a file was left behind.
@@ -102,38 +102,15 @@ fn adopt(
     forget_base(index, &path, entry.versions)
 }
 
-impl<F: Vfs> Folder<F> {
-    /// Forgets the files of the index that the folder has replaced since. The proof is in `strays`,
-    /// the kept files that the index does not know. A stray has the inode of such a file, unless the
-    /// folder was copied in between. Then its line in the list still names the path.
-    pub(crate) fn forget_replaced(&mut self, strays: &[Stat]) -> Result<(), FolderError> {
-        if strays.is_empty() {
-            return Ok(());
-        }
-        let strays: BTreeMap<u64, &Stat> = strays.iter().map(|stat| (stat.inode, stat)).collect();
-        let is_kept = |stat: Stat| strays.get(&stat.inode).is_some_and(|stray| stray.same_file(&stat));
-        let mut replaced = BTreeMap::from_iter(self.index.all(|entry| entry.stat.is_some_and(is_kept))?);
-        for path in self.strays.paths() {
-            let entry = self.index.entry(path)?.filter(|entry| entry.source.is_some());
-            replaced.extend(entry.map(|entry| (path.clone(), entry)));
-        }
-        for (path, entry) in replaced {
-            // A file with several names can be in both places.
-            if self.vfs.stat(&path).ok().zip(entry.stat).is_none_or(|(now, then)| !now.may_be_copy(&then)) {
-                self.forget_source(&entry)?;
-                forget_base(&mut self.index, &path, entry.versions)?;
-                self.unsynced = true;
-            }
-        }
-        Ok(())
-    }
-}
-
 /// Notes that the folder itself moved a file away, so that this is not an edit. The next scan reports
 /// what is there instead, without a base. The moved file may have lost a conflict, and a change that
 /// is based on it would decide that conflict. The core needs the base of a document's file, to find
 /// the text that it wrote next.
-fn forget_base(index: &mut Index, path: &RelPath, versions: Vec<Version>) -> Result<(), FolderError> {
+pub(crate) fn forget_base(
+    index: &mut Index,
+    path: &RelPath,
+    versions: Vec<Version>,
+) -> Result<(), FolderError> {
     match shows_document(&versions) {
         true => Ok(index.put_entry(path, &Entry::tombstone(versions))?),
         false => Ok(index.remove_entry(path)?),

@@ -59,7 +59,7 @@ enum Worth {
 
 /// The size of the old versions, and warnings about them.
 #[derive(Debug, Default)]
-pub(crate) struct Keeping {
+pub(crate) struct KeptRoom {
     pub(crate) limit: KeptLimit,
     pub(crate) bytes: u64,
     /// The limit is checked again when the old versions exceed this many bytes.
@@ -71,10 +71,6 @@ pub(crate) struct Keeping {
     previous: Option<Notice>,
     /// The wall clock in Unix milliseconds, as a caller last passed it.
     pub(crate) unix_ms: u64,
-    /// Versions that are never removed.
-    protected: BTreeSet<OpId>,
-    /// Whether `protected` may still lack versions. Then nothing is removed.
-    is_on_hold: bool,
     /// Whether the list of old versions may lack lines.
     pub(crate) is_list_behind: bool,
 }
@@ -112,18 +108,10 @@ impl Notice {
     }
 }
 
-impl Keeping {
+impl KeptRoom {
     /// Creates the state for this many bytes of old versions.
     pub(crate) fn of(bytes: u64) -> Self {
         Self { bytes, is_list_behind: bytes > 0, ..Self::default() }
-    }
-
-    /// Whether this version must stay, since no other device may have it.
-    pub(crate) fn protects(&self, kept: &Kept) -> bool {
-        kept.versions
-            .iter()
-            .chain(&kept.content.any_version())
-            .any(|version| self.protected.contains(version))
     }
 
     /// Ends the warning about a path that has a file again.
@@ -152,53 +140,59 @@ impl<F: Vfs> Folder<F> {
     /// least valuable first. Two problems warn before that: [`Why::LastCopy`] for the last copy of
     /// a deleted file, and [`Why::OldVersion`] for the previous content of a file that changed.
     pub fn set_kept_limit(&mut self, limit: KeptLimit) {
-        self.keeping.limit = limit;
-        self.keeping.look_above = 0;
+        self.room.limit = limit;
+        self.room.look_above = 0;
     }
 
     /// Keeps the content of these versions until the next call, whatever its age and size. This is
-    /// for the sides of conflicts, which no other device may have.
+    /// for the sides of conflicts, which no other device may have. A [`Worker`](crate::Worker)
+    /// ignores this call and [`Folder::hold_old_versions`]: it keeps all that is not released.
     pub fn protect(&mut self, versions: BTreeSet<OpId>) {
-        self.keeping.protected = versions;
+        self.releases.pins.versions = versions;
     }
 
     /// Stops or resumes the removal of old versions. After a start, the core must first see all of
     /// them, to find those that exist only on this device.
     pub fn hold_old_versions(&mut self, is_on_hold: bool) {
-        self.keeping.is_on_hold = is_on_hold;
-        self.keeping.look_above = 0;
+        self.releases.pins.is_on_hold = is_on_hold;
+        self.room.look_above = 0;
     }
 
     /// Returns the size of all old versions in bytes.
     pub fn kept_bytes(&self) -> u64 {
-        self.keeping.bytes
+        self.room.bytes
     }
 
     /// Returns the most bytes that old versions may take.
     pub(crate) fn kept_bytes_max(&self) -> u64 {
-        let free = match self.keeping.limit {
+        let free = match self.room.limit {
             KeptLimit::Bytes(bytes) => return bytes,
             KeptLimit::Retention => None,
             KeptLimit::Share => self.vfs.free_bytes(),
         };
         let Some(free) = free else { return self.options.retention.bytes_max };
-        let room = free.saturating_add(self.keeping.bytes);
+        let room = free.saturating_add(self.room.bytes);
         (room / 10).max((room / 2).min(1 << 30))
+    }
+
+    /// Returns whether the limit must be checked now. That waits for releases on their way.
+    pub(crate) fn is_over_limit(&self) -> bool {
+        self.room.bytes > self.room.look_above && !self.releases.are_coming()
     }
 
     /// Removes old versions if they exceed the limit.
     pub(crate) fn hold_limit(&mut self, unix_ms: u64) -> Result<usize, FolderError> {
-        let kept = self.keeping.bytes;
-        if self.keeping.limit == KeptLimit::Retention || kept <= self.keeping.look_above {
+        let kept = self.room.bytes;
+        if self.room.limit == KeptLimit::Retention || kept <= self.room.look_above {
             return Ok(0);
         }
         let most = self.kept_bytes_max();
         let removed = match kept.checked_sub(most) {
             // Removes a little more than needed, so that the next edit does not repeat this work.
-            Some(over @ 1..) => self.give_way(over.saturating_add(most / 16), unix_ms, NOTICE_MS)?,
+            Some(over @ 1..) => self.evict(over.saturating_add(most / 16), unix_ms, NOTICE_MS)?,
             _ => 0,
         };
-        self.keeping.look_above = most.max(self.keeping.bytes.saturating_add(most / 16));
+        self.room.look_above = most.max(self.room.bytes.saturating_add(most / 16));
         Ok(removed)
     }
 
@@ -212,23 +206,23 @@ impl<F: Vfs> Folder<F> {
         if needed == 0 || lack == 0 {
             return Ok(true);
         }
-        if self.keeping.limit == KeptLimit::Retention || lack > self.keeping.bytes {
+        if self.room.limit == KeptLimit::Retention || lack > self.room.bytes {
             return Ok(false);
         }
-        self.give_way(lack, self.keeping.unix_ms, SHORT_NOTICE_MS)?;
+        self.evict(lack, self.room.unix_ms, SHORT_NOTICE_MS)?;
         Ok(lacking(&self.vfs) == 0)
     }
 
     /// Removes old versions, the least valuable first, until it has freed this many bytes. Returns
     /// the number of removed files.
-    fn give_way(&mut self, bytes: u64, unix_ms: u64, notice_ms: u64) -> Result<usize, FolderError> {
+    fn evict(&mut self, bytes: u64, unix_ms: u64, notice_ms: u64) -> Result<usize, FolderError> {
         let (mut freed, mut promised, mut removed) = (0, 0, 0);
         for (worth, _, source) in self.by_worth()? {
             if freed + promised >= bytes {
                 break;
             }
             let Some(kept) = self.index.kept(source)? else { continue };
-            if !self.keeping.had_notice((worth, source, &kept.path), unix_ms, notice_ms) {
+            if !self.room.had_notice((worth, source, &kept.path), unix_ms, notice_ms) {
                 promised += kept.stat.size;
                 continue;
             }
@@ -239,19 +233,17 @@ impl<F: Vfs> Folder<F> {
         Ok(removed)
     }
 
-    /// Calls `visit` with each kept version that may be removed.
+    /// Calls `visit` with each kept version that may be removed, and whether it is a base.
     pub(crate) fn visit_removable(
         &mut self,
-        mut visit: impl FnMut(&mut Self, SourceId, Kept) -> Result<(), FolderError>,
+        mut visit: impl FnMut(SourceId, Kept, bool),
     ) -> Result<(), FolderError> {
-        if self.keeping.is_on_hold {
-            return Ok(());
-        }
         let leaving: BTreeSet<SourceId> = self.staged.values().filter_map(|staged| staged.source).collect();
         let mut walk = KeptWalk::default();
         while let Some((source, kept)) = walk.next(&mut self.index)? {
-            if !leaving.contains(&source) && !self.keeping.protects(&kept) {
-                visit(self, source, kept)?;
+            let is_base = self.is_base(&kept)?;
+            if !leaving.contains(&source) && self.releases.allow(source, &kept, is_base) {
+                visit(source, kept, is_base);
             }
         }
         Ok(())
@@ -261,12 +253,9 @@ impl<F: Vfs> Folder<F> {
     /// it was kept. The least valuable come first, and the oldest first among equals.
     fn by_worth(&mut self) -> Result<Vec<(Worth, u64, SourceId)>, FolderError> {
         let (mut ranked, mut old) = (Vec::new(), Vec::new());
-        self.visit_removable(|folder, source, kept| {
-            match folder.is_base(&kept)? {
-                true => ranked.push((Worth::Base, kept.kept_unix_ms, source)),
-                false => old.push((source, kept)),
-            }
-            Ok(())
+        self.visit_removable(|source, kept, is_base| match is_base {
+            true => ranked.push((Worth::Base, kept.kept_unix_ms, source)),
+            false => old.push((source, kept)),
         })?;
         old.sort_unstable_by_key(|(source, kept)| (kept.kept_unix_ms, *source));
         let newest: BTreeMap<RelPath, SourceId> =
@@ -321,9 +310,7 @@ impl<F: Vfs> Folder<F> {
             let Some(kept) = self.index.kept(source)? else { continue };
             // Only the last copy of a deleted file gets a warning. Otherwise every edited file
             // would get one.
-            if worth != Worth::Last
-                || self.keeping.had_notice((worth, source, &kept.path), unix_ms, NOTICE_MS)
-            {
+            if worth != Worth::Last || self.room.had_notice((worth, source, &kept.path), unix_ms, NOTICE_MS) {
                 self.forget_kept(source, &kept)?;
                 removed += 1;
             }
@@ -334,17 +321,17 @@ impl<F: Vfs> Folder<F> {
     /// Checks the limit, even if nothing has changed. Ends warnings about removals that have not
     /// been needed for a while.
     pub(crate) fn review_limit(&mut self, unix_ms: u64) -> Result<usize, FolderError> {
-        self.keeping.look_above = 0;
+        self.room.look_above = 0;
         let removed = self.hold_limit(unix_ms)?;
-        self.keeping.warned.retain(|_, warning| warning.notice.has_reason(unix_ms));
-        self.keeping.previous = self.keeping.previous.filter(|notice| notice.has_reason(unix_ms));
+        self.room.warned.retain(|_, warning| warning.notice.has_reason(unix_ms));
+        self.room.previous = self.room.previous.filter(|notice| notice.has_reason(unix_ms));
         Ok(removed)
     }
 
     /// Returns the paths with an old version that will be removed and has no other copy on this
     /// device.
     pub(crate) fn endangered(&self) -> impl Iterator<Item = (&RelPath, Why)> {
-        self.keeping.warned.values().map(|warning| match warning.worth {
+        self.room.warned.values().map(|warning| match warning.worth {
             Worth::Last => (&warning.path, Why::LastCopy),
             _ => (&warning.path, Why::OldVersion),
         })

@@ -186,7 +186,7 @@ impl<F: Vfs> Folder<F> {
         sink: Sink<'_>,
     ) -> Result<Step, FolderError> {
         scan.unix_ms = unix_ms;
-        self.keeping.unix_ms = unix_ms;
+        self.room.unix_ms = unix_ms;
         let paths_end = scan.summary.paths.saturating_add(budget.paths as u64);
         let bytes_end = scan.summary.bytes.saturating_add(budget.bytes);
         while scan.summary.paths < paths_end && scan.summary.bytes < bytes_end {

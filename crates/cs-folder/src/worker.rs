@@ -4,28 +4,28 @@
 //! It works in small steps, so that a long scan does not delay a chunk for a peer, or the shutdown
 //! of the node.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
 use cs_identity::{NodeId, OpId};
 
 use super::{
-    Access, Applied, Budget, Content, Folder, FolderCommand, FolderError, FolderEvent, IndexError,
-    KeptVersion, LocalChange, Materialised, Placed, RelPath, Scan, Scope, Step, Vfs, VfsError, Why, Written,
+    Access, Applied, Budget, Command, Content, Event, Folder, FolderError, LocalChange, Materialised, Placed,
+    RelPath, Scan, Scope, Step, Update, Vfs, VfsError, Why, Written,
 };
 
 /// Maximum number of complete files that wait for a flush. One sync of the disk serves all of them.
 const MAX_STAGED: usize = 256;
 
-/// Maximum number of paths with hard links that `Agent::scan_linked` checks between full scans.
+/// Maximum number of paths with hard links that `Worker::scan_linked` checks between full scans.
 const LINKED_MAX: usize = 10_000;
 
 /// Maximum number of paths in one `Holds` event when a folder opens.
 const PAGE: usize = 1024;
 
 /// A folder with its pending commands.
-pub struct Agent<F: Vfs> {
-    folder: Folder<F>,
-    commands: VecDeque<FolderCommand>,
+pub struct Worker<F: Vfs> {
+    pub(crate) folder: Folder<F>,
+    commands: VecDeque<Command>,
     scan: Option<Scan<F>>,
     /// The next scan.
     scope: Option<Scope>,
@@ -37,30 +37,34 @@ pub struct Agent<F: Vfs> {
     troubled: BTreeSet<RelPath>,
     /// The number of warnings about old versions when problems were last reported.
     warnings: usize,
-    /// Paths whose content is removed from this device only, each with the Unix time in
-    /// milliseconds until which that is allowed.
-    freeing: BTreeMap<RelPath, u64>,
-    /// Old versions that are not yet reported to the core. `None` before they are read.
-    untold: Option<Vec<KeptVersion>>,
-    /// Paths whose old versions must be removed. `purged` has those that are done.
-    purging: BTreeSet<RelPath>,
-    purged: Vec<RelPath>,
+    /// Whether there was a flush since old versions were last reported.
+    has_flushed: bool,
+    /// Whether there was a release since the limit for old versions was last checked.
+    has_releases: bool,
+    /// Paths whose old versions must be removed.
+    pub(crate) purging: BTreeSet<RelPath>,
     /// Whether all files of the folder are closed.
-    is_released: bool,
+    is_resting: bool,
     /// The error that stops the whole folder, if there is one.
     fault: Option<FolderError>,
 }
 
-impl<F: Vfs> std::fmt::Debug for Agent<F> {
+impl<F: Vfs> std::fmt::Debug for Worker<F> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Agent").field("commands", &self.commands.len()).finish_non_exhaustive()
+        f.debug_struct("Worker").field("commands", &self.commands.len()).finish_non_exhaustive()
     }
 }
 
-impl<F: Vfs> Agent<F> {
-    /// Takes an open folder, and reports what it holds.
-    pub fn new(folder: Folder<F>, tell: &mut dyn FnMut(FolderEvent)) -> Self {
-        let mut agent = Self {
+impl<F: Vfs> Worker<F> {
+    /// Takes an open folder, and reports what it holds. From now on, the folder removes only the
+    /// old versions that a [`Command::Release`] has named.
+    pub fn new(mut folder: Folder<F>, tell: &mut dyn FnMut(Event)) -> Self {
+        folder.releases.require();
+        Self::start(folder, tell)
+    }
+
+    pub(crate) fn start(folder: Folder<F>, tell: &mut dyn FnMut(Event)) -> Self {
+        let mut worker = Self {
             folder,
             commands: VecDeque::new(),
             scan: None,
@@ -69,20 +73,19 @@ impl<F: Vfs> Agent<F> {
             unanswered: 0,
             troubled: BTreeSet::new(),
             warnings: 0,
-            freeing: BTreeMap::new(),
-            untold: None,
+            has_flushed: false,
+            has_releases: false,
             purging: BTreeSet::new(),
-            purged: Vec::new(),
-            is_released: false,
+            is_resting: false,
             fault: None,
         };
-        if let Err(error) = agent.inventory(tell) {
-            agent.fail(error, tell);
+        if let Err(error) = worker.inventory(tell) {
+            worker.fail(error, tell);
         }
-        agent
+        worker
     }
 
-    fn inventory(&mut self, tell: &mut dyn FnMut(FolderEvent)) -> Result<(), FolderError> {
+    fn inventory(&mut self, tell: &mut dyn FnMut(Event)) -> Result<(), FolderError> {
         let mut after: Option<RelPath> = None;
         loop {
             let page = self.folder.materialised_after(after.as_ref(), PAGE)?;
@@ -93,58 +96,57 @@ impl<F: Vfs> Agent<F> {
             // have.
             let is_there = |m: &Materialised| m.content != Content::Deleted || m.pending;
             let holds = page.into_iter().filter(|(_, m)| is_there(m) && !m.versions.is_empty());
-            tell(FolderEvent::Holds { paths: holds.map(|(path, m)| (path, m.versions)).collect() });
+            tell(Event::Holds { paths: holds.map(|(path, m)| (path, m.versions)).collect() });
         }
-        tell(FolderEvent::Opened);
+        tell(Event::Opened);
         let unconfirmed = self.folder.unconfirmed()?;
         self.unanswered = unconfirmed.len();
-        Self::tell_changes(unconfirmed, tell);
+        self.tell_changes(unconfirmed, tell);
         Ok(())
     }
 
-    /// Reports the next page of old versions to the core, which may lack their operations. Returns
-    /// false if none was left.
-    fn tell_kept(&mut self, tell: &mut dyn FnMut(FolderEvent)) -> Result<bool, FolderError> {
-        let untold = match &mut self.untold {
-            Some(untold) => untold,
-            None => self.untold.insert(self.folder.kept()?),
-        };
-        let versions = untold.split_off(untold.len().saturating_sub(PAGE));
-        let is_some = !versions.is_empty();
-        if is_some {
-            tell(FolderEvent::Kept { versions });
+    /// Reports the next page of old versions to the core. Returns false if none was left.
+    fn tell_kept(&mut self, tell: &mut dyn FnMut(Event)) -> Result<bool, FolderError> {
+        let is_due = !self.folder.releases.has_reported_all();
+        let versions = self.folder.report_kept(PAGE)?;
+        if !versions.is_empty() {
+            tell(Event::Kept { versions });
         }
-        Ok(is_some)
-    }
-
-    /// Returns whether all old versions were reported to the core.
-    pub fn has_told_kept(&self) -> bool {
-        self.untold.as_ref().is_some_and(Vec::is_empty)
-    }
-
-    /// Ends [`Folder::hold_old_versions`].
-    pub fn end_hold(&mut self) {
-        self.folder.hold_old_versions(false);
+        Ok(is_due)
     }
 
     /// Reports edits. They must be durable by now, or a power cut could remove content that other
     /// devices already know of.
-    fn tell_changes(changes: Vec<LocalChange>, tell: &mut dyn FnMut(FolderEvent)) {
+    fn tell_changes(&mut self, changes: Vec<LocalChange>, tell: &mut dyn FnMut(Event)) {
         if !changes.is_empty() {
-            tell(FolderEvent::Changed { changes });
+            tell(Event::Changed { access: self.chosen_access(&changes), changes });
         }
     }
 
-    /// Adds a command. [`Agent::step`] executes it.
-    pub fn command(&mut self, command: FolderCommand) {
+    /// Returns the read permissions that users of this device chose for edited files.
+    pub(crate) fn chosen_access(&mut self, changes: &[LocalChange]) -> Vec<(RelPath, Access)> {
+        // An error of the index is ignored here. The next step reports it.
+        let chosen = |change: &LocalChange| {
+            Some((change.path.clone(), self.folder.chosen_access(change).ok().flatten()?))
+        };
+        changes.iter().filter_map(chosen).collect()
+    }
+
+    /// Adds a command. [`Worker::step`] executes it.
+    pub fn command(&mut self, command: Command) {
         match command {
-            FolderCommand::Scan { scope } => self.want_scan(scope),
-            FolderCommand::Apply { versions } => {
-                // One step for each path, so that peers and a shutdown do not wait for many files.
-                let each =
-                    versions.into_iter().map(|version| FolderCommand::Apply { versions: vec![version] });
-                self.commands.extend(each);
+            Command::Scan { scope } => self.want_scan(scope),
+            // One step for each path, so that peers and a shutdown do not wait for many files.
+            Command::Apply { updates } => {
+                self.commands
+                    .extend(updates.into_iter().map(|update| Command::Apply { updates: vec![update] }));
             }
+            // These two take effect at once, since any step may remove old versions.
+            Command::Release { versions } => {
+                self.folder.releases.release(&versions);
+                self.has_releases = true;
+            }
+            Command::Retain { contents } => self.folder.retain(contents.as_deref()),
             other => self.commands.push_back(other),
         }
     }
@@ -152,11 +154,6 @@ impl<F: Vfs> Agent<F> {
     /// Returns whether commands wait for their step.
     pub fn has_commands(&self) -> bool {
         !self.commands.is_empty()
-    }
-
-    /// The same as [`Folder::protect`].
-    pub fn protect(&mut self, versions: BTreeSet<OpId>) {
-        self.folder.protect(versions);
     }
 
     /// Returns whether the next step may begin a scan, which reads the ignore file again.
@@ -174,38 +171,6 @@ impl<F: Vfs> Agent<F> {
         self.folder.set_outer_rules(outer);
     }
 
-    /// Sets the read permissions of the files in the next `Apply`.
-    pub fn expect_access(&mut self, access: Vec<(RelPath, Access)>) {
-        access.iter().for_each(|(path, access)| self.folder.expect_access(path, *access));
-    }
-
-    /// Sets the paths whose content the next `Apply` removes from this device only. Each has the
-    /// Unix time in milliseconds until which other devices have promised to keep it.
-    pub fn expect_freed(&mut self, paths: Vec<(RelPath, u64)>) {
-        self.freeing.extend(paths);
-    }
-
-    /// Removes the old versions of these paths, after all pending work.
-    pub fn purge(&mut self, paths: Vec<RelPath>) {
-        self.purging.extend(paths);
-    }
-
-    /// Returns the paths whose old versions were removed since the last call.
-    pub fn take_purged(&mut self) -> Vec<RelPath> {
-        std::mem::take(&mut self.purged)
-    }
-
-    /// Returns the read permissions that users of this device chose for the files of a `Changed`
-    /// event. Call this before the core answers the event.
-    pub fn chosen_access(&mut self, event: &FolderEvent) -> Vec<(RelPath, Access)> {
-        let FolderEvent::Changed { changes } = event else { return Vec::new() };
-        // An error of the index is ignored here. The next step reports it.
-        let chosen = |change: &LocalChange| {
-            Some((change.path.clone(), self.folder.chosen_access(change).ok().flatten()?))
-        };
-        changes.iter().filter_map(chosen).collect()
-    }
-
     fn want_scan(&mut self, scope: Option<RelPath>) {
         self.scope = Some(match (scope, self.scope.take()) {
             (None, _) | (_, Some(Scope::All)) => Scope::All,
@@ -218,7 +183,7 @@ impl<F: Vfs> Agent<F> {
     }
 
     /// Does a part of the pending work. Returns `false` if there was none.
-    pub fn step(&mut self, unix_ms: u64, tell: &mut dyn FnMut(FolderEvent)) -> bool {
+    pub fn step(&mut self, unix_ms: u64, tell: &mut dyn FnMut(Event)) -> bool {
         let worked = self.work(unix_ms, tell);
         worked.unwrap_or_else(|error| {
             self.fail(error, tell);
@@ -226,10 +191,10 @@ impl<F: Vfs> Agent<F> {
         })
     }
 
-    fn fail(&mut self, error: FolderError, tell: &mut dyn FnMut(FolderEvent)) {
+    fn fail(&mut self, error: FolderError, tell: &mut dyn FnMut(Event)) {
         self.scan = None;
         self.fault = Some(error);
-        tell(failed(error));
+        tell(Event::Failed { why: error.advice() });
     }
 
     /// Returns the last error that stopped the whole folder.
@@ -238,16 +203,21 @@ impl<F: Vfs> Agent<F> {
         self.fault
     }
 
-    fn work(&mut self, unix_ms: u64, tell: &mut dyn FnMut(FolderEvent)) -> Result<bool, FolderError> {
+    fn work(&mut self, unix_ms: u64, tell: &mut dyn FnMut(Event)) -> Result<bool, FolderError> {
+        // A busy folder must also stay within its limit, so neither waits until it is idle.
+        if std::mem::take(&mut self.has_flushed) {
+            self.tell_kept(tell)?;
+        }
+        if std::mem::take(&mut self.has_releases) && self.folder.is_over_limit() {
+            self.wake()?;
+            self.folder.hold_limit(unix_ms)?;
+        }
         if self.staged >= MAX_STAGED {
             self.flush(unix_ms, tell)?;
             return Ok(true);
         }
         if let Some(command) = self.commands.pop_front() {
-            if std::mem::take(&mut self.is_released) {
-                // Another disk may be mounted by now.
-                self.folder.check_root()?;
-            }
+            self.wake()?;
             self.carry_out(command, unix_ms, tell)?;
             return Ok(true);
         }
@@ -255,14 +225,19 @@ impl<F: Vfs> Agent<F> {
             self.flush(unix_ms, tell)?;
             return Ok(true);
         }
-        if self.warnings != self.folder.keeping.warned.len() {
+        if self.warnings != self.folder.room.warned.len() {
             self.tell_problems(tell);
         }
 
         self.scan_on(unix_ms, tell)
     }
 
-    fn scan_on(&mut self, unix_ms: u64, tell: &mut dyn FnMut(FolderEvent)) -> Result<bool, FolderError> {
+    /// Checks the directory after a rest. Another disk may be mounted by now.
+    fn wake(&mut self) -> Result<(), FolderError> {
+        if std::mem::take(&mut self.is_resting) { self.folder.check_root() } else { Ok(()) }
+    }
+
+    fn scan_on(&mut self, unix_ms: u64, tell: &mut dyn FnMut(Event)) -> Result<bool, FolderError> {
         if self.unanswered > 0 {
             return Ok(false);
         }
@@ -277,16 +252,12 @@ impl<F: Vfs> Agent<F> {
             }
             (None, Some(scope)) => self.folder.begin_scan(scope)?,
             (None, None) => {
-                if self.folder.adopt_kept()? {
-                    self.untold = None;
-                    return Ok(true);
-                }
-                if self.tell_kept(tell)? {
+                if self.folder.adopt_kept()? || self.tell_kept(tell)? {
                     return Ok(true);
                 }
                 if let Some(path) = self.purging.pop_first() {
                     self.folder.purge(&path)?;
-                    self.purged.push(path);
+                    tell(Event::Purged { path });
                     return Ok(true);
                 }
                 return self.folder.copy_bases(unix_ms);
@@ -298,47 +269,51 @@ impl<F: Vfs> Agent<F> {
             .scan_step(&mut scan, unix_ms, Budget::default(), &mut |change| changes.push(change))?;
         if !changes.is_empty() {
             self.flush(unix_ms, tell)?;
-            Self::tell_changes(changes, tell);
+            self.tell_changes(changes, tell);
         }
         for path in self.folder.take_lost() {
             // Reports that the path holds no version, so the core applies its version again.
-            tell(FolderEvent::Applied { path, versions: Vec::new() });
+            tell(Event::Applied { path, versions: Vec::new() });
         }
         match step {
             Step::More(_) => self.scan = Some(scan),
             Step::Done(_) => {
                 self.tell_problems(tell);
-                tell(FolderEvent::Scanned);
+                tell(Event::Scanned);
             }
         }
         Ok(true)
     }
 
-    fn tell_problems(&mut self, tell: &mut dyn FnMut(FolderEvent)) {
+    fn tell_problems(&mut self, tell: &mut dyn FnMut(Event)) {
         let now: Vec<(RelPath, Why)> =
             self.folder.problems().map(|(path, why)| (path.clone(), why)).collect();
         let paths: BTreeSet<RelPath> = now.iter().map(|(path, _)| path.clone()).collect();
         for path in self.troubled.difference(&paths) {
-            tell(FolderEvent::TroubleOver { path: path.clone() });
+            tell(Event::TroubleOver { path: path.clone() });
         }
         for (path, why) in now {
             if !self.troubled.contains(&path) {
-                tell(FolderEvent::Trouble { path, why: advice(why) });
+                tell(Event::trouble(path, why));
             }
         }
         self.troubled = paths;
-        self.warnings = self.folder.keeping.warned.len();
+        self.warnings = self.folder.room.warned.len();
     }
 
     fn carry_out(
         &mut self,
-        command: FolderCommand,
+        command: Command,
         unix_ms: u64,
-        tell: &mut dyn FnMut(FolderEvent),
+        tell: &mut dyn FnMut(Event),
     ) -> Result<(), FolderError> {
         match command {
-            FolderCommand::Scan { scope } => self.want_scan(scope),
-            FolderCommand::Confirm { changes } => {
+            Command::Scan { .. } | Command::Release { .. } | Command::Retain { .. } => self.command(command),
+            Command::Purge { path } => {
+                self.want_scan(Some(path.clone()));
+                self.purging.insert(path);
+            }
+            Command::Confirm { changes } => {
                 self.unanswered = self.unanswered.saturating_sub(changes.len());
                 for (path, content, versions) in changes {
                     if !self.folder.confirm(&path, &content, &versions)? {
@@ -349,28 +324,26 @@ impl<F: Vfs> Agent<F> {
                     self.tell_problems(tell);
                 }
             }
-            FolderCommand::Withdraw { path } => {
+            Command::Withdraw { path } => {
                 self.unanswered = self.unanswered.saturating_sub(1);
                 self.folder.withdraw(&path);
             }
-            FolderCommand::Apply { versions } => {
-                for (path, content, versions) in versions {
-                    match self.freeing.remove(&path) {
-                        Some(until_ms) => self.free(path, &versions, until_ms, unix_ms, tell)?,
-                        None => self.apply(path, &content, versions, unix_ms, tell)?,
-                    }
-                }
+            Command::Apply { updates } => {
+                updates.into_iter().try_for_each(|update| self.apply(update, unix_ms, tell))?;
             }
-            FolderCommand::WriteChunks { chunks } => {
+            Command::Free { path, versions, until_ms } => {
+                self.free(path, &versions, until_ms, unix_ms, tell)?
+            }
+            Command::WriteChunks { chunks } => {
                 let bytes = chunks.iter().map(|(.., bytes)| bytes.len() as u64).sum();
                 for (from, id, bytes) in chunks {
                     self.write(from, &id, &bytes, tell)?;
                 }
-                tell(FolderEvent::Wrote { bytes });
+                tell(Event::Wrote { bytes });
             }
-            FolderCommand::ReadChunk { peer, id } => {
+            Command::ReadChunk { peer, id, .. } => {
                 let data = self.folder.read_chunk(&id)?;
-                tell(FolderEvent::ChunkRead { peer, id, data });
+                tell(Event::ChunkRead { peer, id, data });
             }
         }
         Ok(())
@@ -378,18 +351,21 @@ impl<F: Vfs> Agent<F> {
 
     fn apply(
         &mut self,
-        path: RelPath,
-        content: &Content,
-        versions: Vec<OpId>,
+        update: Update,
         unix_ms: u64,
-        tell: &mut dyn FnMut(FolderEvent),
+        tell: &mut dyn FnMut(Event),
     ) -> Result<(), FolderError> {
-        match self.folder.apply(&path, content, &versions, unix_ms)? {
-            Applied::Done => tell(FolderEvent::Applied { path, versions }),
+        let Update { path, content, versions, access, replaces } = update;
+        if let Some(access) = access {
+            self.folder.expect_access(&path, access);
+        }
+        self.folder.releases.expect_replaced(&path, replaces);
+        match self.folder.apply(&path, &content, &versions, unix_ms)? {
+            Applied::Done => tell(Event::Applied { path, versions }),
             Applied::Staged => self.staged += 1,
-            Applied::Needs(chunks) => tell(FolderEvent::Needs { path, chunks }),
+            Applied::Needs(chunks) => tell(Event::Needs { path, chunks }),
             Applied::Edited => self.edited(path, tell),
-            Applied::Refused(why) => tell(FolderEvent::Trouble { path, why: advice(why) }),
+            Applied::Refused(why) => tell(Event::trouble(path, why)),
         }
         Ok(())
     }
@@ -401,21 +377,22 @@ impl<F: Vfs> Agent<F> {
         versions: &[OpId],
         until_ms: u64,
         unix_ms: u64,
-        tell: &mut dyn FnMut(FolderEvent),
+        tell: &mut dyn FnMut(Event),
     ) -> Result<(), FolderError> {
+        self.folder.releases.expect_replaced(&path, versions.to_vec());
         let is_late = unix_ms >= until_ms;
         match if is_late { Placed::Edited } else { self.folder.free(&path, versions, unix_ms)? } {
             Placed::Done => {}
             Placed::Edited => self.edited(path, tell),
-            Placed::Refused(why) => tell(FolderEvent::Trouble { path, why: advice(why) }),
+            Placed::Refused(why) => tell(Event::trouble(path, why)),
         }
         Ok(())
     }
 
     /// Handles a path that a user edited first. A scan reports the edit, and the core decides
     /// again.
-    fn edited(&mut self, path: RelPath, tell: &mut dyn FnMut(FolderEvent)) {
-        tell(FolderEvent::Edited { path: path.clone() });
+    fn edited(&mut self, path: RelPath, tell: &mut dyn FnMut(Event)) {
+        tell(Event::Edited { path: path.clone() });
         self.want_scan(Some(path));
     }
 
@@ -424,11 +401,11 @@ impl<F: Vfs> Agent<F> {
         from: NodeId,
         id: &[u8; 32],
         bytes: &[u8],
-        tell: &mut dyn FnMut(FolderEvent),
+        tell: &mut dyn FnMut(Event),
     ) -> Result<(), FolderError> {
         let written = match self.folder.write_chunk(id, bytes) {
             Err(FolderError::WrongChunk) => {
-                tell(FolderEvent::WrongChunk { from, id: *id });
+                tell(Event::WrongChunk { from, id: *id });
                 return Ok(());
             }
             Err(FolderError::Disk(VfsError::Full)) => {
@@ -438,45 +415,45 @@ impl<F: Vfs> Agent<F> {
         };
         self.staged += written.staged.len();
         for (path, chunks) in written.needs {
-            tell(FolderEvent::Needs { path, chunks });
+            tell(Event::Needs { path, chunks });
         }
         for (path, why) in written.refused {
-            tell(FolderEvent::Trouble { path, why: advice(why) });
+            tell(Event::trouble(path, why));
         }
         Ok(())
     }
 
-    fn flush(&mut self, unix_ms: u64, tell: &mut dyn FnMut(FolderEvent)) -> Result<(), FolderError> {
-        self.staged = 0;
+    fn flush(&mut self, unix_ms: u64, tell: &mut dyn FnMut(Event)) -> Result<(), FolderError> {
+        (self.staged, self.has_flushed) = (0, true);
         for (path, placed) in self.folder.flush(unix_ms)? {
             match placed {
                 Placed::Done => {
                     let versions = self.folder.materialised(&path)?.map(|m| m.versions).unwrap_or_default();
-                    tell(FolderEvent::Applied { path, versions });
+                    tell(Event::Applied { path, versions });
                 }
                 Placed::Edited => self.edited(path, tell),
-                Placed::Refused(why) => tell(FolderEvent::Trouble { path, why: advice(why) }),
+                Placed::Refused(why) => tell(Event::trouble(path, why)),
             }
         }
         for (path, placed) in self.folder.finish_freeing()? {
             match placed {
-                Placed::Done => tell(FolderEvent::Applied { path, versions: Vec::new() }),
+                Placed::Done => tell(Event::Applied { path, versions: Vec::new() }),
                 _ => self.edited(path, tell),
             }
         }
         for path in self.folder.take_free_names() {
-            tell(FolderEvent::TroubleOver { path });
+            tell(Event::TroubleOver { path });
         }
         Ok(())
     }
 
     /// Closes all files while the folder is idle, so that the disk can be ejected.
     pub fn rest(&mut self) {
-        self.folder.release();
-        self.is_released = true;
+        self.folder.close_files();
+        self.is_resting = true;
     }
 
-    /// Closes the folder. Dropping the agent without this call loses no data.
+    /// Closes the folder. Dropping the worker without this call loses no data.
     pub fn close(self) {
         let _ = self.folder.index.close();
     }
@@ -511,98 +488,5 @@ impl<F: Vfs> Agent<F> {
     /// Returns the folder for inspection.
     pub fn folder(&self) -> &Folder<F> {
         &self.folder
-    }
-}
-
-/// Returns the event for a folder that cannot be used, with advice for the user.
-pub fn failed(error: FolderError) -> FolderEvent {
-    let advice = match error {
-        FolderError::RootMissing => {
-            "Put it back, and syncing continues. If you moved it, run `cosync move DIR` with its new place."
-        }
-        FolderError::MarkerMissing => {
-            "Put the right folder back. If this is the right one, run `cosync share DIR` to continue with it."
-        }
-        FolderError::OtherFolder => {
-            "Put the right folder back. If this is the right one, its file `.cosync/folder` is damaged: remove that."
-        }
-        FolderError::Replaced => "It is read again in a moment, and syncing continues.",
-        FolderError::Disk(_) => "Make room, or check the disk. Syncing then continues.",
-        FolderError::Index(IndexError::Corrupt) => {
-            "It is rebuilt from your files, and syncing continues. No file is lost."
-        }
-        FolderError::Index(IndexError::Full) => {
-            "Make room on the disk of the state directory. Syncing then continues."
-        }
-        _ => "Restart cosync. If the problem stays, check the disk.",
-    };
-    FolderEvent::Failed { why: format!("{error}. {advice}") }
-}
-
-/// The beginning of the text for a file without room on the disk.
-pub const DISK_FULL: &str = "the disk is full";
-
-/// Returns whether a path with this trouble may hold content that was never read.
-pub fn may_hide_content(trouble: &str) -> bool {
-    let harmless = [Why::Special, Why::Ignored, Why::LinkedAway, Why::LastCopy, Why::OldVersion];
-    !harmless.into_iter().any(|why| advice(why) == trouble)
-}
-
-/// Returns whether the folder cannot read the files at and below a path with this trouble.
-pub fn is_out_of_reach(trouble: &str) -> bool {
-    let hiding = [Why::LinkedAway, Why::OtherFileSystem, Why::Disk(VfsError::Denied)];
-    hiding.into_iter().any(|why| advice(why) == trouble)
-}
-
-/// Returns whether a trouble is only a warning about an old version. The path is still synced.
-pub fn is_warning(trouble: &str) -> bool {
-    [Why::LastCopy, Why::OldVersion].into_iter().any(|why| advice(why) == trouble)
-}
-
-/// Returns why a path cannot be synced, with advice for the user.
-fn advice(why: Why) -> String {
-    let text = match why {
-        Why::Changing => "it changes while it is read; cosync tries again after a pause",
-        Why::Special => "it is a device, socket or pipe, which cannot be synced",
-        Why::OtherFileSystem => "another disk is mounted there; share it separately",
-        Why::Ignored => "the ignore file names it, so it is not written to this folder",
-        Why::Reserved => "the name `.cosync` is reserved for cosync",
-        Why::NotEmpty => "another device deleted this directory, but it still has files that are only here",
-        Why::ParentNotDirectory => "a file is where its directory should be; rename one of the two",
-        Why::NameCollision => "this disk cannot hold two names that differ only in case; rename one",
-        Why::TooLarge => "the file is larger than 256 GiB, or its path is too long",
-        Why::BadChunkList => "the device that wrote it described it wrongly; save the file again there",
-        Why::LinkedAway => {
-            "a link out of the folder replaced this directory, so its files stay on the other devices; \
-             remove the link to delete them everywhere, or put the directory back"
-        }
-        Why::LastCopy => {
-            "it was deleted, and its last copy here will soon be removed to make room; `cosync restore` brings it back"
-        }
-        Why::OldVersion => {
-            "its version before the last change will soon be removed to make room; free some space to keep it, \
-             or save it elsewhere with `cosync cat`"
-        }
-        Why::Disk(VfsError::Full) => "the disk is full; make room, and the file is fetched by itself",
-        Why::Disk(VfsError::Denied) => "permission denied; let cosync read and write it",
-        Why::Disk(VfsError::ReadOnly) => "the disk is read-only",
-        Why::Disk(VfsError::NotFound) => "this disk cannot hold a file of this name; rename the file",
-        Why::Disk(VfsError::NameRefused) => {
-            "the disk of this device does not allow its name; rename it on another device, without characters \
-             such as : ? * \" < > |"
-        }
-        Why::Disk(VfsError::NameTooLong) => "its name is too long for this disk; shorten it",
-        Why::Disk(error) => return format!("the disk reports an error: {error}"),
-    };
-    text.to_owned()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_advice_for_a_full_disk_begins_with_its_fixed_prefix() {
-        assert!(advice(Why::Disk(VfsError::Full)).starts_with(DISK_FULL));
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::sim::eviction::Stamps;
 use crate::sim::world::World;
-use cs_engine::FolderCommand;
+use cs_folder::Command;
 use cs_identity::SpaceId;
 use cs_proto::api::{self, Reply, Request, SpaceState};
 use std::collections::{BTreeMap, BTreeSet};
@@ -142,8 +142,8 @@ struct Put {
 
 impl Ledger {
     /// Notes the edits that a core confirms to a folder.
-    pub(crate) fn note_command(&mut self, node: usize, space: SpaceId, command: &FolderCommand) {
-        if let FolderCommand::Confirm { changes } = command {
+    pub(crate) fn note_command(&mut self, node: usize, space: SpaceId, command: &Command) {
+        if let Command::Confirm { changes } = command {
             let edits = changes.iter().filter(|(_, _, versions)| !versions.is_empty());
             let said = edits.map(|(path, content, _)| {
                 (String::from_utf8_lossy(path.as_bytes()).into_owned(), content.fingerprint())

@@ -59,7 +59,7 @@ impl World {
         let Some(stamps) = &mut self.ledger.stamps else { return false };
         let process = self.machines[node].process.as_mut();
         let Some(open) = process.and_then(|process| process.folders.get_mut(&space)) else { return false };
-        let vfs = open.agent.folder().vfs().clone();
+        let vfs = open.runner.vfs().clone();
         let before = in_kept(&vfs);
         if before.is_empty() {
             return false;
@@ -67,7 +67,7 @@ impl World {
         // The first call warns, and the second removes.
         for _ in 0..2 {
             stamps.ahead_ms += AFTER_NOTICE_MS;
-            open.agent.expire(unix_ms + stamps.ahead_ms);
+            open.runner.expire(unix_ms + stamps.ahead_ms);
         }
         let after = in_kept(&vfs);
         let is_there = |stamp: &Stamp| in_folder(&vfs).iter().any(|(_, there)| there == stamp);

@@ -1,13 +1,12 @@
-//! Shared folders of a machine. The directories survive a restart of the process. The agents that
+//! Shared folders of a machine. The directories survive a restart of the process. The workers that
 //! sync them do not.
 
+use crate::sim::compat::Runner;
 use crate::sim::happening::Happening;
 use crate::sim::world::{World, cut};
-use cs_engine::{FolderCommand, FolderEvent, Input};
-use cs_folder::Agent;
 use cs_folder::{
-    ChunkKey, Folder, FolderError, IGNORE_FILE, Index, KeptLimit, MemIndexFile, MemVfs, Options, RelPath,
-    Retention,
+    ChunkKey, Command, Event, Folder, FolderError, IGNORE_FILE, Index, KeptLimit, MemIndexFile, MemVfs,
+    Options, RelPath, Retention,
 };
 use cs_identity::SpaceId;
 use std::collections::BTreeMap;
@@ -60,10 +59,9 @@ impl Place {
 /// An open folder.
 #[derive(Debug)]
 pub(crate) struct Open {
-    pub(crate) agent: Agent<MemVfs>,
+    pub(crate) runner: Runner,
     pub(crate) dir: PathBuf,
     step_due: bool,
-    has_told_kept: bool,
     /// When the folder's last event (*news*) reaches the core. Later events must not overtake it.
     news_at: Duration,
 }
@@ -92,7 +90,7 @@ impl World {
             None if create => machine.places.entry(dir.to_owned()).or_default(),
             None => {
                 let why = "there is no such directory".to_owned();
-                return self.tell_core(node, space, vec![FolderEvent::Failed { why }]);
+                return self.tell_core(node, space, vec![Event::Failed { why }]);
             }
         };
         if place.space.replace(space).is_some_and(|before| before != space) {
@@ -111,17 +109,16 @@ impl World {
                 if self.ledger.stamps.is_some() {
                     folder.set_kept_limit(KeptLimit::Bytes(0));
                 }
-                folder.hold_old_versions(true);
-                let agent = Agent::new(folder, &mut |event| news.push(event));
+                let runner = Runner::new(folder, self.has_first_driver, &mut news);
                 let (dir, news_at) = (dir.to_owned(), now + machine.opening);
-                let open = Open { agent, dir, step_due: false, has_told_kept: false, news_at };
+                let open = Open { runner, dir, step_due: false, news_at };
                 let life = machine.life;
                 if let Some(process) = &mut machine.process {
                     process.folders.insert(space, open);
                 }
                 self.plan(now + RESCAN, node, Happening::Rescan { life, space });
             }
-            Err(error) => news.push(FolderEvent::Failed { why: error.to_string() }),
+            Err(error) => news.push(Event::Failed { why: error.to_string() }),
         }
         self.tell_core(node, space, news);
     }
@@ -131,44 +128,18 @@ impl World {
     pub fn fail_folders(&mut self, node: usize) {
         let Some(process) = &self.machines[node].process else { return };
         for space in process.folders.keys().copied().collect::<Vec<_>>() {
-            self.tell_core(node, space, vec![FolderEvent::Failed { why: "the disk failed".to_owned() }]);
+            self.tell_core(node, space, vec![Event::Failed { why: "the disk failed".to_owned() }]);
             if let Some(process) = &mut self.machines[node].process {
                 process.folders.remove(&space);
             }
         }
     }
 
-    /// Returns how many versions the folders of a machine must not remove from their old versions.
-    #[must_use]
-    pub fn protected(&self, node: usize) -> usize {
-        let Some(process) = &self.machines[node].process else { return 0 };
-        process.folders.keys().map(|space| process.core.open_sides(space).len()).sum()
-    }
-
     /// Passes a command of the core to a folder.
-    pub(crate) fn command_folder(&mut self, node: usize, space: SpaceId, command: FolderCommand) {
-        let Some(process) = &mut self.machines[node].process else { return };
-        let access = process.core.access_of(&space, &command);
-        let freed = process.core.freed_by(&space, &command);
-        let purged = process.core.purged_by(&space, &command);
-        let Some(open) = process.folders.get_mut(&space) else { return };
-        if matches!(command, FolderCommand::Apply { .. }) {
-            open.agent.protect(process.core.open_sides(&space));
-        }
-        open.agent.expect_freed(freed);
-        open.agent.purge(purged);
-        open.agent.expect_access(access);
-        open.agent.command(command);
-        self.evict(node, space, self.machines[node].unix_ms(self.now()));
-        self.want_step(node, space);
-    }
-
-    /// Lets a folder remove old versions, except those that the core protects.
-    pub(crate) fn end_hold(&mut self, node: usize, space: SpaceId) {
+    pub(crate) fn command_folder(&mut self, node: usize, space: SpaceId, command: Command) {
         let Some(process) = &mut self.machines[node].process else { return };
         let Some(open) = process.folders.get_mut(&space) else { return };
-        open.agent.protect(process.core.open_sides(&space));
-        open.agent.end_hold();
+        open.runner.command(&process.core, &space, command);
         self.evict(node, space, self.machines[node].unix_ms(self.now()));
         self.want_step(node, space);
     }
@@ -192,45 +163,26 @@ impl World {
         let unix_ms = self.machines[node].unix_ms(self.now());
         let Some(dir) = self.folder(node, &space).map(|open| open.dir.clone()) else { return };
         let outer = outer_rules(&self.machines[node].places, &dir);
-        let Some(open) = self.folder(node, &space) else { return };
+        let Some(process) = &mut self.machines[node].process else { return };
+        let Some(open) = process.folders.get_mut(&space) else { return };
         open.step_due = false;
-        open.agent.folder().vfs().set_clock(unix_ms);
-        open.agent.set_outer_rules(outer);
+        open.runner.vfs().set_clock(unix_ms);
         let mut news = Vec::new();
-        let more = open.agent.step(unix_ms, &mut |event| news.push(event));
-        let purged = open.agent.take_purged();
-        let chosen = news.iter().flat_map(|event| open.agent.chosen_access(event)).collect();
-        if let Some(process) = &mut self.machines[node].process {
-            process.core.note_access(&space, chosen);
-        }
-        if !purged.is_empty() {
-            self.note_purged(node, space, &purged);
-        }
+        let more = open.runner.step(unix_ms, outer, &mut news);
         let placed = news.iter().filter_map(|event| match event {
-            FolderEvent::Applied { path, .. } => Some(dir.join(OsStr::from_bytes(path.as_bytes()))),
+            Event::Applied { path, .. } => Some(dir.join(OsStr::from_bytes(path.as_bytes()))),
             _ => None,
         });
         self.watch(node, &placed.collect::<Vec<_>>(), Some(space));
         self.tell_core(node, space, news);
-        self.tell_end_of_kept(node, space);
         let has_evicted = self.evict(node, space, unix_ms);
         if more || has_evicted {
             self.want_step(node, space);
         }
     }
 
-    /// Tells the core, behind all other news, once the folder has listed its old versions.
-    fn tell_end_of_kept(&mut self, node: usize, space: SpaceId) {
-        let (now, life) = (self.now(), self.machines[node].life);
-        let Some(open) = self.folder(node, &space) else { return };
-        if open.agent.has_told_kept() && !std::mem::replace(&mut open.has_told_kept, true) {
-            let at = open.news_at.max(now);
-            self.plan(at, node, Happening::KeptTold { life, space });
-        }
-    }
-
     /// Sends news to the core, in order.
-    fn tell_core(&mut self, node: usize, space: SpaceId, news: Vec<FolderEvent>) {
+    fn tell_core(&mut self, node: usize, space: SpaceId, news: Vec<Event>) {
         let (now, life) = (self.now(), self.machines[node].life);
         for event in news {
             let later = self.chance.span(Duration::from_millis(1));
@@ -244,9 +196,9 @@ impl World {
     }
 
     /// Passes news to the core when they arrive.
-    pub(crate) fn news(&mut self, node: usize, space: SpaceId, event: FolderEvent) {
+    pub(crate) fn news(&mut self, node: usize, space: SpaceId, event: Event) {
         self.tell(|| format!("n{node} from its folder: {}", cut(format!("{event:?}"), 300)));
-        self.input(node, Input::Folder { space, event });
+        self.folder_input(node, space, event);
     }
 
     /// Changes files of a directory, as a user. The watcher of a shared folder sees the paths.
@@ -288,7 +240,7 @@ impl World {
             let (at, life) = (self.now() + RESCAN, self.machines[node].life);
             self.plan(at, node, Happening::Rescan { life, space });
         }
-        self.command_folder(node, space, FolderCommand::Scan { scope });
+        self.command_folder(node, space, Command::Scan { scope });
     }
 
     /// Returns the directory of a machine, as its user sees it.

@@ -1,6 +1,6 @@
 //! The events of a simulation, in the order of virtual time.
 
-use cs_engine::FolderEvent;
+use cs_folder::Event;
 use cs_folder::RelPath;
 use cs_identity::{NodeId, SpaceId};
 use cs_transport::wire::Lane;
@@ -42,9 +42,7 @@ pub(crate) enum Happening {
     /// The thread of a folder has work.
     FolderStep { life: u32, space: SpaceId },
     /// An event of a folder reaches the core.
-    News { life: u32, space: SpaceId, event: FolderEvent },
-    /// The core has got the list of all old versions of a folder.
-    KeptTold { life: u32, space: SpaceId },
+    News { life: u32, space: SpaceId, event: Event },
     /// The watcher of a folder saw a change.
     Watched { life: u32, space: SpaceId, path: RelPath },
     /// A full scan is due.
@@ -72,7 +70,6 @@ impl Happening {
             Self::News { .. } => 14,
             Self::Watched { .. } => 15,
             Self::Rescan { .. } => 16,
-            Self::KeptTold { .. } => 17,
         }
     }
 
@@ -102,7 +99,6 @@ impl Happening {
             | Self::Unanswered { life, .. }
             | Self::FolderStep { life, .. }
             | Self::News { life, .. }
-            | Self::KeptTold { life, .. }
             | Self::Watched { life, .. }
             | Self::Rescan { life, .. } => Some(*life),
         }

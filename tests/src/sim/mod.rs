@@ -2,7 +2,7 @@
 //! product.
 //!
 //! A [`World`] has nodes and the network between them. A node is a `NodeCore` on a `MemDisk`, with
-//! an `Agent` on a `MemVfs` for each shared folder. One seed decides everything: keys, delays,
+//! a `Worker` on a `MemVfs` for each shared folder. One seed decides everything: keys, delays,
 //! losses, the order of simultaneous events, and what a crash leaves on the disks. Nothing reads a
 //! clock, so a seed repeats a failure exactly.
 //!
@@ -15,6 +15,7 @@
 mod advice;
 mod chance;
 mod check;
+mod compat;
 mod eviction;
 mod faults;
 mod folders;

@@ -6,8 +6,7 @@ use crate::sim::happening::{Agenda, Happening};
 use crate::sim::network::{Network, Weather};
 use crate::sim::node::Machine;
 use cs_dht::Contact;
-use cs_engine::{CommandId, Event, Input, Output};
-use cs_folder::RelPath;
+use cs_engine::{CommandId, Effect, Event, Input, Output};
 use cs_identity::{NodeId, SecretKey, SpaceId};
 use cs_proto::api::{Problem, Reply, Request};
 use cs_store::MemDisk;
@@ -43,6 +42,8 @@ pub struct World {
     unanswered: BTreeMap<(usize, CommandId), u32>,
     next_number: u64,
     pub(crate) ledger: Ledger,
+    /// Whether folders are driven by the first interface (see `compat`).
+    pub(crate) has_first_driver: bool,
     violation: Option<Violation>,
     events: Vec<(Duration, usize, Event)>,
     happened: u64,
@@ -79,6 +80,7 @@ impl World {
             unanswered: BTreeMap::new(),
             next_number: 0,
             ledger: Ledger::default(),
+            has_first_driver: false,
             violation: None,
             events: Vec::new(),
             happened: 0,
@@ -279,7 +281,6 @@ impl World {
             Happening::Unanswered { rpc, .. } => self.input(node, Input::RpcFailed { rpc }),
             Happening::FolderStep { space, .. } => self.step_folder(node, space),
             Happening::News { space, event, .. } => self.news(node, space, event),
-            Happening::KeptTold { space, .. } => self.end_hold(node, space),
             Happening::Watched { space, path, .. } => self.scan_folder(node, space, Some(path)),
             Happening::Rescan { space, .. } => self.scan_folder(node, space, None),
         }
@@ -328,13 +329,17 @@ impl World {
         self.turn_at(node, at);
     }
 
-    /// Informs the core that a folder has removed old versions.
-    pub(crate) fn note_purged(&mut self, node: usize, space: SpaceId, paths: &[RelPath]) {
+    /// Passes an event of a folder to the core, like an input.
+    pub(crate) fn folder_input(&mut self, node: usize, space: SpaceId, event: cs_folder::Event) {
         let now = self.now;
         let Some(process) = &mut self.machines[node].process else { return };
         let local = process.local(now);
-        process.core.note_purged(local, &space, paths);
-        self.turn_at(node, now);
+        match process.folders.get_mut(&space) {
+            Some(open) => open.runner.deliver(&mut process.core, local, space, event),
+            None => process.core.handle_folder(local, space, event),
+        }
+        let at = now + self.chance.span(TURN);
+        self.turn_at(node, at);
     }
 
     fn turn_at(&mut self, node: usize, at: Duration) {
@@ -379,9 +384,23 @@ impl World {
     pub(crate) fn carry_out(&mut self, node: usize) {
         loop {
             let Some(process) = &mut self.machines[node].process else { return };
-            let Some(output) = process.core.poll_output() else { return };
-            self.carry_out_one(node, output);
+            let effect = match self.has_first_driver {
+                true => process.core.poll_output().map(Effect::Output),
+                false => process.core.poll_effect(),
+            };
+            match effect {
+                Some(Effect::Output(output)) => self.carry_out_one(node, output),
+                Some(Effect::Folder { space, command }) => self.tell_folder(node, space, command),
+                Some(other) => unreachable!("the simulator does not know {other:?}"),
+                None => return,
+            }
         }
+    }
+
+    fn tell_folder(&mut self, node: usize, space: SpaceId, command: cs_folder::Command) {
+        self.ledger.note_command(node, space, &command);
+        self.tell(|| format!("n{node} to its folder: {}", cut(format!("{command:?}"), 300)));
+        self.command_folder(node, space, command);
     }
 
     fn carry_out_one(&mut self, node: usize, output: Output) {
@@ -396,11 +415,7 @@ impl World {
             Output::OpenFolder { space, dir, chunk_key, create } => {
                 self.open_folder(node, space, &dir, chunk_key, create);
             }
-            Output::Folder { space, command } => {
-                self.ledger.note_command(node, space, &command);
-                self.tell(|| format!("n{node} to its folder: {}", cut(format!("{command:?}"), 300)));
-                self.command_folder(node, space, command);
-            }
+            Output::Folder { space, command } => self.tell_folder(node, space, command.into()),
             Output::CloseFolder { space } => {
                 if let Some(process) = &mut self.machines[node].process {
                     process.folders.remove(&space);

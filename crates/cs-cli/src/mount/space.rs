@@ -163,8 +163,8 @@ impl Space {
                 (received, progress_at) = (now, Instant::now());
             }
             let limit = if arrival.files_unavailable > 0 { REACH_LIMIT } else { ANSWER_LIMIT };
-            if let Some(problem) = arrival.problem {
-                return Err(if problem.contains("disk is full") { Errno::ENOSPC } else { Errno::EIO });
+            if arrival.problem.is_some() {
+                return Err(if arrival.is_disk_full { Errno::ENOSPC } else { Errno::EIO });
             } else if progress_at.elapsed() > limit {
                 return Err(Errno::EIO);
             }

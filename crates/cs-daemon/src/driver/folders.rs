@@ -14,16 +14,15 @@ use cs_identity::{NodeId, OpId, SpaceId};
 
 use crate::driver::Answer;
 use crate::driver::clock::unix_ms;
-use crate::driver::news::{News, NewsSender, Received, Reporter};
+use crate::driver::reports::{Received, Report, ReportSender, Reporter};
 use crate::driver::turns::{Turn, Turns};
 use crate::home::Home;
 use cs_engine::overlaps;
 use cs_folder::{
-    Access, ChunkKey, DirVfs, Dirty, Folder, FolderCommand, FolderError, FolderEvent, IGNORE_FILE, Index,
-    IndexError, KeptLimit, Options, RESERVED, RelPath, Retention, SPACE_FILE, VfsError, replace_index,
+    Access, ChangeDetector, ChunkKey, Command, DirVfs, Dirty, Due, Event, Folder, FolderError, IGNORE_FILE,
+    Index, IndexError, KeptLimit, Options, RESERVED, RelPath, Retention, SPACE_FILE, VfsError, Worker,
+    replace_index,
 };
-use cs_folder::{Agent, failed};
-use cs_folder::{ChangeDetector, Due};
 
 /// A folder closes its files when it has had no work for this time.
 const LINGER: Duration = Duration::from_millis(100);
@@ -39,7 +38,7 @@ pub(crate) struct Opening {
 
 pub(crate) struct Folders {
     home: Home,
-    news: NewsSender,
+    news: ReportSender,
     open: BTreeMap<SpaceId, Open>,
     /// Threads that were asked to close their folder, and may still hold its index.
     closing: BTreeMap<SpaceId, JoinHandle<()>>,
@@ -48,36 +47,24 @@ pub(crate) struct Folders {
 }
 
 struct Open {
-    sender: Sender<Told>,
+    sender: Sender<Task>,
     thread: JoinHandle<()>,
     dir: PathBuf,
     turn: Arc<Turn>,
 }
 
 /// A message to the thread of a folder.
-enum Told {
-    Do(FolderCommand),
-    /// Sets the read permissions of the files of the next `Apply`.
-    Expect(Vec<(RelPath, Access)>),
-    /// Lists paths whose content the next `Apply` removes from this device only. Each has the Unix
-    /// time in milliseconds until which that is allowed.
-    Free(Vec<(RelPath, u64)>),
-    /// Lists paths whose old versions must be removed.
-    Purge(Vec<RelPath>),
-    /// Sets the versions that the folder must not remove.
-    Protect(BTreeSet<OpId>),
-    /// The answer to [`News::KeptTold`]: old versions may be removed from now on.
-    EndHold,
+enum Task {
+    Command(Command),
     /// Reports changes that the watcher saw.
     Seen(Dirty),
-
     /// Scans the whole folder for a client.
     Scan(Answer),
     Close,
 }
 
 impl Folders {
-    pub(crate) fn new(home: Home, news: NewsSender) -> Self {
+    pub(crate) fn new(home: Home, news: ReportSender) -> Self {
         Self { home, news, open: BTreeMap::new(), closing: BTreeMap::new(), kept_limit: KeptLimit::Share }
     }
 
@@ -89,7 +76,7 @@ impl Folders {
     /// Opens a folder on a thread of its own, which reports the result. If the folder was open, it
     /// is closed first.
     pub(crate) fn open(&mut self, opening: Opening) -> std::io::Result<()> {
-        let (sender, told) = channel();
+        let (sender, tasks) = channel();
         let former = self.end(&opening.space).or_else(|| self.closing.remove(&opening.space));
         let (home, own, space) = (self.home.clone(), sender.clone(), opening.space);
         let (news, kept_limit) = (self.news.clone(), self.kept_limit);
@@ -105,64 +92,33 @@ impl Folders {
             // A panic of the thread is reported like any other failure. The core then opens the
             // folder again.
             let served =
-                catch_unwind(AssertUnwindSafe(|| serve(&home, &opening, kept_limit, (&told, own), &turns, &news)));
+                catch_unwind(AssertUnwindSafe(|| serve(&home, &opening, kept_limit, (&tasks, own), &turns, &news)));
             if served.is_err() {
                 let why = format!(
                     "{}: cosync failed by a fault of its own, and tries again. Please report what its log says.",
                     opening.dir.display()
                 );
-                let _ = news.blocking_send((space, News::Event(FolderEvent::Failed { why }, Vec::new())));
+                let _ = news.blocking_send((space, Report::Event(Event::Failed { why })));
             }
         })?;
         self.open.insert(space, Open { sender, thread, dir, turn });
         Ok(())
     }
 
-    /// Sends a command to an open folder. `access` has the read permissions of the files that are
-    /// applied.
-    pub(crate) fn command(&self, space: SpaceId, command: FolderCommand, access: Vec<(RelPath, Access)>) {
-        if let Some(folder) = self.open.get(&space) {
-            if !access.is_empty() {
-                let _ = folder.sender.send(Told::Expect(access));
-            }
-            // If the thread has ended, it has already reported why.
-            let _ = folder.sender.send(Told::Do(command));
-        }
+    /// Sends a command of the core to an open folder.
+    pub(crate) fn command(&self, space: SpaceId, command: Command) {
+        self.tell(&space, Task::Command(command));
     }
 
-    /// Sends a folder the paths whose content the next `Apply` removes from this device only.
-    pub(crate) fn free(&self, space: &SpaceId, paths: Vec<(RelPath, u64)>) {
-        if !paths.is_empty() {
-            self.tell(space, Told::Free(paths));
-        }
-    }
-
-    /// Asks a folder to remove the old versions of these paths.
-    pub(crate) fn purge(&self, space: &SpaceId, paths: Vec<RelPath>) {
-        if !paths.is_empty() {
-            self.tell(space, Told::Purge(paths));
-        }
-    }
-
-    /// Asks a folder to keep these versions.
-    pub(crate) fn protect(&self, space: &SpaceId, versions: BTreeSet<OpId>) {
-        self.tell(space, Told::Protect(versions));
-    }
-
-    /// Lets a folder remove the old versions that are not protected.
-    pub(crate) fn end_hold(&self, space: &SpaceId) {
-        self.tell(space, Told::EndHold);
-    }
-
-    /// Scans a whole folder. [`News::Scanned`] follows.
+    /// Scans a whole folder. [`Report::Scanned`] follows.
     pub(crate) fn scan(&self, space: &SpaceId, answer: Answer) {
-        self.tell(space, Told::Scan(answer));
+        self.tell(space, Task::Scan(answer));
     }
 
     /// Sends a message to the thread of a folder, if the folder is open.
-    fn tell(&self, space: &SpaceId, told: Told) {
+    fn tell(&self, space: &SpaceId, task: Task) {
         if let Some(folder) = self.open.get(space) {
-            let _ = folder.sender.send(told);
+            let _ = folder.sender.send(task);
         }
     }
 
@@ -186,7 +142,7 @@ impl Folders {
 
     fn end(&mut self, space: &SpaceId) -> Option<JoinHandle<()>> {
         let Open { sender, thread, .. } = self.open.remove(space)?;
-        let _ = sender.send(Told::Close);
+        let _ = sender.send(Task::Close);
         Some(thread)
     }
 }
@@ -195,20 +151,19 @@ fn serve(
     home: &Home,
     opening: &Opening,
     kept_limit: KeptLimit,
-    (told, own): (&Receiver<Told>, Sender<Told>),
+    (tasks, own): (&Receiver<Task>, Sender<Task>),
     turns: &Turns,
-    news: &NewsSender,
+    news: &ReportSender,
 ) {
     let mut reporter = Reporter::new(opening.space, news);
     let mut folder = match open(home, opening).and_then(|mut folder| folder.keep_bases().map(|()| folder)) {
         Ok(folder) => folder,
-        Err(error) => return reporter.send(News::Event(opening_failed(&opening.dir, error), Vec::new())),
+        Err(error) => return reporter.send(Report::Event(opening_failed(&opening.dir, error))),
     };
     folder.set_kept_limit(kept_limit);
-    folder.hold_old_versions(true);
-    let mut agent = Agent::new(folder, &mut |event| reporter.report(event));
-    reporter.release(&mut agent);
-    let see = move |dirty| drop(own.send(Told::Seen(dirty)));
+    let mut worker = Worker::new(folder, &mut |event| reporter.report(event));
+    reporter.flush(&worker);
+    let see = move |dirty| drop(own.send(Task::Seen(dirty)));
     let notices = Notices::default();
     let tell = || drop(news.blocking_send((opening.space, notices.news())));
     let notice = |notice| {
@@ -216,54 +171,54 @@ fn serve(
         tell();
     };
     let mut detector = ChangeDetector::over(opening.dir.clone(), see, notice);
-    agent.set_outer_rules(outer_rules(&opening.dir));
+    worker.set_outer_rules(outer_rules(&opening.dir));
     loop {
         loop {
-            match told.try_recv() {
-                Ok(Told::Close) | Err(TryRecvError::Disconnected) => return agent.close(),
-                Ok(told) => take(told, &mut agent, &mut detector, &mut reporter),
+            match tasks.try_recv() {
+                Ok(Task::Close) | Err(TryRecvError::Disconnected) => return worker.close(),
+                Ok(task) => take(task, &mut worker, &mut detector, &mut reporter),
                 Err(TryRecvError::Empty) => break,
             }
         }
-        if agent.begins_scan() {
-            agent.set_outer_rules(outer_rules(&opening.dir));
+        if worker.begins_scan() {
+            worker.set_outer_rules(outer_rules(&opening.dir));
         }
         let turn = turns.take();
-        let worked = agent.step(unix_ms(), &mut |event| reporter.report(event));
+        let worked = worker.step(unix_ms(), &mut |event| reporter.report(event));
         drop(turn);
-        if !worked || !agent.has_commands() {
-            reporter.release(&mut agent);
+        if !worked || !worker.has_commands() {
+            reporter.flush(&worker);
         }
         if worked {
             continue;
         }
-        if matches!(agent.fault(), Some(FolderError::Index(_))) {
+        if matches!(worker.fault(), Some(FolderError::Index(_))) {
             // A failed index refuses all work. The core knows that, and opens the folder again
             // soon.
             return;
         }
-        let ignoring = agent.folder().ignore_notice();
+        let ignoring = worker.folder().ignore_notice();
         if ignoring != notices.ignoring.replace(ignoring.clone()) {
             tell();
         }
         detector.is_idle();
-        let rest = agent.rests_until().map(|at| Duration::from_millis(at.saturating_sub(unix_ms())));
+        let rest = worker.rests_until().map(|at| Duration::from_millis(at.saturating_sub(unix_ms())));
         let wait = rest.map_or(detector.wait(), |rest| rest.min(detector.wait()));
-        let next = told.recv_timeout(wait.min(LINGER)).or_else(|_| {
-            agent.rest();
-            told.recv_timeout(wait.saturating_sub(LINGER))
+        let next = tasks.recv_timeout(wait.min(LINGER)).or_else(|_| {
+            worker.rest();
+            tasks.recv_timeout(wait.saturating_sub(LINGER))
         });
         match next {
-            Ok(Told::Close) | Err(RecvTimeoutError::Disconnected) => return agent.close(),
-            Ok(told) => take(told, &mut agent, &mut detector, &mut reporter),
-            Err(RecvTimeoutError::Timeout) => agent.look_again(unix_ms()),
+            Ok(Task::Close) | Err(RecvTimeoutError::Disconnected) => return worker.close(),
+            Ok(task) => take(task, &mut worker, &mut detector, &mut reporter),
+            Err(RecvTimeoutError::Timeout) => worker.look_again(unix_ms()),
         }
         match detector.check() {
             Due::Nothing => {}
-            Due::Linked => agent.scan_linked(),
+            Due::Linked => worker.scan_linked(),
             _ => {
-                agent.expire(unix_ms());
-                agent.command(FolderCommand::Scan { scope: None });
+                worker.expire(unix_ms());
+                worker.command(Command::Scan { scope: None });
             }
         }
     }
@@ -279,35 +234,30 @@ struct Notices {
 }
 
 impl Notices {
-    fn news(&self) -> News {
+    fn news(&self) -> Report {
         let (watching, ignoring) = (self.watching.borrow(), self.ignoring.borrow());
         let texts: Vec<&str> =
             [&watching, &ignoring].into_iter().filter_map(|text| text.as_deref()).collect();
-        News::Notice { text: (!texts.is_empty()).then(|| texts.join(" ")), is_watched: watching.is_none() }
+        Report::Notice { text: (!texts.is_empty()).then(|| texts.join(" ")), is_watched: watching.is_none() }
     }
 }
 
-fn take(told: Told, agent: &mut Agent<DirVfs>, detector: &mut ChangeDetector, reporter: &mut Reporter) {
-    match told {
-        Told::Scan(client) => {
-            agent.command(FolderCommand::Scan { scope: None });
+fn take(task: Task, worker: &mut Worker<DirVfs>, detector: &mut ChangeDetector, reporter: &mut Reporter) {
+    match task {
+        Task::Scan(client) => {
+            worker.command(Command::Scan { scope: None });
             reporter.clients.push(client);
         }
-        Told::Do(command) => agent.command(command),
-        Told::Expect(access) => agent.expect_access(access),
-        Told::Purge(paths) => agent.purge(paths),
-        Told::Free(paths) => agent.expect_freed(paths),
-        Told::Protect(versions) => agent.protect(versions),
-        Told::EndHold => agent.end_hold(),
-        Told::Seen(Dirty::Paths(paths)) => {
-            paths.into_iter().for_each(|path| agent.command(FolderCommand::Scan { scope: Some(path) }));
+        Task::Command(command) => worker.command(command),
+        Task::Seen(Dirty::Paths(paths)) => {
+            paths.into_iter().for_each(|path| worker.command(Command::Scan { scope: Some(path) }));
         }
-        Told::Seen(Dirty::Everything) => {
+        Task::Seen(Dirty::Everything) => {
             // Events were lost. They may have been about a new directory, which is not watched yet.
             detector.renew();
-            agent.command(FolderCommand::Scan { scope: None });
+            worker.command(Command::Scan { scope: None });
         }
-        Told::Close => {}
+        Task::Close => {}
     }
 }
 
@@ -364,14 +314,11 @@ fn open_with_index(home: &Home, opening: &Opening) -> Result<Folder<DirVfs>, Fol
     if opening.create { Folder::adopt(vfs, index, options) } else { Folder::open(vfs, index, options) }
 }
 
-fn opening_failed(dir: &Path, error: FolderError) -> FolderEvent {
+fn opening_failed(dir: &Path, error: FolderError) -> Event {
     if dir.exists() && !dir.is_dir() {
-        return FolderEvent::Failed { why: format!("{}: this is a file, not a directory.", dir.display()) };
+        return Event::Failed { why: format!("{}: this is a file, not a directory.", dir.display()) };
     }
-    match failed(error) {
-        FolderEvent::Failed { why } => FolderEvent::Failed { why: format!("{}: {why}", dir.display()) },
-        other => other,
-    }
+    Event::Failed { why: format!("{}: {}", dir.display(), error.advice()) }
 }
 
 #[cfg(test)]
@@ -391,7 +338,7 @@ mod tests {
         let (sender, news) = tokio::sync::mpsc::channel(1);
         let space = SpaceId::from_bytes([1; 32]);
         // The queue is full, so the thread waits as soon as it has opened the folder.
-        sender.try_send((space, News::Event(FolderEvent::Scanned, Vec::new()))).expect("room for one");
+        sender.try_send((space, Report::Event(Event::Scanned))).expect("room for one");
         let mut folders = Folders::new(home, sender);
         let dir = temp.path().join("folder");
         folders
@@ -415,8 +362,8 @@ mod tests {
                 Opening { device: device(), space, dir: dir.clone(), chunk_key: [2; 32], create: true };
             folders.open(opening).expect("a thread");
             let opened = std::iter::from_fn(|| news.blocking_recv()).find_map(|(_, news)| match news {
-                News::Event(FolderEvent::Opened, _) => Some(Ok(())),
-                News::Event(FolderEvent::Failed { why }, _) => Some(Err(why)),
+                Report::Event(Event::Opened) => Some(Ok(())),
+                Report::Event(Event::Failed { why }) => Some(Err(why)),
                 _ => None,
             });
             assert_eq!(opened, Some(Ok(())));

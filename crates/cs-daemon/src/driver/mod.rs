@@ -19,8 +19,8 @@ mod clock;
 mod folders;
 mod lan;
 mod metered;
-mod news;
 mod options;
+mod reports;
 mod requests;
 mod router;
 mod serving;
@@ -47,11 +47,11 @@ use crate::home::Home;
 use crate::names::{Followed, Named};
 pub(crate) use clock::unix_ms;
 use clock::{Monotonic, utc_offset_s};
-use cs_engine::{CommandId, Event, FolderCommand, FolderEvent, Input, Network, NodeCore, Output, SessionId};
-use cs_folder::KeptLimit;
+use cs_engine::{CommandId, Effect, Event, Input, Network, NodeCore, Output, SessionId};
+use cs_folder::{Command, KeptLimit};
 use cs_proto::api::{Call, Problem, ProblemCode, Reply, Request, Response};
 use folders::{Folders, Opening};
-use news::News;
+use reports::Report;
 use router::Router;
 use serving::Reads;
 
@@ -141,14 +141,14 @@ pub struct Driver {
     early: Vec<Asked>,
     asked: mpsc::Receiver<Asked>,
     folders: Folders,
-    news: news::Received,
+    news: reports::Received,
     inbox: mpsc::UnboundedReceiver<Arrived>,
     inbox_sender: mpsc::UnboundedSender<Arrived>,
     sessions: BTreeMap<SessionId, (net::SessionId, NodeId)>,
     numbers: BTreeMap<net::SessionId, SessionId>,
     tokens: BTreeMap<u64, RpcToken>,
     answers: BTreeMap<CommandId, Answer>,
-    waiting_reads: BTreeMap<NodeId, Reads<(SpaceId, FolderCommand)>>,
+    waiting_reads: BTreeMap<NodeId, Reads<(SpaceId, Command)>>,
     /// The limits for content that this node sends.
     sending: Rates,
     lan: Option<lan::Link>,
@@ -221,7 +221,7 @@ impl Driver {
                 biased;
                 Some(asked) = self.asked.recv() => self.on_asked(asked),
                 Some(event) = self.events.recv() => self.on_event(event),
-                Some((space, news)) = self.news.recv() => self.on_news(space, news),
+                Some((space, news)) = self.news.recv() => self.on_report(space, news),
                 Some(arrived) = self.inbox.recv() => self.on_arrived(arrived),
                 () = self.router.changed() => self.on_router(),
                 moved = self.names.moved() => self.core.handle_moved(self.clock.now(), moved),
@@ -283,7 +283,7 @@ impl Driver {
             } else if let Some(event) = self.events.try_recv() {
                 self.on_event(event);
             } else if let Ok((space, news)) = self.news.try_recv() {
-                self.on_news(space, news);
+                self.on_report(space, news);
             } else if let Ok(arrived) = self.inbox.try_recv() {
                 self.on_arrived(arrived);
             } else {
@@ -307,22 +307,14 @@ impl Driver {
         let _ = self.core.handle_input(self.clock.now(), input);
     }
 
-    fn on_news(&mut self, space: cs_identity::SpaceId, news: News) {
+    fn on_report(&mut self, space: cs_identity::SpaceId, news: Report) {
         match news {
-            News::Event(event, chosen) => {
-                self.core.note_access(&space, chosen);
-                self.input(Input::Folder { space, event });
-            }
-            News::KeptTold => {
-                self.folders.protect(&space, self.core.open_sides(&space));
-                self.folders.end_hold(&space);
-            }
-            News::Scanned(answer) => {
+            Report::Event(event) => self.core.handle_folder(self.clock.now(), space, event),
+            Report::Scanned(answer) => {
                 drop(answer.send(Ok(Reply::Done { message: "The folder was scanned.".into() }.into())))
             }
-            News::Receipt(taken) => drop(taken),
-            News::Purged(paths) => self.core.note_purged(self.clock.now(), &space, &paths),
-            News::Notice { text, is_watched } => self.core.set_folder_notice(&space, text, is_watched),
+            Report::Receipt(taken) => drop(taken),
+            Report::Notice { text, is_watched } => self.core.set_folder_notice(&space, text, is_watched),
         }
     }
 
@@ -422,8 +414,12 @@ impl Driver {
         while let Some((id, result)) = self.core.poll_response() {
             self.answer(id, result);
         }
-        while let Some(output) = self.core.poll_output() {
-            self.carry_out_one(output);
+        while let Some(effect) = self.core.poll_effect() {
+            match effect {
+                Effect::Output(output) => self.carry_out_one(output),
+                Effect::Folder { space, command } => self.tell_folder(space, command),
+                _ => {}
+            }
         }
         if let Some(members) = self.core.take_served() {
             self.endpoint.relay_for(members);
@@ -467,13 +463,13 @@ impl Driver {
             Output::OpenFolder { space, dir, chunk_key, create } => {
                 let opening = Opening { device: self.core.id(), space, dir, chunk_key, create };
                 if let Err(error) = self.folders.open(opening) {
-                    let event =
-                        FolderEvent::Failed { why: format!("cannot start a thread for the folder: {error}") };
-                    self.input(Input::Folder { space, event });
+                    let event = cs_folder::Event::Failed {
+                        why: format!("cannot start a thread for the folder: {error}"),
+                    };
+                    self.core.handle_folder(self.clock.now(), space, event);
                 }
-                self.folders.protect(&space, self.core.open_sides(&space));
             }
-            Output::Folder { space, command } => self.tell_folder(space, command),
+            Output::Folder { space, command } => self.tell_folder(space, command.into()),
             Output::CloseFolder { space } => self.folders.close(&space),
             Output::Answer { id, result } => self.answer(id, result.map(Response::from)),
             Output::Event(event) => (self.log)(&event),

@@ -6,8 +6,7 @@ use std::time::Duration;
 use cs_identity::{NodeId, OpId, SpaceId};
 
 use super::{Arrived, Driver, metered};
-use cs_engine::FolderCommand;
-use cs_folder::ChunkRef;
+use cs_folder::{ChunkRef, Command};
 
 /// If more bytes than this wait to be sent to a peer, no more chunks are read for it.
 const SEND_BACKLOG: usize = 4 << 20;
@@ -56,23 +55,14 @@ impl Driver {
 
     /// Sends a command to a folder. Chunks for a peer are only read as fast as the peer receives
     /// them.
-    pub(crate) fn tell_folder(&mut self, space: SpaceId, command: FolderCommand) {
+    pub(crate) fn tell_folder(&mut self, space: SpaceId, command: Command) {
         match &command {
-            FolderCommand::ReadChunk { peer, .. }
+            Command::ReadChunk { peer, version, .. }
                 if self.limit_of(peer).is_some() || self.is_behind(peer) =>
             {
-                let version = self.core.version_read(&space, &command);
-                self.waiting_reads.entry(*peer).or_default().add(version, (space, command));
+                self.waiting_reads.entry(*peer).or_default().add(*version, (space, command));
             }
-            _ => {
-                if matches!(command, FolderCommand::Apply { .. }) {
-                    self.folders.protect(&space, self.core.open_sides(&space));
-                }
-                self.folders.purge(&space, self.core.purged_by(&space, &command));
-                self.folders.free(&space, self.core.freed_by(&space, &command));
-                let access = self.core.access_of(&space, &command);
-                self.folders.command(space, command, access);
-            }
+            _ => self.folders.command(space, command),
         }
     }
 
@@ -93,7 +83,7 @@ impl Driver {
             let reads = Backlog::new(self.limit_of(&peer)).reads;
             let Some(waiting) = self.waiting_reads.get_mut(&peer) else { continue };
             for (space, command) in std::iter::from_fn(|| waiting.pop()).take(reads) {
-                self.folders.command(space, command, Vec::new());
+                self.folders.command(space, command);
             }
             if waiting.is_empty() {
                 self.waiting_reads.remove(&peer);

@@ -236,7 +236,8 @@ impl Node {
             }
             Request::HeldDeletions { space } => {
                 let id = self.spaces.find(space.as_deref())?;
-                Ok(Reply::Deletions { deletions: self.spaces[&id].list_held() })
+                let space = &self.spaces[&id];
+                Ok(Reply::Deletions { deletions: space.files.deletions.list_held(&space.tree) })
             }
             other => self.answer_about_devices(other),
         }

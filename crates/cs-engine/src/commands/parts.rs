@@ -11,7 +11,7 @@ use crate::ports::CommandId;
 use crate::selective_sync::jobs::Goal;
 use crate::space::{FolderState, Space};
 use crate::spaces::Spaces;
-use cs_folder::{FolderCommand, RelPath, is_reserved};
+use cs_folder::{Command, RelPath, is_reserved};
 use cs_proto::api::{Problem, ProblemCode};
 
 /// Sets whether paths are kept on this device, for `want` and `skip`.
@@ -133,7 +133,7 @@ pub(crate) fn leave_empty(
 /// instead, and answers when the scan has ended.
 pub(crate) fn scan(cx: &mut Context, spaces: &Spaces, named: Option<&str>) -> Answer {
     let id = spaces.find_ready(named)?;
-    spaces[&id].tell_folder(cx, FolderCommand::Scan { scope: None });
+    spaces[&id].tell_folder(cx, Command::Scan { scope: None });
     done("The folder is being scanned.".to_owned())
 }
 

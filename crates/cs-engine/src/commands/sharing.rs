@@ -20,7 +20,7 @@ use crate::ports::{CommandId, Output};
 use crate::replica::keys::Keyring;
 use crate::space::Space;
 use crate::space::settings;
-use cs_folder::FolderEvent;
+use cs_folder::Event;
 use cs_identity::Rights;
 use cs_proto::api;
 use cs_proto::api::InviteWith;
@@ -83,7 +83,7 @@ impl Node {
         if let Some(space) = self.spaces.values_mut().find(|s| s.files.dir.as_ref() == Some(&dir)) {
             let id = space.id;
             let had_failed = space.files.has_failed();
-            space.take_up_folder(&mut self.cx);
+            space.files.take_up(&mut self.cx, &space.replica);
             if had_failed
                 && space.replica.members.may_invite(&self.cx).and(space.check_not_restored()).is_err()
             {
@@ -120,17 +120,17 @@ impl Node {
     }
 
     /// Takes the events of a folder that is being opened for a new space.
-    pub(crate) fn on_created_folder(&mut self, id: SpaceId, event: FolderEvent) {
+    pub(crate) fn on_created_folder(&mut self, id: SpaceId, event: Event) {
         let Some(creating) = self.creating.remove(&id) else { return };
         let result = match event {
-            FolderEvent::Opened => self.create(id, &creating).and_then(|()| {
+            Event::Opened => self.create(id, &creating).and_then(|()| {
                 let space = self.spaces.get_mut(&id).expect("created just now");
                 // The folder is open. From here on, the space handles its events, and begins the
                 // scan.
-                space.on_folder(&mut self.cx, FolderEvent::Opened)?;
+                space.on_folder(&mut self.cx, Event::Opened)?;
                 self.invite_by_policy(id, creating.terms)
             }),
-            FolderEvent::Failed { why } => Err(folder_problem(why)),
+            Event::Failed { why } => Err(folder_problem(why)),
             _ => {
                 self.creating.insert(id, creating);
                 return;

@@ -16,16 +16,12 @@ use std::time::Duration;
 
 use cs_crdt::Value;
 
-use cs_identity::OpId;
+use cs_identity::{OpId, SpaceId};
 
 use crate::context::Context;
-use crate::fault::Fault;
+use crate::files::View;
 use crate::files::ignoring::IgnoreFile;
-use crate::replica::Body;
-use crate::replica::body::KIND_FILE;
-use crate::replica::keys::document_id;
-use crate::space::{FolderState, Space};
-use cs_folder::{Content, FileVersion, FolderCommand, LocalChange};
+use cs_folder::{Content, LocalChange};
 use cs_proto::api::{Comparison, Ours};
 use cs_proto::build;
 
@@ -39,28 +35,21 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(10 * 60);
 #[derive(Debug, Default)]
 pub(crate) struct Joining {
     /// The user's choice for files that differ. `None` once the folder has joined.
-    pub(crate) ours: Option<Ours>,
+    pub(super) ours: Option<Ours>,
     /// The changes that the first scan found. Only used while the user is asked.
     found: Vec<LocalChange>,
     /// The files that differ from a document, with their values. Only used while the user is asked.
-    pub(crate) documents: Vec<(LocalChange, Option<Value>)>,
+    pub(super) documents: Vec<(LocalChange, Option<Value>)>,
     /// The user's choice after the folder has joined. It still applies to files of documents that
     /// the first scan found, and that are still being read.
-    pub(crate) ours_before: Option<Ours>,
+    pub(super) ours_before: Option<Ours>,
     /// The deadline for the user's answer.
-    pub(crate) decide_at: Option<Duration>,
-    pub(crate) ignore_file: IgnoreFile,
-}
-
-impl Joining {
-    /// Whether the join waits for the user's choice.
-    pub(crate) fn is_asking(&self) -> bool {
-        self.ours == Some(Ours::Ask)
-    }
+    pub(super) decide_at: Option<Duration>,
+    pub(super) ignore_file: IgnoreFile,
 }
 
 /// How a file of a joining folder compares with the space.
-enum Compared {
+pub(crate) enum Compared {
     /// It is equal to this version, which may be an old one.
     Version(Vec<OpId>),
     /// The space does not have this path.
@@ -69,135 +58,88 @@ enum Compared {
     Differs,
 }
 
-impl Space {
+impl Joining {
     /// Begins to join the folder. The first scan compares it with the space.
-    pub(crate) fn join_folder(&mut self, cx: &mut Context, ours: Ours) {
-        cx.store.put_local(&[JOINING, self.id.as_bytes()].concat(), &[ours.to_byte()]);
-        self.files.joining.ours = Some(ours);
+    pub(crate) fn begin(&mut self, cx: &mut Context, space: &SpaceId, ours: Ours) {
+        cx.store.put_local(&[JOINING, space.as_bytes()].concat(), &[ours.to_byte()]);
+        self.ours = Some(ours);
     }
 
     /// Loads the state of a folder that had not joined when the node stopped. The user is not asked
     /// again: both sides are kept.
-    pub(crate) fn load_joining(&mut self, cx: &Context) {
-        let kept = cx.store.local(&[JOINING, self.id.as_bytes()].concat());
+    pub(crate) fn load(&mut self, cx: &Context, space: &SpaceId) {
+        let kept = cx.store.local(&[JOINING, space.as_bytes()].concat());
         let ours = kept.and_then(|bytes| Ours::from_byte(*bytes.first()?));
-        self.files.joining.ours = ours.map(|ours| if ours == Ours::Ask { Ours::Keep } else { ours });
+        self.ours = ours.map(|ours| if ours == Ours::Ask { Ours::Keep } else { ours });
     }
 
-    /// Whether the first scan must wait until a member has sent all versions.
-    pub(crate) fn waits_to_look(&mut self, cx: &Context) -> bool {
-        self.files.joining.ours.is_some() && !self.is_caught_up(cx)
+    /// Whether the join waits for the user's choice.
+    pub(crate) fn is_asking(&self) -> bool {
+        self.ours == Some(Ours::Ask)
     }
 
-    /// Takes the changes that the first scan found.
-    pub(crate) fn take_found(
-        &mut self,
-        cx: &mut Context,
-        ours: Ours,
-        changes: Vec<LocalChange>,
-    ) -> Result<(), Fault> {
-        let changes = self.comparable(cx, changes);
-        if ours == Ours::Ask {
-            self.files.joining.found.extend(changes);
-            return Ok(());
-        }
-        let mut confirmed = Vec::with_capacity(changes.len());
-        for change in changes {
-            let versions = match self.compared(cx, &change) {
-                Compared::Version(versions) => Ok(versions),
-                Compared::New => self.write_edit(cx, &change).map(|id| vec![id]),
-                Compared::Differs => self.write_other_side(cx, ours, &change),
-            };
-            let LocalChange { path, content, .. } = change;
-            match versions {
-                Ok(versions) => {
-                    self.tree.set_on_disk(&path, versions.clone());
-                    confirmed.push((path, content, versions));
-                }
-                Err(fault) => self.withdraw(cx, path, &content, fault),
-            }
-        }
-        if !confirmed.is_empty() {
-            self.tell_folder(cx, FolderCommand::Confirm { changes: confirmed });
-        }
-        Ok(())
+    /// Returns the user's choice for files that differ. `None` once the folder has joined.
+    pub(crate) fn ours(&self) -> Option<Ours> {
+        self.ours
     }
 
-    fn compared(&self, cx: &Context, change: &LocalChange) -> Compared {
-        let Some(node) = self.tree.node(&change.path).filter(|node| !node.heads().is_empty()) else {
-            return Compared::New;
-        };
-        if node.shows(&change.content) {
-            return Compared::Version(node.winning());
-        }
-        match self.replica.version_with(cx, &change.path, &change.content, &[]) {
-            Some(version) => Compared::Version(vec![version]),
-            None if node.is_gone() => Compared::New,
-            None => Compared::Differs,
-        }
+    /// Returns the choice for files of documents, which may be read after the folder has joined.
+    pub(crate) fn ours_for_documents(&self) -> Option<Ours> {
+        self.ours.or(self.ours_before)
     }
 
-    /// Handles a file that differs, as the user chose.
-    fn write_other_side(
-        &mut self,
-        cx: &mut Context,
-        ours: Ours,
-        change: &LocalChange,
-    ) -> Result<Vec<OpId>, Fault> {
-        let Some(node) = self.tree.node(&change.path) else { return Ok(Vec::new()) };
-        let (winning, winner) = (node.winning(), node.winner().cloned());
-        let file = FileVersion::new(change.path.clone(), change.content.clone());
-        match ours {
-            // The folder moves its file to the old versions when the space's file arrives. A
-            // directory stays next to that file, since it may have files of its own.
-            Ours::Theirs if change.content != Content::Dir => return Ok(Vec::new()),
-            Ours::Mine => return self.write(cx, file, winning).map(|id| vec![id]),
-            _ => {}
-        }
-        let Some(winner) = winner.filter(|winner| winner.content != Content::Deleted) else {
-            return self.write(cx, file, Vec::new()).map(|id| vec![id]);
-        };
-        // Folders show the newest of concurrent versions. So the local file is dated just before
-        // the space's version.
-        let blind =
-            self.replica.keys.blind(&change.path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
-        let last = self.own_end(cx, document_id(KIND_FILE, &blind));
-        let last = last.and_then(|last| self.replica.stored_operation(cx, &last.id));
-        let before = winner.clock - 1;
-        let is_newest = last.is_some_and(|last| last.clock >= before);
-        let clock = if is_newest { cx.tick() } else { before };
-        let id = self.sign_at(cx, Body::File(file), Vec::new(), clock)?;
-        if is_newest {
-            // This device wrote the space's version, and its next operation must be dated later. So
-            // it writes the space's version again, after the local file.
-            let again = FileVersion::new(change.path.clone(), winner.content);
-            self.write(cx, again, winning)?;
-        }
-        Ok(vec![id])
+    /// Notes that no file of a document is being read any more.
+    pub(crate) fn documents_read(&mut self) {
+        self.ours_before = None;
+    }
+
+    /// Keeps changes until the user has answered.
+    pub(crate) fn defer(&mut self, changes: Vec<LocalChange>) {
+        self.found.extend(changes);
+    }
+
+    /// Keeps a file that differs from a document until the user has answered.
+    pub(crate) fn defer_document(&mut self, change: LocalChange, value: Option<Value>) {
+        self.documents.push((change, value));
+    }
+
+    pub(crate) fn take_documents(&mut self) -> Vec<(LocalChange, Option<Value>)> {
+        std::mem::take(&mut self.documents)
+    }
+
+    /// Whether the user's time to answer is over.
+    pub(crate) fn is_overdue(&self, now: Duration) -> bool {
+        self.decide_at.is_some_and(|at| at <= now)
+    }
+
+    /// Takes the user's answer, and returns the changes that waited for it.
+    pub(crate) fn answer(&mut self, cx: &mut Context, view: View<'_>, ours: Ours) -> Vec<LocalChange> {
+        self.decide_at = None;
+        self.begin(cx, &view.replica.id, ours);
+        self.ignore_file.doubt(view.tree);
+        std::mem::take(&mut self.found)
     }
 
     /// Ends the first scan. If the user is asked, the folder waits for the answer.
-    pub(crate) fn joined_folder(&mut self, cx: &mut Context) {
-        if self.files.joining.is_asking() {
-            self.files.joining.decide_at = Some(cx.now + ANSWER_LIMIT);
-        } else if self.files.joining.ours.is_some() {
-            cx.store.remove_local(&[JOINING, self.id.as_bytes()].concat());
-            self.files.joining.ours_before = self.files.joining.ours.take();
+    pub(crate) fn scanned(&mut self, cx: &mut Context, space: &SpaceId) {
+        if self.is_asking() {
+            self.decide_at = Some(cx.now + ANSWER_LIMIT);
+        } else if self.ours.is_some() {
+            cx.store.remove_local(&[JOINING, space.as_bytes()].concat());
+            self.ours_before = self.ours.take();
         }
     }
 
     /// Returns the result of the comparison, for the user who is asked.
-    pub(crate) fn comparison(&self, cx: &Context) -> Comparison {
-        let mut comparison = build!(Comparison {
-            is_complete: self.files.state == FolderState::Ready && self.projection.edits().next().is_none()
-        });
-        let files = self.files.joining.found.iter().map(|change| (change, self.compared(cx, change)));
-        let documents = self.files.joining.documents.iter().map(|(change, _)| (change, Compared::Differs));
+    pub(crate) fn comparison(&self, cx: &Context, view: View<'_>, is_complete: bool) -> Comparison {
+        let mut comparison = build!(Comparison { is_complete: is_complete });
+        let files = self.found.iter().map(|change| (change, view.compared(cx, change)));
+        let documents = self.documents.iter().map(|(change, _)| (change, Compared::Differs));
         for (change, compared) in files.chain(documents) {
             match compared {
                 Compared::Version(_) | Compared::New if change.content == Content::Dir => {}
                 Compared::Version(versions) => {
-                    let winning = self.tree.node(&change.path).map(|node| node.winning());
+                    let winning = view.tree.node(&change.path).map(|node| node.winning());
                     let count =
                         if winning == Some(versions) { &mut comparison.equal } else { &mut comparison.older };
                     *count += 1;
@@ -213,36 +155,20 @@ impl Space {
         }
         comparison
     }
+}
 
-    pub(crate) fn on_joining_timeout(&mut self, cx: &mut Context) {
-        self.on_ignore_file_timeout(cx);
-        if self.files.joining.decide_at.is_some_and(|at| at <= cx.now) {
-            // A file that cannot be written stays in the folder, and `doctor` shows it.
-            let _ = self.settle_comparison(cx, Ours::Keep);
+impl View<'_> {
+    pub(crate) fn compared(&self, cx: &Context, change: &LocalChange) -> Compared {
+        let Some(node) = self.tree.node(&change.path).filter(|node| !node.heads().is_empty()) else {
+            return Compared::New;
+        };
+        if node.shows(&change.content) {
+            return Compared::Version(node.winning());
         }
-    }
-
-    /// Takes the user's answer.
-    pub(crate) fn settle_comparison(&mut self, cx: &mut Context, ours: Ours) -> Result<(), Fault> {
-        if !self.files.joining.is_asking() || ours == Ours::Ask {
-            return Ok(());
+        match self.replica.version_with(cx, &change.path, &change.content, &[]) {
+            Some(version) => Compared::Version(vec![version]),
+            None if node.is_gone() => Compared::New,
+            None => Compared::Differs,
         }
-        let found = std::mem::take(&mut self.files.joining.found);
-        self.files.joining.decide_at = None;
-        self.join_folder(cx, ours);
-        self.doubt_ignore_file();
-        self.take_found(cx, ours, found)?;
-        for (change, value) in std::mem::take(&mut self.files.joining.documents) {
-            self.project(cx, |it, cx, view| it.take_found_text(cx, view, change, value));
-        }
-        if self.files.state == FolderState::Ready {
-            if self.scans_again(cx) {
-                self.files.state = FolderState::Scanning;
-            } else {
-                self.joined_folder(cx);
-            }
-        }
-        self.settle(cx);
-        Ok(())
     }
 }

@@ -4,8 +4,8 @@
 use cs_identity::OpId;
 
 use crate::context::Context;
-use crate::space::Space;
-use cs_folder::{ChunkKey, ChunkRef, Content, FolderCommand, RelPath};
+use crate::files::Files;
+use cs_folder::{ChunkKey, ChunkRef, Command, Content, RelPath};
 
 /// A file with its chunks. Chunks that list other chunks come first.
 #[derive(Debug)]
@@ -29,20 +29,20 @@ impl Made {
     }
 }
 
-impl Space {
-    /// Asks the folder to place files. From then on, it holds the given versions at each path.
-    pub(crate) fn place(&mut self, cx: &mut Context, files: impl IntoIterator<Item = ToPlace>) {
+impl Files {
+    /// Returns the commands that place files. The folder then holds the given versions at each path.
+    pub(crate) fn place(&mut self, cx: &Context, files: impl IntoIterator<Item = ToPlace>) -> Vec<Command> {
         let (mut versions, mut chunks) = (Vec::new(), Vec::new());
         for (path, Made { content, pieces }, ids) in files {
             // The folder drops what it was fetching for this path.
-            self.files.take_back(&path);
-            self.files.fetch.hand_over(pieces.iter().map(|(chunk, _)| u64::from(chunk.len)).sum());
+            self.take_back(&path);
+            self.transfers.fetch.hand_over(pieces.iter().map(|(chunk, _)| u64::from(chunk.len)).sum());
             chunks.extend(pieces.into_iter().map(|(chunk, bytes)| (cx.me, chunk.id, bytes)));
             versions.push((path, content, ids));
         }
-        if !versions.is_empty() {
-            self.tell_folder(cx, FolderCommand::Apply { versions });
-            self.tell_folder(cx, FolderCommand::WriteChunks { chunks });
+        if versions.is_empty() {
+            return Vec::new();
         }
+        vec![Command::apply(versions), Command::WriteChunks { chunks }]
     }
 }

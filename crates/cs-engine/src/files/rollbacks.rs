@@ -8,8 +8,8 @@
 use cs_identity::NodeId;
 
 use crate::context::Context;
+use crate::files::View;
 use crate::files::tree::{Head, Tree};
-use crate::space::Space;
 use crate::space::report::named;
 use cs_folder::{Content, LocalChange, RelPath};
 
@@ -30,7 +30,7 @@ impl Tree {
     }
 }
 
-impl Space {
+impl View<'_> {
     /// Whether an edit brings back an earlier version, with its modification time.
     pub(crate) fn is_rollback(&self, cx: &Context, change: &LocalChange) -> bool {
         let time = |content: &Content| match content {
@@ -42,7 +42,7 @@ impl Space {
         is_older
             && self
                 .replica
-                .file_versions(cx, &self.tree, &change.path)
+                .file_versions(cx, self.tree, &change.path)
                 .iter()
                 .any(|old| old.content == change.content)
     }

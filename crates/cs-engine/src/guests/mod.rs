@@ -132,7 +132,7 @@ pub(crate) fn move_inner_folders(
 pub(crate) fn put_folder(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, dir: PathBuf, is_named: bool) {
     let Some(space) = spaces.get_mut(&id) else { return };
     space.change_folder(cx, Some(dir));
-    space.open_folder(cx, is_named);
+    space.files.open(cx, &space.replica, is_named);
     settings::keep_settings(cx, spaces, id);
 }
 
@@ -192,7 +192,7 @@ impl Space {
     /// Closes the folder, and forgets what was in it. The new one is not opened yet.
     pub(crate) fn change_folder(&mut self, cx: &mut Context, dir: Option<PathBuf>) {
         cx.push(Output::CloseFolder { space: self.id });
-        self.files = Files::new(dir);
+        self.files = Files::new(self.id, dir);
         self.tree.forget_disk();
         self.projection = Projection::default();
     }

@@ -68,7 +68,7 @@ static LIST: [Healing; 13] = [
         check: "the system watches it",
         limit: "every 20 s, and scans take a tenth of the time",
     },
-    // core/space/files/mod.rs, driver/folders.rs
+    // files/mod.rs, driver/folders.rs
     Healing {
         trouble: Trouble::Folder,
         found: "The folder could not be used",

@@ -67,7 +67,7 @@ impl Context {
 /// it has doubled since the last check, so the cost is proportional to the bytes written.
 pub(crate) fn keep_store_small(cx: &mut Context, spaces: &Spaces, is_disk_full: bool) {
     let (before, examined) = (cx.store.log_bytes(), cx.store.count(EXAMINED));
-    let is_busy = spaces.values().any(|space| space.files.is_scanning() || space.files.under_way() > 0);
+    let is_busy = spaces.values().any(|space| space.files.is_scanning() || space.files.paths.under_way() > 0);
     if !is_busy && cx.store.pending_bytes() > MOST_PENDING {
         // A failure loses nothing, and this is tried again.
         let _ = cx.store.checkpoint();

@@ -82,10 +82,10 @@ impl Node {
         let joining = folder.filter(|_| !is_keeper && space.files.dir.is_none());
         let opens = joining.is_some();
         if let Some((dir, ours)) = joining {
-            space.files = Files::new(Some(dir));
+            space.files = Files::new(space.id, Some(dir));
             space.tree.keep_parts(parts);
-            space.join_folder(&mut self.cx, ours);
-            space.open_folder(&mut self.cx, true);
+            space.files.joining.begin(&mut self.cx, &space.id, ours);
+            space.files.open(&mut self.cx, &space.replica, true);
         }
         self.spaces.insert(id, space);
         settings::keep_settings(&mut self.cx, &self.spaces, id);

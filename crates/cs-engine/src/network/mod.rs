@@ -107,7 +107,7 @@ impl Node {
             rtt_us: self.round_trip(&hub.id).map(|rtt| rtt.as_micros() as u64),
         });
         let holders = self.peers.keys().filter_map(|peer| {
-            let load = |space: &Space| space.files.fetch.holders.load(self.cx.now, peer);
+            let load = |space: &Space| space.files.transfers.fetch.holders.load(self.cx.now, peer);
             let loads: Vec<_> = self.spaces.values().filter_map(load).collect();
             Some(build!(NetHolder {
                 node: peer.to_string(),

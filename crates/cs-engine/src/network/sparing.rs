@@ -81,7 +81,7 @@ impl Node {
         let is_needed = !self.discovery.distant.contains(&id)
             || !self.joins.is_empty()
             || self.discovery.hubs.homes().any(|hub| hub.id == id);
-        let is_receiving = self.spaces.values().any(|space| space.files.fetch.bytes() > 0);
+        let is_receiving = self.spaces.values().any(|space| space.files.transfers.fetch.bytes() > 0);
         let Some(peer) = self.peers.get_mut(&id) else { return };
         let need = &mut peer.need;
         need.unused_since = (!is_needed).then(|| need.unused_since.unwrap_or(now));

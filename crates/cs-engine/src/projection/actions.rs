@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cs_crdt::Value;
-use cs_folder::{Access, Content, FolderCommand, LocalChange, RelPath};
+use cs_folder::{Access, Command, Content, LocalChange, RelPath};
 use cs_identity::OpId;
 
 use crate::fault::Fault;
@@ -26,7 +26,7 @@ pub(crate) enum Action {
     FinishWriting(CommandId, LocalChange),
     /// Holds back a file with this value until the user decides how the folder joins the space.
     AskUser(LocalChange, Option<Value>),
-    Folder(FolderCommand),
+    Folder(Command),
     Place(Vec<ToPlace>),
     /// Accepts an edit. The folder knows the file by these IDs from now on.
     Confirm(RelPath, Content, Vec<OpId>),

@@ -18,7 +18,7 @@ use crate::merging::Reading;
 use crate::projection::actions::Then;
 use crate::projection::shown::{Shown, shown_before_crash, shown_value};
 use crate::projection::{Action, Job, Left, Projection, Update, View, text};
-use cs_folder::{ChunkRef, Content, FileVersion, FolderCommand, LocalChange, RelPath};
+use cs_folder::{ChunkRef, Command, Content, FileVersion, LocalChange, RelPath};
 
 /// A rename appears as a deleted file and a new one, and a scan may find only one of them. This is
 /// how long this device waits for the second half after the scan.
@@ -157,8 +157,7 @@ impl Projection {
         edit: Option<LocalChange>,
     ) {
         let reading = Reading::new(cx.now, vec![(OpId::from_bytes([0; 32]), content)]);
-        self.actions
-            .extend(reading.ids().map(|id| Action::Folder(FolderCommand::ReadChunk { peer: cx.me, id })));
+        self.actions.extend(reading.ids().map(|id| Action::Folder(Command::read(cx.me, id))));
         let is_complete = reading.is_complete();
         self.begin(path, Job::Reading { reading, edit });
         if is_complete {

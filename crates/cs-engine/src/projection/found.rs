@@ -35,7 +35,7 @@ impl Projection {
                 .as_ref()
                 .is_some_and(|value| view.documents.has_had(cx, view.replica, &change.path, &[], value))
         };
-        let ours = match view.files.joining.ours.or(view.files.joining.ours_before) {
+        let ours = match view.files.joining.ours_for_documents() {
             Some(_) if is_old() => Ours::Theirs,
             ours => ours.unwrap_or(Ours::Keep),
         };

@@ -67,7 +67,7 @@ use crate::projection::shown::Shown;
 use crate::projection::shown_files::ShownFiles;
 use crate::replica::Replica;
 use crate::replica::drafts::Edit;
-use cs_folder::{Access, Content, FolderCommand, LocalChange, RelPath, shows_document};
+use cs_folder::{Access, Command, Content, LocalChange, RelPath, shows_document};
 
 /// The most files that are read and written for documents at once. It bounds the memory for many
 /// documents.
@@ -149,7 +149,7 @@ impl View<'_> {
     }
 
     fn is_new(&self, change: &LocalChange) -> bool {
-        change.base.is_empty() && !self.places().has_file(&change.path) && self.files.joining.ours.is_none()
+        change.base.is_empty() && !self.places().has_file(&change.path) && self.files.joining.ours().is_none()
     }
 }
 
@@ -404,7 +404,7 @@ impl Projection {
     fn remove_text(&mut self, cx: &Context, path: &RelPath) {
         self.begin(path, Job::Removing { until: cx.now + PATIENCE });
         let versions = vec![(path.clone(), Content::Deleted, Vec::new())];
-        self.act(Action::Folder(FolderCommand::Apply { versions }));
+        self.act(Action::Folder(Command::apply(versions)));
     }
 
     /// Returns the next text of a document, which the caller must place. `old` is its present text.

@@ -4,35 +4,30 @@ use cs_identity::OpId;
 
 use crate::context::Context;
 use crate::projection::{Action, Job, Projection, View};
-use cs_folder::{ChunkId, FolderEvent, RelPath, shows_document};
+use cs_folder::{ChunkId, Event, RelPath, shows_document};
 
 impl Projection {
     /// Handles the part of an event that is about files of documents. Returns the rest of the
     /// event.
-    pub(crate) fn take_event(
-        &mut self,
-        cx: &mut Context,
-        view: &View<'_>,
-        event: FolderEvent,
-    ) -> Option<FolderEvent> {
+    pub(crate) fn take_event(&mut self, cx: &mut Context, view: &View<'_>, event: Event) -> Option<Event> {
         match &event {
-            FolderEvent::Applied { path, versions } if self.has_shown(cx, view, path, versions) => {
+            Event::Applied { path, versions } if self.has_shown(cx, view, path, versions) => {
                 return None;
             }
-            FolderEvent::Applied { path, .. } => {
+            Event::Applied { path, .. } => {
                 self.forget_shown(cx, view, path);
                 self.make_room_for_file(view.documents, view.files, path);
             }
             // This device makes the file itself, and hands over its chunks without being asked.
-            FolderEvent::Needs { path, .. } if self.jobs.contains_key(path) => {
+            Event::Needs { path, .. } if self.jobs.contains_key(path) => {
                 return None;
             }
-            FolderEvent::Edited { path } => self.end_placing(cx, path, "it was changed at the same moment"),
-            FolderEvent::Trouble { path, why } => self.end_placing(cx, path, why),
+            Event::Edited { path } => self.end_placing(cx, path, "it was changed at the same moment"),
+            Event::Trouble { path, text: why, .. } => self.end_placing(cx, path, why),
 
-            FolderEvent::Scanned => self.await_moves(cx),
-            FolderEvent::Opened => self.render_all(view.documents),
-            FolderEvent::Failed { why } => {
+            Event::Scanned => self.await_moves(cx),
+            Event::Opened => self.render_all(view.documents),
+            Event::Failed { why } => {
                 let paths: Vec<RelPath> = self.jobs.keys().cloned().collect();
                 paths.iter().for_each(|path| self.end_placing(cx, path, why));
                 self.forget_folder();
@@ -40,10 +35,10 @@ impl Projection {
             _ => {}
         }
         match event {
-            FolderEvent::Holds { paths } => {
+            Event::Holds { paths } => {
                 let rest =
                     paths.into_iter().filter(|(path, versions)| !self.holds_text(cx, view, path, versions));
-                Some(FolderEvent::Holds { paths: rest.collect() })
+                Some(Event::Holds { paths: rest.collect() })
             }
             other => Some(other),
         }

@@ -75,7 +75,7 @@ impl Projection {
 
     /// Shares who may read a file, if the user of this device has just changed that.
     pub(super) fn share_readers(&mut self, view: &View<'_>, path: &RelPath) {
-        let Some(access) = view.files.chosen.get(path).copied() else { return };
+        let Some(access) = view.files.paths.access(path) else { return };
         let before = self.readers.of.get(path).copied().unwrap_or_default();
         // A copy from elsewhere, such as a memory stick, does not make a private file public.
         if access == before || access < before && !self.is_shown(path) {

@@ -27,7 +27,7 @@ use crate::replication::link::Links;
 use crate::replication::link::Summary;
 use crate::space::FolderState;
 use crate::space::report::show;
-use cs_folder::{Content, FolderCommand, RelPath};
+use cs_folder::{Content, RelPath};
 use cs_proto::api;
 use cs_proto::build;
 use cs_proto::wire::{ABILITY_PURGING, MAX_NOTES, Message, PurgeNote, PurgeSays};
@@ -82,6 +82,11 @@ pub(crate) struct Order {
 }
 
 impl Purging {
+    /// Whether the folder was asked to remove the old versions of a path.
+    pub(crate) fn is_removing(&self, path: &RelPath) -> bool {
+        self.removing.contains_key(path)
+    }
+
     pub(crate) fn orders(&self) -> impl Iterator<Item = Order> {
         let order = |(id, note): (&OpId, &Signed<PurgeNote>)| match &note.says {
             PurgeSays::Order { path, until } => {
@@ -267,16 +272,6 @@ impl Purging {
         }
         actions.push(Action::Settle);
         actions
-    }
-
-    /// Returns the paths whose old versions the folder must remove with this command.
-    pub(crate) fn purged_by(&self, command: &FolderCommand) -> Vec<RelPath> {
-        match command {
-            FolderCommand::Scan { scope: Some(path) } if self.removing.contains_key(path) => {
-                vec![path.clone()]
-            }
-            _ => Vec::new(),
-        }
     }
 
     /// Confirms the orders about a path whose old versions the folder has removed.

@@ -29,7 +29,7 @@ use crate::replica::Body;
 use crate::replica::body::KIND_FILE;
 use crate::replica::keys::document_id;
 use crate::space::Space;
-use cs_folder::{FileVersion, FolderCommand, RelPath};
+use cs_folder::{Command, FileVersion, RelPath};
 
 /// The key prefix in the store, followed by the IDs of the space and of the draft.
 const DRAFT: &[u8] = b"draft/";
@@ -150,7 +150,7 @@ pub(crate) struct Drafts {
     /// The operations that drafts became. The folder may still use the IDs of the drafts.
     signed: BTreeMap<OpId, Vec<OpId>>,
     /// The drafts in `signed` that were read from the store.
-    pub(crate) of_earlier_runs: Vec<OpId>,
+    pub(crate) of_earlier_runs: BTreeSet<OpId>,
 }
 
 impl Drafts {
@@ -186,6 +186,11 @@ impl Drafts {
         versions.iter().flat_map(signed).collect()
     }
 
+    /// Notes versions that the folder holds when it opens. Their records are still needed.
+    pub(crate) fn note_held(&mut self, versions: &[OpId]) {
+        versions.iter().for_each(|id| _ = self.of_earlier_runs.remove(id));
+    }
+
     /// Notes the operations that a draft became.
     pub(crate) fn became(&mut self, draft: OpId, operations: Vec<OpId>) {
         self.signed.insert(draft, operations);
@@ -197,7 +202,7 @@ impl Drafts {
     }
 
     /// Adds the drafts that became one of these versions, since the folder may still use their IDs.
-    fn add_drafts_of(&self, versions: &mut BTreeSet<OpId>) {
+    pub(crate) fn add_drafts_of(&self, versions: &mut BTreeSet<OpId>) {
         let is_one = |(_, became): &(&OpId, &Vec<OpId>)| became.iter().any(|id| versions.contains(id));
         let drafts: Vec<OpId> = self.signed.iter().filter(is_one).map(|(draft, _)| *draft).collect();
         versions.extend(drafts);
@@ -209,18 +214,6 @@ fn key(space: &SpaceId, id: &OpId) -> Vec<u8> {
 }
 
 impl Space {
-    /// Returns all versions that the folder must keep. These are the versions of paths in conflict,
-    /// with the IDs that they had as drafts. Versions whose operations are lost are included, since
-    /// they may have been in conflict too.
-    pub(crate) fn open_sides(&self) -> BTreeSet<OpId> {
-        let mut sides = self.tree.open_sides(self.files.applying.keys());
-        if !sides.is_empty() {
-            self.replica.drafts.add_drafts_of(&mut sides);
-        }
-        sides.extend(self.versions_without_operation());
-        sides
-    }
-
     /// Whether this device may sign here now. It must know its past operations, no earlier draft
     /// may wait, and its clock must not be ahead.
     pub(crate) fn may_sign(&mut self, cx: &Context) -> bool {
@@ -247,13 +240,12 @@ impl Space {
     pub(crate) fn learnt_past(&mut self, cx: &mut Context) {
         self.set_restored(cx, false);
         if !std::mem::replace(&mut self.replica.drafts.is_caught_up, true) {
-            self.prune_unknown();
             self.sign_soon(cx);
             self.merging.retry(cx.now, &mut self.tree);
             self.plan_keys(cx);
             self.render_all();
             self.render_documents(cx);
-            if self.files.joining.ours.is_some() {
+            if self.files.joining.ours().is_some() {
                 // The first scan of the folder waited for this.
                 self.begin_first_scan(cx);
             }
@@ -377,9 +369,7 @@ impl Space {
                     break;
                 }
                 Err(fault) => {
-                    self.files
-                        .troubles
-                        .insert(draft.path().clone(), format!("this edit stays here: {fault}"));
+                    self.files.paths.fail(draft.path(), format!("this edit stays here: {fault}"));
                     Vec::new()
                 }
                 Ok(signed) => signed,
@@ -429,7 +419,7 @@ impl Space {
                     .into_iter()
                     .filter(|dep| cx.store.has(dep))
                     .collect();
-                if self.only_touches_old(cx, &file.path, &file.content, &deps) {
+                if self.file_view().only_touches_old(cx, &file.path, &file.content, &deps) {
                     return Ok(deps);
                 }
                 self.sign_file(cx, file.clone(), deps, draft.clock).map(|id| vec![id])
@@ -485,12 +475,12 @@ impl Space {
             let content = content.map(|head| head.content.clone());
             self.tree.set_on_disk(&path, versions.clone());
             // The folder may already have replaced this content with another version.
-            if !self.files.applying.contains_key(&path) {
+            if !self.files.paths.is_applying(&path) {
                 changes.extend(content.map(|content| (path, content, versions)));
             }
         }
         if !changes.is_empty() {
-            self.tell_folder(cx, FolderCommand::Confirm { changes });
+            self.tell_folder(cx, Command::Confirm { changes });
         }
     }
 }

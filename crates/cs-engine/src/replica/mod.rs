@@ -16,6 +16,7 @@ use cs_identity::{NodeId, OpId, SpaceId};
 
 pub(crate) use body::Body;
 
+use crate::files::orphans::Orphans;
 use crate::members::Members;
 use crate::pruning::Fates;
 use crate::replica::drafts::Drafts;
@@ -23,7 +24,6 @@ use crate::replica::keys::Keyring;
 use crate::replica::logs::Logs;
 use crate::replica::scope::Scope;
 use crate::replica::waiting::Waiting;
-use crate::space::orphans::Orphans;
 
 /// The statements, keys and operations of one space.
 pub(crate) struct Replica {

@@ -78,7 +78,7 @@ impl Space {
     /// versions of these paths. Until they arrive, the device cannot know whether a path is a
     /// document, or who may read it.
     pub(crate) fn hold_unknown(&mut self, cx: &mut Context, changes: &mut Vec<LocalChange>) {
-        if self.replica.scope.known.is_whole() || self.files.joining.ours.is_some() {
+        if self.replica.scope.known.is_whole() || self.files.joining.ours().is_some() {
             return;
         }
         let is_unknown =
@@ -86,7 +86,7 @@ impl Space {
         let paths: Vec<RelPath> = changes.extract_if(.., is_unknown).map(|change| change.path).collect();
         self.widen(cx, paths.iter().map(|path| self.replica.prefix_of(path)).collect::<Vec<_>>());
         let why = "it is outside of the part that this device joined, and waits for another device";
-        paths.into_iter().for_each(|path| self.leave_edit(cx, path, why.to_owned()));
+        paths.into_iter().for_each(|path| self.files.leave_edit(cx, path, why.to_owned()));
     }
 
     /// Adds prefixes to the interest, and informs the peers.
@@ -158,10 +158,10 @@ impl Space {
         if self.links.get(peer).is_some_and(|link| self.replica.scope.is_within(link)) {
             if self.replica.scope.is_growing() {
                 self.replica.scope.known = self.replica.scope.wanted.clone();
-                self.write_again(cx);
+                self.files.write_again(cx);
                 self.keep_scope(cx);
             }
-        } else if self.files.joining.ours.is_some()
+        } else if self.files.joining.ours().is_some()
             || self.linked_members().any(|it| self.replica.scope.is_within(it))
         {
             // This peer has only a part of what this device wants. That is not enough while the

@@ -136,9 +136,8 @@ impl Space {
     pub(crate) fn link_down(&mut self, cx: &mut Context, peer: NodeId) {
         let Some(link) = self.links.remove(&peer) else { return };
         self.seen.gone(cx, &peer);
-        self.files.fetch.peer_gone(cx.now, peer);
-        self.files.desk.forget(link.serving.len());
-        self.files.distrusted.remove(&peer);
+        self.files.transfers.peer_gone(cx.now, peer);
+        self.files.uploads.forget(link.serving.len());
         self.keeper_gone(cx, peer);
         self.holder_gone(cx, peer);
         if link.gossiping {

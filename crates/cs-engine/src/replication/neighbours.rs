@@ -146,7 +146,7 @@ impl Space {
         if std::mem::take(&mut self.neighbours.needs_all) || self.questions.lack_content() {
             // A user is waiting, so all devices are dialled at once.
             self.neighbours.lacks_since = Some(Duration::ZERO);
-        } else if self.files.stranded.is_empty() {
+        } else if !self.files.paths.has_stranded() {
             self.neighbours.lacks_since = None;
         } else {
             self.neighbours.lacks_since.get_or_insert(cx.now);
@@ -159,7 +159,7 @@ impl Space {
     pub(crate) fn judge_trial(&mut self, cx: &mut Context, round_trip: impl Fn(&NodeId) -> Option<Duration>) {
         let neighbours = &mut self.neighbours;
         let Some(at) = neighbours.trial_at.as_mut().filter(|at| **at <= cx.now) else { return };
-        if self.files.under_way() > 0 {
+        if self.files.paths.under_way() > 0 {
             // Transfers lengthen round trips.
             *at = cx.now + FIRST_TRIAL_AFTER;
         } else if *at + TRIAL_FOR <= cx.now {

@@ -82,7 +82,7 @@ impl Space {
             control: short(&self.replica.control, None),
             operations: short(&self.replica.operations, Some(&self.replica.scope.wanted)),
             // A change that does not count yet is not in the folder either.
-            pending: self.files_lacking() + self.replica.early.len() as u64,
+            pending: self.files.lacking(&self.tree) + self.replica.early.len() as u64,
             scanning: self.files.is_scanning(),
             holding: Some(self.holding()),
         }

@@ -26,7 +26,7 @@ use crate::files::reader::STALLED;
 use crate::selective_sync::jobs::Jobs;
 use crate::selective_sync::pass::Pass;
 use crate::space::Space;
-use cs_folder::{ChunkId, Content, FolderCommand, FolderEvent, RelPath};
+use cs_folder::{ChunkId, Command, Content, Event, RelPath};
 use cs_proto::wire::{ABILITY_FREEING, Freeing as Say, Promise};
 
 /// A file is removed within this time after the promise was asked for: half of the time that a
@@ -347,7 +347,9 @@ impl Space {
             file.stage = Stage::Removing(asked);
         }
         let versions = self.tree.node(&path).map(|node| node.winning()).unwrap_or_default();
-        self.tell_folder(cx, FolderCommand::Apply { versions: vec![(path, Content::Deleted, versions)] });
+        if let Some(until_ms) = self.freeing.may_remove_until(&path) {
+            self.tell_folder(cx, Command::Free { path, versions, until_ms });
+        }
     }
 
     /// Notes that the folder has removed a path.
@@ -364,15 +366,15 @@ impl Space {
 
     /// Takes the folder events that freeing waits for. Returns `true` if nobody else needs the
     /// event.
-    pub(crate) fn take_freeing_news(&mut self, cx: &mut Context, event: &FolderEvent) -> bool {
+    pub(crate) fn take_freeing_news(&mut self, cx: &mut Context, event: &Event) -> bool {
         match event {
-            FolderEvent::Opened | FolderEvent::Failed { .. } => self.stop_freeing(cx),
-            FolderEvent::Edited { path } => drop(self.not_freed(cx, path, None)),
-            FolderEvent::Trouble { path, why } => return self.not_freed(cx, path, Some(why)),
+            Event::Opened | Event::Failed { .. } => self.stop_freeing(cx),
+            Event::Edited { path } => drop(self.not_freed(cx, path, None)),
+            Event::Trouble { path, text: why, .. } => return self.not_freed(cx, path, Some(why)),
             // The file was freed, or its part is no longer kept, while the folder was looking for
             // its chunks.
-            FolderEvent::Needs { path, .. } => return self.tree.is_elsewhere(path),
-            FolderEvent::ChunkRead { peer, id, data } if *peer == cx.me => {
+            Event::Needs { path, .. } => return self.tree.is_elsewhere(path),
+            Event::ChunkRead { peer, id, data } if *peer == cx.me => {
                 self.take_passed_chunk(cx, id, data.as_deref());
             }
             _ => {}

@@ -197,7 +197,7 @@ impl Space {
         if node.in_conflict() {
             return Err("it has concurrent versions: `cosync conflicts` lists them");
         }
-        if self.files.is_stuck(path) || self.files.refused.contains_key(path) {
+        if self.files.is_stuck(path) || self.files.paths.is_refused(path) {
             return Err("it was changed here, and nobody else has the change yet");
         }
         if !node.is_settled() {

@@ -130,7 +130,10 @@ impl Space {
     /// Returns the path and content of a version that another device asks about. The file must be
     /// in its place in the folder, complete and unchanged.
     fn has_for(&self, cx: &Context, peer: &NodeId, version: &OpId) -> Option<(RelPath, Content)> {
-        if !self.files.is_open() || self.ends_at.is_some() || !self.may_read(cx, peer, version) {
+        if !self.files.is_open()
+            || self.ends_at.is_some()
+            || !crate::files::serving::may_read(cx, &self.replica, peer, version)
+        {
             return None;
         }
         let Body::File(file) = self.replica.open_body(&*self.replica.stored_operation(cx, version)?)? else {

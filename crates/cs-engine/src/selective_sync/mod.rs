@@ -148,10 +148,9 @@ impl Space {
         self.tree.keep_parts(parts);
         self.render_all();
         let given_up: Vec<RelPath> =
-            self.files.applying.keys().filter(|path| self.tree.is_elsewhere(path)).cloned().collect();
+            self.files.paths.applying().filter(|path| self.tree.is_elsewhere(path)).cloned().collect();
         for path in given_up {
-            let versions = self.files.applying.get(&path).cloned().unwrap_or_default();
-            versions.iter().for_each(|version| self.files.fetch.give_up(version));
+            self.files.transfers.give_up(&self.files.paths, &path);
             self.files.take_back(&path);
         }
         self.settle(cx);

@@ -219,7 +219,7 @@ impl Space {
                 Restoration::Nothing => {}
                 Restoration::File { content, deps } => {
                     // Earlier trouble with this path is settled by this edit.
-                    self.files.no_trouble(&path);
+                    self.files.paths.clear_failure(&path);
                     self.write(cx, FileVersion::new(path, content), deps)?;
                 }
                 Restoration::Document(Some(value)) => _ = self.put(cx, &path, &value)?,

@@ -38,19 +38,19 @@ impl Space {
         if let Some(notice) = &self.files.notice {
             findings.say(Level::Waiting, notice.clone(), None);
         }
-        for (path, why) in self.files.troubles.iter().take(20) {
+        for (path, why) in self.files.paths.failures().take(20) {
             findings.say(Level::Problem, format!("{}: {why}", show(path)), None);
         }
-        for path in self.files.refused.keys().take(20) {
+        for (path, _) in self.files.paths.refused().take(20) {
             findings.say(Level::Waiting, format!("{}: {REFUSED}.", show(path)), None);
         }
-        for path in self.files.replaced.iter().take(20) {
+        for path in self.files.paths.replaced().take(20) {
             findings.say(Level::Waiting, format!("{}: {REPLACED}.", show(path)), None);
         }
         for (path, why) in self.projection.hidden_documents(self.document_places(), &self.files).take(20) {
             findings.say(Level::Waiting, format!("{}: {why}.", show(path)), None);
         }
-        let held = self.held_deletions().count() as u64;
+        let held = self.files.deletions.held(&self.tree).count() as u64;
         if held > 0 {
             let finding = format!(
                 "{} held back: this may be a mistake, and the content has no other copy.",
@@ -141,8 +141,12 @@ impl Space {
         if let Some(notice) = self.partial_recovery_notice() {
             findings.say(Level::Problem, notice, None);
         }
-        let notices =
-            [self.nowhere_notice(), self.fork_notice(), self.rollback_notice(cx), self.recovery_warning(cx)];
+        let notices = [
+            self.nowhere_notice(),
+            self.fork_notice(),
+            self.file_view().rollback_notice(cx),
+            self.recovery_warning(cx),
+        ];
         let of_keepers = [
             self.keepers.too_few_keepers_notice(&self.replica.members),
             self.keepers.crowded_place_notice(&self.replica.members, &self.links),

@@ -1,6 +1,6 @@
 //! Connects a space with its [`Keepers`], and with the rules about [`copies`].
 
-use cs_folder::{ChunkId, FolderCommand, RelPath};
+use cs_folder::{ChunkId, Command, RelPath};
 use cs_identity::{NodeId, OpId};
 use cs_proto::api::{Problem, ProblemCode, Safety};
 use cs_proto::wire::Keeping;
@@ -31,11 +31,11 @@ impl Space {
             may_upload: self.files.state == FolderState::Ready && !self.paused,
             is_leaving: self.freeing.is_leaving(),
         };
-        let holders = &mut self.files.fetch.holders;
+        let holders = &mut self.files.transfers.fetch.holders;
         let result = call(&mut self.keepers, cx, &view, holders);
         for action in self.keepers.finish(cx, &view, holders) {
             match action {
-                Action::ReadChunk(id) => self.tell_folder(cx, FolderCommand::ReadChunk { peer: cx.me, id }),
+                Action::ReadChunk(id) => self.tell_folder(cx, Command::read(cx.me, id)),
                 Action::Deliver { chunk, data } => self.on_chunk(cx, *KEEPERS, chunk, data),
                 Action::FetchAgain => self.fetch_again(cx),
             }
@@ -77,7 +77,7 @@ impl Space {
 
     pub(crate) fn read_own_chunks(&self, cx: &mut Context, ids: Vec<ChunkId>) {
         for id in ids {
-            self.tell_folder(cx, FolderCommand::ReadChunk { peer: cx.me, id });
+            self.tell_folder(cx, Command::read(cx.me, id));
         }
     }
 
@@ -125,9 +125,10 @@ impl Space {
     }
 
     pub(crate) fn copies(&self) -> copies::View<'_> {
-        let without_size = self.unread_paths().chain(&self.vouching.waiting);
+        let without_size =
+            self.files.unread_paths(&self.tree).chain(self.projection.edits()).chain(&self.vouching.waiting);
         let without_size = without_size.map(|path| (path, Totals { files: 1, bytes: 0 }));
-        let refused = self.files.refused.iter().map(|(path, size)| (path, *size));
+        let refused = self.files.paths.refused();
         copies::View {
             replica: &self.replica,
             links: &self.links,
@@ -137,7 +138,10 @@ impl Space {
             distant: &self.neighbours.distant,
             keepers: &self.keepers,
             summary: self.summary(),
-            unshared: without_size.chain(self.held_contents()).chain(refused).collect(),
+            unshared: without_size
+                .chain(self.files.deletions.held_contents(&self.tree))
+                .chain(refused)
+                .collect(),
         }
     }
 

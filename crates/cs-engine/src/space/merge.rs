@@ -69,7 +69,7 @@ impl Space {
         let (mut wanted, ready) = self.merging.take_chunk(id, data);
         wanted.extend(self.questions.take_chunk(id, data));
         for (version, chunk) in &wanted {
-            self.files.fetch.want(*version, &[*chunk]);
+            self.files.transfers.fetch.want(*version, &[*chunk]);
         }
         if !wanted.is_empty() {
             self.ask_for_chunks(cx);
@@ -85,7 +85,7 @@ impl Space {
 
     /// Gives up the merges and questions that wait for chunks which nobody has.
     pub(crate) fn give_up_lost(&mut self, cx: &mut Context) {
-        self.merging.give_up_lost(cx.now, &self.links, &self.files.fetch);
+        self.merging.give_up_lost(cx.now, &self.links, &self.files.transfers.fetch);
         self.answer_questions(cx);
     }
 
@@ -104,7 +104,7 @@ impl Space {
 
     fn answer_questions(&mut self, cx: &mut Context) {
         for (id, outcome) in
-            self.questions.take_ended(cx.now, &self.links, &self.neighbours, &self.files.fetch)
+            self.questions.take_ended(cx.now, &self.links, &self.neighbours, &self.files.transfers.fetch)
         {
             match outcome {
                 Outcome::Answer(result) => cx.push(Output::Answer { id, result: *result }),

@@ -27,14 +27,15 @@
 
 mod documents;
 mod findings;
+mod folder;
 mod forks;
 pub(crate) mod holders;
 mod keepers;
+mod local_edits;
 pub(crate) mod members;
 mod merge;
 mod messages;
 pub(crate) mod operations;
-pub(crate) mod orphans;
 pub(crate) mod pages;
 mod projection;
 mod removal;
@@ -158,7 +159,7 @@ impl Space {
             links: Links::default(),
             tree: Tree::default(),
             documents: Documents::default(),
-            files: Files::new(dir),
+            files: Files::new(id, dir),
             keepers: Keepers::default(),
             risk: RiskCache::default(),
             delays: Delays::default(),

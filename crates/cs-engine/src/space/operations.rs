@@ -220,10 +220,9 @@ impl Space {
 
     /// Plans the endorsement of an operation of a forked log, unless it deletes a file.
     fn note_frozen(&mut self, operation: &Signed<Operation>, body: Option<Body>) {
-        match body.or_else(|| self.replica.open_body(operation)) {
-            Some(Body::File(file)) if file.content == Content::Deleted => return,
-            Some(Body::File(file)) => self.tree.guard(file.path),
-            _ => {}
+        let body = body.or_else(|| self.replica.open_body(operation));
+        if matches!(body, Some(Body::File(file)) if file.content == Content::Deleted) {
+            return;
         }
         self.tree.note_forked(operation.id());
         self.vouching.documents.insert(operation.document);
@@ -291,7 +290,7 @@ impl Space {
     pub(crate) fn rebuild(&mut self, cx: &Context) {
         let on_disk = self.tree.take_on_disk();
         // The versions that these paths wait for may no longer count.
-        self.files.call_off_stranded();
+        self.files.doubt_versions();
         self.documents = Documents::default();
         self.projection.doubt_all();
         self.replica.sealed.clear();

@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use cs_crdt::Path;
-use cs_folder::{Access, Content, FileVersion, FolderCommand, FolderEvent, LocalChange, RelPath};
+use cs_folder::{Access, Command, Content, Event, FileVersion, LocalChange, RelPath};
 use cs_identity::OpId;
 use cs_proto::api::Problem;
 
 use crate::commands::written;
-use crate::context::{Context, at_the_latest};
+use crate::context::Context;
 use crate::fault::Fault;
 use crate::ports::{CommandId, Output};
 use crate::projection::{Action, Places, Projection, Round, Update, View, with_readers};
@@ -50,7 +50,9 @@ impl Space {
         }
         self.documents.trim_documents(cx, &self.replica);
         self.project(cx, |it, cx, _| it.handle_timeout(cx));
-        self.files.joining.ours_before.take_if(|_| self.projection.edits().next().is_none());
+        if self.projection.edits().next().is_none() {
+            self.files.joining.documents_read();
+        }
         if !self.projection.begins_round(cx, &self.files) {
             return;
         }
@@ -69,11 +71,11 @@ impl Space {
 
     /// Handles the part of an event that is about files of documents. Returns the rest of the
     /// event.
-    pub(crate) fn take_document_news(&mut self, cx: &mut Context, event: FolderEvent) -> Option<FolderEvent> {
+    pub(crate) fn take_document_news(&mut self, cx: &mut Context, event: Event) -> Option<Event> {
         match event {
             // This device hands over the chunks of a merged file without being asked.
-            FolderEvent::Needs { path, .. } if self.merging.placing(&path).is_some() => None,
-            FolderEvent::ChunkRead { peer, ref id, ref data } if peer == cx.me => {
+            Event::Needs { path, .. } if self.merging.placing(&path).is_some() => None,
+            Event::ChunkRead { peer, ref id, ref data } if peer == cx.me => {
                 let read = self.projection.take_chunk(id, data.as_deref());
                 for path in &read {
                     self.project(cx, |it, cx, view| it.finish_reading(cx, view, path));
@@ -83,14 +85,14 @@ impl Space {
                 }
                 Some(event)
             }
-            FolderEvent::Changed { mut changes } => {
+            Event::Changed { mut changes, access } => {
                 self.hold_unknown(cx, &mut changes);
                 let texts = self.projection.shown_among(&changes);
                 let others = changes.into_iter().filter_map(|change| {
                     self.project(cx, |it, cx, view| it.find_base(cx, view, &change));
                     self.project(cx, |it, cx, view| it.take_change(cx, view, &texts, change))
                 });
-                Some(FolderEvent::Changed { changes: others.collect() })
+                Some(Event::Changed { access, changes: others.collect() })
             }
             event => self.project(cx, |it, cx, view| it.take_event(cx, view, event)),
         }
@@ -124,27 +126,27 @@ impl Space {
             // A fault of an edit shows as trouble of its path.
             Action::TakeAsFiles(changes) => _ = self.take_local_changes(cx, changes),
             Action::FinishWriting(command, change) => self.finish_writing(cx, command, change),
-            Action::AskUser(change, value) => self.files.joining.documents.push((change, value)),
+            Action::AskUser(change, value) => self.files.joining.defer_document(change, value),
             Action::Folder(command) => self.tell_folder(cx, command),
             Action::Place(texts) => self.place(cx, texts),
             Action::Confirm(path, content, versions) => self.confirm(cx, &path, content, versions),
-            Action::Withdraw(change, fault) => self.withdraw(cx, change.path, &change.content, fault),
-            Action::Leave(path, why) => self.leave_edit(cx, path, why),
+            Action::Withdraw(change, fault) => self.files.withdraw(cx, change.path, &change.content, fault),
+            Action::Leave(path, why) => self.files.leave_edit(cx, path, why),
             Action::ReadAgain(path) => self.read_again(cx, &path),
             Action::Edited(path) => {
                 self.files.take_back(&path);
-                self.files.unwritten.remove(&path);
+                self.files.paths.clear_unwritten(&path);
             }
             Action::Placed(path) => {
-                self.files.no_trouble(&path);
-                self.files.refused.remove(&path);
+                self.files.paths.clear_failure(&path);
+                self.files.paths.clear_refused(&path);
             }
             Action::Removed(path) => {
-                self.files.stuck.retain(|below| !path.holds(below));
+                self.files.paths.retry_below(&path);
                 self.settle(cx);
             }
             Action::ClearOnDisk(path) => self.tree.set_on_disk(&path, Vec::new()),
-            Action::NoteUnknown(versions) => self.note_unknown(&versions),
+            Action::NoteUnknown(versions) => self.replica.drafts.note_held(&versions),
             Action::Render => self.render_documents(cx),
         }
     }
@@ -178,18 +180,15 @@ impl Space {
     }
 
     fn confirm(&mut self, cx: &mut Context, path: &RelPath, content: Content, versions: Vec<OpId>) {
-        self.files.no_trouble(path);
-        self.files.refused.remove(path);
-        self.files.chosen.remove(path);
-        self.tell_folder(cx, FolderCommand::Confirm { changes: vec![(path.clone(), content, versions)] });
+        self.files.paths.clear_failure(path);
+        self.files.paths.clear_refused(path);
+        self.files.paths.set_access(path, None);
+        self.tell_folder(cx, Command::Confirm { changes: vec![(path.clone(), content, versions)] });
     }
 
     /// Schedules reading an edited file again, because it changed while it was read.
     pub(crate) fn read_again(&mut self, cx: &mut Context, path: &RelPath) {
-        self.tell_folder(cx, FolderCommand::Withdraw { path: path.clone() });
-        self.files.unwritten.insert(path.clone());
-        let at = cx.now + READ_AGAIN;
-        at_the_latest(&mut self.files.retry_at, at);
+        self.files.read_again(cx, path, READ_AGAIN);
     }
 
     /// Makes a version of the file that a command has changed, now that the folder holds it.

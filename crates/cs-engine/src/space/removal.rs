@@ -1,6 +1,6 @@
 //! Connects a space with the two features that remove history: [`purging`] and [`pruning`].
 
-use cs_folder::{FolderCommand, RelPath};
+use cs_folder::{Command, RelPath};
 use cs_proto::api;
 
 use crate::context::Context;
@@ -43,11 +43,9 @@ impl Space {
         for action in self.purging.carry_out(cx, &view, &device) {
             match action {
                 Action::AcceptDeletion(path) => {
-                    self.files.deletions.held.remove(&path);
-                    self.files.deletions.accepted.insert(path);
+                    self.files.deletions.accept(&path);
                 }
-                // The driver calls `purged_by` for this command, and so learns which path to purge.
-                Action::Purge(path) => self.tell_folder(cx, FolderCommand::Scan { scope: Some(path) }),
+                Action::Purge(path) => self.tell_folder(cx, Command::Purge { path }),
                 Action::Settle => self.settle(cx),
             }
         }

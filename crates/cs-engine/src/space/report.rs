@@ -15,7 +15,6 @@ use crate::replication::Summary;
 use crate::replication::link::Link;
 use crate::selective_sync::Parts;
 use crate::space::{FolderState, Space, restored};
-use cs_folder::DISK_FULL;
 use cs_folder::{Content, RelPath, is_within};
 use cs_proto::api::{self, SpaceState};
 use cs_proto::build;
@@ -96,11 +95,11 @@ impl Space {
             bytes: totals.bytes,
             documents: self.documents.list.count_of_users() as u64,
             conflicts: self.count_conflicts(),
-            held_deletions: self.held_deletions().count() as u64,
+            held_deletions: self.files.deletions.held(&self.tree).count() as u64,
             files_wanted: self.files_wanted(),
-            bytes_wanted: self.files.fetch.bytes(),
-            bytes_received: self.files.bytes_received,
-            bytes_sent: self.files.bytes_sent,
+            bytes_wanted: self.files.transfers.fetch.bytes(),
+            bytes_received: self.files.transfers.bytes_received(),
+            bytes_sent: self.files.uploads.bytes_sent(),
             operations: self.replica.operations.len() as u64,
             connected: connected().count() as u64,
             in_sync_with: in_sync.count() as u64,
@@ -122,7 +121,7 @@ impl Space {
     /// Whether changes are still to be written to the folder.
     fn is_unsettled(&self) -> bool {
         let is_changing = || {
-            self.tree.count_unsettled() > self.held_deletions().count()
+            self.tree.count_unsettled() > self.files.deletions.held(&self.tree).count()
                 || self.projection.is_busy(&self.files)
         };
         self.files.state != FolderState::None && is_changing()
@@ -130,8 +129,8 @@ impl Space {
 
     /// Returns what this device reports to others about its folder.
     pub(crate) fn holding(&self) -> Holding {
-        let (known, lacking) = (self.tree.totals().files, self.files_lacking());
-        let is_full = || self.files.troubles.values().take(100).any(|why| why.starts_with(DISK_FULL));
+        let (known, lacking) = (self.tree.totals().files, self.files.lacking(&self.tree));
+        let is_full = || self.files.paths.is_disk_full();
         let trouble = match self.files.state {
             FolderState::None => NO_FOLDER,
             FolderState::Failed(_) => FOLDER_FAILED,
@@ -254,19 +253,21 @@ impl Space {
             self.no_manager_notice(),
             self.partial_recovery_notice(),
             self.restored_notice(cx).map(|notice| format!("{notice} {}", restored::ADVICE)),
-            self.rollback_notice(cx),
+            self.file_view().rollback_notice(cx),
         ];
         let notices = notices.into_iter().flatten().map(|why| api::PathProblem { path: String::new(), why });
-        let paths = self.files.troubles.iter().map(|(path, why)| (path, why.as_str()));
-        let refused = self.files.refused.keys().map(|path| (path, REFUSED));
-        let replaced = self.files.replaced.iter().map(|path| (path, REPLACED));
+        let paths = self.files.paths.failures().map(|(path, why)| (path, why.as_str()));
+        let refused = self.files.paths.refused().map(|(path, _)| (path, REFUSED));
+        let replaced = self.files.paths.replaced().map(|path| (path, REPLACED));
         let paths = paths
             .chain(refused)
             .chain(replaced)
             .chain(self.projection.hidden_documents(self.document_places(), &self.files))
             .take(100);
         let paths = paths.map(|(path, why)| api::PathProblem { path: show(path), why: why.to_owned() });
-        notices.chain(paths).collect()
+        let waits = self.files.long_waits(cx.now).filter(|_| !self.paused);
+        let waits = waits.map(|(path, wait)| api::PathProblem { path: show(path), why: wait.to_string() });
+        notices.chain(paths).chain(waits).collect()
     }
 
     /// Returns the notice that `join` waits for the user's answer. `None` if it does not.
@@ -285,8 +286,8 @@ impl Space {
             && self.replica.members.all_keepers().is_empty();
         let lacks_content = |path: &&RelPath| self.tree.is_unsettled(path);
         let (stranded, place): (Vec<&RelPath>, _) = match is_last {
-            true => (self.files.applying.keys().filter(lacks_content).collect(), "device that is left"),
-            false => (self.files.stranded.iter().collect(), "connected device"),
+            true => (self.files.paths.applying().filter(lacks_content).collect(), "device that is left"),
+            false => (self.files.paths.stranded().collect(), "connected device"),
         };
         (!stranded.is_empty())
             .then(|| format!("The newest version of these files is on no {place}: {}.", named(&stranded)))
@@ -358,7 +359,7 @@ impl Space {
 
     /// Returns the largest files whose content is being fetched.
     pub(crate) fn arriving(&self) -> Vec<api::Entry> {
-        let paths = self.files.applying.keys().filter(|path| !self.files.stranded.contains(*path));
+        let paths = self.files.paths.applying().filter(|path| !self.files.paths.is_stranded(path));
         let entries = paths.filter_map(|path| self.entry(path, self.tree.node(path)?));
         let mut entries: Vec<api::Entry> = entries.filter(|entry| entry.size > 0).collect();
         entries.sort_by_key(|entry| std::cmp::Reverse(entry.size));

@@ -76,13 +76,13 @@ pub(crate) fn load_spaces(cx: &mut Context, spaces: &mut Spaces) {
         space.moved.load(settings.wanted.unwrap_or_default());
         space.tree.keep_parts(settings.parts.unwrap_or_default());
         space.load(cx);
-        space.load_joining(cx);
-        space.load_deletions(cx);
+        space.files.joining.load(cx, &space.id);
+        space.files.deletions.load(cx, &space.id);
         space.keepers.load(cx, &space.replica);
         space.load_promises(cx);
         space.purging.load(cx, &space.id);
         space.seen.load(&id, cx);
-        space.open_folder(cx, false);
+        space.files.open(cx, &space.replica, false);
         spaces.insert(id, space);
     }
 }

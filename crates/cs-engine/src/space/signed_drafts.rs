@@ -32,7 +32,7 @@ impl Space {
             self.replica
                 .drafts
                 .became(draft, ids.as_chunks().0.iter().copied().map(OpId::from_bytes).collect());
-            self.replica.drafts.of_earlier_runs.push(draft);
+            self.replica.drafts.of_earlier_runs.insert(draft);
         }
     }
 
@@ -40,10 +40,8 @@ impl Space {
     /// folder has reported all that it holds.
     pub(crate) fn forget_signed_drafts(&mut self, cx: &mut Context) {
         for draft in std::mem::take(&mut self.replica.drafts.of_earlier_runs) {
-            if !self.files.unknown.contains(&draft) {
-                cx.store.remove_local(&key(&self.id, &draft));
-                self.replica.drafts.forget(&draft);
-            }
+            cx.store.remove_local(&key(&self.id, &draft));
+            self.replica.drafts.forget(&draft);
         }
     }
 }

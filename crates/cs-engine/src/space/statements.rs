@@ -21,7 +21,7 @@ use crate::context::Context;
 use crate::fault::Fault;
 use crate::replication::Link;
 use crate::space::Space;
-use cs_folder::FolderCommand;
+use cs_folder::Command;
 use cs_proto::wire::SHORTENING;
 
 /// What statements can do to the verdicts on stored operations.
@@ -122,12 +122,11 @@ impl Space {
         if !had_keys && !self.replica.keys.is_empty() {
             // A damaged log had lost the keys, and other members sent them again. The folder could
             // not open without them.
-            self.open_folder(cx, false);
+            self.files.open(cx, &self.replica, false);
         } else if !could_write && self.replica.keys.writing().is_some() {
             // Edits that had to wait for a key are found by a new scan.
-            self.files.troubles.clear();
-            self.files.stuck.clear();
-            self.tell_folder(cx, FolderCommand::Scan { scope: None });
+            self.files.paths.clear_failures();
+            self.tell_folder(cx, Command::Scan { scope: None });
         }
         let is_extension = |id: &OpId| {
             self.replica

@@ -8,6 +8,7 @@ mod harness;
 mod names;
 mod old_versions;
 mod real;
+mod releases;
 mod restarts;
 mod stories;
 mod sync;

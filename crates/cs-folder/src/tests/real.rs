@@ -305,7 +305,7 @@ fn an_idle_folder_keeps_no_file_open_and_still_works() {
         open.filter(|fd| fs::read_link(fd.path()).is_ok_and(|at| at.starts_with(&root))).count()
     };
     assert_eq!(held(), 1);
-    a.folder.release();
+    a.folder.close_files();
     assert_eq!(held(), 0);
     assert_eq!(a.scan(), []);
 }
@@ -351,7 +351,7 @@ fn assert_edit_of_outside_is_found(real: Real) {
             changed.extend(changes);
         }
     };
-    let mut agent = worker::Agent::new(real.folder, &mut note);
+    let mut agent = Agent::new(real.folder, &mut note);
     // The change from the first scan was not answered, so the agent reports it again.
     let answer = FolderCommand::Withdraw { path: path("x") };
     agent.command(answer);

@@ -58,4 +58,7 @@ pub struct Arrival {
     pub files_elsewhere: u64,
     /// Why the first missing file cannot be written, and what to do.
     pub problem: Option<String>,
+    /// Whether that problem is a full disk.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_disk_full: bool,
 }

@@ -13,25 +13,24 @@
 
 pub(crate) mod doomed;
 pub(crate) mod guard;
-mod own;
 pub(crate) mod together;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cs_identity::NodeId;
+use cs_identity::{NodeId, SpaceId};
 
 use crate::context::{Context, at_the_latest};
-use crate::fault::Fault;
+use crate::files::View;
 use crate::files::deletions::doomed::{Doomed, Sorted};
 use crate::files::deletions::guard::{Amount, Guard, PATIENCE, QUIET, Verdict};
 use crate::files::deletions::together::whole;
-use crate::files::tree::Head;
-use crate::files::tree::Totals;
+use crate::files::plan::Consent;
+use crate::files::tree::{Head, Totals, Tree};
 use crate::ports::Event;
+use crate::replication::Links;
 use crate::space::report::show;
-use crate::space::{FolderState, Space};
-use cs_folder::{Content, FileVersion, RelPath};
+use cs_folder::{Content, RelPath};
 use cs_proto::api;
 use cs_proto::build;
 
@@ -49,11 +48,11 @@ const GUARD: &[u8] = b"deletions/";
 #[derive(Debug, Default)]
 pub(crate) struct Deletions {
     /// Paths whose deletion waits for a person. Some may have become irrelevant since.
-    pub(crate) held: BTreeSet<RelPath>,
+    held: BTreeSet<RelPath>,
     /// Paths that may be deleted here.
-    pub(crate) accepted: BTreeSet<RelPath>,
+    accepted: BTreeSet<RelPath>,
     /// When the deletions that are neither held nor accepted are next decided.
-    pub(crate) decide_at: Option<Duration>,
+    pub(super) decide_at: Option<Duration>,
     /// Since when the decision waits for operations that are still arriving.
     owed_since: Option<Duration>,
     /// The paths that others deleted and whose deletion was not accepted, as of the last decision.
@@ -69,7 +68,7 @@ pub(crate) struct Deletions {
 
 /// The decision about each path.
 #[derive(Default)]
-struct Plan<'a> {
+struct Decisions<'a> {
     pass: Vec<&'a RelPath>,
     hold: Vec<&'a RelPath>,
     wait: Vec<&'a RelPath>,
@@ -77,28 +76,28 @@ struct Plan<'a> {
     look_at: Option<Duration>,
 }
 
-impl<'a> Plan<'a> {
+impl<'a> Decisions<'a> {
     fn make(now: Duration, sorted: Sorted<'a>, guard: &mut Guard, present: Amount) -> Self {
-        let mut plan = Self { pass: sorted.upkeep, ..Self::default() };
+        let mut decisions = Self { pass: sorted.upkeep, ..Self::default() };
         for (batch, paths) in sorted.repositories.into_values() {
             match batch.ripe_at(REPOSITORY_PATIENCE) {
-                at if at > now => plan.wait(at, paths),
-                _ => plan.pass.extend(paths),
+                at if at > now => decisions.wait(at, paths),
+                _ => decisions.pass.extend(paths),
             }
         }
         guard.release_but(|author| sorted.authors.contains_key(author));
         for (author, theirs) in sorted.authors {
             match guard.judge(now, author, &theirs.batch, present) {
-                Verdict::Wait(at) => plan.wait(at, [theirs.lost, theirs.harmless].concat()),
-                Verdict::Pass => plan.pass.extend([theirs.lost, theirs.harmless].concat()),
+                Verdict::Wait(at) => decisions.wait(at, [theirs.lost, theirs.harmless].concat()),
+                Verdict::Pass => decisions.pass.extend([theirs.lost, theirs.harmless].concat()),
                 Verdict::Hold => {
-                    plan.hold.extend(theirs.lost);
-                    plan.pass.extend(theirs.harmless);
+                    decisions.hold.extend(theirs.lost);
+                    decisions.pass.extend(theirs.harmless);
                 }
             }
         }
-        plan.keep_directories();
-        plan
+        decisions.keep_directories();
+        decisions
     }
 
     fn wait(&mut self, at: Duration, paths: Vec<&'a RelPath>) {
@@ -126,12 +125,36 @@ impl<'a> Plan<'a> {
 }
 
 impl Deletions {
-    /// Whether a path may be deleted here. If that is not decided yet, the decision is planned.
-    pub(crate) fn admit(&mut self, now: Duration, path: &RelPath) -> bool {
-        if !self.accepted.contains(path) && !self.held.contains(path) && !self.doomed.contains_key(path) {
+    pub(super) fn consent(&self, path: &RelPath) -> Consent {
+        if self.accepted.contains(path) {
+            Consent::Given
+        } else if self.held.contains(path) {
+            Consent::Held
+        } else {
+            Consent::Undecided
+        }
+    }
+
+    /// Plans the decision about a deleted path, unless the guard knows it.
+    pub(super) fn submit(&mut self, now: Duration, path: &RelPath) {
+        if !self.held.contains(path) && !self.doomed.contains_key(path) {
             self.look_at(now + PAUSE);
         }
-        self.accepted.contains(path)
+    }
+
+    /// Allows a deletion without a decision of the guard.
+    pub(crate) fn accept(&mut self, path: &RelPath) {
+        self.held.remove(path);
+        self.accepted.insert(path.clone());
+    }
+
+    pub(super) fn end_hold(&mut self, path: &RelPath) {
+        self.held.remove(path);
+    }
+
+    /// Notes that the folder has changed a path. Its next deletion needs a new decision.
+    pub(super) fn applied(&mut self, path: &RelPath) {
+        self.accepted.remove(path);
     }
 
     /// Plans a new decision after a change of the space. Deleted content may be there again under
@@ -145,69 +168,66 @@ impl Deletions {
     fn look_at(&mut self, at: Duration) {
         at_the_latest(&mut self.decide_at, at);
     }
-}
 
-impl Space {
     /// Returns the deletions that wait for a person.
-    pub(crate) fn held_deletions(&self) -> impl Iterator<Item = &RelPath> {
-        self.files.deletions.held.iter().filter(|path| self.tree.is_unsettled(path))
+    pub(crate) fn held(&self, tree: &Tree) -> impl Iterator<Item = &RelPath> {
+        self.held.iter().filter(|path| tree.is_unsettled(path))
     }
 
     /// Returns the paths whose deletion is held back, with the size of what the folder holds there.
-    pub(crate) fn held_contents(&self) -> impl Iterator<Item = (&RelPath, Totals)> {
-        self.held_deletions().filter_map(|path| {
-            Some((path, Totals::of(self.files.deletions.doomed.get(path)?.content.as_ref()?)))
-        })
+    pub(crate) fn held_contents(&self, tree: &Tree) -> impl Iterator<Item = (&RelPath, Totals)> {
+        self.held(tree).filter_map(|path| Some((path, Totals::of(self.doomed.get(path)?.content.as_ref()?))))
     }
 
     /// Loads the state of the last run.
-    pub(crate) fn load_deletions(&mut self, cx: &Context) {
-        let stored = cx.store.local(&[GUARD, self.id.as_bytes()].concat()).unwrap_or_default();
-        self.files.deletions.guard = Guard::from_bytes(cx.now, &stored);
-        self.files.deletions.stored = stored;
+    pub(crate) fn load(&mut self, cx: &Context, space: &SpaceId) {
+        let stored = cx.store.local(&[GUARD, space.as_bytes()].concat()).unwrap_or_default();
+        self.guard = Guard::from_bytes(cx.now, &stored);
+        self.stored = stored;
     }
 
-    fn keep_guard(&mut self, cx: &mut Context) {
-        let bytes = self.files.deletions.guard.to_bytes();
-        if bytes != self.files.deletions.stored {
-            cx.store.put_local(&[GUARD, self.id.as_bytes()].concat(), &bytes);
-            self.files.deletions.stored = bytes;
+    fn keep_guard(&mut self, cx: &mut Context, space: &SpaceId) {
+        let bytes = self.guard.to_bytes();
+        if bytes != self.stored {
+            cx.store.put_local(&[GUARD, space.as_bytes()].concat(), &bytes);
+            self.stored = bytes;
         }
     }
 
-    pub(crate) fn on_deletions_timeout(&mut self, cx: &mut Context) {
-        if self.files.deletions.decide_at.is_none_or(|at| at > cx.now) {
+    /// Decides if that is due. `is_ready` is false before the first scan has ended.
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context, view: View<'_>, links: &Links, is_ready: bool) {
+        if self.decide_at.is_none_or(|at| at > cx.now) {
             return;
         }
-        self.files.deletions.decide_at = None;
-        if self.files.state != FolderState::Ready {
+        self.decide_at = None;
+        if !is_ready {
             // A decision is planned again after the scan.
             return;
         }
         // More deletions may come with the operations that are still arriving.
-        if self.links.values().any(|link| link.is_owed()) {
-            let since = *self.files.deletions.owed_since.get_or_insert(cx.now);
+        if links.values().any(|link| link.is_owed()) {
+            let since = *self.owed_since.get_or_insert(cx.now);
             if cx.now < since + PATIENCE {
-                return self.files.deletions.look_at(cx.now + PAUSE);
+                return self.look_at(cx.now + PAUSE);
             }
         }
-        self.files.deletions.owed_since = None;
-        self.note_doomed(cx);
-        self.decide_deletions(cx);
-        self.keep_guard(cx);
+        self.owed_since = None;
+        self.note_doomed(cx, view);
+        self.decide(cx, view);
+        self.keep_guard(cx, &view.replica.id);
     }
 
     /// Updates the list of paths that others deleted.
-    fn note_doomed(&mut self, cx: &Context) {
-        let mut before = std::mem::take(&mut self.files.deletions.doomed);
+    fn note_doomed(&mut self, cx: &Context, view: View<'_>) {
+        let mut before = std::mem::take(&mut self.doomed);
         let (mut doomed, mut agreed) = (BTreeMap::new(), Vec::new());
-        for (ref path, node) in self.tree.unsettled() {
+        for (ref path, node) in view.tree.unsettled() {
             let is_foreign = |head: &&Head| head.content == Content::Deleted && head.author != cx.me;
             let Some(head) = node.winner().filter(is_foreign) else { continue };
-            if self.files.deletions.accepted.contains(path) {
+            if self.accepted.contains(path) {
                 continue;
             }
-            if self.files.deletions.guard.is_agreed(&head.author, head.clock) {
+            if self.guard.is_agreed(&head.author, head.clock) {
                 agreed.push(path.clone());
                 continue;
             }
@@ -217,51 +237,40 @@ impl Space {
                 author: head.author,
                 clock: head.clock,
                 seen_at: cx.now,
-                content: self.content_on_disk(cx, path),
+                content: view.content_on_disk(cx, path),
             });
             doomed.insert(path.clone(), entry);
         }
-        self.files.deletions.accepted.extend(agreed);
-        let now = self.present();
-        let present = self.files.deletions.present.unwrap_or(now).least(now);
-        self.files.deletions.present = (!doomed.is_empty()).then_some(present);
-        self.files.deletions.doomed = doomed;
+        self.accepted.extend(agreed);
+        let now = Amount::of(view.tree);
+        let present = self.present.unwrap_or(now).least(now);
+        self.present = (!doomed.is_empty()).then_some(present);
+        self.doomed = doomed;
     }
 
-    pub(crate) fn present(&self) -> Amount {
-        let totals = self.tree.totals();
-        Amount { files: totals.files, bytes: totals.bytes }
-    }
-
-    fn decide_deletions(&mut self, cx: &mut Context) {
-        let held_before = self.files.deletions.held.len();
-        let now = self.present();
-        let Deletions { doomed, guard, held, accepted, present, .. } = &mut self.files.deletions;
+    fn decide(&mut self, cx: &mut Context, View { tree, replica }: View<'_>) {
+        let held_before = self.held.len();
+        let now = Amount::of(tree);
+        let Deletions { doomed, guard, held, accepted, present, .. } = self;
         let present = present.unwrap_or(now).least(now);
-        let plan = Plan::make(cx.now, Sorted::of(&self.tree, doomed), guard, present);
-        *held = plan.hold.into_iter().cloned().collect();
-        let passed: Vec<RelPath> = plan.pass.into_iter().cloned().collect();
-        let (count, look_at) = (held.len(), plan.look_at);
+        let decisions = Decisions::make(cx.now, Sorted::of(tree, doomed), guard, present);
+        *held = decisions.hold.into_iter().cloned().collect();
+        let passed: Vec<RelPath> = decisions.pass.into_iter().cloned().collect();
+        let (count, look_at) = (held.len(), decisions.look_at);
         passed.iter().for_each(|path| drop(doomed.remove(path)));
         accepted.extend(passed);
         if let Some(at) = look_at {
-            self.files.deletions.look_at(at);
+            self.look_at(at);
         }
         if count > held_before {
-            cx.event(Event::DeletionsHeld { space: self.id, count: count as u64 });
+            cx.event(Event::DeletionsHeld { space: replica.id, count: count as u64 });
         }
-    }
-
-    /// Returns what the folder holds at a path.
-    fn content_on_disk(&self, cx: &Context, path: &RelPath) -> Option<Content> {
-        let version = self.tree.node(path)?.on_disk.first()?;
-        self.replica.content_of(cx, version)
     }
 
     /// Returns the deletions that are held back, for `deletions list`.
-    pub(crate) fn list_held(&self) -> Vec<api::HeldDeletion> {
+    pub(crate) fn list_held(&self, tree: &Tree) -> Vec<api::HeldDeletion> {
         let doomed = |path: &RelPath| {
-            let entry = self.files.deletions.doomed.get(path)?;
+            let entry = self.doomed.get(path)?;
             let kind = match &entry.content {
                 Some(Content::Dir) => "directory",
                 Some(Content::Symlink { .. }) => "link",
@@ -276,44 +285,19 @@ impl Space {
                 deleted_unix_ms: entry.clock >> 16,
             }))
         };
-        self.held_deletions().filter_map(doomed).collect()
+        self.held(tree).filter_map(doomed).collect()
     }
 
-    /// Carries out a person's decision about all held deletions, or about those at and below the
-    /// paths `only`. Paths that belong together with these are included. Returns the number of
-    /// deletions.
-    ///
-    /// # Errors
-    /// The fault that kept this device from restoring a path. The remaining deletions are still
-    /// held back.
-    pub(crate) fn decide_held(
-        &mut self,
-        cx: &mut Context,
-        accept: bool,
-        only: Option<&[RelPath]>,
-    ) -> Result<usize, Fault> {
-        let chosen = self.chosen(only);
-        let done = if accept {
-            self.accept_held(&chosen, only.is_none());
-            Ok(())
-        } else {
-            self.restore_held(cx, &chosen)
-        };
-        self.keep_guard(cx);
-        self.files.deletions.look_at(cx.now + PAUSE);
-        self.settle(cx);
-        done.map(|()| chosen.len())
-    }
-
-    fn chosen(&self, only: Option<&[RelPath]>) -> Vec<RelPath> {
-        let Some(only) = only else { return self.held_deletions().cloned().collect() };
+    /// Returns all held deletions, or those at and below `only` with the paths that belong to them.
+    pub(crate) fn chosen(&self, tree: &Tree, only: Option<&[RelPath]>) -> Vec<RelPath> {
+        let Some(only) = only else { return self.held(tree).cloned().collect() };
         let is_named = |path: &&RelPath| only.iter().any(|named| named.holds(path));
-        let wholes: BTreeSet<RelPath> = self.held_deletions().filter(is_named).map(whole).collect();
-        self.held_deletions().filter(|path| wholes.contains(&whole(path))).cloned().collect()
+        let wholes: BTreeSet<RelPath> = self.held(tree).filter(is_named).map(whole).collect();
+        self.held(tree).filter(|path| wholes.contains(&whole(path))).cloned().collect()
     }
 
-    fn accept_held(&mut self, chosen: &[RelPath], is_all: bool) {
-        let Deletions { doomed, guard, held, accepted, .. } = &mut self.files.deletions;
+    pub(crate) fn accept_held(&mut self, chosen: &[RelPath], is_all: bool) {
+        let Deletions { doomed, guard, held, accepted, .. } = self;
         let mut agreed: BTreeMap<NodeId, u64> = BTreeMap::new();
         for path in chosen {
             held.remove(path);
@@ -328,15 +312,23 @@ impl Space {
         }
     }
 
-    fn restore_held(&mut self, cx: &mut Context, chosen: &[RelPath]) -> Result<(), Fault> {
-        for path in chosen {
-            if let Some(content) = self.content_on_disk(cx, path) {
-                let deps = self.tree.node(path).map(|n| n.winning()).unwrap_or_default();
-                self.write(cx, FileVersion::new(path.clone(), content), deps)?;
-            }
-            self.files.deletions.held.remove(path);
-            self.files.deletions.doomed.remove(path);
-        }
-        Ok(())
+    /// Notes that a person has restored a held path.
+    pub(crate) fn restored(&mut self, path: &RelPath) {
+        self.held.remove(path);
+        self.doomed.remove(path);
+    }
+
+    /// Stores a person's decision, and plans the next one about the remaining paths.
+    pub(crate) fn decided(&mut self, cx: &mut Context, space: &SpaceId) {
+        self.keep_guard(cx, space);
+        self.look_at(cx.now + PAUSE);
+    }
+}
+
+impl Amount {
+    /// Returns the size of a space.
+    pub(crate) fn of(tree: &Tree) -> Self {
+        let totals = tree.totals();
+        Self { files: totals.files, bytes: totals.bytes }
     }
 }

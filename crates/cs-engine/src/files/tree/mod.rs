@@ -81,7 +81,7 @@ impl Node {
     /// only count if there is nothing else, so that an edit survives a concurrent deletion. If the
     /// times are equal, the higher ID wins. `None` for a path without versions.
     pub(crate) fn winner(&self) -> Option<&Head> {
-        self.heads.iter().max_by_key(|h| (h.content != Content::Deleted, h.clock, h.id))
+        winner(&self.heads)
     }
 
     /// Returns the version that a user edited last, for the choice `newest` in a conflict. As with
@@ -93,14 +93,7 @@ impl Node {
     /// Returns the heads that an edit of the winner supersedes: the winner, heads with the same
     /// content, and deletions.
     pub(crate) fn winning(&self) -> Vec<OpId> {
-        if let [only] = &self.heads[..] {
-            return vec![only.id];
-        }
-        let Some(winner) = self.winner() else { return Vec::new() };
-        let stands = |h: &&Head| h.content == Content::Deleted || h.content.same_data(&winner.content);
-        let mut ids: Vec<OpId> = self.heads.iter().filter(stands).map(|h| h.id).collect();
-        ids.sort_unstable();
-        ids
+        winning(&self.heads)
     }
 
     /// Returns the heads whose content differs from that of the winner. Deletions are left out.
@@ -123,11 +116,7 @@ impl Node {
 
     /// Whether the folder need not change at this path.
     pub(crate) fn is_settled(&self) -> bool {
-        let has_winner = match &self.heads[..] {
-            [only] => self.on_disk == [only.id],
-            _ => self.on_disk == self.winning(),
-        };
-        has_winner || self.has_nothing_left()
+        is_settled(&self.heads, &self.on_disk)
     }
 
     /// Whether the folder must still change at this path. It need not if this device does not keep
@@ -159,6 +148,32 @@ impl Node {
     /// Whether the path is deleted.
     pub(crate) fn is_gone(&self) -> bool {
         self.winner().is_none_or(|w| w.content == Content::Deleted)
+    }
+}
+
+/// See [`Node::winner`].
+pub(super) fn winner(heads: &[Head]) -> Option<&Head> {
+    heads.iter().max_by_key(|h| (h.content != Content::Deleted, h.clock, h.id))
+}
+
+/// See [`Node::winning`].
+pub(super) fn winning(heads: &[Head]) -> Vec<OpId> {
+    if let [only] = heads {
+        return vec![only.id];
+    }
+    let Some(winner) = winner(heads) else { return Vec::new() };
+    let stands = |h: &&Head| h.content == Content::Deleted || h.content.same_data(&winner.content);
+    let mut ids: Vec<OpId> = heads.iter().filter(stands).map(|h| h.id).collect();
+    ids.sort_unstable();
+    ids
+}
+
+/// See [`Node::is_settled`].
+pub(super) fn is_settled(heads: &[Head], on_disk: &[OpId]) -> bool {
+    match (heads, on_disk) {
+        (_, []) => heads.iter().all(|head| head.content == Content::Deleted),
+        ([only], _) => on_disk == [only.id],
+        _ => on_disk == winning(heads),
     }
 }
 
@@ -202,8 +217,6 @@ pub(crate) struct Tree {
     /// Paths that ceased to be unsettled since the last [`Tree::take_settled`].
     settled: BTreeSet<RelPath>,
     conflicts: BTreeSet<RelPath>,
-    /// Paths at which an old version in the folder may be the only copy of a head.
-    guarded: BTreeSet<RelPath>,
     /// Paths whose conflict began, changed or ended since the last [`Tree::take_disputed`].
     disputed: BTreeSet<RelPath>,
     totals: Totals,
@@ -284,6 +297,11 @@ impl Tree {
         self.forked.insert(id);
     }
 
+    /// Returns the operations that do not count only because a log forked.
+    pub(crate) fn forked(&self) -> &BTreeSet<OpId> {
+        &self.forked
+    }
+
     /// Notes which versions of a path the folder holds.
     pub(crate) fn set_on_disk(&mut self, path: &RelPath, mut versions: Vec<OpId>) {
         versions.sort_unstable();
@@ -299,9 +317,8 @@ impl Tree {
 
     /// Forgets all versions, and returns what the folder holds. Used to build the tree again.
     pub(crate) fn take_on_disk(&mut self) -> Vec<(RelPath, Vec<OpId>)> {
-        let Self { nodes, parts, mut guarded, mut conflicts, .. } = std::mem::take(self);
-        guarded.append(&mut conflicts);
-        *self = Self { parts, guarded, ..Self::default() };
+        let Self { nodes, parts, .. } = std::mem::take(self);
+        *self = Self { parts, ..Self::default() };
         let held = nodes.copies(Bound::Unbounded).filter(|(_, node)| !node.on_disk.is_empty());
         held.map(|(path, node)| (path, node.on_disk)).collect()
     }
@@ -330,8 +347,6 @@ impl Tree {
                 self.conflicts.insert(path.clone());
             } else if was && !is {
                 self.conflicts.remove(path);
-                // The side that remains may still be among the old versions.
-                self.guarded.insert(path.clone());
             }
             if was || is {
                 self.disputed.insert(path.clone());
@@ -487,29 +502,6 @@ impl Tree {
     /// Replaces each version that does not count by the last ones before it that do.
     pub(crate) fn behind(&self, deps: &[OpId]) -> Vec<OpId> {
         resolve(&self.transparent, deps)
-    }
-
-    /// Notes that an old version of a path may be a head, now or later.
-    pub(crate) fn guard(&mut self, path: RelPath) {
-        self.guarded.insert(path);
-    }
-
-    /// Returns the versions that count, but may exist only among the old versions of this device:
-    /// the sides of conflicts, heads that wait to return to the folder, and versions of logs that
-    /// forked. The folder may know one by another ID, such as that of its draft, so each head is
-    /// also named by its bytes. `applying` are the paths at which the folder may still place
-    /// a version that was requested earlier.
-    pub(crate) fn open_sides<'a>(&'a self, applying: impl Iterator<Item = &'a RelPath>) -> BTreeSet<OpId> {
-        let moving = applying.filter(|path| self.guarded.contains(path));
-        let waiting: Vec<&RelPath> = match self.guarded.len() <= self.unsettled {
-            true => self.guarded.iter().filter(|path| self.is_unsettled(path)).collect(),
-            false => self.unsettled().filter_map(|(path, _)| self.guarded.get(&path)).collect(),
-        };
-        let paths = self.conflicts.iter().chain(waiting).chain(moving);
-        let heads = paths.filter_map(|path| self.nodes.get(path)).flat_map(Node::heads);
-        let sides = heads.filter(|head| head.content != Content::Deleted);
-        let names = |side: &Head| std::iter::once(side.id).chain(side.content.any_version());
-        sides.flat_map(names).chain(self.forked.iter().copied()).collect()
     }
 
     /// Returns the totals of the paths that are not deleted.

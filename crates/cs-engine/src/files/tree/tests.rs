@@ -1,7 +1,7 @@
 //! Which version belongs in the folder, and what is a conflict (NODE-9).
 
 use super::*;
-use cs_folder::{ChunkList, ChunkRef};
+use cs_folder::ChunkList;
 use cs_identity::SecretKey;
 
 fn path(text: &str) -> RelPath {
@@ -68,32 +68,6 @@ fn a_file_leaves_the_folder_with_a_revoked_version_but_not_with_a_forked_one() {
 }
 
 #[test]
-fn the_sides_of_a_conflict_are_protected_by_their_bytes_too() {
-    let (mut tree, at) = (Tree::default(), path("a"));
-    let with_chunk = |n: u8, mtime_ns| {
-        let chunks = ChunkList::Inline(vec![ChunkRef { id: [n; 32], len: 1 }]);
-        Content::File { size: 1, exec: false, mtime_ns, chunks }
-    };
-    tree.add(&at, &[], head(1, 1, with_chunk(11, 0)));
-    tree.add(&at, &[], head(2, 2, with_chunk(12, 0)));
-    let is_protected = |n| tree.open_sides([].iter()).contains(&with_chunk(n, 7).any_version().unwrap());
-    assert_eq!([11, 12, 13].map(is_protected), [true, true, false]);
-}
-
-#[test]
-fn a_side_stays_protected_until_it_is_back_in_the_folder() {
-    let (mut tree, at) = (Tree::default(), path("a"));
-    tree.add(&at, &[], head(1, 1, file(1)));
-    tree.add(&at, &[], head(2, 2, file(2)));
-    tree.set_on_disk(&at, vec![id(2)]);
-    tree.add(&at, &[id(2)], head(3, 3, Content::Deleted));
-    assert!(tree.conflicts().is_empty() && tree.open_sides([].iter()).contains(&id(1)));
-    tree.set_on_disk(&at, vec![id(1), id(3)]);
-    assert_eq!(tree.open_sides([].iter()), BTreeSet::new());
-    assert!(tree.open_sides([at].iter()).contains(&id(1)), "an earlier download may still replace it");
-}
-
-#[test]
 fn a_forked_version_that_beat_a_deletion_stays_until_it_is_endorsed() {
     let (mut tree, at) = (Tree::default(), path("a"));
     tree.add(&at, &[], head(1, 1, Content::Deleted));
@@ -101,15 +75,6 @@ fn a_forked_version_that_beat_a_deletion_stays_until_it_is_endorsed() {
     tree.note_forked(id(2));
     tree.set_on_disk(&at, vec![id(1), id(2)]);
     assert!(tree.awaits_endorsement(tree.node(&at).expect("it is on disk")));
-}
-
-#[test]
-fn the_content_of_a_forked_version_is_protected() {
-    let mut tree = Tree::default();
-    tree.pass_over(id(1), &[]);
-    tree.pass_over(id(2), &[]);
-    tree.note_forked(id(2));
-    assert_eq!(tree.open_sides([].iter()), BTreeSet::from([id(2)]));
 }
 
 #[test]

@@ -2,11 +2,12 @@
 
 use cs_identity::{NodeId, OpId};
 
-use super::{ChunkRef, Content, KeptVersion, LocalChange, RelPath};
+use super::{Access, ChunkId, ChunkRef, Content, KeptId, KeptVersion, LocalChange, RelPath, Why};
 
 /// A command of the core to a folder.
 #[derive(Debug, Clone)]
-pub enum FolderCommand {
+#[non_exhaustive]
+pub enum Command {
     /// Scan the whole folder, or below one path.
     Scan {
         /// The path; `None` for everything.
@@ -19,8 +20,33 @@ pub enum FolderCommand {
     },
     /// Write these versions to these paths.
     Apply {
-        /// Each path with the content to write, and the versions that this content belongs to.
-        versions: Vec<(RelPath, Content, Vec<OpId>)>,
+        /// The paths, in the order of the work.
+        updates: Vec<Update>,
+    },
+    /// Remove a file from this device only. It does not go to the old versions.
+    Free {
+        /// The file.
+        path: RelPath,
+        /// The versions that it holds.
+        versions: Vec<OpId>,
+        /// Until this Unix time in milliseconds, other devices keep the content. Later the file stays.
+        until_ms: u64,
+    },
+    /// Remove all old versions at and below a path, released or not. `Purged` follows.
+    Purge {
+        /// The path that the versions had.
+        path: RelPath,
+    },
+    /// Allow the removal of old versions, when the limits require it. Answers each `Kept`, and
+    /// follows later for versions that were still needed then.
+    Release {
+        /// The versions that nobody needs any more.
+        versions: Vec<KeptId>,
+    },
+    /// Take back the release of old versions, and report them again.
+    Retain {
+        /// The bytes that are needed again, whatever their path. `None` for all old versions.
+        contents: Option<Vec<Content>>,
     },
     /// The core refused a local change. It stays in the folder, and a later scan reports it again.
     Withdraw {
@@ -38,19 +64,58 @@ pub enum FolderCommand {
         peer: NodeId,
         /// The name of the chunk.
         id: [u8; 32],
+        /// The version that the peer fetches. A driver that delays reads lets versions take turns.
+        version: Option<OpId>,
     },
+}
+
+impl Command {
+    /// Returns an `Apply` for paths, each with its content and the versions of that content.
+    pub fn apply(versions: Vec<(RelPath, Content, Vec<OpId>)>) -> Self {
+        let update = |(path, content, versions)| Update {
+            path,
+            content,
+            versions,
+            access: None,
+            replaces: Vec::new(),
+        };
+        Self::Apply { updates: versions.into_iter().map(update).collect() }
+    }
+
+    /// Returns a `ReadChunk` that names no version.
+    pub fn read(peer: NodeId, id: ChunkId) -> Self {
+        Self::ReadChunk { peer, id, version: None }
+    }
+}
+
+/// New content for one path.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Update {
+    /// The path to write.
+    pub path: RelPath,
+    /// The content that belongs there.
+    pub content: Content,
+    /// The versions that this content belongs to.
+    pub versions: Vec<OpId>,
+    /// Who may read it. `None` leaves that as it is.
+    pub access: Option<Access>,
+    /// The versions at the path that a user replaced. Only these may leave the path if the disk is
+    /// too full to note them in the list of old versions.
+    pub replaces: Vec<OpId>,
 }
 
 /// A report of a folder to the core.
 #[derive(Debug)]
-pub enum FolderEvent {
+#[non_exhaustive]
+pub enum Event {
     /// The paths and versions in the folder's index. Sent before `Opened`.
     Holds {
         /// Each path with the versions whose content it holds.
         paths: Vec<(RelPath, Vec<OpId>)>,
     },
-    /// Old versions that the folder has. They are reported page by page after it opens, and again
-    /// if it finds some that its index did not know.
+    /// Old versions that the folder has. They are reported page by page after it opens, and new
+    /// ones as they arise. Each stays until a `Release` names it.
     Kept {
         /// Each old version with its former path and content.
         versions: Vec<KeptVersion>,
@@ -66,6 +131,8 @@ pub enum FolderEvent {
     Changed {
         /// The edits. After a crash, some of them may be versions that the core itself applied.
         changes: Vec<LocalChange>,
+        /// Who may read the edited paths, where a user chose that.
+        access: Vec<(RelPath, Access)>,
     },
     /// A scan has ended.
     Scanned,
@@ -100,8 +167,10 @@ pub enum FolderEvent {
     Trouble {
         /// The path that cannot be synced for now.
         path: RelPath,
-        /// The reason, and what to do.
-        why: String,
+        /// The reason, for programs.
+        why: Why,
+        /// The reason and what to do, for people.
+        text: String,
     },
     /// The trouble with a path is over.
     TroubleOver {
@@ -112,6 +181,11 @@ pub enum FolderEvent {
     Wrote {
         /// The size of these chunks in bytes.
         bytes: u64,
+    },
+    /// Answers `Purge`.
+    Purged {
+        /// The path whose old versions are gone.
+        path: RelPath,
     },
     /// Answers `ReadChunk`.
     ChunkRead {
@@ -127,4 +201,10 @@ pub enum FolderEvent {
         /// The path; `None` for everything.
         scope: Option<RelPath>,
     },
+}
+
+impl Event {
+    pub(crate) fn trouble(path: RelPath, why: Why) -> Self {
+        Self::Trouble { path, why, text: why.advice() }
+    }
 }

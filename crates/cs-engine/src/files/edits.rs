@@ -1,0 +1,129 @@
+//! Decides whether a local change is an edit, or a version that the space knows.
+
+use cs_folder::{Access, Content, FileVersion, LocalChange, RelPath};
+use cs_identity::{OpId, Rights, Signed};
+use cs_store::Operation;
+
+use crate::context::Context;
+use crate::files::tree::{Head, Node};
+use crate::files::{Files, View};
+use crate::replica::Body;
+use crate::replica::body::KIND_FILE;
+use crate::replica::keys::document_id;
+
+impl View<'_> {
+    /// Returns the known versions that a local change equals. `None` if the change needs an
+    /// operation.
+    pub(crate) fn known_as(&self, cx: &Context, files: &Files, change: &LocalChange) -> Option<Vec<OpId>> {
+        let Some(node) = self.tree.node(&change.path).filter(|node| !node.heads().is_empty()) else {
+            return (change.content == Content::Deleted).then(Vec::new);
+        };
+        // An edit of the losing side decides the conflict, even if it now equals the other side.
+        let decides = node.losers().any(|loser| change.base.contains(&loser.id));
+        if node.shows(&change.content) && !decides {
+            // A device that may only read keeps its own modification time.
+            let is_edit = self.is_new_meta(change, files.paths.access(&change.path))
+                && self.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE);
+            return (!is_edit).then(|| node.winning());
+        }
+        let base = self.replica.drafts.resolve(&change.base);
+        if self.only_touches_old(cx, &change.path, &change.content, &base) {
+            return Some(base);
+        }
+        // Only a folder that was just opened can have forgotten a version.
+        let placed = files.is_scanning().then(|| self.placed_before_a_crash(cx, change, &base)).flatten();
+        placed.map(|version| vec![version])
+    }
+
+    /// Returns the version for an edit that was made on `base`, and the versions that it supersedes.
+    pub(crate) fn version_of(
+        &self,
+        cx: &Context,
+        change: &LocalChange,
+        base: &[OpId],
+        chosen: Option<Access>,
+    ) -> (FileVersion, Vec<OpId>) {
+        let base = self.replica.drafts.resolve(base);
+        let is_here = |version: &OpId| cx.store.has(version) || self.replica.drafts.get(version).is_some();
+        let mut deps: Vec<OpId> = base.into_iter().filter(is_here).collect();
+        // An edit that equals the newest version replaces that version. New content at a deleted
+        // path replaces the deletion.
+        let is_seen = |node: &&Node| node.shows(&change.content) || (deps.is_empty() && node.is_gone());
+        if let Some(node) = self.tree.node(&change.path).filter(is_seen) {
+            deps.extend(node.winning());
+        }
+        let version = FileVersion::new(change.path.clone(), change.content.clone());
+        // The version states who may read it only if that differs from what it would inherit.
+        let version = match chosen.filter(|access| *access != self.tree.inherited_access(&deps)) {
+            Some(access) => version.with_access(access),
+            None => version,
+        };
+        let version = if self.is_rollback(cx, change) { version.into_rollback() } else { version };
+        (version, deps)
+    }
+
+    /// Whether an edit changes only the time or the [`Access`] of the newest version. That is an
+    /// edit, although all bytes are the same. Files that were in the folder before it joined are an
+    /// exception, since their times mean nothing.
+    fn is_new_meta(&self, change: &LocalChange, chosen: Option<Access>) -> bool {
+        let Some((node, winner)) = self.tree.node(&change.path).and_then(|node| Some((node, node.winner()?)))
+        else {
+            return false;
+        };
+        let is_newest = !change.base.is_empty() && node.winning().iter().all(|id| change.base.contains(id));
+        let is_other = chosen.is_some_and(|access| access != self.tree.access(&winner.id));
+        is_newest && (is_other || winner.content != change.content)
+    }
+
+    /// Whether a file still has the data of the versions `base`, which other devices have since
+    /// replaced or deleted. Only its time or its readers have changed then. That is not treated as
+    /// an edit, since it would bring back the old data.
+    pub(crate) fn only_touches_old(
+        &self,
+        cx: &Context,
+        path: &RelPath,
+        content: &Content,
+        base: &[OpId],
+    ) -> bool {
+        let heads = self.tree.node(path).map(Node::heads).unwrap_or_default();
+        let is_old_and_equal = |id: &OpId| {
+            heads.iter().all(|head| head.id != *id)
+                && self.replica.content_of(cx, id).is_some_and(|old| old.same_data(content))
+        };
+        let is_replaced = heads.iter().all(|head| !head.content.same_data(content));
+        matches!(content, Content::File { .. })
+            && is_replaced
+            && !heads.is_empty()
+            && !base.is_empty()
+            && base.iter().all(is_old_and_equal)
+    }
+
+    /// Returns a version that the folder had placed, but that its index lost in a crash. That
+    /// version is later than `base`, the versions in the index, and has the content and modification
+    /// time of the change. If the change counted as an edit, it would undo newer versions.
+    fn placed_before_a_crash(&self, cx: &Context, change: &LocalChange, base: &[OpId]) -> Option<OpId> {
+        let heads = self.tree.node(&change.path).map(Node::heads).unwrap_or_default();
+        let stands = |head: &Head| base.contains(&head.id) && head.content != Content::Deleted;
+        if change.content == Content::Deleted && heads.iter().any(stands) {
+            // An edit survives a concurrent deletion, so only the user can have removed this file.
+            return None;
+        }
+        let path = self.replica.keys.blind(&change.path)?.ok()?;
+        let versions = cx.store.document(&self.replica.id, &document_id(KIND_FILE, &path));
+        let signed = versions.iter().filter(|operation| base.contains(&operation.id())).map(|it| it.clock);
+        let remembered =
+            signed.chain(base.iter().filter_map(|id| Some(self.replica.drafts.get(id)?.clock))).max();
+        let says_the_same = |operation: &&Signed<Operation>| match self.replica.open_body(operation) {
+            Some(Body::File(file)) => file.content == change.content,
+            _ => false,
+        };
+        let later = versions.iter().filter(|operation| Some(operation.clock) > remembered);
+        later.filter(says_the_same).max_by_key(|operation| operation.clock).map(|operation| operation.id())
+    }
+
+    /// Returns what the folder holds at a path.
+    pub(crate) fn content_on_disk(&self, cx: &Context, path: &RelPath) -> Option<Content> {
+        let version = self.tree.node(path)?.on_disk.first()?;
+        self.replica.content_of(cx, version)
+    }
+}

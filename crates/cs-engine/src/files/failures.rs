@@ -1,0 +1,141 @@
+//! Handles paths that the folder cannot update, and edits that cannot become operations.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cs_folder::{Command, Content, RelPath, Why};
+
+use crate::context::{Context, at_the_latest};
+use crate::fault::Fault;
+use crate::files::paths::{Failure, PathState};
+use crate::files::plan::Wait;
+use crate::files::tree::{Node, Totals, Tree};
+use crate::files::{Files, FolderState, TROUBLE_RETRY};
+
+impl Files {
+    /// Whether nothing can be applied to a path now.
+    pub(crate) fn is_stuck(&self, path: &RelPath) -> bool {
+        Wait::of(self.paths.get(path)).is_some()
+    }
+
+    /// Whether the folder waits for content that no connected device has. `has_source` is true if
+    /// any device is connected.
+    pub(crate) fn is_unavailable(&self, path: &RelPath, has_source: bool) -> bool {
+        self.paths.is_stranded(path) || !has_source && self.paths.is_applying(path)
+    }
+
+    /// Whether the folder cannot read a path, or a directory above it.
+    pub(crate) fn cannot_reach(&self, path: &RelPath) -> bool {
+        path.ancestors().chain([path.clone()]).any(|at| self.paths.get(&at).fails_by(Why::is_out_of_reach))
+    }
+
+    /// Returns how many files this device knows of and could not give to another one.
+    pub(crate) fn lacking(&self, tree: &Tree) -> u64 {
+        let known = tree.totals().files;
+        match self.state {
+            FolderState::Failed(_) => known,
+            _ => known.min(tree.lacking().files + self.altered),
+        }
+    }
+
+    /// Counts the files that were written to this folder and can no longer be read from it. They
+    /// were changed or removed without the right to do so, or the folder cannot reach them.
+    /// Returns whether the number has changed.
+    pub(crate) fn count_altered(&mut self, tree: &Tree) -> bool {
+        let hidden = self.paths.with(|state| state.fails_by(Why::is_out_of_reach));
+        let hidden = hidden.flat_map(|dir| tree.below(dir).map(|(path, _)| path));
+        let paths: BTreeSet<&RelPath> =
+            hidden.chain(self.paths.with(|state| state.refused.is_some())).collect();
+        let settled = paths.into_iter().filter_map(|path| tree.node(path)).filter(|node| node.is_settled());
+        let altered = settled.filter_map(Node::winner).map(|winner| Totals::of(&winner.content).files).sum();
+        std::mem::replace(&mut self.altered, altered) != altered
+    }
+
+    /// Returns the paths that may hold content for which no operation exists. Either the folder
+    /// cannot read them, or their edit has not become an operation yet.
+    pub(crate) fn unread_paths(&self, tree: &Tree) -> impl Iterator<Item = &RelPath> {
+        let may_hide = |state: &PathState| {
+            state.failure.as_ref().is_some_and(|it| it.why.is_none_or(Why::may_hide_content))
+        };
+        let failed = self.paths.with(may_hide).filter(|path| tree.node(path).is_none_or(Node::is_settled));
+        failed.chain(self.paths.with(|state| state.is_unwritten))
+    }
+
+    /// Handles a path that the folder cannot read or update. It is tried again later.
+    pub(crate) fn on_failure(&mut self, now: Duration, tree: &Tree, path: &RelPath, why: Why, text: String) {
+        self.paths.edit(path, |state| state.failure = Some(Failure { why: Some(why), text }));
+        if why.is_warning() {
+            return;
+        }
+        let applying = tree.node(path).filter(|_| self.paths.is_applying(path));
+        self.take_back(path);
+        if applying.is_some_and(Node::has_nothing_left) {
+            // The path is deleted, and the folder has nothing there. So there is no problem.
+            return self.paths.clear_failure(path);
+        }
+        if let Some(winner) = applying.and_then(Node::winner).filter(|it| it.content != Content::Deleted) {
+            self.transfers.fetch.give_up(&winner.id);
+            self.paths.edit(path, |state| state.has_partial_download = true);
+        }
+        self.paths.edit(path, |state| state.is_backing_off = true);
+        self.retry_at = Some(now + TROUBLE_RETRY);
+    }
+
+    /// Whether it is time to try failed paths again. If so, they may be applied from now on.
+    pub(crate) fn take_retry(&mut self, now: Duration) -> bool {
+        let is_due = self.retry_at.take_if(|at| *at <= now).is_some();
+        if is_due {
+            self.paths.edit_all(|_, state| state.is_backing_off = false);
+        }
+        is_due
+    }
+
+    /// Handles an edit that did not become an operation. If this device had no right to make the
+    /// edit, the next version replaces it. Otherwise the edit stays and is tried again.
+    pub(crate) fn withdraw(&mut self, cx: &mut Context, path: RelPath, content: &Content, fault: Fault) {
+        if fault == Fault::Forbidden {
+            self.send(cx, Command::Withdraw { path: path.clone() });
+            self.paths
+                .edit(&path, |state| (state.failure, state.refused) = (None, Some(Totals::of(content))));
+        } else {
+            self.leave_edit(cx, path, format!("this edit stays here: {fault}"));
+        }
+    }
+
+    /// Leaves an edit in the folder until it can become an operation. Nothing replaces it until
+    /// then.
+    pub(crate) fn leave_edit(&mut self, cx: &mut Context, path: RelPath, why: String) {
+        self.send(cx, Command::Withdraw { path: path.clone() });
+        self.paths.edit(&path, |state| state.is_unwritten = true);
+        self.paths.fail(&path, why);
+        self.retry_at = Some(cx.now + TROUBLE_RETRY);
+    }
+
+    /// Leaves an edit in the folder without a failure, and reads it again within this time.
+    pub(crate) fn read_again(&mut self, cx: &mut Context, path: &RelPath, within: Duration) {
+        self.send(cx, Command::Withdraw { path: path.clone() });
+        self.paths.edit(path, |state| state.is_unwritten = true);
+        at_the_latest(&mut self.retry_at, cx.now + within);
+    }
+
+    /// Asks the folder to report again the edits that could not become operations.
+    pub(crate) fn write_again(&mut self, cx: &mut Context) {
+        for path in self.paths.with(|state| state.is_unwritten).cloned().collect::<Vec<_>>() {
+            self.paths.edit(&path, |state| (state.is_unwritten, state.is_edited) = (false, true));
+            self.send(cx, Command::Scan { scope: Some(path) });
+        }
+    }
+
+    /// Forgets the refused changes at and below a path. Returns those that are still in the folder,
+    /// and the number of those that were replaced.
+    pub(crate) fn take_refused(&mut self, top: &RelPath) -> (Vec<RelPath>, usize) {
+        let (mut refused, mut replaced) = (Vec::new(), 0);
+        self.paths.edit_all(|path, state| {
+            if top.holds(path) {
+                refused.extend(state.refused.take().map(|_| path.clone()));
+                replaced += usize::from(std::mem::take(&mut state.was_replaced));
+            }
+        });
+        (refused, replaced)
+    }
+}

@@ -1,0 +1,234 @@
+//! Releases old versions. The folder keeps each one until then, whatever its age and size.
+//!
+//! There is one rule: only content that a user replaced may go. [`Proof`] must show that, so a case
+//! that nobody thought of costs room, and no data. If content may count again, because of a new
+//! conflict or new verdicts, its release is taken back.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use cs_folder::{Command, KeptId, KeptVersion, RelPath, shows_document};
+use cs_identity::OpId;
+
+use crate::files::paths::Paths;
+use crate::files::tree::{Head, Node, Tree};
+
+/// The shortest time between two reviews. Each goes through all conflicts and retained versions.
+const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The facts that can show that a version was replaced.
+pub(super) struct Proof<'a> {
+    pub(super) tree: &'a Tree,
+    pub(super) paths: &'a Paths,
+    /// Returns the operations or drafts that an ID of the folder stands for. `None` unless the tree
+    /// has taken all of them into account.
+    pub(super) resolve: &'a dyn Fn(&OpId) -> Option<Vec<OpId>>,
+}
+
+impl Proof<'_> {
+    /// Whether the fate of a version is known. That of a forked one is open until it is endorsed.
+    pub(super) fn is_decided(&self, version: &OpId) -> bool {
+        (self.resolve)(version).is_some_and(|ids| ids.iter().all(|id| !self.tree.forked().contains(id)))
+    }
+
+    fn is_replaced(&self, kept: &KeptVersion) -> bool {
+        let node = self.tree.node(&kept.path).filter(|node| !node.is_elsewhere());
+        // By bytes, since a draft or an endorsement gives one content several IDs.
+        let is_head =
+            node.into_iter().flat_map(Node::heads).any(|head| head.content.same_bytes(&kept.content));
+        // The values of a document are in its history.
+        !is_head && (shows_document(&kept.versions) || kept.versions.iter().all(|id| self.is_decided(id)))
+    }
+}
+
+/// The old versions that the folder must keep.
+#[derive(Debug, Default)]
+pub(crate) struct OldVersions {
+    retained: BTreeMap<KeptId, KeptVersion>,
+    /// The bytes of each side of a conflict, with its paths, until it is replaced or in the folder.
+    /// The folder stores equal bytes once, so the only copy may be the old version of another path.
+    sides: BTreeMap<OpId, BTreeSet<RelPath>>,
+    /// Whether the verdicts have changed on which the releases were based.
+    is_in_doubt: bool,
+    reviewed_at: Option<Duration>,
+}
+
+impl OldVersions {
+    /// Takes a report of the folder, and returns the answer.
+    pub(super) fn take(&mut self, proof: &Proof<'_>, kept: Vec<(KeptId, KeptVersion)>) -> Vec<Command> {
+        let retain = self.retract(proof);
+        let (released, retained): (BTreeMap<_, _>, _) =
+            kept.into_iter().partition(|(_, kept)| self.may_go(proof, kept));
+        self.retained.extend(retained);
+        retain.into_iter().chain([Command::Release { versions: released.into_keys().collect() }]).collect()
+    }
+
+    /// Releases the versions that were replaced since they were reported.
+    pub(super) fn review(&mut self, now: Duration, proof: &Proof<'_>) -> Vec<Command> {
+        if !self.is_in_doubt && self.reviewed_at.is_some_and(|at| now < at + REVIEW_INTERVAL) {
+            return Vec::new();
+        }
+        self.reviewed_at = Some(now);
+        let retain = self.retract(proof);
+        let versions: Vec<KeptId> =
+            self.retained.iter().filter(|(_, kept)| self.may_go(proof, kept)).map(|(id, _)| *id).collect();
+        versions.iter().for_each(|id| _ = self.retained.remove(id));
+        retain.into_iter().chain((!versions.is_empty()).then_some(Command::Release { versions })).collect()
+    }
+
+    /// Takes back the releases of content that may count again.
+    pub(super) fn retract(&mut self, Proof { tree, paths, .. }: &Proof<'_>) -> Option<Command> {
+        let heads = |path: &RelPath| tree.node(path).map(Node::heads).unwrap_or_default();
+        let is_open = |path: &RelPath| {
+            tree.conflicts().contains(path) || tree.is_unsettled(path) || paths.is_applying(path)
+        };
+        self.sides.retain(|bytes, at| {
+            let has_them = |head: &Head| head.content.any_version() == Some(*bytes);
+            at.retain(|path| is_open(path) && heads(path).iter().any(has_them));
+            !at.is_empty()
+        });
+        let mut new = Vec::new();
+        for path in tree.conflicts() {
+            for Head { content, .. } in heads(path) {
+                if content
+                    .any_version()
+                    .is_some_and(|bytes| self.sides.entry(bytes).or_default().insert(path.clone()))
+                {
+                    new.push(content.clone());
+                }
+            }
+        }
+        match std::mem::take(&mut self.is_in_doubt) {
+            true => Some(Command::Retain { contents: None }),
+            false => (!new.is_empty()).then_some(Command::Retain { contents: Some(new) }),
+        }
+    }
+
+    fn may_go(&self, proof: &Proof<'_>, kept: &KeptVersion) -> bool {
+        proof.is_replaced(kept)
+            && kept.content.any_version().is_none_or(|bytes| !self.sides.contains_key(&bytes))
+    }
+
+    /// Notes that all operations are judged again.
+    pub(super) fn doubt(&mut self) {
+        self.is_in_doubt = true;
+    }
+
+    /// Notes that the folder was opened. It reports all old versions again.
+    pub(super) fn reset(&mut self) {
+        self.retained.clear();
+    }
+
+    /// Returns the bytes that must stay, as `Content::any_version` names them.
+    pub(crate) fn needed(&self) -> impl Iterator<Item = OpId> {
+        self.retained.values().filter_map(|kept| kept.content.any_version()).chain(self.sides.keys().copied())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cs_folder::{ChunkList, ChunkRef, Content};
+    use cs_identity::SecretKey;
+
+    use super::*;
+
+    /// The number of a version whose operation is lost.
+    const LOST: u8 = 99;
+
+    #[derive(Default)]
+    struct Lab {
+        tree: Tree,
+        paths: Paths,
+        old: OldVersions,
+        now: Duration,
+    }
+
+    impl Lab {
+        fn write(&mut self, n: u8, deps: &[OpId], content: Content) {
+            let author = SecretKey::from_bytes([n; 32]).node_id();
+            self.tree.add(&path("a"), deps, Head { id: id(n), author, clock: n.into(), content });
+        }
+
+        fn proof<'a>(tree: &'a Tree, paths: &'a Paths) -> Proof<'a> {
+            Proof { tree, paths, resolve: &|it| (*it != id(LOST)).then(|| vec![*it]) }
+        }
+
+        /// Reports an old version. Returns whether it is released at once.
+        fn releases(&mut self, at: &str, version: u8, bytes: u8) -> bool {
+            let kept = KeptVersion {
+                path: path(at),
+                content: file(bytes),
+                versions: vec![id(version)],
+                kept_unix_ms: 0,
+            };
+            let answer = self.old.take(&Self::proof(&self.tree, &self.paths), vec![(kept.id(), kept)]);
+            matches!(answer.last(), Some(Command::Release { versions }) if versions.len() == 1)
+        }
+
+        fn review(&mut self) -> Vec<Command> {
+            self.now += REVIEW_INTERVAL;
+            self.old.review(self.now, &Self::proof(&self.tree, &self.paths))
+        }
+    }
+
+    fn path(text: &str) -> RelPath {
+        RelPath::new(text).unwrap()
+    }
+
+    fn id(n: u8) -> OpId {
+        OpId::from_bytes([n; 32])
+    }
+
+    fn file(n: u8) -> Content {
+        let chunks = ChunkList::Inline(vec![ChunkRef { id: [n; 32], len: 1 }]);
+        Content::File { size: 1, exec: false, mtime_ns: 0, chunks }
+    }
+
+    fn conflict() -> Lab {
+        let mut lab = Lab::default();
+        lab.write(1, &[], file(11));
+        lab.write(2, &[], file(12));
+        lab.tree.set_on_disk(&path("a"), vec![id(2)]);
+        lab
+    }
+
+    #[test]
+    fn the_sides_of_a_conflict_stay_under_any_id_and_path() {
+        for at in ["a", "b"] {
+            assert_eq!([11, 12, 13].map(|bytes| conflict().releases(at, 7, bytes)), [false, false, true]);
+        }
+    }
+
+    #[test]
+    fn a_side_stays_until_it_is_back_in_the_folder() {
+        let mut lab = conflict();
+        assert!(!lab.releases("b", 1, 11));
+        lab.write(3, &[id(2)], Content::Deleted);
+        assert!(lab.tree.conflicts().is_empty() && lab.review().is_empty());
+        lab.tree.set_on_disk(&path("a"), vec![id(1), id(3)]);
+        lab.paths.begin(&path("a"), vec![id(2)]);
+        assert!(lab.review().is_empty(), "an earlier download may still replace it");
+        lab.paths.cancel(&path("a"));
+        assert!(matches!(lab.review()[..], [Command::Release { .. }]));
+    }
+
+    #[test]
+    fn forked_lost_and_newest_versions_stay_and_void_ones_go() {
+        let mut lab = Lab::default();
+        lab.tree.pass_over(id(1), &[]);
+        lab.tree.pass_over(id(2), &[]);
+        lab.tree.note_forked(id(2));
+        lab.write(3, &[], file(3));
+        assert_eq!([1, 2, 3, LOST].map(|n| lab.releases("a", n, n)), [true, false, false, false]);
+    }
+
+    #[test]
+    fn a_new_side_and_new_verdicts_take_releases_back() {
+        let mut lab = conflict();
+        assert!(lab.releases("a", 7, 13));
+        lab.write(3, &[], file(13));
+        assert!(matches!(&lab.review()[..], [Command::Retain { contents: Some(it) }] if *it == [file(13)]));
+        lab.old.doubt();
+        assert!(matches!(lab.review()[..], [Command::Retain { contents: None }]));
+    }
+}

@@ -1,0 +1,43 @@
+//! Old versions whose operations are lost.
+//!
+//! The folder keeps files that were replaced. After the state directory was restored from a backup,
+//! the operation of such a version may exist nowhere any more. Its content is still on this disk,
+//! so `log` lists it, and `cat` and `restore` find it. A draft gets another ID when it is signed.
+//! So an unknown version counts as lost only if no operation has its content. Versions that were
+//! removed from the history (NODE-44) are listed too, but the folder need not keep them.
+
+use std::collections::BTreeMap;
+
+use cs_identity::OpId;
+
+use crate::context::Context;
+use crate::files::tree::{Head, Tree};
+use crate::pruning;
+use crate::replica::Replica;
+use cs_folder::{KeptVersion, RelPath, shows_document};
+
+/// The versions whose operations are lost, by path, the oldest first.
+pub(crate) type Orphans = BTreeMap<RelPath, Vec<Head>>;
+
+/// Looks up an old version with an unknown ID, and returns the known versions with its bytes. If no
+/// version has them, it becomes an orphan.
+pub(crate) fn identify(cx: &Context, tree: &Tree, replica: &mut Replica, kept: &KeptVersion) -> Vec<OpId> {
+    let KeptVersion { path, content, versions, kept_unix_ms } = kept;
+    // The content belongs to one of the versions. The others may be deletions that lost against
+    // it, and their operations say nothing about the content.
+    let unknown: Vec<OpId> = versions.iter().copied().filter(|id| !replica.is_known_version(id)).collect();
+    let Some(&first) = unknown.first().filter(|_| !shows_document(versions)) else { return Vec::new() };
+    // The last copy of a deleted file stays longer, after a warning that names `restore`.
+    if tree.has(path) && pruning::is_expired(cx, replica, &first, *kept_unix_ms) {
+        return Vec::new();
+    }
+    let mut equal = replica.file_versions(cx, tree, path);
+    equal.retain(|head| head.content.same_bytes(content));
+    if equal.is_empty() {
+        let id = content.any_version().filter(|_| unknown.len() > 1).unwrap_or(first);
+        let of_path = replica.orphans.entry(path.clone()).or_default();
+        of_path.push(Head { id, author: cx.me, clock: kept_unix_ms << 16, content: content.clone() });
+        of_path.sort_by_key(|orphan| orphan.clock);
+    }
+    equal.iter().map(|head| head.id).filter(|id| replica.is_known_version(id)).collect()
+}

@@ -1,0 +1,195 @@
+//! Plans all paths at which the folder must change, and keeps its old versions in step.
+
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use cs_folder::{Command, Content, KeptVersion, RelPath};
+use cs_identity::OpId;
+
+use crate::context::Context;
+use crate::files::old_versions::{OldVersions, Proof};
+use crate::files::plan::{Base, Claim, Local, Plan, Standing, Wait, plan};
+use crate::files::tree::{Head, Tree};
+use crate::files::{Batch, Files, FolderState, View, orphans};
+use crate::replica::Replica;
+
+/// The most paths that the folder applies at once. It bounds the memory while many files arrive.
+const MAX_APPLYING: usize = 1024;
+
+/// The most paths in one `Apply` command. The folder makes them durable as one batch.
+const APPLY_BATCH: usize = 256;
+
+/// Most waits end by themselves within this time. `status` names those that last longer.
+const USUAL_WAIT: Duration = Duration::from_secs(60);
+
+/// The most waiting paths that `status` names.
+const WAITS_MAX: usize = 20;
+
+impl Files {
+    /// Returns the next paths to apply. `claim` returns the work of other features on a path.
+    pub(crate) fn next_batch(
+        &mut self,
+        cx: &Context,
+        tree: &mut Tree,
+        may_be_endorsed: bool,
+        claim: impl Fn(&RelPath) -> Option<Claim>,
+    ) -> Batch {
+        let (mut batch, mut waits) = (self.cancel_settled(tree), BTreeMap::new());
+        for (path, node) in tree.unsettled() {
+            if self.paths.under_way() + batch.len() >= MAX_APPLYING || batch.len() >= APPLY_BATCH {
+                break;
+            }
+            let standing = if may_be_endorsed && tree.awaits_endorsement(&node) {
+                Standing::Forked
+            } else if tree.is_withdrawn(&node) {
+                Standing::Void
+            } else {
+                Standing::Sound
+            };
+            let (state, consent) = (self.paths.get(&path), self.deletions.consent(&path));
+            let local = Local { me: cx.me, state, claim: claim(&path), consent };
+            match plan(node.heads(), Base { versions: &node.on_disk, standing }, local) {
+                Plan::Apply(content, versions) => batch.push((path, content.clone(), versions)),
+                Plan::Wait(Wait::Guard | Wait::Person) => {
+                    self.deletions.submit(cx.now, &path);
+                    self.paths.cancel(&path);
+                }
+                // The text of a failure has the details, and is shown at once.
+                Plan::Wait(wait)
+                    if !wait.is_summed_up() && state.failure.is_none() && waits.len() < WAITS_MAX =>
+                {
+                    let since = self
+                        .waits
+                        .get(&path)
+                        .filter(|(before, _)| *before == wait)
+                        .map_or(cx.now, |(_, since)| *since);
+                    waits.insert(path, (wait, since));
+                }
+                Plan::Wait(_) | Plan::Rest => {}
+            }
+        }
+        self.waits = waits;
+        batch
+    }
+
+    /// Returns the paths that have waited unusually long, with their reasons.
+    pub(crate) fn long_waits(&self, now: Duration) -> impl Iterator<Item = (&RelPath, Wait)> {
+        let is_long = move |since: Duration| self.state == FolderState::Ready && since + USUAL_WAIT <= now;
+        self.waits
+            .iter()
+            .filter(move |(_, (_, since))| is_long(*since))
+            .map(|(path, (wait, _))| (path, *wait))
+    }
+
+    /// Notes that the folder is asked to apply a batch, and returns the command.
+    pub(crate) fn begin(&mut self, batch: Batch) -> Command {
+        for (path, _, versions) in &batch {
+            self.deletions.end_hold(path);
+            self.paths.begin(path, versions.clone());
+        }
+        Command::apply(batch)
+    }
+
+    /// Stops the work on paths that need no change any more. Returns deletions for those that were
+    /// deleted before they were placed, so that the folder removes the chunks that it has fetched.
+    fn cancel_settled(&mut self, tree: &mut Tree) -> Batch {
+        let mut batch = Vec::new();
+        for path in tree.take_settled(|path| self.paths.get(path).has_download()) {
+            if self.paths.is_stranded(&path) {
+                self.take_back(&path);
+            }
+            let has_download = self.paths.get(&path).has_download();
+            self.paths.edit(&path, |state| state.has_partial_download = false);
+            let Some(node) = tree.node(&path).filter(|node| has_download && node.has_nothing_left()) else {
+                continue;
+            };
+            let versions = node.winning();
+            if !self.paths.get(&path).is_applying(&versions) {
+                self.transfers.give_up(&self.paths, &path);
+                batch.push((path, Content::Deleted, versions));
+            }
+        }
+        batch
+    }
+
+    /// Notes that the folder has applied a path.
+    pub(crate) fn applied(&mut self, now: Duration, path: &RelPath) {
+        self.take_back(path);
+        self.paths.clear_failure(path);
+        self.paths.edit(path, |state| state.was_replaced |= state.refused.take().is_some());
+        self.deletions.applied(path);
+        self.heed_ignore_file(now, path);
+    }
+
+    /// Returns a function that lists the versions in the folder at a path that a user has replaced.
+    pub(crate) fn replaced_versions(&self, view: View<'_>) -> impl Fn(&RelPath) -> Vec<OpId> {
+        let resolve = resolver(view.replica);
+        move |path| {
+            let Some(node) = view.tree.node(path) else { return Vec::new() };
+            let proof = Proof { tree: view.tree, paths: &self.paths, resolve: &resolve };
+            let is_side = |id: &OpId| node.losers().any(|Head { id: side, .. }| side == id);
+            node.on_disk.iter().copied().filter(|id| !is_side(id) && proof.is_decided(id)).collect()
+        }
+    }
+
+    /// Takes old versions that the folder reports, and releases those that were replaced.
+    pub(crate) fn on_kept(
+        &mut self,
+        cx: &mut Context,
+        tree: &Tree,
+        replica: &mut Replica,
+        kept: Vec<KeptVersion>,
+    ) {
+        let identify = |mut kept: KeptVersion| {
+            let (id, equal) = (kept.id(), orphans::identify(cx, tree, replica, &kept));
+            // The operation of a file that has just left the folder may still come back from a member.
+            if !equal.is_empty() && kept.kept_unix_ms < self.opened_unix_ms {
+                kept.versions.retain(|version| replica.is_known_version(version));
+                kept.versions.extend(equal);
+            }
+            (id, kept)
+        };
+        let kept = kept.into_iter().map(identify).collect();
+        self.with_proof(cx, View { tree, replica }, |old, proof| old.take(proof, kept));
+    }
+
+    /// Releases the old versions that were replaced in the meantime.
+    pub(crate) fn review_releases(&mut self, cx: &mut Context, view: View<'_>) {
+        let now = cx.now;
+        self.with_proof(cx, view, |old, proof| old.review(now, proof));
+    }
+
+    /// Takes back the releases that no longer hold. Call this before the folder needs room.
+    pub(crate) fn retract_releases(&mut self, cx: &mut Context, view: View<'_>) {
+        self.with_proof(cx, view, |old, proof| Vec::from_iter(old.retract(proof)));
+    }
+
+    fn with_proof(
+        &mut self,
+        cx: &mut Context,
+        view: View<'_>,
+        decide: impl FnOnce(&mut OldVersions, &Proof<'_>) -> Vec<Command>,
+    ) {
+        if self.is_open() {
+            let proof = Proof { tree: view.tree, paths: &self.paths, resolve: &resolver(view.replica) };
+            decide(&mut self.old_versions, &proof).into_iter().for_each(|command| self.send(cx, command));
+        }
+    }
+
+    /// Notes that all operations are judged again. Stranded and replacing versions may no longer count.
+    pub(crate) fn doubt_versions(&mut self) {
+        self.paths.cancel_if(|transfer| transfer.is_stranded);
+        self.old_versions.doubt();
+    }
+}
+
+/// Returns [`Proof::resolve`] for a replica.
+fn resolver(replica: &Replica) -> impl Fn(&OpId) -> Option<Vec<OpId>> {
+    let unapplied = LazyCell::new(|| replica.sealed.iter().chain(&replica.early).collect::<BTreeSet<_>>());
+    move |version| {
+        let ids = replica.drafts.resolve(&[*version]);
+        let is_applied = |id| (replica.knows(id) || replica.is_known_version(id)) && !unapplied.contains(id);
+        (!ids.is_empty() && ids.iter().all(is_applied)).then_some(ids)
+    }
+}

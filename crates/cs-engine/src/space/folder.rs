@@ -1,0 +1,377 @@
+//! Connects the folder and its transfers (`files`) with the rest of a space.
+
+use std::time::Duration;
+
+use cs_folder::{Access, Command, Event, RelPath};
+use cs_identity::{BlindPath, NodeId, OpId};
+use cs_proto::api::Ours;
+use cs_proto::wire::Message;
+use cs_transport::wire::Lane;
+
+use crate::context::Context;
+use crate::fault::Fault;
+use crate::files::fetch::Asks;
+use crate::files::made::ToPlace;
+use crate::files::plan::Claim;
+use crate::files::serving::{self, Action};
+use crate::files::{FolderState, View, orphans};
+use crate::keepers::KEEPERS;
+use crate::pruning;
+use crate::space::Space;
+use crate::space::holders::Need;
+
+/// After this many applied paths, the core looks for more paths to apply. The search goes through
+/// all paths that are being applied, so it is too slow to repeat after every path.
+const LOOK_EVERY: usize = 128;
+
+impl Space {
+    /// Handles an event of the folder.
+    pub(crate) fn on_folder(&mut self, cx: &mut Context, event: Event) -> Result<(), Fault> {
+        if let Event::Changed { access, .. } = &event {
+            access.iter().for_each(|(path, access)| self.files.paths.set_access(path, Some(*access)));
+        }
+        let Some(event) = self.take_document_news(cx, event) else { return Ok(()) };
+        match event {
+            Event::Holds { paths } => {
+                self.files.begin_opening(&mut self.tree);
+                for (path, versions) in paths {
+                    self.replica.drafts.note_held(&versions);
+                    self.tree.set_on_disk(&path, versions);
+                }
+            }
+            Event::Edited { path } => {
+                self.files.edited(&path);
+                self.merging.cancel(cx, &mut self.tree, &path);
+            }
+            Event::Kept { versions } => {
+                self.files.on_kept(cx, &self.tree, &mut self.replica, versions);
+                return Ok(());
+            }
+            Event::WrongChunk { from, .. } => self.files.transfers.distrust(cx, &mut self.files.paths, from),
+            Event::Opened => {
+                self.files.uploads.refuse_unread(&mut self.links);
+                self.serve(cx);
+                self.forget_signed_drafts(cx);
+                self.files.opened(cx, &mut self.tree);
+                if !self.waits_to_look(cx) {
+                    self.begin_first_scan(cx);
+                }
+            }
+            Event::Failed { why } => {
+                if self.files.failed(cx, why) {
+                    self.changed(cx.now);
+                }
+                self.files.uploads.refuse_unread(&mut self.links);
+                self.serve(cx);
+            }
+            Event::Dirty { scope } => self.tell_folder(cx, Command::Scan { scope }),
+            Event::Scanned => self.scanned(cx),
+            Event::Changed { changes, .. } => self.take_local_changes(cx, changes)?,
+            Event::Applied { path, versions } => {
+                let is_merge = self.announce_merge(cx, &path, &versions);
+                self.applied(cx, &path, versions);
+                self.files.ignore_file_answered(cx, &path);
+                if !is_merge && !self.files.paths.under_way().is_multiple_of(LOOK_EVERY) {
+                    return Ok(());
+                }
+            }
+            Event::Needs { path, chunks } => {
+                self.files.want_chunks(&self.tree, &path, &chunks);
+                return Ok(());
+            }
+            Event::Trouble { path, why, text } => {
+                self.merging.cancel(cx, &mut self.tree, &path);
+                self.files.on_failure(cx.now, &self.tree, &path, why, text);
+                if why.is_disk_full() {
+                    // A summary that was sent during this attempt did not name the full disk.
+                    self.changed(cx.now);
+                }
+                self.files.ignore_file_answered(cx, &path);
+            }
+            Event::TroubleOver { path } => self.files.paths.clear_failure(&path),
+            Event::Wrote { bytes } => {
+                self.files.transfers.fetch.written(bytes);
+                self.files.transfers.ask_soon();
+                return Ok(());
+            }
+            Event::ChunkRead { peer, id, data } if peer == cx.me => {
+                self.take_read_chunk(cx, &id, data.as_deref());
+                self.take_own_chunk(cx, id, data);
+                return Ok(());
+            }
+            Event::ChunkRead { peer, id, data } => {
+                self.files.uploads.send_chunk(cx, &mut self.links, self.id, peer, id, data);
+                self.serve(cx);
+                return Ok(());
+            }
+            Event::Purged { path } => {
+                let (purging, view) = self.purging();
+                purging.note_purged(cx, &view, &path);
+            }
+            _ => {}
+        }
+        self.settle(cx);
+        Ok(())
+    }
+
+    fn scanned(&mut self, cx: &mut Context) {
+        self.files.scanned(cx);
+        self.follow_renames(cx);
+        self.count_altered(cx.now);
+        if self.files.state == FolderState::Scanning && !self.scans_again(cx) {
+            self.files.state = FolderState::Ready;
+            self.files.joining.scanned(cx, &self.id);
+            self.changed(cx.now);
+        }
+    }
+
+    fn applied(&mut self, cx: &mut Context, path: &RelPath, versions: Vec<OpId>) {
+        self.files.applied(cx.now, path);
+        for kept in pruning::kept_if_replaced(cx, &self.replica, &self.tree, path) {
+            orphans::identify(cx, &self.tree, &mut self.replica, &kept);
+        }
+        self.tree.set_on_disk(path, versions);
+        if self.tree.lacking().files == 0 {
+            self.changed(cx.now);
+        } else {
+            self.progressed(cx.now);
+        }
+        self.note_freed(cx, path);
+    }
+
+    /// Counts the files that cannot be read from the folder any more, for the next summary.
+    pub(crate) fn count_altered(&mut self, now: Duration) {
+        if self.files.count_altered(&self.tree) {
+            self.changed(now);
+        }
+    }
+
+    /// Sends a command to the folder. Adds to each update who may read it, and what it replaces.
+    pub(crate) fn tell_folder(&self, cx: &mut Context, mut command: Command) {
+        if let Command::Apply { updates } = &mut command {
+            let replaced = self.files.replaced_versions(View::new(&self.tree, &self.replica));
+            for update in updates {
+                (update.access, update.replaces) = (self.access_of(&update.path), replaced(&update.path));
+            }
+        }
+        self.files.send(cx, command);
+    }
+
+    /// Returns who may read the version that belongs in the folder.
+    pub(crate) fn access_of(&self, path: &RelPath) -> Option<Access> {
+        if let Some(merged) = self.merging.placing(path) {
+            return Some(self.tree.inherited_access(merged));
+        }
+        self.projection
+            .readers_of(path)
+            .or_else(|| Some(self.tree.access(&self.tree.node(path)?.winner()?.id)))
+    }
+
+    /// Asks the folder to place files. From then on, it holds the given versions at each path.
+    pub(crate) fn place(&mut self, cx: &mut Context, files: impl IntoIterator<Item = ToPlace>) {
+        self.files.place(cx, files).into_iter().for_each(|command| self.tell_folder(cx, command));
+    }
+
+    /// Whether the first scan must wait until a member has sent all versions.
+    pub(crate) fn waits_to_look(&mut self, cx: &Context) -> bool {
+        self.files.joining.ours().is_some() && !self.is_caught_up(cx)
+    }
+
+    pub(crate) fn begin_first_scan(&mut self, cx: &mut Context) {
+        if let Some(command) = self.files.begin_first_scan(cx, &self.tree) {
+            self.tell_folder(cx, command);
+        }
+    }
+
+    /// Whether a joining folder must be scanned again, since the first scan did not have the
+    /// space's ignore file. If so, also begins that scan.
+    pub(crate) fn scans_again(&mut self, cx: &mut Context) -> bool {
+        if self.files.take_strays() {
+            // The folder may be an old copy of the whole space. The scan is repeated with all
+            // versions.
+            self.widen(cx, [BlindPath::root()]);
+            self.forgot_past();
+        }
+        if self.replica.scope.is_growing() && self.waits_to_look(cx) {
+            return true;
+        }
+        let is_due = self.files.lacks_ignore_file();
+        if is_due && !self.files.is_placing_ignore_file() {
+            self.begin_first_scan(cx);
+        }
+        is_due
+    }
+
+    /// Asks the folder to apply the versions that it lacks, and asks peers for missing chunks.
+    pub(crate) fn settle(&mut self, cx: &mut Context) {
+        self.files.review_releases(cx, View::new(&self.tree, &self.replica));
+        self.merge_conflicts(cx);
+        self.render_documents(cx);
+        if !self.files.paths.has_downloads() {
+            // During a first scan, this list would otherwise grow to all paths.
+            self.tree.take_settled(|_| false);
+        }
+        if self.paused {
+            return;
+        }
+        if self.files.state == FolderState::Ready && !self.files.joining.is_asking() {
+            self.apply_unsettled(cx);
+        }
+        self.ask_for_chunks(cx);
+    }
+
+    fn apply_unsettled(&mut self, cx: &mut Context) {
+        let may_be_endorsed = self.may_be_endorsed(cx);
+        let claim = |path: &RelPath| {
+            let claims = [
+                (self.merging.holds(path), Claim::Merge),
+                (self.moved.holds(path), Claim::Rename),
+                (self.projection.holds(path), Claim::Write),
+            ];
+            claims.into_iter().find_map(|(holds, claim)| holds.then_some(claim))
+        };
+        let mut batch = self.files.next_batch(cx, &mut self.tree, may_be_endorsed, claim);
+        self.hold_moved(cx, &mut batch);
+        if !batch.is_empty() {
+            self.files.retract_releases(cx, View::new(&self.tree, &self.replica));
+            let command = self.files.begin(batch);
+            self.tell_folder(cx, command);
+        }
+    }
+
+    /// Runs what is due for the folder.
+    pub(crate) fn on_files_timeout(&mut self, cx: &mut Context) {
+        if self.rebuild_at.is_some_and(|at| at <= cx.now) {
+            self.rebuild(cx);
+        }
+        self.ask_second_holders(cx);
+        let is_ready = self.files.state == FolderState::Ready;
+        self.files.deletions.handle_timeout(cx, View::new(&self.tree, &self.replica), &self.links, is_ready);
+        self.files.on_ignore_file_timeout(cx);
+        if self.files.joining.is_overdue(cx.now) {
+            // A file that cannot be written stays in the folder, and `doctor` shows it.
+            let _ = self.settle_comparison(cx, Ours::Keep);
+        }
+        self.files.reopen_if_due(cx, &self.replica);
+        if self.files.take_retry(cx.now) {
+            self.fetch_again(cx);
+            self.files.write_again(cx);
+        }
+        self.files.transfers.fetch.expire(cx.now);
+        self.settle(cx);
+    }
+
+    /// Asks again for content that no device had, and retries the merges that lacked content. A
+    /// device may have it now.
+    pub(crate) fn fetch_again(&mut self, cx: &mut Context) {
+        self.files.transfers.retry(&mut self.files.paths);
+        self.questions.retry(&mut self.files.transfers.fetch);
+        self.ask_for_chunks(cx);
+        self.merging.retry(cx.now, &mut self.tree);
+    }
+
+    /// Asks peers for the chunks that are wanted. All connected keepers together count as one peer.
+    pub(crate) fn ask_for_chunks(&mut self, cx: &mut Context) {
+        let keepers = self.keepers.as_peer(&self.replica, &self.links);
+        let Some(asks) = self.files.transfers.assign(cx, &self.links, keepers) else { return };
+        self.send_asks(cx, asks);
+        while self.files.transfers.note_stranded(&mut self.files.paths, &self.tree)
+            && self.files.state == FolderState::Ready
+        {
+            self.apply_unsettled(cx);
+        }
+    }
+
+    fn send_asks(&mut self, cx: &mut Context, asks: Asks) {
+        for (peer, pairs, has_others) in asks {
+            if peer == *KEEPERS {
+                self.read_from_keepers(cx, &pairs);
+                continue;
+            }
+            let pairs = pairs.iter().flat_map(|(v, id)| [v.as_bytes().as_slice(), id.as_slice()]).flatten();
+            let (pairs, has_others) = (pairs.copied().collect(), has_others.then_some(true));
+            let message = Message::WantChunks { space: self.id.into(), pairs, has_others };
+            self.links.send(cx, peer, Lane::Normal, &message);
+        }
+    }
+
+    /// Asks a second holder for data that is unusually late.
+    pub(crate) fn ask_second_holders(&mut self, cx: &mut Context) {
+        for (need, holder) in self.files.transfers.fetch.holders.late(cx.now) {
+            match need {
+                Need::Chunk(id) => {
+                    let asks = self.files.transfers.fetch.ask_second(id, holder);
+                    self.send_asks(cx, asks);
+                }
+                Need::Source { chunk, piece, source } => self.ask_source(cx, chunk, (piece, source), holder),
+            }
+        }
+    }
+
+    /// Handles the answer of a peer that is too busy to send a chunk.
+    pub(crate) fn on_busy(&mut self, cx: &mut Context, from: NodeId, id: &[u8; 32]) {
+        self.files.transfers.fetch.busy(cx.now, from, id);
+        self.ask_for_chunks(cx);
+    }
+
+    /// Takes a chunk from a peer. `None` means that the peer does not have it.
+    pub(crate) fn on_chunk(&mut self, cx: &mut Context, from: NodeId, id: [u8; 32], data: Option<Vec<u8>>) {
+        match data {
+            None => {
+                self.files.transfers.fetch.refused(cx.now, from, &id);
+                self.ask_for_chunks(cx);
+                return self.give_up_lost(cx);
+            }
+            // The folder checks the bytes against the ID before it writes them.
+            Some(data) => {
+                if self.files.transfers.fetch.was_nowhere(&id) {
+                    // The peer may have other missing content too.
+                    self.fetch_again(cx);
+                }
+                if self.files.transfers.arrived(cx.now, from, &id, data.len() as u64) {
+                    let is_awaited = self.merging.waits_for(&id) || self.questions.wait_for(&id);
+                    if is_awaited && self.replica.keys.names_chunk(&id, &data) {
+                        self.take_read_chunk(cx, &id, Some(&data));
+                    }
+                    if !self.files.is_open() {
+                        self.files.transfers.fetch.written(data.len() as u64);
+                    }
+                    self.tell_folder(cx, Command::WriteChunks { chunks: vec![(from, id, data)] });
+                }
+            }
+        }
+        self.files.transfers.ask_soon();
+    }
+
+    /// Handles a peer's request for chunks.
+    pub(crate) fn on_want_chunks(
+        &mut self,
+        cx: &mut Context,
+        from: NodeId,
+        pairs: &[u8],
+        has_others: bool,
+    ) -> Result<(), Fault> {
+        let view = serving::View { replica: &self.replica, is_folder_open: self.files.is_open() };
+        let taken = self.files.uploads.on_want_chunks(cx, &view, &mut self.links, from, pairs, has_others);
+        self.serve(cx);
+        taken
+    }
+
+    fn serve(&mut self, cx: &mut Context) {
+        for action in self.files.uploads.take_actions() {
+            match action {
+                Action::Read(command) => self.tell_folder(cx, command),
+                Action::Refuse { to, id, is_busy } => self.refuse_chunk(cx, to, id, is_busy),
+            }
+        }
+    }
+
+    /// Refuses a chunk. The refusal uses the lane of summaries, so that a later summary cannot
+    /// overtake it. That summary may show that the chunk is here now.
+    fn refuse_chunk(&mut self, cx: &mut Context, to: NodeId, id: [u8; 32], is_busy: bool) {
+        self.tell_what_is_pending(cx, to);
+        let is_busy = is_busy.then_some(true);
+        let message = Message::Chunk { space: self.id.into(), id: id.into(), data: None, is_busy };
+        self.links.send(cx, to, Lane::Control, &message);
+    }
+}

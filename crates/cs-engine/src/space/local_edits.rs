@@ -1,0 +1,267 @@
+//! Turns what the user of this device did to files into operations.
+
+use cs_folder::{Command, Content, FileVersion, LocalChange, RelPath};
+use cs_identity::OpId;
+use cs_proto::api::{Comparison, Ours};
+
+use crate::context::Context;
+use crate::fault::Fault;
+use crate::files::comparison::Compared;
+use crate::files::deletions::guard::Amount;
+use crate::files::tree::Node;
+use crate::files::{FolderState, View};
+use crate::replica::Body;
+use crate::replica::body::KIND_FILE;
+use crate::replica::keys::document_id;
+use crate::space::Space;
+
+impl Space {
+    pub(crate) fn file_view(&self) -> View<'_> {
+        View::new(&self.tree, &self.replica)
+    }
+
+    /// Turns local edits into operations. If a path now equals a known version, the folder only
+    /// notes that version.
+    pub(crate) fn take_local_changes(
+        &mut self,
+        cx: &mut Context,
+        changes: Vec<LocalChange>,
+    ) -> Result<(), Fault> {
+        if self.freeing.is_leaving() || self.ends_at.is_some() {
+            // Nobody could fetch these files, and the ignore file may be gone already.
+            changes.iter().for_each(|change| self.read_again(cx, &change.path));
+            return Ok(());
+        }
+
+        if let Some(ours) = self.files.joining.ours() {
+            return self.take_found(cx, ours, changes);
+        }
+        let mut confirmed = Vec::with_capacity(changes.len());
+        for change in changes {
+            self.note_deleted(&change);
+            // The version for this path is determined again after the edit.
+            self.files.take_back(&change.path);
+            self.files.paths.clear_refused(&change.path);
+            self.files.paths.clear_unwritten(&change.path);
+            let versions = match self.file_view().known_as(cx, &self.files, &change) {
+                Some(versions) => versions,
+                None => match self.write_edit(cx, &change) {
+                    Ok(id) => vec![id],
+                    Err(fault) => {
+                        self.files.withdraw(cx, change.path, &change.content, fault);
+                        continue;
+                    }
+                },
+            };
+            let LocalChange { path, content, .. } = change;
+            self.files.paths.clear_failure(&path);
+            self.files.paths.set_access(&path, None);
+            self.tree.set_on_disk(&path, versions.clone());
+            self.files.heed_ignore_file(cx.now, &path);
+            confirmed.push((path, content, versions));
+        }
+        if !confirmed.is_empty() {
+            self.tell_folder(cx, Command::Confirm { changes: confirmed });
+        }
+        Ok(())
+    }
+
+    pub(crate) fn write_edit(&mut self, cx: &mut Context, change: &LocalChange) -> Result<OpId, Fault> {
+        let base = self.merging.named_by_folder(&change.path, &change.base);
+        let (version, deps) =
+            self.file_view().version_of(cx, change, &base, self.files.paths.access(&change.path));
+        self.write(cx, version, deps)
+    }
+
+    /// Takes the changes that the first scan found.
+    pub(crate) fn take_found(
+        &mut self,
+        cx: &mut Context,
+        ours: Ours,
+        changes: Vec<LocalChange>,
+    ) -> Result<(), Fault> {
+        let changes = self.files.comparable(cx, &self.replica, changes);
+        if ours == Ours::Ask {
+            self.files.joining.defer(changes);
+            return Ok(());
+        }
+        let mut confirmed = Vec::with_capacity(changes.len());
+        for change in changes {
+            let versions = match self.file_view().compared(cx, &change) {
+                Compared::Version(versions) => Ok(versions),
+                Compared::New => self.write_edit(cx, &change).map(|id| vec![id]),
+                Compared::Differs => self.write_other_side(cx, ours, &change),
+            };
+            let LocalChange { path, content, .. } = change;
+            match versions {
+                Ok(versions) => {
+                    self.tree.set_on_disk(&path, versions.clone());
+                    confirmed.push((path, content, versions));
+                }
+                Err(fault) => self.files.withdraw(cx, path, &content, fault),
+            }
+        }
+        if !confirmed.is_empty() {
+            self.tell_folder(cx, Command::Confirm { changes: confirmed });
+        }
+        Ok(())
+    }
+
+    /// Handles a file that differs, as the user chose.
+    fn write_other_side(
+        &mut self,
+        cx: &mut Context,
+        ours: Ours,
+        change: &LocalChange,
+    ) -> Result<Vec<OpId>, Fault> {
+        let Some(node) = self.tree.node(&change.path) else { return Ok(Vec::new()) };
+        let (winning, winner) = (node.winning(), node.winner().cloned());
+        let file = FileVersion::new(change.path.clone(), change.content.clone());
+        match ours {
+            // The folder moves its file to the old versions when the space's file arrives. A
+            // directory stays next to that file, since it may have files of its own.
+            Ours::Theirs if change.content != Content::Dir => return Ok(Vec::new()),
+            Ours::Mine => return self.write(cx, file, winning).map(|id| vec![id]),
+            _ => {}
+        }
+        let Some(winner) = winner.filter(|winner| winner.content != Content::Deleted) else {
+            return self.write(cx, file, Vec::new()).map(|id| vec![id]);
+        };
+        // Folders show the newest of concurrent versions. So the local file is dated just before
+        // the space's version.
+        let blind =
+            self.replica.keys.blind(&change.path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
+        let last = self.own_end(cx, document_id(KIND_FILE, &blind));
+        let last = last.and_then(|last| self.replica.stored_operation(cx, &last.id));
+        let before = winner.clock - 1;
+        let is_newest = last.is_some_and(|last| last.clock >= before);
+        let clock = if is_newest { cx.tick() } else { before };
+        let id = self.sign_at(cx, Body::File(file), Vec::new(), clock)?;
+        if is_newest {
+            // This device wrote the space's version, and its next operation must be dated later. So
+            // it writes the space's version again, after the local file.
+            let again = FileVersion::new(change.path.clone(), winner.content);
+            self.write(cx, again, winning)?;
+        }
+        Ok(vec![id])
+    }
+
+    /// Returns how a joining folder compares with the space, for the user who is asked.
+    pub(crate) fn comparison(&self, cx: &Context) -> Comparison {
+        let is_complete = self.files.state == FolderState::Ready && self.projection.edits().next().is_none();
+        self.files.joining.comparison(cx, self.file_view(), is_complete)
+    }
+
+    /// Takes the user's answer.
+    pub(crate) fn settle_comparison(&mut self, cx: &mut Context, ours: Ours) -> Result<(), Fault> {
+        if !self.files.joining.is_asking() || ours == Ours::Ask {
+            return Ok(());
+        }
+        let found = self.files.joining.answer(cx, View::new(&self.tree, &self.replica), ours);
+        self.take_found(cx, ours, found)?;
+        for (change, value) in self.files.joining.take_documents() {
+            self.project(cx, |it, cx, view| it.take_found_text(cx, view, change, value));
+        }
+        if self.files.state == FolderState::Ready {
+            if self.scans_again(cx) {
+                self.files.state = FolderState::Scanning;
+            } else {
+                self.files.joining.scanned(cx, &self.id);
+            }
+        }
+        self.settle(cx);
+        Ok(())
+    }
+
+    /// Drops the changes at and below a path that this device had no right to make. Returns how
+    /// many there were.
+    pub(crate) fn revert(&mut self, cx: &mut Context, path: &RelPath) -> usize {
+        let (reverted, replaced) = self.files.take_refused(path);
+        let is_document = |path: &RelPath| self.projection.is_shown(path);
+        let (documents, files): (Vec<RelPath>, Vec<RelPath>) =
+            reverted.iter().cloned().partition(is_document);
+        let proper = |path: &RelPath| {
+            let node = self.tree.node(path);
+            let content = node.and_then(Node::winner).map_or(Content::Deleted, |w| w.content.clone());
+            (path.clone(), content, node.map(Node::winning).unwrap_or_default())
+        };
+        let versions: Vec<_> = files.iter().map(proper).collect();
+        if !versions.is_empty() {
+            let command = self.files.begin(versions);
+            self.tell_folder(cx, command);
+        }
+        for path in documents {
+            self.projection.render_again(path);
+        }
+        self.render_documents(cx);
+        reverted.len() + replaced
+    }
+
+    /// Carries out a person's decision about all held deletions, or about those at and below the
+    /// paths `only`. Paths that belong together with these are included. Returns the number of
+    /// deletions.
+    ///
+    /// # Errors
+    /// The fault that kept this device from restoring a path. The remaining deletions are still
+    /// held back.
+    pub(crate) fn decide_held(
+        &mut self,
+        cx: &mut Context,
+        accept: bool,
+        only: Option<&[RelPath]>,
+    ) -> Result<usize, Fault> {
+        let chosen = self.files.deletions.chosen(&self.tree, only);
+        let done = if accept {
+            self.files.deletions.accept_held(&chosen, only.is_none());
+            Ok(())
+        } else {
+            self.restore_held(cx, &chosen)
+        };
+        self.files.deletions.decided(cx, &self.id);
+        self.settle(cx);
+        done.map(|()| chosen.len())
+    }
+
+    fn restore_held(&mut self, cx: &mut Context, chosen: &[RelPath]) -> Result<(), Fault> {
+        for path in chosen {
+            if let Some(content) = self.file_view().content_on_disk(cx, path) {
+                let deps = self.tree.node(path).map(|n| n.winning()).unwrap_or_default();
+                self.write(cx, FileVersion::new(path.clone(), content), deps)?;
+            }
+            self.files.deletions.restored(path);
+        }
+        Ok(())
+    }
+
+    /// Deletes paths and everything below them on all devices. Returns the number of files and
+    /// documents, and whether these are so many that other devices will hold the deletions back.
+    ///
+    /// # Errors
+    /// The fault that stopped the deletion. Everything that was deleted before stays deleted.
+    pub(crate) fn delete(&mut self, cx: &mut Context, named: &[RelPath]) -> Result<(u64, bool), Fault> {
+        let whole = Amount::of(&self.tree);
+        // In reverse, so that a directory is deleted after its content.
+        for top in named {
+            let below = self.tree.below(top).filter(|(_, node)| !node.is_gone());
+            let paths: Vec<RelPath> = below.map(|(path, _)| path.clone()).collect();
+            for path in paths.into_iter().rev() {
+                let heads =
+                    self.tree.node(&path).map(|node| node.heads().iter().map(|head| head.id).collect());
+                self.write(cx, FileVersion::new(path.clone(), Content::Deleted), heads.unwrap_or_default())?;
+                self.files.paths.clear_failure(&path);
+            }
+        }
+        let mut documents = 0;
+        for top in named {
+            let below = self.documents.within(top).filter(|(_, entry)| !entry.is_gone());
+            let paths: Vec<RelPath> = below.map(|(path, _)| path.clone()).collect();
+            for path in paths {
+                documents += u64::from(self.delete_document(cx, &path)?);
+            }
+        }
+        self.settle(cx);
+        let left = Amount::of(&self.tree);
+        let gone = Amount { files: whole.files - left.files, bytes: whole.bytes - left.bytes };
+        Ok((gone.files + documents, gone.is_mass_of(whole)))
+    }
+}
