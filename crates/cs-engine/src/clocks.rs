@@ -82,7 +82,7 @@ pub(crate) fn compare_clocks(cx: &mut Context, spaces: &mut Spaces, peers: &Peer
         cx.healed(Trouble::Clock, Of::Me);
     }
     if was_ahead && !cx.is_ahead {
-        spaces.values_mut().for_each(|space| space.sign_soon(cx));
+        spaces.values_mut().for_each(|space| space.signer.sign_soon(cx, &space.replica));
     }
 }
 

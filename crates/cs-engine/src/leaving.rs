@@ -34,7 +34,7 @@ impl Node {
         }
         self.stopped = true;
         for space in self.spaces.values_mut() {
-            space.leave(&mut self.cx);
+            space.broadcast.leave(&mut self.cx, &space.links, &space.neighbours);
         }
         self.cx.push(Output::Stop);
     }

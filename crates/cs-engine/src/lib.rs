@@ -39,7 +39,9 @@ mod purging;
 mod replica;
 mod replication;
 mod restore;
+mod restored;
 mod selective_sync;
+mod signer;
 mod space;
 mod spaces;
 

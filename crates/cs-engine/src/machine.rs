@@ -17,7 +17,7 @@ use crate::archive::Archive;
 use crate::compat::Unknown;
 use crate::health::healing::{Of, Trouble};
 use crate::node::Node;
-use crate::space::restored;
+use crate::restored;
 use crate::{CommandId, Effect, Entropy, Input, Moved};
 
 /// The settings with which a node starts.

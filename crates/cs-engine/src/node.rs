@@ -543,7 +543,7 @@ impl From<Fault> for Problem {
                 ProblemCode::Forbidden,
                 "Wait until another device is connected, or ask for a new invitation.",
             ),
-            Fault::Restored => (ProblemCode::Forbidden, super::space::restored::ADVICE),
+            Fault::Restored => (ProblemCode::Forbidden, crate::restored::ADVICE),
             Fault::TooLarge => (ProblemCode::Usage, "Split it, or shorten its path."),
             Fault::NoPlace => (ProblemCode::NotFound, "`cosync get` shows the document; lists count from 0."),
             Fault::Disk => (ProblemCode::Disk, "Make room on the disk of the state directory and try again."),

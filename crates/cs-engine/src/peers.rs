@@ -26,6 +26,7 @@ use crate::network::serving::places;
 use crate::network::sparing::Need;
 use crate::node::Node;
 use crate::ports::{Event, Output, SessionId};
+use crate::replication::credentials;
 use cs_proto::wire::{
     ABILITY_FREEING, ABILITY_HEALTH, ABILITY_INTEREST, ABILITY_KEEPING, ABILITY_LOGS, ABILITY_PURGING,
     ABILITY_RECOVERY, ABILITY_SHORTENING, ABILITY_SPARE_KEYS, Frame, Key32, MAX_ADDRS, Message, Purpose,
@@ -187,7 +188,7 @@ impl Node {
 
             space.link_up(&mut self.cx, peer, *session, *abilities);
             if space.replica.members.rights_of(&self.cx, &peer).is_empty() {
-                space.tell_revoked(&mut self.cx, peer);
+                credentials::tell_revoked(&mut self.cx, &space.replica, &space.links, peer);
             }
         }
     }
@@ -386,19 +387,22 @@ impl Node {
             self.cx.event(Event::TooOldToJoin { peer });
             return self.refuse(peer, Refusal::Unknown);
         }
-        let admitted = match invitation.access() {
-            Some(access) => {
-                space.admit(&mut self.cx, peer, access, invitation.history, invitation.until_unix_ms)
-            }
-            None => space.admit_keeper(&mut self.cx, peer),
-        };
+        let admitted = space.admit(
+            &mut self.cx,
+            peer,
+            invitation.access(),
+            invitation.history,
+            invitation.until_unix_ms,
+        );
         if admitted.is_err() {
             return self.refuse(peer, Refusal::Unknown);
         }
         // A keeper does not learn the name of the space.
         let name = invitation.access().map_or_else(String::new, |_| space.name.clone());
         self.invitations.use_up(&mut self.cx, invitation, peer);
-        space.welcome(&name, &proof).iter().for_each(|part| self.cx.send(session, Lane::Control, part));
+        credentials::welcome(&space.replica, &name, &proof)
+            .iter()
+            .for_each(|part| self.cx.send(session, Lane::Control, part));
         // The hello to a member has more fields than the one to a stranger.
         self.say_hello(peer);
         self.newcomers.insert((peer, id));

@@ -39,9 +39,9 @@ use crate::people::devices;
 use crate::people::trust;
 use crate::ports::{CommandId, Output};
 use crate::projection::{Ask, Change};
+use crate::restored;
 use crate::selective_sync::Parts;
 use crate::space::Space;
-use crate::space::restored;
 use cs_folder::RelPath;
 use cs_proto::api::{API_VERSION, Call, Ours, Problem, ProblemCode, Reply, Request, Status};
 use cs_proto::ticket::{Ticket, TicketError};
@@ -502,7 +502,9 @@ impl Node {
             ));
         }
         space.revoke(&mut self.cx, who)?;
-        let of_keys = if space.revoke_recovery_keys_of(&mut self.cx, &who)? {
+        let keys = space.replica.members.recovery_keys_of(&who);
+        keys.iter().try_for_each(|key| space.revoke(&mut self.cx, *key))?;
+        let of_keys = if !keys.is_empty() {
             " Its recovery key no longer opens the space. If that was yours, make a new one: `cosync device \
              recovery-key`."
         } else {

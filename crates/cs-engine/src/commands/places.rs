@@ -3,7 +3,6 @@
 //! A device that leaves first announces this in a control statement. A connected manager then
 //! revokes its rights, so that no new keys are made for it.
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -119,21 +118,5 @@ impl Space {
         let _ = self.state(cx, Action::Extension { kind: LEFT, body: Vec::new() });
         let farewell = if self.links.is_empty() { Duration::ZERO } else { FAREWELL };
         self.ends_at.get_or_insert(cx.now + farewell);
-    }
-
-    /// Returns the members that have left, or whose access has ended, and whose rights this device
-    /// must revoke. Of the connected managers, the one with the lowest ID does that.
-    pub(crate) fn to_see_off(&self, cx: &Context) -> Vec<NodeId> {
-        let mut managers =
-            self.links.keys().filter(|peer| self.replica.members.managing_grant_of(peer).is_ok());
-        let is_first = managers.all(|other| cx.me < *other);
-        if !is_first || self.replica.members.may_invite(cx).is_err() {
-            return Vec::new();
-        }
-        let may_be_revoked = |who: &NodeId| *who != cx.me && self.replica.members.graph.root() != Some(*who);
-        let over = self.replica.members.departed().into_iter().chain(self.replica.members.ended_members(cx));
-        let over: BTreeSet<NodeId> =
-            over.filter(may_be_revoked).filter(|who| self.replica.members.is_member(who)).collect();
-        over.into_iter().collect()
     }
 }

@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::guests;
 use crate::joining::invitations::Invitation;
 use crate::joining::recovery_keys;
-use crate::members::access_name;
+use crate::members::{access_name, admission};
 use crate::network::discovery::Discovery;
 use crate::node::Node;
 use crate::ports::{CommandId, Output};
@@ -85,7 +85,7 @@ impl Node {
             let had_failed = space.files.has_failed();
             space.files.take_up(&mut self.cx, &space.replica);
             if had_failed
-                && space.replica.members.may_invite(&self.cx).and(space.check_not_restored()).is_err()
+                && space.replica.members.may_invite(&self.cx).and(space.signer.check_not_restored()).is_err()
             {
                 return Some(done(format!("{} is the folder of `{}` again.", dir.display(), space.name)));
             }
@@ -144,7 +144,7 @@ impl Node {
         let me = self.cx.me;
         let first_epoch = keys.boxes_for(&mut self.cx, id, &[me]);
         let mut space = Space::new(&mut self.cx, id, creating.name.clone(), Some(creating.dir.clone()), keys);
-        space.has_no_past();
+        space.signer.note_caught_up();
         space.add_statement(&mut self.cx, creating.genesis.clone())?;
         for epoch in first_epoch {
             space.state(&mut self.cx, epoch)?;
@@ -160,14 +160,16 @@ impl Node {
     /// older content.
     fn invite_by_policy(&mut self, id: SpaceId, terms: Terms) -> Answer {
         if let (Some(given), Some(space)) = (terms.history, self.spaces.get_mut(&id)) {
-            space.give_history(&mut self.cx, given)?;
+            if let Some(policy) = admission::history_policy(&space.replica, given) {
+                space.state(&mut self.cx, policy)?;
+            }
         }
         self.invite(id, Terms { history: None, ..terms })
     }
 
     pub(crate) fn invite(&mut self, id: SpaceId, terms: Terms) -> Answer {
         self.spaces[&id].replica.members.may_invite(&self.cx)?;
-        self.spaces[&id].check_not_restored()?;
+        self.spaces[&id].signer.check_not_restored()?;
         let (secret, code) = self.invitations.make(&mut self.cx, id, terms);
         let expires_unix_ms = terms.expires_unix_ms(&self.cx);
         let ticket = Ticket {

@@ -143,7 +143,10 @@ fn delay(spaces: &[&Space], percent: usize) -> Option<u64> {
 }
 
 fn away(space: &Space, unix_ms: u64) -> u64 {
-    let members = space.devices_in_sight().chain(space.replica.members.all_keepers());
+    let members = space
+        .neighbours
+        .devices_in_sight(&space.replica, &space.links)
+        .chain(space.replica.members.all_keepers());
     let seen = members.filter(|id| !space.links.contains_key(id)).filter_map(|id| space.seen.of(&id));
     seen.filter(|seen| seen.unix_ms + AWAY_MS < unix_ms).count() as u64
 }

@@ -8,6 +8,7 @@ use minicbor::bytes::ByteVec;
 use crate::commands::folder_problem;
 use crate::joining::FOR_A_DEVICE;
 use crate::keepers::{KeeperTerms, is_keeper};
+use crate::members::admission;
 use crate::node::Node;
 use crate::ports::{CommandId, Output};
 use crate::replica::keys::Keyring;
@@ -74,7 +75,7 @@ impl Node {
         let stores =
             keeps.filter(|_| is_keeper).map_or(Ok(()), |keeps| space.become_keeper(&mut self.cx, keeps));
         if is_new {
-            space.begin_scope(&mut self.cx, &only);
+            space.replica.begin_scope(&mut self.cx, &only);
         }
         if folder.is_some() && space.files.has_failed() {
             space.change_folder(&mut self.cx, None);
@@ -130,7 +131,10 @@ impl Node {
     ) -> Result<bool, Problem> {
         let (_, mut taken) = space.take_statements(&mut self.cx, statements);
         if let Some(key) = key {
-            taken = taken.and_then(|()| space.let_in_by(&mut self.cx, key));
+            taken = taken.and_then(|()| {
+                let actions = admission::admit_by_recovery_key(&mut self.cx, &space.replica, key)?;
+                actions.into_iter().try_for_each(|action| space.state_by(&mut self.cx, key, action))
+            });
         }
         let rights = space.replica.members.rights_of(&self.cx, &self.cx.me);
         let is_keeper = taken.is_ok() && is_keeper(rights);

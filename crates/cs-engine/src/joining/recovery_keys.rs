@@ -7,23 +7,20 @@
 
 use std::collections::BTreeSet;
 
-use cs_identity::control::Action;
 use cs_identity::{NodeId, Rights, SecretKey, Signed, SpaceId};
+use cs_proto::api::{Problem, ProblemCode, Reply};
+use cs_proto::ticket::{MAX_ADDRS, RecoveryKey, RecoveryProof};
+use cs_proto::wire::{Message, Refusal};
 use cs_transport::wire::Lane;
 
 use crate::commands::Answer;
 use crate::context::Context;
-use crate::fault::Fault;
-use crate::members::RECOVERY_KEY;
 use crate::network::discovery::Discovery;
-use crate::peers::Peer;
-use crate::peers::Peers;
-use crate::replica::keys::Keyring;
+use crate::peers::{Peer, Peers};
+use crate::replica::Replica;
+use crate::replication::credentials;
 use crate::space::Space;
 use crate::spaces::Spaces;
-use cs_proto::api::{Access, Problem, ProblemCode, Reply};
-use cs_proto::ticket::{MAX_ADDRS, RecoveryKey, RecoveryProof};
-use cs_proto::wire::{Message, Refusal};
 
 /// The store key for the ID of the newest recovery key. That recovery key is also admitted to
 /// spaces that this device creates later.
@@ -146,96 +143,45 @@ pub(crate) fn on_recover(
     let asked = spaces.values().filter(|space| only.is_none_or(|only| only == space.id));
     let opened =
         asked.filter(|space| key.is_some_and(|key| space.replica.members.managing_grant_of(&key).is_ok()));
-    let mut answer: Vec<Message> = opened.flat_map(|space| space.welcome("", &[])).collect();
+    let mut answer: Vec<Message> =
+        opened.flat_map(|space| credentials::welcome(&space.replica, "", &[])).collect();
     if answer.is_empty() {
         answer.push(Message::Refused { why: Refusal::Unknown, has_other_purpose: None });
     }
     answer.iter().for_each(|message| cx.send(*session, Lane::Control, message));
 }
 
-impl Space {
-    /// Returns why nobody could read what keepers store if this device were lost.
-    pub(crate) fn recovery_warning(&self, cx: &Context) -> Option<String> {
-        let keepers = self.replica.members.all_keepers();
-        if keepers.is_empty()
-            || self.keepers.is_keeper()
-            || self.replica.members.other_devices().next().is_some()
-        {
-            return None;
+/// Returns why nobody could read what keepers store if this device were lost.
+pub(crate) fn recovery_warning(cx: &Context, replica: &Replica, is_keeper: bool) -> Option<String> {
+    let keepers = replica.members.all_keepers();
+    if keepers.is_empty() || is_keeper || replica.members.other_devices().next().is_some() {
+        return None;
+    }
+    let names_one = |named: &[u8]| named.chunks(32).any(|id| keepers.iter().any(|it| it.as_bytes() == id));
+    let alone = "Only this device can read what the keepers store";
+    let (what, why) = match cx.store.local(&[NAMED, replica.id.as_bytes()].concat()) {
+        _ if replica.members.valid_recovery_keys().is_empty() => (alone, "there is no recovery key"),
+        Some(named) if named.is_empty() => (alone, "the recovery key is older than this space"),
+        Some(named) if !names_one(&named) => {
+            ("A recovery may not find the keepers", "the recovery key names none of them")
         }
-        let names_one =
-            |named: &[u8]| named.chunks(32).any(|id| keepers.iter().any(|it| it.as_bytes() == id));
-        let alone = "Only this device can read what the keepers store";
-        let (what, why) = match cx.store.local(&[NAMED, self.id.as_bytes()].concat()) {
-            _ if self.replica.members.valid_recovery_keys().is_empty() => (alone, "there is no recovery key"),
-            Some(named) if named.is_empty() => (alone, "the recovery key is older than this space"),
-            Some(named) if !names_one(&named) => {
-                ("A recovery may not find the keepers", "the recovery key names none of them")
-            }
-            _ => return None,
-        };
-        Some(format!(
-            "{what}: {why}. Run `cosync device recovery-key`, and keep its output in another place."
-        ))
-    }
+        _ => return None,
+    };
+    Some(format!("{what}: {why}. Run `cosync device recovery-key`, and keep its output in another place."))
+}
 
-    /// Revokes the recovery keys that a device has made, so that its owner cannot come back with
-    /// one. The key that admitted this device stays. Returns whether there were any.
-    pub(crate) fn revoke_recovery_keys_of(
-        &mut self,
-        cx: &mut Context,
-        maker: &NodeId,
-    ) -> Result<bool, Fault> {
-        let mut keys = self.replica.members.valid_recovery_keys();
-        let own = self.replica.members.granters_of(&self.replica.members.me);
-        keys.retain(|key| {
-            *key != self.replica.members.me
-                && !own.contains(key)
-                && self.replica.members.granters_of(key).contains(maker)
-        });
-        keys.iter().try_for_each(|key| self.revoke(cx, *key))?;
-        Ok(!keys.is_empty())
-    }
-
-    /// Returns a notice if the recovery key that admitted this device opens more than the device.
-    pub(crate) fn partial_recovery_notice(&self) -> Option<String> {
-        let granters = self.replica.members.granters_of(&self.replica.members.me);
-        let key =
-            self.replica.members.valid_recovery_keys().into_iter().find(|key| granters.contains(key))?;
-        self.replica.members.graph.statements().any(|statement| self.replica.keys.lacks_epoch_of(&key, &statement.action)).then(|| {
+/// Returns a notice if the recovery key that admitted this device opens more than the device.
+pub(crate) fn partial_recovery_notice(replica: &Replica) -> Option<String> {
+    let granters = replica.members.granters_of(&replica.members.me);
+    let key = replica.members.valid_recovery_keys().into_iter().find(|key| granters.contains(key))?;
+    replica
+        .members
+        .graph
+        .statements()
+        .any(|statement| replica.keys.lacks_epoch_of(&key, &statement.action))
+        .then(|| {
             "The recovery is not complete: a keeper that was away has newer changes. Run `cosync recover` \
-             again to read them.".to_owned()
+             again to read them."
+                .to_owned()
         })
-    }
-
-    fn add_recovery_key(&mut self, cx: &mut Context, key: NodeId) -> Result<(), Fault> {
-        self.state(cx, Action::Extension { kind: RECOVERY_KEY, body: key.as_bytes().to_vec() })?;
-        self.admit(cx, key, Access::Manage, Some(true), None)
-    }
-
-    /// Admits this device with a grant that a recovery key signs. The device gets the epoch keys
-    /// that it lacks and the recovery key has.
-    ///
-    /// # Errors
-    /// [`Fault::Forbidden`] if the key no longer manages the space.
-    pub(crate) fn let_in_by(&mut self, cx: &mut Context, key: &SecretKey) -> Result<(), Fault> {
-        let (mut keys, id) = (Keyring::default(), key.node_id());
-        for statement in self
-            .replica
-            .members
-            .graph
-            .statements()
-            .filter(|it| self.replica.keys.lacks_epoch_of(&id, &it.action))
-        {
-            keys.take(key, self.id, &statement.action);
-        }
-        let grant = self.replica.members.grant_of_manager(&id, cx.me)?;
-        if !self.replica.members.rights_of(cx, &cx.me).contains(Rights::MANAGE) {
-            self.state_by(cx, key, grant)?;
-        }
-        for epoch in keys.boxes_for(cx, self.id, &[cx.me]) {
-            self.state_by(cx, key, epoch)?;
-        }
-        Ok(())
-    }
 }

@@ -12,7 +12,6 @@ use cs_identity::{BlindPath, NodeId, OpId, Rights};
 
 use crate::context::Context;
 use crate::members::Members;
-use crate::space::Space;
 
 /// The longest wait before the end times are checked again. The wait is limited because the wall
 /// clock may jump.
@@ -27,10 +26,14 @@ pub(crate) struct Ending {
     /// Members whose access has ended, and that nobody has revoked yet.
     ended: BTreeSet<NodeId>,
     /// When the next access may end.
-    pub(crate) look_at: Option<Duration>,
+    look_at: Option<Duration>,
 }
 
 impl Ending {
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        self.look_at
+    }
+
     pub(crate) fn has_ended(&self, who: &NodeId) -> bool {
         self.ended.contains(who)
     }
@@ -38,8 +41,8 @@ impl Ending {
 
 impl Members {
     /// Finds out whose access has ended, and when the next one ends. Call this after each change of
-    /// the statements or the wall clock.
-    pub(crate) fn look_at_ends(&mut self, cx: &Context) {
+    /// the statements or the wall clock. Returns whether the set of ended members has changed.
+    pub(crate) fn look_at_ends(&mut self, cx: &Context) -> bool {
         let now = cx.unix_ms();
         let (mut ended, mut next) = (BTreeSet::new(), None::<u64>);
         for (who, _) in self.graph.members() {
@@ -50,9 +53,9 @@ impl Members {
             }
             next = next.into_iter().chain(ends().filter(|end| (now + 1..u64::MAX).contains(end))).min();
         }
-        self.ending.ended = ended;
         let left = |end: u64| Duration::from_millis(end - now + 1).min(LOOK_AFTER);
         self.ending.look_at = next.map(|end| cx.now + left(end));
+        std::mem::replace(&mut self.ending.ended, ended) != self.ending.ended
     }
 
     /// Returns the members whose access has ended, and who are still to be revoked. There are none
@@ -103,29 +106,5 @@ impl Members {
             *last = (*last).max(end);
         }
         ends
-    }
-}
-
-impl Space {
-    /// Ends the exchange with members whose access has just ended.
-    pub(crate) fn on_ending_timeout(&mut self, cx: &mut Context) {
-        if self.replica.members.ending.look_at.is_none_or(|at| at > cx.now) {
-            return;
-        }
-        self.end_access(cx);
-    }
-
-    /// Updates the rights of all links after somebody's access has ended. A manager then revokes
-    /// these members.
-    pub(crate) fn end_access(&mut self, cx: &mut Context) {
-        let before = std::mem::take(&mut self.replica.members.ending.ended);
-        self.replica.members.look_at_ends(cx);
-        if self.replica.members.ending.ended == before {
-            return;
-        }
-        let peers: Vec<NodeId> = self.links.keys().copied().collect();
-        peers.into_iter().for_each(|peer| self.review_link(cx, peer));
-        self.changed(cx.now);
-        self.plan_keys(cx);
     }
 }

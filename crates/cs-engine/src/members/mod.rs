@@ -1,29 +1,47 @@
 //! The members of a space and their rights, as the control statements give them.
 
+pub(crate) mod admission;
 pub(crate) mod ending;
+pub(crate) mod epochs;
 mod rights;
 mod roles;
 
-use cs_identity::control::ControlGraph;
-use cs_identity::{NodeId, SpaceId};
+use std::collections::{BTreeMap, BTreeSet};
+
+use cs_identity::control::{ControlGraph, Statement};
+use cs_identity::{NodeId, Signed, SpaceId};
+
+use crate::fault::Fault;
+use crate::members::ending::Ending;
 
 pub(crate) use rights::access_name;
-pub(crate) use roles::{LEFT, RECOVERY_KEY};
-
-use crate::members::ending::Ending;
-use crate::space::spare_keys::SpareKeys;
+pub(crate) use roles::{LEFT, RECOVERY_KEY, SPARE_KEY};
 
 /// The control statements of a space, and what follows from them.
 pub(crate) struct Members {
     /// The ID of this device.
     pub(crate) me: NodeId,
     pub(crate) graph: ControlGraph,
-    pub(crate) spare_keys: SpareKeys,
+    /// The device that each admitted spare key belongs to.
+    spare_keys: BTreeMap<NodeId, NodeId>,
+    /// The spare keys whose secrets this device has, admitted or not.
+    own_keys: BTreeSet<NodeId>,
     pub(crate) ending: Ending,
 }
 
 impl Members {
     pub(crate) fn new(id: SpaceId, me: NodeId) -> Self {
-        Self { me, graph: ControlGraph::new(id), spare_keys: SpareKeys::default(), ending: Ending::default() }
+        Self {
+            me,
+            graph: ControlGraph::new(id),
+            spare_keys: BTreeMap::new(),
+            own_keys: BTreeSet::new(),
+            ending: Ending::default(),
+        }
+    }
+
+    /// Adds a verified statement to the graph.
+    pub(crate) fn insert(&mut self, signed: Signed<Statement>) -> Result<(), Fault> {
+        self.graph.insert(signed).map(drop).map_err(|_| Fault::Forbidden)
     }
 }

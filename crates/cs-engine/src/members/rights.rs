@@ -120,6 +120,29 @@ impl Members {
         let later: BTreeSet<OpId> = self.graph.since(&twins).map(Signed::id).collect();
         self.graph.statements().filter(|one| !later.contains(&one.id())).collect()
     }
+
+    /// Whether a key may write, and its statements count.
+    pub(crate) fn may_state(&self, cx: &Context, key: &NodeId) -> bool {
+        !self.has_forked_statements(key) && self.rights_of(cx, key).contains(Rights::WRITE)
+    }
+
+    /// Returns the grant by which a manager may admit an issuer. `None` for the creator of the
+    /// space.
+    pub(crate) fn issuing_grant_of(&self, who: &NodeId) -> Result<Option<OpId>, Fault> {
+        let (grant, depth) = self.managing_grant_of(who)?;
+        if depth > 1 { Ok(grant) } else { Err(Fault::Forbidden) }
+    }
+
+    /// Says that the statements of all managers have forked. Nobody can then admit a key or begin
+    /// an epoch, so the space may take no more edits.
+    pub(crate) fn no_manager_notice(&self) -> Option<String> {
+        let text = "All managers of this space were copied or set back, and can no longer manage it. New edits may \
+                    stay on their device. Run `cosync leave --keep-files` on all devices. Then share the folder \
+                    again, and join with the folders as they are.";
+        let can_manage = |(who, _): (NodeId, Rights)| self.managing_grant_of(&who).is_ok();
+        (self.graph.forks().next().is_some() && !self.members_without_spare_keys().any(can_manage))
+            .then(|| text.to_owned())
+    }
 }
 
 /// Returns the word that users read for a set of rights.

@@ -1,10 +1,14 @@
 //! What each member is: a device, a keeper, a recovery key, or a spare key of a device.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use cs_identity::control::{Action, Statement};
 use cs_identity::{NodeId, OpId, Rights, Signed};
 
+use crate::context::Context;
 use crate::keepers::is_keeper;
 use crate::members::Members;
+use crate::replication::Links;
 
 /// The kind of extension statement by which a member announces that it has left the space.
 pub(crate) const LEFT: u8 = 131;
@@ -12,6 +16,10 @@ pub(crate) const LEFT: u8 = 131;
 /// The kind of extension statement that marks a member as a recovery key. The body is the member's
 /// ID.
 pub(crate) const RECOVERY_KEY: u8 = 130;
+
+/// The kind of extension statement that names the device of a spare key. Its body is the ID of the
+/// key, then that of the device.
+pub(crate) const SPARE_KEY: u8 = 132;
 
 impl Members {
     /// Returns the other members that hold content. Keepers and recovery keys do not.
@@ -77,21 +85,21 @@ impl Members {
 
     /// Returns the device that owns a signing key, which may be a spare key.
     pub(crate) fn device_of(&self, author: &NodeId) -> NodeId {
-        self.spare_keys.devices.get(author).copied().unwrap_or(*author)
+        self.spare_keys.get(author).copied().unwrap_or(*author)
     }
 
     pub(crate) fn is_spare_key(&self, member: &NodeId) -> bool {
-        self.spare_keys.devices.contains_key(member)
+        self.spare_keys.contains_key(member)
     }
 
     pub(crate) fn spare_keys_of(&self, device: &NodeId) -> Vec<NodeId> {
-        let owned = self.spare_keys.devices.iter().filter(|(_, owner)| *owner == device);
+        let owned = self.spare_keys.iter().filter(|(_, owner)| *owner == device);
         owned.map(|(key, _)| *key).collect()
     }
 
     /// Whether `author` is one of this device's own keys.
     pub(crate) fn is_own(&self, author: &NodeId) -> bool {
-        *author == self.me || self.spare_keys.secrets.iter().any(|key| key.node_id() == *author)
+        *author == self.me || self.own_keys.contains(author)
     }
 
     /// Returns all members and their rights, without spare keys, and without members whose access
@@ -99,5 +107,52 @@ impl Members {
     pub(crate) fn members_without_spare_keys(&self) -> impl Iterator<Item = (NodeId, Rights)> {
         let members = self.graph.members().into_iter();
         members.filter(|(who, _)| !self.is_spare_key(who) && !self.ending.has_ended(who))
+    }
+
+    /// Notes a spare key whose secret this device has.
+    pub(crate) fn add_own_key(&mut self, key: NodeId) {
+        self.own_keys.insert(key);
+    }
+
+    /// Reads from the control graph which device each spare key belongs to. Only managers and their
+    /// issuers can declare a spare key. They cannot declare a device's own key to be one, since that
+    /// would hide the device from all others.
+    pub(crate) fn review_spare_keys(&mut self) {
+        let mut devices = BTreeMap::new();
+        for statement in self.graph.statements() {
+            let Action::Extension { kind: SPARE_KEY, body } = &statement.action else { continue };
+            let [key, device] = body.as_chunks::<32>().0 else { continue };
+            let (Ok(key), Ok(device)) = (NodeId::from_bytes(key), NodeId::from_bytes(device)) else {
+                continue;
+            };
+            let by = devices.get(&statement.author).unwrap_or(&statement.author);
+            if self.ever_had(by, Rights::MANAGE) && !self.ever_had(&key, Rights::RELAY) {
+                devices.insert(key, device);
+            }
+        }
+        self.spare_keys = devices;
+    }
+
+    /// Returns the recovery keys that a device has made. They are revoked with it, so that its
+    /// owner cannot come back with one. The key that admitted this device is left out.
+    pub(crate) fn recovery_keys_of(&self, maker: &NodeId) -> Vec<NodeId> {
+        let mut keys = self.valid_recovery_keys();
+        let own = self.granters_of(&self.me);
+        keys.retain(|key| *key != self.me && !own.contains(key) && self.granters_of(key).contains(maker));
+        keys
+    }
+
+    /// Returns the members that have left, or whose access has ended, and whose rights this device
+    /// must revoke. Of the connected managers, the one with the lowest ID does that.
+    pub(crate) fn to_see_off(&self, cx: &Context, links: &Links) -> Vec<NodeId> {
+        let mut managers = links.keys().filter(|peer| self.managing_grant_of(peer).is_ok());
+        let is_first = managers.all(|other| cx.me < *other);
+        if !is_first || self.may_invite(cx).is_err() {
+            return Vec::new();
+        }
+        let may_be_revoked = |who: &NodeId| *who != cx.me && self.graph.root() != Some(*who);
+        let over = self.departed().into_iter().chain(self.ended_members(cx));
+        let over: BTreeSet<NodeId> = over.filter(may_be_revoked).filter(|who| self.is_member(who)).collect();
+        over.into_iter().collect()
     }
 }

@@ -29,7 +29,9 @@ pub(crate) struct Need {
 impl Node {
     /// Orders the devices of all spaces again, after their members changed.
     pub(crate) fn order_neighbours(&mut self) {
-        self.spaces.values_mut().for_each(|space| space.order_neighbours(&self.cx));
+        self.spaces
+            .values_mut()
+            .for_each(|space| space.neighbours.order(&self.cx, &space.replica, space.paused));
         self.find_distant();
         // A planned round is not cancelled when a space becomes small. That round marks the
         // sessions as needed again.
@@ -46,8 +48,13 @@ impl Node {
         self.neighbours_at = self.has_large_space().then_some(now + INTERVAL);
         for space in self.spaces.values_mut() {
             let anchor = space.neighbours.anchor;
-            space.judge_trial(&mut self.cx, |id| self.network.round_trip(self.peers.get(id)?.session));
-            space.choose_neighbours(&self.cx);
+            let is_transferring = space.files.paths.under_way() > 0;
+            space.neighbours.judge_trial(&mut self.cx, is_transferring, |id| {
+                self.network.round_trip(self.peers.get(id)?.session)
+            });
+            let (is_awaited, has_sources) =
+                (space.questions.lack_content(), !space.files.paths.has_stranded());
+            space.neighbours.choose(&self.cx, &space.replica, &space.links, is_awaited, has_sources);
             if anchor != space.neighbours.anchor {
                 self.together.place_soon(now);
             }

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use cs_identity::{BlindPath, NodeId, OpId, Signed};
 use cs_store::Operation;
 
+use crate::commands::show;
 use crate::context::Context;
 use crate::files::tree::Head;
 use crate::replica::body::{Span, deletes};
 use crate::replica::drafts::{Draft, Edit};
 use crate::replica::{Body, Replica};
-use crate::space::report::show;
 use cs_folder::{Content, RelPath};
 use cs_proto::api;
 

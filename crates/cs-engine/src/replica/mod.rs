@@ -5,7 +5,10 @@ pub(crate) mod drafts;
 pub(crate) mod history;
 pub(crate) mod keys;
 pub(crate) mod logs;
+pub(crate) mod operations;
 pub(crate) mod scope;
+mod signed_drafts;
+pub(crate) mod statements;
 mod versions;
 mod waiting;
 
@@ -39,7 +42,7 @@ pub(crate) struct Replica {
     /// Operations that are dated more than a day ahead. They do not count yet.
     pub(crate) early: BTreeSet<OpId>,
     /// Whether some operations wait for a lost statement.
-    pub(crate) is_unjudged: bool,
+    is_unjudged: bool,
     pub(crate) recent: history::Recent,
     pub(crate) drafts: Drafts,
     pub(crate) orphans: Orphans,

@@ -9,14 +9,16 @@ use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
 use cs_gossip::reconcile;
-use cs_identity::{NodeId, OpId, Rights};
+use cs_identity::{NodeId, OpId, Rights, Signed};
+use cs_proto::wire::{Holding, Message, Set};
+use cs_store::Operation;
+use cs_transport::wire::Lane;
 
 use crate::context::Context;
 use crate::ports::SessionId;
+use crate::replica::Replica;
 use crate::replica::scope::Overlap;
 use crate::selective_sync::interest::Interest;
-use cs_proto::wire::{Holding, Message, Set};
-use cs_transport::wire::Lane;
 
 /// The summary of what a device has. Two fingerprints are equal if their sets are equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,14 +65,14 @@ pub(crate) struct Link {
     /// The rights of the peer, as far as this node knows.
     pub(crate) rights: Rights,
     /// Whether the gossip machine uses this link.
-    pub(crate) gossiping: bool,
+    pub(super) gossiping: bool,
     pub(crate) theirs: Option<Summary>,
     /// The paths whose operations the peer wants.
     pub(crate) interest: Interest,
     /// `None` if both sides want all operations.
     pub(crate) overlap: Option<Overlap>,
     /// The last summary that this node sent, and when.
-    pub(crate) told: Option<(Summary, Duration)>,
+    pub(super) told: Option<(Summary, Duration)>,
     /// The value of `names_heard` when this node last sent the names of other members to the peer.
     pub(crate) told_names: Option<u64>,
     /// The members whose names this node has sent to the peer.
@@ -79,30 +81,30 @@ pub(crate) struct Link {
     pub(crate) differs_since: Option<Duration>,
     /// Whether this node reconciles without the usual wait, because gossip will not bring the
     /// missing changes.
-    pub(crate) is_urgent: bool,
+    pub(super) is_urgent: bool,
     /// The peer's fingerprint when this node last began to reconcile. While it is unchanged, a
     /// difference may just mean that the peer's summary is out of date.
-    pub(crate) compared_with: Option<[u8; 16]>,
+    pub(super) compared_with: Option<[u8; 16]>,
     /// Whether this node has the lower ID, and so begins reconciliations before the peer does.
-    pub(crate) begins: bool,
+    pub(super) begins: bool,
     /// The running reconciliations, by set. The flag is true if this node began the reconciliation.
-    pub(crate) reconciling: BTreeMap<(Set, bool), Reconciling>,
+    pub(super) reconciling: BTreeMap<(Set, bool), Reconciling>,
     /// The number of the peer's last reconciliation that this node answered, by set. A peer's
     /// numbers only rise.
-    pub(crate) answered: BTreeMap<Set, u32>,
+    pub(super) answered: BTreeMap<Set, u32>,
     /// Items that the peer lacks, by the last reconciliation of each set. They are sent as the peer
     /// asks for more.
-    pub(crate) missing: BTreeMap<Set, VecDeque<OpId>>,
+    pub(super) missing: BTreeMap<Set, VecDeque<OpId>>,
     /// The sets of which the peer is sending everything that this node lacks, and has not finished.
-    pub(crate) pulling: BTreeSet<Set>,
+    pub(super) pulling: BTreeSet<Set>,
     /// IDs that this node lacks and has not asked for yet, by set. The peer may have them.
-    pub(crate) lacking: BTreeMap<Set, VecDeque<OpId>>,
+    pub(super) lacking: BTreeMap<Set, VecDeque<OpId>>,
     /// IDs that this node has asked for and that have not arrived.
-    pub(crate) asked: BTreeMap<Set, BTreeSet<OpId>>,
+    pub(super) asked: BTreeMap<Set, BTreeSet<OpId>>,
     /// When the last answer arrived, or the last question was sent.
-    pub(crate) progress_at: Duration,
+    pub(super) progress_at: Duration,
     /// Until when the peer is expected to ask for the rest of `missing`.
-    pub(crate) serves_until: Duration,
+    pub(super) serves_until: Duration,
     /// The chunks that are being read for the peer, with the version that it asked for.
     pub(crate) serving: BTreeMap<[u8; 32], OpId>,
 }
@@ -163,6 +165,20 @@ impl Link {
         (self.is_urgent, self.compared_with) = (true, None);
     }
 
+    /// Updates what this device has in common with the peer, after an interest may have changed.
+    /// Returns whether it has changed.
+    pub(crate) fn review_overlap(&mut self, cx: &Context, replica: &Replica) -> bool {
+        let interest = Some(replica.scope.wanted.and(&self.interest)).filter(|both| !both.is_whole());
+        if interest.as_ref() == self.overlap.as_ref().map(|overlap| &overlap.interest) {
+            return false;
+        }
+        self.overlap =
+            interest.map(|interest| Overlap { operations: replica.covered(cx, &interest), interest });
+        self.missing.remove(&Set::Operations);
+        self.hurry();
+        true
+    }
+
     /// Whether this node waits for anything from the peer.
     pub(crate) fn is_owed(&self) -> bool {
         let is_asked = self.asked.values().any(|ids| !ids.is_empty());
@@ -196,6 +212,22 @@ impl Links {
     /// Returns how many connected devices may read the space.
     pub(crate) fn connected_devices(&self) -> usize {
         self.values().filter(|link| link.rights.contains(Rights::READ)).count()
+    }
+
+    /// Returns the IDs of all linked peers.
+    pub(crate) fn peers(&self) -> Vec<NodeId> {
+        self.keys().copied().collect()
+    }
+
+    /// Adds a stored operation to the sets of the peers that want only some paths.
+    pub(crate) fn note_in_overlaps(&mut self, operation: &Signed<Operation>) {
+        for link in self.values_mut() {
+            if let Some(overlap) = link.overlap.as_mut().filter(|overlap| overlap.interest.covers(operation))
+            {
+                overlap.operations.insert(*operation.id().as_bytes());
+                link.hurry();
+            }
+        }
     }
 }
 

@@ -7,10 +7,11 @@
 use std::time::Duration;
 
 use cs_gossip::{
-    Event as GossipEvent, Input as GossipInput, Lane as GossipLane, MessageId, Output as GossipOutput,
-    Verdict,
+    Event as GossipEvent, Gossip, Input as GossipInput, Lane as GossipLane, MessageId,
+    Output as GossipOutput, Verdict,
 };
-use cs_identity::{NodeId, Rights};
+use cs_identity::{NodeId, Rights, SpaceId};
+use cs_proto::wire::{Message, Set};
 use cs_transport::net::Rates;
 use cs_transport::wire::Lane;
 use minicbor::{Decode, Encode};
@@ -18,9 +19,8 @@ use minicbor::{Decode, Encode};
 use crate::context::Context;
 use crate::fault::Fault;
 use crate::ports::Event;
-use crate::replication::Link;
-use crate::space::Space;
-use cs_proto::wire::Message;
+use crate::replication::neighbours::Neighbours;
+use crate::replication::{Link, Links};
 
 /// The longest operation in bytes that is gossiped. A summary follows each change at once, so
 /// larger ones arrive by reconciliation.
@@ -34,7 +34,7 @@ const MAX_BURST: u32 = 32;
 
 /// The payload of a gossip message.
 #[derive(Encode, Decode)]
-enum Live {
+pub(crate) enum Live {
     #[n(0)]
     Statement(
         #[n(0)]
@@ -49,34 +49,63 @@ enum Live {
     ),
 }
 
-impl Space {
-    /// Sends a new operation of this device to the members.
-    pub(crate) fn spread_operation(&mut self, cx: &mut Context, bytes: &[u8]) {
-        if self.links.connected_devices() > 0 {
-            self.delays.begin(cx.now, self.summary().operations);
-        }
-        self.publish(cx, GossipLane::Normal, Live::Operation, bytes);
+/// The gossip of one space.
+pub(crate) struct Broadcast {
+    space: SpaceId,
+    gossip: Gossip,
+    /// When gossip would have sent all changes of this device at its fixed pace. If that is far
+    /// ahead, the device writes too fast for gossip.
+    paced_until: Duration,
+}
+
+impl Broadcast {
+    pub(crate) fn new(cx: &mut Context, space: SpaceId) -> Self {
+        let seed = cx.random();
+        // Each item is checked before it is passed on. Otherwise honest peers would be blamed for
+        // forwarding the invalid items of others.
+        let validate = true;
+        // A neighbour that misses an edit is probed after a second anyway. Idle probes are most of
+        // what an idle device does, and are hardly more frequent than keep-alives this way.
+        let probe_interval = Duration::from_secs(12);
+        let config = cs_gossip::Config { validate, probe_interval, ..cs_gossip::Config::default() };
+        let gossip = Gossip::new(config, cx.me, cx.now, seed).expect("the default configuration is valid");
+        Self { space, gossip, paced_until: cx.now }
     }
 
-    /// Sends a new statement of this device to the members.
-    pub(crate) fn spread_statement(&mut self, cx: &mut Context, bytes: &[u8]) {
-        self.publish(cx, GossipLane::Control, Live::Statement, bytes);
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        self.gossip.poll_timeout()
     }
 
-    fn publish(&mut self, cx: &mut Context, lane: GossipLane, kind: fn(Vec<u8>) -> Live, bytes: &[u8]) {
-        if self.links.is_empty() {
-            return self.changed(cx.now);
+    /// Runs the timers of the gossip machine.
+    pub(crate) fn handle_timeout(&mut self, cx: &Context) {
+        self.gossip.handle_timeout(cx.now);
+    }
+
+    /// Sends a new statement or operation of this device to the members.
+    pub(crate) fn publish(
+        &mut self,
+        cx: &mut Context,
+        links: &mut Links,
+        neighbours: &Neighbours,
+        set: Set,
+        bytes: &[u8],
+    ) {
+        if links.is_empty() {
+            return;
         }
-        let payload = || minicbor::to_vec(kind(bytes.to_vec())).expect("writing to a vector cannot fail");
+        let (lane, wrap): (_, fn(_) -> _) = match set {
+            Set::Control => (GossipLane::Control, Live::Statement),
+            Set::Operations => (GossipLane::Normal, Live::Operation),
+        };
+        let payload = || minicbor::to_vec(wrap(bytes.to_vec())).expect("writing to a vector cannot fail");
         // The upper bound ends a flood once the writer has paused for `MAX_BURST * PACE`.
         self.paced_until = (self.paced_until + PACE).clamp(cx.now + PACE, cx.now + 2 * MAX_BURST * PACE);
-        self.changed(cx.now);
         let is_bulk = bytes.len() > MAX_LIVE || self.is_flooding(cx.now);
         if is_bulk || self.gossip.publish(cx.now, lane, payload()).is_err() {
             // A reconciliation transfers the change after the next summary.
-            self.links.values_mut().for_each(Link::hurry);
+            links.values_mut().for_each(Link::hurry);
         }
-        self.pump_gossip(cx);
+        self.pump(cx, links, neighbours);
     }
 
     /// Whether this device writes faster than operations are gossiped.
@@ -84,118 +113,113 @@ impl Space {
         self.paced_until > now + MAX_BURST * PACE
     }
 
-    /// Handles a gossip message from a peer.
-    pub(crate) fn on_gossip(&mut self, cx: &mut Context, from: NodeId, bytes: &[u8]) -> Result<(), Fault> {
-        if !self.links.get(&from).is_some_and(|l| l.gossiping) {
-            return Ok(());
+    /// Handles a gossip message from a peer. Returns whether it may have delivered payloads.
+    pub(crate) fn handle_message(
+        &mut self,
+        cx: &mut Context,
+        links: &Links,
+        neighbours: &Neighbours,
+        from: NodeId,
+        bytes: &[u8],
+    ) -> Result<bool, Fault> {
+        if !links.get(&from).is_some_and(|l| l.gossiping) {
+            return Ok(false);
         }
         match self.gossip.handle_input(cx.now, GossipInput::Message { from, bytes }) {
-            Ok(()) => self.drain_gossip(cx),
+            Ok(()) => Ok(true),
             // An honest peer can exceed the limit too: after a pause of either side, the messages
             // of a minute arrive together.
-            Err(cs_gossip::PeerFault::TooMuch) => Ok(()),
+            Err(cs_gossip::PeerFault::TooMuch) => Ok(false),
             Err(_) => {
                 // `Blame` cannot fail. Only messages cause faults.
                 let _ = self.gossip.handle_input(cx.now, GossipInput::Blame { peer: from });
-                self.pump_gossip(cx);
+                self.pump(cx, links, neighbours);
                 Err(Fault::Gossip)
             }
         }
     }
 
-    /// Runs the timers of the gossip machine.
-    pub(crate) fn on_gossip_timeout(&mut self, cx: &mut Context) {
-        self.gossip.handle_timeout(cx.now);
-        // Payloads that a timer delivers were checked when they came. A fault in one was made by
-        // its author, who is not known here.
-        let _ = self.drain_gossip(cx);
+    /// Forwards or drops a payload after it was checked. Returns the fault of its forwarder.
+    pub(crate) fn validate(
+        &mut self,
+        cx: &Context,
+        id: MessageId,
+        taken: Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        let verdict = match taken {
+            // An honest peer would have found this fault, and would not have forwarded the
+            // payload.
+            Err(Fault::Malformed | Fault::OtherSpace) => Verdict::Reject,
+            _ => Verdict::Accept,
+        };
+        // This fails only for a payload that does not wait for a verdict.
+        let _ = self.gossip.validate(cx.now, id, verdict);
+        // The forwarder is not blamed for these two faults. It cannot detect them while it
+        // lacks the operation's dependencies.
+        if matches!(taken, Err(Fault::Forbidden | Fault::Inconsistent)) { Ok(()) } else { taken }
     }
 
-    /// Updates a peer's rights, and with them whether gossip uses its link.
-    pub(crate) fn review_link(&mut self, cx: &mut Context, peer: NodeId) {
-        let rights = self.replica.members.rights_of(cx, &peer);
-        let Some(link) = self.links.get_mut(&peer) else { return };
-        let before = std::mem::replace(&mut link.rights, rights);
-        self.review_overlap(cx, peer);
-        let Some(link) = self.links.get_mut(&peer) else { return };
-        let may = rights.contains(Rights::RELAY) && link.overlap.is_none();
+    /// Lets gossip use a link if the peer may relay, and both sides want all operations.
+    pub(crate) fn review_link(
+        &mut self,
+        cx: &mut Context,
+        links: &mut Links,
+        neighbours: &Neighbours,
+        peer: NodeId,
+    ) {
+        let Some(link) = links.get_mut(&peer) else { return };
+        let may = link.rights.contains(Rights::RELAY) && link.overlap.is_none();
         if may != link.gossiping {
             link.gossiping = may;
             let input = if may { GossipInput::PeerUp { peer } } else { GossipInput::PeerDown { peer } };
             // This cannot fail. Only messages cause faults.
             let _ = self.gossip.handle_input(cx.now, input);
-            self.pump_gossip(cx);
-        }
-        if before != rights {
-            self.changed(cx.now);
-            self.fetch_again(cx);
+            self.pump(cx, links, neighbours);
         }
     }
 
-    /// Removes the link to a peer after its session ended, or after it closed the space.
-    pub(crate) fn link_down(&mut self, cx: &mut Context, peer: NodeId) {
-        let Some(link) = self.links.remove(&peer) else { return };
-        self.seen.gone(cx, &peer);
-        self.files.transfers.peer_gone(cx.now, peer);
-        self.files.uploads.forget(link.serving.len());
-        self.keeper_gone(cx, peer);
-        self.holder_gone(cx, peer);
+    /// Stops the gossip with a peer whose link was removed.
+    pub(crate) fn peer_down(
+        &mut self,
+        cx: &mut Context,
+        links: &Links,
+        neighbours: &Neighbours,
+        peer: NodeId,
+        link: &Link,
+    ) {
         if link.gossiping {
             // This cannot fail. Only messages cause faults.
             let _ = self.gossip.handle_input(cx.now, GossipInput::PeerDown { peer });
-            self.pump_gossip(cx);
+            self.pump(cx, links, neighbours);
         }
-        self.ask_for_chunks(cx);
     }
 
     /// Informs the gossip neighbours that this node leaves.
-    pub(crate) fn leave(&mut self, cx: &mut Context) {
+    pub(crate) fn leave(&mut self, cx: &mut Context, links: &Links, neighbours: &Neighbours) {
         self.gossip.leave(cx.now);
-        self.pump_gossip(cx);
-    }
-
-    fn drain_gossip(&mut self, cx: &mut Context) -> Result<(), Fault> {
-        let mut fault = Ok(());
-        for (id, payload) in self.pump_gossip(cx) {
-            let taken = match minicbor::decode(&payload) {
-                Ok(Live::Statement(bytes)) => self.take_statements(cx, &[bytes.into()]).1,
-                Ok(Live::Operation(bytes)) => self.take_operation(cx, &bytes).map(|_| ()),
-                Err(_) => Err(Fault::Malformed),
-            };
-            let verdict = match taken {
-                // An honest peer would have found this fault, and would not have forwarded the
-                // payload.
-                Err(Fault::Malformed | Fault::OtherSpace) => Verdict::Reject,
-                _ => Verdict::Accept,
-            };
-            // This fails only for a payload that does not wait for a verdict.
-            let _ = self.gossip.validate(cx.now, id, verdict);
-            // The forwarder is not blamed for these two faults. It cannot detect them while it
-            // lacks the operation's dependencies.
-            if !matches!(taken, Err(Fault::Forbidden | Fault::Inconsistent)) {
-                fault = fault.and(taken);
-            }
-        }
-        self.pump_gossip(cx);
-        self.settle(cx);
-        fault
+        self.pump(cx, links, neighbours);
     }
 
     /// Sends what the gossip machine has ready. Returns the payloads that it delivered, which wait
     /// for a verdict.
-    fn pump_gossip(&mut self, cx: &mut Context) -> Vec<(MessageId, Vec<u8>)> {
+    pub(crate) fn pump(
+        &mut self,
+        cx: &mut Context,
+        links: &Links,
+        neighbours: &Neighbours,
+    ) -> Vec<(MessageId, Vec<u8>)> {
         let mut delivered = Vec::new();
         while let Some(output) = self.gossip.poll_output() {
             match output {
                 GossipOutput::Send { to, lane, bytes } => {
-                    let message = Message::Gossip { space: self.id.into(), body: bytes };
+                    let message = Message::Gossip { space: self.space.into(), body: bytes };
                     let lane = match lane_of(lane) {
                         // Rate limits apply to the bulk lane, and must not delay operations
                         // (NODE-30).
                         Lane::Bulk if cx.sending != Rates::default() => Lane::Normal,
                         lane => lane,
                     };
-                    self.links.send(cx, to, lane, &message);
+                    links.send(cx, to, lane, &message);
                 }
                 GossipOutput::Event(GossipEvent::Deliver { id, payload, .. }) => {
                     delivered.push((id, payload))
@@ -205,8 +229,8 @@ impl Space {
                 }
                 // The node chooses its sessions itself. Gossip must use the links that exist.
                 GossipOutput::Connect { peer }
-                    if self.is_out_of_sight(&peer)
-                        || self.links.get(&peer).is_some_and(|it| it.overlap.is_some()) =>
+                    if neighbours.is_out_of_sight(links, &peer)
+                        || links.get(&peer).is_some_and(|it| it.overlap.is_some()) =>
                 {
                     let _ = self.gossip.handle_input(cx.now, GossipInput::PeerDown { peer });
                 }

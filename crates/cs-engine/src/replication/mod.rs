@@ -1,10 +1,21 @@
 //! Agreement with peers on the statements and operations of a space.
+//!
+//! - `link` has the state of one connected peer, and `seen` the last state of each member.
+//! - `credentials` proves rights when a link begins. `neighbours` chooses peers in a large space.
+//! - `live` spreads new changes by gossip.
+//! - `summaries` shows that two devices differ, `sync` finds what either side lacks, and `pulling`
+//!   transfers it.
+//!
+//! These modules only read the replica. Two devices are *in sync* if they have the same statements
+//! and operations.
 
+pub(crate) mod credentials;
 pub(crate) mod link;
-mod live;
+pub(crate) mod live;
 pub(crate) mod neighbours;
-mod pulling;
+pub(crate) mod pulling;
 pub(crate) mod seen;
-mod sync;
+pub(crate) mod summaries;
+pub(crate) mod sync;
 
 pub(crate) use link::{Link, Links, Summary};

@@ -24,7 +24,8 @@ use cs_identity::{NodeId, Rights};
 
 use crate::context::Context;
 use crate::health::upkeep::Improved;
-use crate::space::Space;
+use crate::replica::Replica;
+use crate::replication::Links;
 
 /// A space with more devices than this is large.
 const SMALL: usize = 16;
@@ -101,6 +102,98 @@ impl Neighbours {
             rivals.reverse();
         }
     }
+
+    /// Orders the devices again, after the members changed.
+    pub(crate) fn order(&mut self, cx: &Context, replica: &Replica, is_paused: bool) {
+        let others: Vec<NodeId> = replica.members.other_devices().collect();
+        if others.len() < SMALL || is_paused {
+            *self = Self::default();
+            return;
+        }
+        let rank = |id: &NodeId| (!replica.members.rights_of(cx, id).contains(Rights::MANAGE), *id);
+        let own = rank(&cx.me);
+        let mut anchors: Vec<NodeId> = others.iter().copied().filter(|id| rank(id) < own).collect();
+        anchors.sort_by_cached_key(rank);
+        let orders = std::iter::once(anchors).chain((0..RINGS).map(|number| ring(number, &cx.me, &others)));
+        let mut reaches = std::mem::take(&mut self.searches).into_iter().map(|search| search.reach);
+        self.searches = orders.map(|order| Search { order, reach: reaches.next().unwrap_or(1) }).collect();
+        self.prefer_nearer();
+        self.trial_at.get_or_insert(cx.now + FIRST_TRIAL_AFTER);
+        self.find_distant(cx.now);
+    }
+
+    /// Continues the searches. Devices had a few seconds to answer since the last call.
+    /// `is_awaited`: a user waits for content that no connected device has. `has_sources`: connected
+    /// devices have all content that the folder needs.
+    pub(crate) fn choose(
+        &mut self,
+        cx: &Context,
+        replica: &Replica,
+        links: &Links,
+        is_awaited: bool,
+        has_sources: bool,
+    ) {
+        let is_connected = |id: &NodeId| {
+            links.get(id).is_some_and(|link| link.theirs.is_some() && replica.scope.is_within(link))
+        };
+        let found: Vec<_> = self.searches.iter_mut().map(|search| search.step(is_connected)).collect();
+        self.anchor = found.first().map(|anchor| anchor.unwrap_or(cx.me));
+        if std::mem::take(&mut self.needs_all) || is_awaited {
+            // A user is waiting, so all devices are dialled at once.
+            self.lacks_since = Some(Duration::ZERO);
+        } else if has_sources {
+            self.lacks_since = None;
+        } else {
+            self.lacks_since.get_or_insert(cx.now);
+        }
+        self.find_distant(cx.now);
+    }
+
+    /// Ends a trial that has lasted long enough. The other device replaces the neighbour only if it
+    /// is nearer.
+    pub(crate) fn judge_trial(
+        &mut self,
+        cx: &mut Context,
+        is_transferring: bool,
+        round_trip: impl Fn(&NodeId) -> Option<Duration>,
+    ) {
+        let Some(at) = self.trial_at.as_mut().filter(|at| **at <= cx.now) else { return };
+        if is_transferring {
+            // Transfers lengthen round trips.
+            *at = cx.now + FIRST_TRIAL_AFTER;
+        } else if *at + TRIAL_FOR <= cx.now {
+            *at = cx.now + TRIAL_INTERVAL;
+            let Some(&mut [present, other]) = self.rivals() else { return };
+            let (Some(before), Some(after)) = (round_trip(&present), round_trip(&other)) else { return };
+            let is_nearer = after + LEAST_GAIN.max(before / 4) <= before;
+            self.nearer = Some(if is_nearer { other } else { present });
+            self.prefer_nearer();
+            let what = if is_nearer { Improved::Neighbour } else { Improved::NeighbourUndone };
+            cx.tried(what, before.as_millis() as u64, after.as_millis() as u64);
+        }
+    }
+
+    fn find_distant(&mut self, now: Duration) {
+        let is_trial = self.trial_at.is_some_and(|at| at <= now);
+        let rivals = self.rivals().filter(|_| is_trial).copied();
+        let Self { searches, distant, lacks_since, .. } = self;
+        let needs_all = lacks_since.is_some_and(|since| since + PATIENCE <= now);
+        let all = searches.last().filter(|_| !needs_all).into_iter().flat_map(|ring| &ring.order);
+        *distant = all.copied().collect();
+        let dialled = searches.iter().flat_map(Search::dialled).chain(rivals.iter().flatten());
+        dialled.for_each(|id| _ = distant.remove(id));
+    }
+
+    /// Returns the other devices that are connected, or that this device dials.
+    pub(crate) fn devices_in_sight(&self, replica: &Replica, links: &Links) -> impl Iterator<Item = NodeId> {
+        replica.members.other_devices().filter(|id| !self.is_out_of_sight(links, id))
+    }
+
+    /// Whether a device is distant and not connected. This device then knows nothing recent about
+    /// it.
+    pub(crate) fn is_out_of_sight(&self, links: &Links, device: &NodeId) -> bool {
+        self.distant.contains(device) && !links.contains_key(device)
+    }
 }
 
 /// Returns the other devices in the order in which they follow `me` on a ring.
@@ -111,88 +204,4 @@ fn ring(number: u8, me: &NodeId, others: &[NodeId]) -> Vec<NodeId> {
     let (mut order, own) = (others.to_vec(), place(me));
     order.sort_by_cached_key(|id| (place(id) < own, place(id)));
     order
-}
-
-impl Space {
-    /// Orders the devices again, after the members changed.
-    pub(crate) fn order_neighbours(&mut self, cx: &Context) {
-        let others: Vec<NodeId> = self.replica.members.other_devices().collect();
-        if others.len() < SMALL || self.paused {
-            self.neighbours = Neighbours::default();
-            return;
-        }
-        let rank = |id: &NodeId| (!self.replica.members.rights_of(cx, id).contains(Rights::MANAGE), *id);
-        let own = rank(&cx.me);
-        let mut anchors: Vec<NodeId> = others.iter().copied().filter(|id| rank(id) < own).collect();
-        anchors.sort_by_cached_key(rank);
-        let orders = std::iter::once(anchors).chain((0..RINGS).map(|number| ring(number, &cx.me, &others)));
-        let mut reaches =
-            std::mem::take(&mut self.neighbours.searches).into_iter().map(|search| search.reach);
-        self.neighbours.searches =
-            orders.map(|order| Search { order, reach: reaches.next().unwrap_or(1) }).collect();
-        self.neighbours.prefer_nearer();
-        self.neighbours.trial_at.get_or_insert(cx.now + FIRST_TRIAL_AFTER);
-        self.find_distant(cx.now);
-    }
-
-    /// Continues the searches. Devices had a few seconds to answer since the last call.
-    pub(crate) fn choose_neighbours(&mut self, cx: &Context) {
-        let is_connected = |id: &NodeId| {
-            self.links.get(id).is_some_and(|link| link.theirs.is_some() && self.replica.scope.is_within(link))
-        };
-        let found: Vec<_> =
-            self.neighbours.searches.iter_mut().map(|search| search.step(is_connected)).collect();
-        self.neighbours.anchor = found.first().map(|anchor| anchor.unwrap_or(cx.me));
-        if std::mem::take(&mut self.neighbours.needs_all) || self.questions.lack_content() {
-            // A user is waiting, so all devices are dialled at once.
-            self.neighbours.lacks_since = Some(Duration::ZERO);
-        } else if !self.files.paths.has_stranded() {
-            self.neighbours.lacks_since = None;
-        } else {
-            self.neighbours.lacks_since.get_or_insert(cx.now);
-        }
-        self.find_distant(cx.now);
-    }
-
-    /// Ends a trial that has lasted long enough. The other device replaces the neighbour only if it
-    /// is nearer.
-    pub(crate) fn judge_trial(&mut self, cx: &mut Context, round_trip: impl Fn(&NodeId) -> Option<Duration>) {
-        let neighbours = &mut self.neighbours;
-        let Some(at) = neighbours.trial_at.as_mut().filter(|at| **at <= cx.now) else { return };
-        if self.files.paths.under_way() > 0 {
-            // Transfers lengthen round trips.
-            *at = cx.now + FIRST_TRIAL_AFTER;
-        } else if *at + TRIAL_FOR <= cx.now {
-            *at = cx.now + TRIAL_INTERVAL;
-            let Some(&mut [present, other]) = neighbours.rivals() else { return };
-            let (Some(before), Some(after)) = (round_trip(&present), round_trip(&other)) else { return };
-            let is_nearer = after + LEAST_GAIN.max(before / 4) <= before;
-            neighbours.nearer = Some(if is_nearer { other } else { present });
-            neighbours.prefer_nearer();
-            let what = if is_nearer { Improved::Neighbour } else { Improved::NeighbourUndone };
-            cx.tried(what, before.as_millis() as u64, after.as_millis() as u64);
-        }
-    }
-
-    fn find_distant(&mut self, now: Duration) {
-        let is_trial = self.neighbours.trial_at.is_some_and(|at| at <= now);
-        let rivals = self.neighbours.rivals().filter(|_| is_trial).copied();
-        let Neighbours { searches, distant, lacks_since, .. } = &mut self.neighbours;
-        let needs_all = lacks_since.is_some_and(|since| since + PATIENCE <= now);
-        let all = searches.last().filter(|_| !needs_all).into_iter().flat_map(|ring| &ring.order);
-        *distant = all.copied().collect();
-        let dialled = searches.iter().flat_map(Search::dialled).chain(rivals.iter().flatten());
-        dialled.for_each(|id| _ = distant.remove(id));
-    }
-
-    /// Returns the other devices that are connected, or that this device dials.
-    pub(crate) fn devices_in_sight(&self) -> impl Iterator<Item = NodeId> {
-        self.replica.members.other_devices().filter(|id| !self.is_out_of_sight(id))
-    }
-
-    /// Whether a device is distant and not connected. This device then knows nothing recent about
-    /// it.
-    pub(crate) fn is_out_of_sight(&self, device: &NodeId) -> bool {
-        self.neighbours.distant.contains(device) && !self.links.contains_key(device)
-    }
 }

@@ -23,7 +23,7 @@ impl Space {
         // Two devices may have the same name.
         let mut missed = BTreeSet::new();
         let mut devices = 0;
-        for device in self.devices_in_sight() {
+        for device in self.neighbours.devices_in_sight(&self.replica, &self.links) {
             devices += 1;
             let name = cx.called(&device);
             match (holders.get(&device), self.links.get(&device)) {

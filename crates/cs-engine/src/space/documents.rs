@@ -79,7 +79,8 @@ impl Space {
             Unsigned::Changes { changes, deps } => (changes, deps),
         };
         let blind = self.replica.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
-        let own_end = self.own_end(cx, document_id(KIND_JSON, &blind)).map(|end| end.id);
+        let own_end =
+            self.signer.own_end(cx, &self.replica, document_id(KIND_JSON, &blind)).map(|end| end.id);
         let mut clock = self.replica.latest(cx, &[&deps, own_end.as_slice()].concat()).unwrap_or(0);
         for (left, change) in (0..changes.len()).rev().zip(changes) {
             clock = next_clock(cx, clock, left > 0);

@@ -5,6 +5,7 @@ use cs_identity::Rights;
 use crate::clocks::WAITS_FOR_CLOCK;
 use crate::commands::counted;
 use crate::context::Context;
+use crate::joining::recovery_keys;
 use crate::keepers::is_keeper;
 use crate::space::report::{FORKED, REFUSED, REPLACED, show};
 use crate::space::{FolderState, Space};
@@ -94,7 +95,7 @@ impl Space {
         } else if !mine.contains(Rights::WRITE) {
             findings.say(Level::Fine, "This device may read only; its own edits stay here.".into(), None);
         }
-        if let Some(notice) = self.no_manager_notice() {
+        if let Some(notice) = self.replica.members.no_manager_notice() {
             findings.say(Level::Problem, notice, None);
         }
         for who in self.replica.forked(cx) {
@@ -125,8 +126,8 @@ impl Space {
             };
             findings.say(Level::Waiting, finding.into(), Some(advice));
         }
-        if let Some(notice) = self.restored_notice(cx) {
-            findings.say(Level::Waiting, notice, Some(super::restored::ADVICE));
+        if let Some(notice) = self.signer.restored_notice(cx, &self.replica) {
+            findings.say(Level::Waiting, notice, Some(crate::restored::ADVICE));
         }
         if let Some(notice) = self.stranded_notice() {
             findings.say(
@@ -138,14 +139,14 @@ impl Space {
                 ),
             );
         }
-        if let Some(notice) = self.partial_recovery_notice() {
+        if let Some(notice) = recovery_keys::partial_recovery_notice(&self.replica) {
             findings.say(Level::Problem, notice, None);
         }
         let notices = [
             self.nowhere_notice(),
-            self.fork_notice(),
+            self.signer.fork_notice(&self.replica),
             self.file_view().rollback_notice(cx),
-            self.recovery_warning(cx),
+            recovery_keys::recovery_warning(cx, &self.replica, self.keepers.is_keeper()),
         ];
         let of_keepers = [
             self.keepers.too_few_keepers_notice(&self.replica.members),

@@ -17,6 +17,7 @@ use crate::files::serving::{self, Action};
 use crate::files::{FolderState, View, orphans};
 use crate::keepers::KEEPERS;
 use crate::pruning;
+use crate::replication::summaries;
 use crate::space::Space;
 use crate::space::holders::Need;
 
@@ -51,7 +52,7 @@ impl Space {
             Event::Opened => {
                 self.files.uploads.refuse_unread(&mut self.links);
                 self.serve(cx);
-                self.forget_signed_drafts(cx);
+                self.replica.forget_signed_drafts(cx);
                 self.files.opened(cx, &mut self.tree);
                 if !self.waits_to_look(cx) {
                     self.begin_first_scan(cx);
@@ -134,7 +135,7 @@ impl Space {
         if self.tree.lacking().files == 0 {
             self.changed(cx.now);
         } else {
-            self.progressed(cx.now);
+            self.summaries.progressed(cx.now);
         }
         self.note_freed(cx, path);
     }
@@ -174,7 +175,7 @@ impl Space {
 
     /// Whether the first scan must wait until a member has sent all versions.
     pub(crate) fn waits_to_look(&mut self, cx: &Context) -> bool {
-        self.files.joining.ours().is_some() && !self.is_caught_up(cx)
+        self.files.joining.ours().is_some() && !self.signer.is_caught_up(cx, &self.replica)
     }
 
     pub(crate) fn begin_first_scan(&mut self, cx: &mut Context) {
@@ -190,7 +191,7 @@ impl Space {
             // The folder may be an old copy of the whole space. The scan is repeated with all
             // versions.
             self.widen(cx, [BlindPath::root()]);
-            self.forgot_past();
+            self.signer.forgot_past();
         }
         if self.replica.scope.is_growing() && self.waits_to_look(cx) {
             return true;
@@ -221,7 +222,7 @@ impl Space {
     }
 
     fn apply_unsettled(&mut self, cx: &mut Context) {
-        let may_be_endorsed = self.may_be_endorsed(cx);
+        let may_be_endorsed = self.signer.may_be_endorsed(cx, &self.links);
         let claim = |path: &RelPath| {
             let claims = [
                 (self.merging.holds(path), Claim::Merge),
@@ -369,7 +370,8 @@ impl Space {
     /// Refuses a chunk. The refusal uses the lane of summaries, so that a later summary cannot
     /// overtake it. That summary may show that the chunk is here now.
     fn refuse_chunk(&mut self, cx: &mut Context, to: NodeId, id: [u8; 32], is_busy: bool) {
-        self.tell_what_is_pending(cx, to);
+        let mine = self.summary();
+        summaries::send_pending(cx, &self.replica, &mut self.links, to, mine);
         let is_busy = is_busy.then_some(true);
         let message = Message::Chunk { space: self.id.into(), id: id.into(), data: None, is_busy };
         self.links.send(cx, to, Lane::Control, &message);

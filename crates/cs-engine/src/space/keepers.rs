@@ -9,6 +9,7 @@ use crate::context::Context;
 use crate::copies::{self, Risk};
 use crate::fault::Fault;
 use crate::files::tree::Totals;
+use crate::joining::recovery_keys;
 use crate::keepers::{Action, Chunks, KEEPERS, KeeperTerms, Keepers, View};
 use crate::space::holders::Holders;
 use crate::space::{FolderState, Space};
@@ -125,8 +126,11 @@ impl Space {
     }
 
     pub(crate) fn copies(&self) -> copies::View<'_> {
-        let without_size =
-            self.files.unread_paths(&self.tree).chain(self.projection.edits()).chain(&self.vouching.waiting);
+        let without_size = self
+            .files
+            .unread_paths(&self.tree)
+            .chain(self.projection.edits())
+            .chain(self.signer.frozen_paths());
         let without_size = without_size.map(|path| (path, Totals { files: 1, bytes: 0 }));
         let refused = self.files.paths.refused();
         copies::View {
@@ -151,7 +155,7 @@ impl Space {
         safety.devices = self.devices_with_everything().len() as u64;
         safety.unchecked =
             self.folder_is_ready().err().filter(|_| self.files.dir.is_some()).map(|problem| problem.message);
-        safety.warning = self.recovery_warning(cx);
+        safety.warning = recovery_keys::recovery_warning(cx, &self.replica, self.keepers.is_keeper());
         safety
     }
 

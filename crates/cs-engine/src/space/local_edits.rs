@@ -131,7 +131,7 @@ impl Space {
         // the space's version.
         let blind =
             self.replica.keys.blind(&change.path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
-        let last = self.own_end(cx, document_id(KIND_FILE, &blind));
+        let last = self.signer.own_end(cx, &self.replica, document_id(KIND_FILE, &blind));
         let last = last.and_then(|last| self.replica.stored_operation(cx, &last.id));
         let before = winner.clock - 1;
         let is_newest = last.is_some_and(|last| last.clock >= before);

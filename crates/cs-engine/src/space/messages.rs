@@ -1,17 +1,22 @@
-//! Gives each message about a space to the method that handles it.
+//! Connects a space with its peers: opens and closes links, and dispatches their messages.
 //!
-//! A peer can send such messages only after both sides have opened the space (NODE-3). This module
+//! A peer can send messages only after both sides have opened the space (NODE-3). This module
 //! does not check the rights of the peer. A handler that needs them checks them itself.
 
-use cs_identity::NodeId;
+use std::time::Duration;
+
+use cs_identity::{BlindPath, NodeId, OpId, Rights};
+use cs_proto::wire::{ABILITY_INTEREST, ABILITY_SHORTENING, Message, Set};
+use minicbor::bytes::ByteVec;
 
 use crate::context::Context;
 use crate::fault::Fault;
 use crate::people::trust::hear_names;
-use crate::replication::Summary;
+use crate::replica::operations::Taken;
+use crate::replication::live::Live;
+use crate::replication::{Link, Summary, credentials, pulling, summaries, sync};
 use crate::selective_sync::interest::Interest;
 use crate::space::Space;
-use cs_proto::wire::Message;
 
 impl Space {
     pub(crate) fn take_message(
@@ -29,7 +34,7 @@ impl Space {
                 self.take_statements(cx, &credentials).1?;
                 self.review_link(cx, peer);
                 self.changed(cx.now);
-                self.seek_statements(cx, peer);
+                pulling::seek_statements(cx, &self.replica, &mut self.links, peer);
                 let (purging, view) = self.purging();
                 purging.greet(cx, &view, peer);
             }
@@ -39,11 +44,28 @@ impl Space {
                 self.on_summary(cx, peer, Summary { control, operations, pending, scanning, holding });
             }
             Message::Reconcile { set, session, initiator, body, .. } => {
-                self.on_reconcile(cx, peer, set, session, initiator, &body)?;
+                self.reconciler.on_reconcile(
+                    cx,
+                    &self.replica,
+                    &mut self.links,
+                    peer,
+                    set,
+                    session,
+                    initiator,
+                    &body,
+                )?;
             }
-            Message::Want { set, ids, .. } => self.on_want(cx, peer, set, &ids),
+            Message::Want { set, ids, .. } => {
+                pulling::on_want(cx, &self.replica, &mut self.links, peer, set, &ids)
+            }
             Message::Answer { set, items, done, .. } => self.on_answer(cx, peer, set, &items, done)?,
-            Message::Gossip { body, .. } => self.on_gossip(cx, peer, &body)?,
+            Message::Gossip { body, .. } => {
+                let has_news =
+                    self.broadcast.handle_message(cx, &self.links, &self.neighbours, peer, &body)?;
+                if has_news {
+                    self.drain_gossip(cx)?;
+                }
+            }
             Message::WantChunks { pairs, has_others, .. } => {
                 self.on_want_chunks(cx, peer, &pairs, has_others == Some(true))?;
             }
@@ -54,11 +76,240 @@ impl Space {
                 let (purging, view) = self.purging();
                 purging.take_notes(cx, &view, peer, &notes)?;
             }
-            Message::SpareKey { key, .. } => self.on_spare_key(cx, peer, key.0)?,
+            Message::SpareKey { key, .. } => {
+                let key = NodeId::from_bytes(&key.0).map_err(|_| Fault::Malformed)?;
+                if self.signer.is_caught_up(cx, &self.replica) {
+                    // A member that may not write, or has too many keys, gets none and no answer.
+                    let _ = self.admit_spare_key(cx, peer, key);
+                }
+            }
             Message::Freeing { what, .. } => self.on_freeing(cx, peer, what)?,
             // The other messages are not about a space.
             _ => {}
         }
         Ok(())
+    }
+
+    /// Creates the link to a peer with which the space was just opened.
+    pub(crate) fn link_up(&mut self, cx: &mut Context, peer: NodeId, session: u64, abilities: u64) {
+        self.links.insert(peer, Link::new(session, abilities, cx.me < peer, cx.now));
+        credentials::show(cx, &self.replica, &self.links, peer);
+        // The peer may lack much. Until it has caught up, no delay of an edit can be measured.
+        self.delays.forget();
+        self.signer.await_endorsements(cx);
+        self.review_link(cx, peer);
+    }
+
+    /// Updates a peer's rights, and with them whether gossip uses its link.
+    pub(super) fn review_link(&mut self, cx: &mut Context, peer: NodeId) {
+        let rights = self.replica.members.rights_of(cx, &peer);
+        let Some(link) = self.links.get_mut(&peer) else { return };
+        let before = std::mem::replace(&mut link.rights, rights);
+        if rights.contains(Rights::RELAY) {
+            if !link.can(ABILITY_INTEREST) {
+                // This older peer compares whole sets, so it would reconcile without end.
+                self.widen(cx, [BlindPath::root()]);
+            } else if link.review_overlap(cx, &self.replica) {
+                self.changed(cx.now);
+            }
+        }
+        self.broadcast.review_link(cx, &mut self.links, &self.neighbours, peer);
+        if before != rights {
+            self.changed(cx.now);
+            self.fetch_again(cx);
+        }
+    }
+
+    /// Removes the link to a peer after its session ended, or after it closed the space.
+    pub(crate) fn link_down(&mut self, cx: &mut Context, peer: NodeId) {
+        let Some(link) = self.links.remove(&peer) else { return };
+        self.seen.gone(cx, &peer);
+        self.files.transfers.peer_gone(cx.now, peer);
+        self.files.uploads.forget(link.serving.len());
+        self.keeper_gone(cx, peer);
+        self.holder_gone(cx, peer);
+        self.broadcast.peer_down(cx, &self.links, &self.neighbours, peer, &link);
+        self.ask_for_chunks(cx);
+    }
+
+    /// Closes the space with all peers for which `stays` is false.
+    pub(crate) fn retain_links(&mut self, cx: &mut Context, stays: impl Fn(&NodeId) -> bool) {
+        let gone: Vec<NodeId> = self.links.keys().filter(|peer| !stays(peer)).copied().collect();
+        for peer in gone {
+            self.link_down(cx, peer);
+        }
+    }
+
+    /// Adds prefixes to the interest, and informs the peers.
+    pub(crate) fn widen(&mut self, cx: &mut Context, more: impl IntoIterator<Item = BlindPath>) {
+        if !self.replica.widen_scope(cx, more) {
+            return;
+        }
+        for peer in self.links.peers() {
+            credentials::send_open(cx, &self.replica, &self.links, peer, Vec::new());
+            self.review_link(cx, peer);
+        }
+        self.changed(cx.now);
+    }
+
+    /// Returns the summary that this node sends to its peers.
+    pub(crate) fn summary(&self) -> Summary {
+        let (control, operations) = summaries::fingerprints(&self.replica);
+        Summary {
+            control,
+            operations,
+            // A change that does not count yet is not in the folder either.
+            pending: self.files.lacking(&self.tree) + self.replica.early.len() as u64,
+            scanning: self.files.is_scanning(),
+            holding: Some(self.holding()),
+        }
+    }
+
+    /// Plans a new summary after a set changed.
+    pub(crate) fn changed(&mut self, now: Duration) {
+        self.summaries.changed(now, self.broadcast.is_flooding(now));
+        self.files.deletions.look_again(now);
+        self.keepers.store_soon(now);
+    }
+
+    /// Sends the summaries that are due, gives up what takes too long, and begins reconciliations.
+    pub(super) fn on_sync_timeout(&mut self, cx: &mut Context) {
+        let is_due = self.summaries.timeout() <= cx.now;
+        if is_due {
+            self.count_altered(cx.now);
+            self.summaries.restart(cx.now);
+        }
+        let mine = self.summary();
+        sync::expire(cx, &mut self.links);
+        for peer in self.links.peers() {
+            if is_due {
+                summaries::send(cx, &self.replica, &mut self.links, peer, mine);
+            }
+            pulling::give_up_what_stalls(cx, &self.replica, &mut self.links, peer);
+            self.compare(cx, peer, mine);
+        }
+    }
+
+    /// Takes the summary of a peer. If the peer has more than before, chunks that were refused are
+    /// asked for again.
+    fn on_summary(&mut self, cx: &mut Context, peer: NodeId, summary: Summary) {
+        if let Some(link) = self.links.get_mut(&peer) {
+            if !link.rights.is_empty() {
+                self.seen.note(cx, peer, summary, link.can(ABILITY_SHORTENING));
+            }
+            let before = link.theirs.replace(summary);
+            if before.is_none() {
+                // A summary shows that the peer knows this node's rights, so it now accepts this
+                // node's offer as a keeper.
+                self.offer_to(cx, peer);
+            }
+            if before.is_some_and(|before| summary.has_more_than(&before)) {
+                self.fetch_again(cx);
+            }
+        }
+        self.delays.note_arrivals(cx, &self.replica.scope, &self.links, &self.summary());
+        self.compare(cx, peer, self.summary());
+    }
+
+    /// Compares this device's summary with the last one of a peer.
+    fn compare(&mut self, cx: &mut Context, peer: NodeId, mine: Summary) {
+        let Some(theirs) = self.links.get(&peer).and_then(|link| link.theirs) else { return };
+        if theirs.is_complete(&mine) && theirs.lacking() == 0 {
+            self.seen.note_complete(cx.now, &peer, self.replica.recent.newest());
+        }
+        if self.reconciler.compare(cx, &self.replica, &mut self.links, peer, mine) {
+            self.caught_up_with(cx, &peer);
+        }
+    }
+
+    /// Notes that this device has all operations that a peer has in their common interest.
+    fn caught_up_with(&mut self, cx: &mut Context, peer: &NodeId) {
+        if self.links.get(peer).is_some_and(|link| self.replica.scope.is_within(link)) {
+            if self.replica.scope.is_growing() {
+                self.replica.scope.known = self.replica.scope.wanted.clone();
+                self.files.write_again(cx);
+                self.replica.keep_scope(cx);
+            }
+        } else if self.files.joining.ours().is_some()
+            || self.linked_members().any(|it| self.replica.scope.is_within(it))
+        {
+            // This peer has only a part of what this device wants. That is not enough while the
+            // folder joins, or while a connected member has all of it.
+            return;
+        }
+        self.set_restored(cx, false);
+        if self.signer.note_caught_up() {
+            self.signer.sign_soon(cx, &self.replica);
+            self.merging.retry(cx.now, &mut self.tree);
+            self.rotation.plan(cx, &self.replica, &self.links);
+            self.render_all();
+            self.render_documents(cx);
+            if self.files.joining.ours().is_some() {
+                // The first scan of the folder waited for this.
+                self.begin_first_scan(cx);
+            }
+        }
+    }
+
+    /// Takes statements or operations that were asked for, and asks for the next ones.
+    fn on_answer(
+        &mut self,
+        cx: &mut Context,
+        peer: NodeId,
+        set: Set,
+        items: &[ByteVec],
+        done: bool,
+    ) -> Result<(), Fault> {
+        let wanted: Vec<OpId> = self.replica.members.graph.wanted().collect();
+        let may_relay = self.links.get(&peer).is_some_and(|link| link.rights.contains(Rights::RELAY));
+        // A bad item does not stop the good ones in the same message.
+        let (brought, fault) = match set {
+            // Operations from a former member are ignored: it could have backdated them (NODE-41).
+            Set::Operations if !may_relay => (false, Ok(())),
+            Set::Control => self.take_statements(cx, items),
+            Set::Operations => {
+                let taken = self.take_operations(cx, items.iter().map(|item| item.as_slice()));
+                let is_new = taken.iter().flatten().any(|taken| *taken != Taken::Known);
+                (is_new, taken.into_iter().try_for_each(|taken| taken.map(drop)))
+            }
+        };
+        let was_pulled = pulling::note_answer(cx, &mut self.links, peer, set, done);
+        if was_pulled && !done && brought {
+            self.reconciler.pull_more(cx, &self.replica, &mut self.links, peer, set);
+        } else if was_pulled
+            && done
+            && set == Set::Operations
+            && fault.is_ok()
+            && !self.replica.scope.is_growing()
+        {
+            self.caught_up_with(cx, &peer);
+        }
+        pulling::ask(cx, &self.replica, &mut self.links, peer);
+        // A request follows only if the last answer brought something. Otherwise a peer could keep
+        // this node asking for ever.
+        if !self.replica.members.graph.wanted().eq(wanted) {
+            pulling::seek_statements(cx, &self.replica, &mut self.links, peer);
+        }
+        self.compare(cx, peer, self.summary());
+        self.settle(cx);
+        fault
+    }
+
+    /// Takes the statements and operations that gossip has delivered.
+    pub(super) fn drain_gossip(&mut self, cx: &mut Context) -> Result<(), Fault> {
+        let mut fault = Ok(());
+        for (id, payload) in self.broadcast.pump(cx, &self.links, &self.neighbours) {
+            let taken = match minicbor::decode(&payload) {
+                Ok(Live::Statement(bytes)) => self.take_statements(cx, &[bytes.into()]).1,
+                Ok(Live::Operation(bytes)) => {
+                    self.take_operations(cx, [&bytes[..]]).into_iter().try_for_each(|taken| taken.map(drop))
+                }
+                Err(_) => Err(Fault::Malformed),
+            };
+            fault = fault.and(self.broadcast.validate(cx, id, taken));
+        }
+        self.broadcast.pump(cx, &self.links, &self.neighbours);
+        self.settle(cx);
+        fault
     }
 }

@@ -28,30 +28,24 @@
 mod documents;
 mod findings;
 mod folder;
-mod forks;
 pub(crate) mod holders;
 mod keepers;
 mod local_edits;
-pub(crate) mod members;
 mod merge;
 mod messages;
-pub(crate) mod operations;
+mod operations;
 pub(crate) mod pages;
 mod projection;
 mod removal;
 pub(crate) mod report;
-pub(crate) mod restored;
 pub(crate) mod settings;
-mod signed_drafts;
-pub(crate) mod spare_keys;
+mod signing;
 mod statements;
-mod writing;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cs_gossip::Gossip;
-use cs_identity::{NodeId, SpaceId};
+use cs_identity::SpaceId;
 
 pub(crate) use crate::files::{Files, FolderState};
 pub(crate) use crate::space::settings::settings_key;
@@ -70,12 +64,16 @@ use crate::pruning::Pruning;
 use crate::purging::Purging;
 use crate::replica::Replica;
 use crate::replica::keys::Keyring;
-use crate::replication::Links;
 use crate::replication::seen::Seen;
+use crate::replication::{Links, sync};
 use crate::selective_sync::{Freeing, Leases, Moved};
-use crate::space::forks::Vouching;
 
+use crate::members::epochs::Rotation;
+use crate::replication::live::Broadcast;
 use crate::replication::neighbours::Neighbours;
+use crate::replication::summaries::Summaries;
+use crate::replication::sync::Reconciler;
+use crate::signer::Signer;
 
 /// The state of one space.
 pub(crate) struct Space {
@@ -84,8 +82,6 @@ pub(crate) struct Space {
     pub(crate) paused: bool,
     /// When the pause ends, as Unix time in milliseconds. `None` if it has no end.
     pub(crate) paused_until: Option<u64>,
-    /// Whether the state directory is a copy, and no member has been met since (see `restored`).
-    is_restored: bool,
     /// When this device removes the space, which it has left.
     pub(crate) ends_at: Option<Duration>,
     /// The `leave` commands that are answered once the space is removed.
@@ -93,7 +89,12 @@ pub(crate) struct Space {
     /// How many files no other device was known to have when this one began to leave.
     pub(crate) only_here_at_goodbye: u64,
     pub(crate) replica: Replica,
+    pub(crate) signer: Signer,
+    rotation: Rotation,
     pub(crate) links: Links,
+    pub(crate) broadcast: Broadcast,
+    pub(crate) summaries: Summaries,
+    reconciler: Reconciler,
     pub(crate) tree: Tree,
     pub(crate) documents: Documents,
     pub(crate) files: Files,
@@ -108,25 +109,11 @@ pub(crate) struct Space {
     pub(crate) purging: Purging,
     pub(crate) pruning: Pruning,
     pub(crate) projection: Projection,
-    /// When this device next tries to sign its drafts.
-    pub(crate) sign_at: Option<Duration>,
-    pub(crate) vouching: Vouching,
     /// The last summary of each member. It stays when the member disconnects.
     pub(crate) seen: Seen,
     pub(crate) neighbours: Neighbours,
-    pub(crate) gossip: Gossip,
     /// When all operations are judged again.
     pub(crate) rebuild_at: Option<Duration>,
-    pub(crate) summary_at: Duration,
-    /// When this device next checks whether an epoch must begin, or a reader lacks its key.
-    keys_at: Option<Duration>,
-    pub(crate) reconciliations: u32,
-    /// The peer that is sending many operations. Until the given time, no other peer is asked for
-    /// operations.
-    pub(crate) source: Option<(NodeId, Duration)>,
-    /// When gossip would have sent all changes of this device at its fixed pace. If that is far
-    /// ahead, the device writes too fast for gossip.
-    pub(crate) paced_until: Duration,
 }
 
 impl Space {
@@ -137,26 +124,22 @@ impl Space {
         dir: Option<PathBuf>,
         keys: Keyring,
     ) -> Self {
-        let seed = cx.random();
-        // Each item is checked before it is passed on. Otherwise honest peers would be blamed for
-        // forwarding the invalid items of others.
-        let validate = true;
-        // A neighbour that misses an edit is probed after a second anyway. Idle probes are most of
-        // what an idle device does, and are hardly more frequent than keep-alives this way.
-        let probe_interval = Duration::from_secs(12);
-        let config = cs_gossip::Config { validate, probe_interval, ..cs_gossip::Config::default() };
-        let gossip = Gossip::new(config, cx.me, cx.now, seed).expect("the default configuration is valid");
+        let broadcast = Broadcast::new(cx, id);
         Self {
             id,
             name,
             paused: false,
             paused_until: None,
-            is_restored: false,
             ends_at: None,
             leavers: Vec::new(),
             only_here_at_goodbye: 0,
             replica: Replica::new(id, cx.me, keys),
+            signer: Signer::default(),
+            rotation: Rotation::default(),
             links: Links::default(),
+            broadcast,
+            summaries: Summaries::new(cx.now),
+            reconciler: Reconciler::default(),
             tree: Tree::default(),
             documents: Documents::default(),
             files: Files::new(id, dir),
@@ -171,17 +154,9 @@ impl Space {
             purging: Purging::default(),
             pruning: Pruning::default(),
             projection: Projection::default(),
-            sign_at: None,
-            vouching: Vouching::default(),
             seen: Seen::default(),
             neighbours: Neighbours::default(),
-            gossip,
             rebuild_at: None,
-            summary_at: cx.now,
-            keys_at: None,
-            reconciliations: 0,
-            source: None,
-            paced_until: cx.now,
         }
     }
 
@@ -209,24 +184,24 @@ impl Space {
         self.settle(cx);
     }
 
-    /// Closes the space with all peers for which `stays` is false.
-    pub(crate) fn retain_links(&mut self, cx: &mut Context, stays: impl Fn(&NodeId) -> bool) {
-        let gone: Vec<NodeId> = self.links.keys().filter(|peer| !stays(peer)).copied().collect();
-        for peer in gone {
-            self.link_down(cx, peer);
-        }
-    }
-
     /// Runs everything that is due.
     pub(crate) fn handle_timeout(&mut self, cx: &mut Context) {
         self.on_sync_timeout(cx);
         self.sign_drafts(cx);
-        self.on_ending_timeout(cx);
+        if self.replica.members.ending.timeout().is_some_and(|at| at <= cx.now) {
+            self.end_access(cx);
+        }
         self.mend_keys(cx);
-        self.vouch(cx);
-        self.mend_spare_keys(cx);
+        self.endorse(cx);
+        if self.signer.needs_spare_key(cx, &self.replica) {
+            let retry_at = self.get_spare_key(cx);
+            self.signer.end_key_check(retry_at);
+        }
         self.on_files_timeout(cx);
-        self.on_gossip_timeout(cx);
+        self.broadcast.handle_timeout(cx);
+        // Payloads that a timer delivers were checked when they came. A fault in one was made by
+        // its author, who is not known here.
+        let _ = self.drain_gossip(cx);
         self.on_keepers_timeout(cx);
         self.on_moved_timeout(cx);
         self.on_purging_timeout(cx);
@@ -239,14 +214,13 @@ impl Space {
     /// Returns the next time at which something in this space is due.
     pub(crate) fn timeout(&self) -> Option<Duration> {
         [
-            Some(self.sync_timeout()),
-            self.keys_at,
-            self.replica.members.ending.look_at,
-            self.sign_at,
-            self.vouching.at,
-            self.replica.members.spare_keys.look_at,
+            Some(self.summaries.timeout()),
+            sync::timeout(&self.links),
+            self.rotation.timeout(),
+            self.replica.members.ending.timeout(),
+            self.signer.timeout(),
             self.files.timeout(),
-            self.gossip.poll_timeout(),
+            self.broadcast.timeout(),
             self.seen.keep_at(),
             self.ends_at,
             self.rebuild_at,

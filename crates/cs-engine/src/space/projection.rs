@@ -56,7 +56,7 @@ impl Space {
         if !self.projection.begins_round(cx, &self.files) {
             return;
         }
-        let mut round = Round::new(self.is_caught_up(cx), self.freeing.is_leaving());
+        let mut round = Round::new(self.signer.is_caught_up(cx, &self.replica), self.freeing.is_leaving());
         while let Some(path) = self.project(cx, |it, cx, view| it.render_next(cx, view, &mut round)) {
             self.documents.forget_first(&path);
             self.documents.trim_documents(cx, &self.replica);

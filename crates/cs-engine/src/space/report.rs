@@ -10,11 +10,13 @@ use cs_identity::{NodeId, Rights};
 use crate::commands::counted;
 use crate::context::Context;
 use crate::files::tree::{Head, Node};
+use crate::joining::recovery_keys;
 use crate::members::access_name;
 use crate::replication::Summary;
 use crate::replication::link::Link;
+use crate::restored;
 use crate::selective_sync::Parts;
-use crate::space::{FolderState, Space, restored};
+use crate::space::{FolderState, Space};
 use cs_folder::{Content, RelPath, is_within};
 use cs_proto::api::{self, SpaceState};
 use cs_proto::build;
@@ -145,7 +147,7 @@ impl Space {
     /// Returns what each other device has, according to its last summary. Devices that lack
     /// something come first.
     pub(crate) fn devices(&self, cx: &Context) -> Vec<api::DeviceHolding> {
-        let readers = self.devices_in_sight();
+        let readers = self.neighbours.devices_in_sight(&self.replica, &self.links);
         let mut devices: Vec<api::DeviceHolding> = readers.map(|node| self.device(cx, &node)).collect();
         devices.sort_by_key(|device| device.complete);
         devices
@@ -155,7 +157,8 @@ impl Space {
         let mine = self.summary();
         let link = self.links.get(node);
         let seen = self.seen.of(node);
-        let theirs = seen.filter(|_| !self.is_out_of_sight(node)).map(|seen| seen.summary());
+        let theirs =
+            seen.filter(|_| !self.neighbours.is_out_of_sight(&self.links, node)).map(|seen| seen.summary());
         let said = theirs.and_then(|theirs| theirs.holding);
         // Older nodes only report how many files they wait for. That number fits our total only if
         // both know the same files.
@@ -177,7 +180,8 @@ impl Space {
             files: holding.map(|holding| holding.files),
             known: holding.map(|holding| holding.known),
             trouble: self
-                .is_out_of_sight(node)
+                .neighbours
+                .is_out_of_sight(&self.links, node)
                 .then_some("syncs through other devices")
                 .or_else(|| trouble(holding?.trouble))
                 .map(str::to_owned),
@@ -199,7 +203,7 @@ impl Space {
             self.replica.drafts.len() == 0
                 && self.seen.of(node).is_some_and(|seen| seen.summary().is_complete(&mine))
         };
-        self.devices_in_sight().filter(is_complete).collect()
+        self.neighbours.devices_in_sight(&self.replica, &self.links).filter(is_complete).collect()
     }
 
     /// Returns the links to members. A revoked device can stay connected, and is never in sync.
@@ -249,10 +253,12 @@ impl Space {
             self.question(),
             self.stranded_notice(),
             self.nowhere_notice(),
-            self.fork_notice(),
-            self.no_manager_notice(),
-            self.partial_recovery_notice(),
-            self.restored_notice(cx).map(|notice| format!("{notice} {}", restored::ADVICE)),
+            self.signer.fork_notice(&self.replica),
+            self.replica.members.no_manager_notice(),
+            recovery_keys::partial_recovery_notice(&self.replica),
+            self.signer
+                .restored_notice(cx, &self.replica)
+                .map(|notice| format!("{notice} {}", restored::ADVICE)),
             self.file_view().rollback_notice(cx),
         ];
         let notices = notices.into_iter().flatten().map(|why| api::PathProblem { path: String::new(), why });
@@ -304,7 +310,11 @@ impl Space {
             return None;
         }
         let held = |device: NodeId| {
-            let theirs = self.seen.of(&device).filter(|_| !self.is_out_of_sight(&device))?.summary();
+            let theirs = self
+                .seen
+                .of(&device)
+                .filter(|_| !self.neighbours.is_out_of_sight(&self.links, &device))?
+                .summary();
             let is_sure =
                 |it: &Holding| matches!(it.trouble, 0 | NO_FOLDER | SKIPS_PATHS) && !theirs.scanning;
             Some(theirs.holding.filter(|it| is_sure(it) && theirs.is_in_sync_with(&mine))?.files)

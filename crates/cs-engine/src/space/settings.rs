@@ -11,6 +11,7 @@ use crate::context::Context;
 use crate::keepers::KeeperTerms;
 use crate::replica::keys::Keyring;
 use crate::selective_sync::Parts;
+use crate::signer::Signer;
 use crate::space::Space;
 use crate::spaces::Spaces;
 
@@ -69,7 +70,7 @@ pub(crate) fn load_spaces(cx: &mut Context, spaces: &mut Spaces) {
         let mut space = Space::new(cx, id, settings.name, dir, Keyring::default());
         space.paused = settings.paused;
         space.paused_until = settings.paused_until;
-        space.is_restored = settings.is_restored.unwrap_or_default();
+        space.signer = Signer::new(settings.is_restored.unwrap_or_default());
         if let Some(terms) = settings.keeps {
             space.keepers.set_terms(terms);
         }
@@ -110,7 +111,7 @@ impl Space {
             keeps: self.keepers.terms().cloned(),
             parts,
             paused_until: self.paused_until,
-            is_restored: self.is_restored.then_some(true),
+            is_restored: self.signer.check_not_restored().is_err().then_some(true),
             wanted: self.moved.stored(),
         }
     }

@@ -1,37 +1,22 @@
-//! Checks and stores control statements that arrive, and updates everything that depends on them
-//! (NODE-10).
-//!
-//! Statements grant and revoke rights, begin epochs of keys, and endorse operations. So a new one
-//! can change which operations a peer may have, which of them this device can decrypt, and which
-//! count.
-//!
-//! If a peer's statement names others that are missing here, this device asks the peer for them,
-//! whatever rights the peer has. Only a damaged log lacks statements, and the missing ones may give
-//! the peer its rights.
+//! Signs and takes control statements, and updates everything that depends on them.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
+use std::time::Duration;
 
-use cs_crypto::epoch::{Announcement, EpochId, Epochs};
-use cs_identity::control::{Action, Statement};
-use cs_identity::{NodeId, OpId, SecretKey, Signed, Unverified};
+use cs_folder::Command;
+use cs_identity::control::{Action, Draft, Statement};
+use cs_identity::{Area, NodeId, OpId, Rights, SecretKey, Signed};
+use cs_proto::api::Access;
+use cs_proto::wire::Set;
 use minicbor::bytes::ByteVec;
 
 use crate::context::Context;
 use crate::fault::Fault;
-use crate::replication::Link;
+use crate::members::{RECOVERY_KEY, admission, epochs};
+use crate::replica::statements::Effect;
+use crate::replication::{Link, credentials};
+use crate::signer::spare_keys;
+use crate::signer::spare_keys::naming;
 use crate::space::Space;
-use cs_folder::Command;
-use cs_proto::wire::SHORTENING;
-
-/// What statements can do to the verdicts on stored operations.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Effect {
-    None,
-    /// More operations may count.
-    Adds,
-    Any,
-}
 
 impl Space {
     /// Checks and takes control statements. Returns whether any was new, and the first fault. A bad
@@ -39,11 +24,33 @@ impl Space {
     /// that may read the whole history.
     pub(crate) fn take_statements(&mut self, cx: &mut Context, all: &[ByteVec]) -> (bool, Result<(), Fault>) {
         let before = self.replica.members.graph.len();
-        let mut fault = Ok(());
-        for bytes in all {
-            fault = fault.and(self.insert_received(bytes));
-        }
+        let insert = |bytes: &ByteVec| {
+            let Some(signed) = self.replica.verify_statement(bytes)? else { return Ok(()) };
+            if self.replica.members.is_own(&signed.author) {
+                self.signer.forgot_past();
+            }
+            self.replica.members.insert(signed)
+        };
+        let fault = all.iter().map(insert).fold(Ok(()), Result::and);
         (self.replica.members.graph.len() > before, self.absorb_statements(cx, before).and(fault))
+    }
+
+    /// Signs a control statement with this device's key, applies it, and sends it to peers.
+    pub(crate) fn state(&mut self, cx: &mut Context, action: Action) -> Result<(), Fault> {
+        self.signer.check_not_restored()?;
+        let key = cx.secret.clone();
+        self.state_by(cx, &key, action)
+    }
+
+    /// Signs a control statement with another key, applies it, and sends it to peers.
+    pub(crate) fn state_by(
+        &mut self,
+        cx: &mut Context,
+        key: &SecretKey,
+        action: Action,
+    ) -> Result<(), Fault> {
+        let draft = self.replica.members.graph.next_draft(key.node_id(), action, cx.unix_ms());
+        self.sign_statement(cx, key, draft)
     }
 
     /// Signs several control statements with one key, and applies them together.
@@ -57,68 +64,39 @@ impl Space {
         let signed = actions.try_for_each(|action| {
             let draft = self.replica.members.graph.next_draft(key.node_id(), action, cx.unix_ms());
             let signed = Statement::sign(key, draft).map_err(|_| Fault::TooLarge)?;
-            self.replica.members.graph.insert(signed).map(drop).map_err(|_| Fault::Forbidden)
+            self.replica.members.insert(signed)
         });
         self.links.values_mut().for_each(Link::hurry);
         self.absorb_statements(cx, before).and(signed)
     }
 
+    fn sign_statement(&mut self, cx: &mut Context, key: &SecretKey, draft: Draft) -> Result<(), Fault> {
+        let signed = Statement::sign(key, draft).map_err(|_| Fault::TooLarge)?;
+        self.add_statement(cx, signed.clone())?;
+        self.broadcast.publish(cx, &mut self.links, &self.neighbours, Set::Control, signed.bytes());
+        self.changed(cx.now);
+        Ok(())
+    }
+
     /// Takes a statement that this device has just signed.
     pub(crate) fn add_statement(&mut self, cx: &mut Context, signed: Signed<Statement>) -> Result<(), Fault> {
         let before = self.replica.members.graph.len();
-        self.replica.members.graph.insert(signed).map_err(|_| Fault::Forbidden)?;
+        self.replica.members.insert(signed)?;
         self.absorb_statements(cx, before)
     }
 
-    fn insert_received(&mut self, bytes: &[u8]) -> Result<(), Fault> {
-        let unverified = Unverified::<Statement>::from_bytes(bytes).map_err(|_| Fault::Malformed)?;
-        if self.replica.members.graph.get(&unverified.id()).is_some() {
-            return Ok(());
-        }
-        let signed = unverified.verify().map_err(|_| Fault::Malformed)?;
-        if signed.space() != self.id {
-            return Err(Fault::OtherSpace);
-        }
-        if self.replica.members.is_own(&signed.author) {
-            self.forgot_past();
-        }
-        self.replica.members.graph.insert(signed).map(drop).map_err(|_| Fault::Forbidden)
-    }
-
-    /// Stores and applies the new statements, if the graph has more than `before` now.
+    /// Stores the new statements if the graph has more than `before` now, and updates links, keys
+    /// and verdicts.
     fn absorb_statements(&mut self, cx: &mut Context, before: usize) -> Result<(), Fault> {
         if self.replica.members.graph.len() == before {
             return Ok(());
         }
-        let new = self.store_new_statements(cx)?;
-        self.control_changed(cx, &new)
-    }
-
-    /// Stores the statements that the graph accepted: the new ones, and those that had waited for
-    /// them.
-    fn store_new_statements(&mut self, cx: &mut Context) -> Result<Vec<OpId>, Fault> {
-        let new: Vec<OpId> = self
-            .replica
-            .members
-            .graph
-            .ids()
-            .filter(|id| !self.replica.control.contains(id.as_bytes()))
-            .collect();
-        for id in &new {
-            if let Some(statement) = self.replica.members.graph.get(id) {
-                cx.store.stage_statement(statement)?;
-                self.replica.control.insert(*id.as_bytes());
-            }
-        }
-        Ok(new)
-    }
-
-    /// Updates links, keys and verdicts after new statements.
-    fn control_changed(&mut self, cx: &mut Context, new: &[OpId]) -> Result<(), Fault> {
+        let new = &self.replica.store_new_statements(cx)?;
         let had_keys = !self.replica.keys.is_empty();
         let could_write = self.replica.keys.writing().is_some();
-        let opens_more = self.take_keys(cx);
-        self.sign_soon(cx);
+        let opens_more = self.replica.take_keys(cx);
+        self.rotation.plan(cx, &self.replica, &self.links);
+        self.signer.sign_soon(cx, &self.replica);
         if !had_keys && !self.replica.keys.is_empty() {
             // A damaged log had lost the keys, and other members sent them again. The folder could
             // not open without them.
@@ -128,29 +106,22 @@ impl Space {
             self.files.paths.clear_failures();
             self.tell_folder(cx, Command::Scan { scope: None });
         }
-        let is_extension = |id: &OpId| {
-            self.replica
-                .members
-                .graph
-                .get(id)
-                .is_some_and(|statement| matches!(statement.action, Action::Extension { .. }))
-        };
-        if new.iter().any(is_extension) {
-            self.review_spare_keys();
-            self.vouch_soon(cx);
+        if self.replica.has_extension(new) {
+            self.replica.members.review_spare_keys();
+            self.signer.endorse_soon(cx, &self.replica);
         }
         let is_shortened = self.pruning.review(cx, &mut self.replica);
         if is_shortened {
-            self.list_again(cx);
+            self.replica.clear_index();
+            self.links.values_mut().for_each(|link| link.overlap = None);
+            self.note_all_stored(cx, |_, _, _| {});
             cx.examine_store();
         }
         self.changed(cx.now);
-        let peers: Vec<NodeId> = self.links.keys().copied().collect();
-        for peer in peers {
+        for peer in self.links.peers() {
             self.review_link(cx, peer);
         }
-        let opens = self.replica.is_unjudged || opens_more && !self.replica.sealed.is_empty();
-        let effect = if opens { Effect::Any } else { self.effect(new) };
+        let effect = self.replica.effect(new, opens_more);
         if effect > Effect::None {
             // Other versions may count now.
             self.seen.doubt_from(0, &self.id, cx);
@@ -161,7 +132,7 @@ impl Space {
         } else if effect == Effect::Adds {
             // An endorsement only adds content, so a short delay does no harm.
             self.rebuild_soon(cx);
-            self.let_others_vouch(cx);
+            self.signer.let_others_endorse(cx, &self.replica);
         }
         // Operations that waited for these statements, or for removed versions, are tried again.
         // Each may then wait for something else.
@@ -170,80 +141,145 @@ impl Space {
         arrived.into_iter().map(|id| self.release(cx, id)).fold(Ok(()), Result::and)
     }
 
-    /// Returns what new statements can do to verdicts. Most grants and epochs only let more
-    /// operations be decrypted. They do change verdicts if their author's log forked.
-    fn effect(&self, new: &[OpId]) -> Effect {
-        let forked: BTreeSet<NodeId> = self.replica.members.graph.forks().map(|(author, _)| author).collect();
-        let effect = |statement: &Signed<Statement>| match statement.action {
-            _ if forked.contains(&statement.author) => Effect::Any,
-            Action::Genesis { .. } | Action::Grant { .. } | Action::Epoch { .. } => Effect::None,
-            Action::Extension { kind: SHORTENING, .. } => Effect::None,
-            Action::Endorse { .. } => Effect::Adds,
-            _ => Effect::Any,
+    /// Admits a device, or a keeper if `access` is `None`. See [`admission::admit_device`].
+    pub(crate) fn admit(
+        &mut self,
+        cx: &mut Context,
+        who: NodeId,
+        access: Option<Access>,
+        history: Option<bool>,
+        until: Option<u64>,
+    ) -> Result<(), Fault> {
+        if self.replica.members.is_departing(&who) || self.replica.members.ending.has_ended(&who) {
+            // Otherwise a manager would revoke the device after it joined again.
+            self.revoke(cx, who)?;
+        }
+        let actions = match access {
+            Some(access) => admission::admit_device(cx, &self.replica, who, access, history, until)?,
+            None => admission::admit_keeper(cx, &self.replica, who)?,
         };
-        new.iter()
-            .filter_map(|id| self.replica.members.graph.get(id))
-            .map(effect)
-            .max()
-            .unwrap_or(Effect::None)
+        actions.into_iter().try_for_each(|action| self.state(cx, action))
     }
 
-    /// Takes the keys that statements hold for this device. Returns whether one was new.
-    pub(crate) fn take_keys(&mut self, cx: &Context) -> bool {
-        let mut opens_more = false;
-        for (_, statement) in self.replica.members.graph.epochs() {
-            opens_more |= self.replica.keys.take(&cx.secret, self.id, &statement.action);
-        }
-        if !self.replica.keys.is_empty() {
-            // Epochs of a revoked author do not count. Their keys are still needed: other members
-            // wrote with them until they learned of the revocation.
-            for statement in self.replica.members.graph.statements() {
-                opens_more |= self.replica.keys.take(&cx.secret, self.id, &statement.action);
-            }
-        }
-        let readers = self.replica.members.readers().iter().map(|reader| *reader.as_bytes()).collect();
-        let (known, revoked) = self.known_epochs();
-        self.replica.keys.review(cx.now, known, &readers, &revoked);
-        self.replica.members.look_at_ends(cx);
-        self.plan_keys(cx);
-        opens_more
+    /// Marks a key as a recovery key, and admits it as a manager (NODE-22).
+    pub(crate) fn add_recovery_key(&mut self, cx: &mut Context, key: NodeId) -> Result<(), Fault> {
+        self.state(cx, Action::Extension { kind: RECOVERY_KEY, body: key.as_bytes().to_vec() })?;
+        self.admit(cx, key, Some(Access::Manage), Some(true), None)
     }
 
-    /// Returns all epochs, each with the revocations that its author knew, and all revocations.
-    fn known_epochs(&self) -> (Epochs, BTreeSet<[u8; 32]>) {
-        let standing: BTreeSet<OpId> = self.replica.members.graph.epochs().map(|(id, _)| id).collect();
-        let (mut known, mut all) = (Epochs::default(), Rc::default());
-        let mut seen: BTreeMap<OpId, Rc<BTreeSet<[u8; 32]>>> = BTreeMap::new();
-        for statement in self.replica.members.graph.statements() {
-            let mut revoked = Rc::new(BTreeSet::new());
-            for past in statement.heads.iter().chain(&statement.backlink).filter_map(|id| seen.get(id)) {
-                unite(&mut revoked, past);
-            }
-            match &statement.action {
-                Action::Cut { .. } => {
-                    Rc::make_mut(&mut revoked).insert(*statement.id().as_bytes());
-                    unite(&mut all, &revoked);
-                }
-                Action::Epoch { number, root_commitment, boxes } => known.announce(&Announcement {
-                    id: EpochId { number: *number, commitment: *root_commitment },
-                    readers: &boxes.iter().map(|(reader, _)| *reader.as_bytes()).collect(),
-                    revoked: &revoked,
-                    unix_ms: statement.unix_ms,
-                    stands: standing.contains(&statement.id()),
-                }),
-                _ => {}
-            }
-            seen.insert(statement.id(), revoked);
+    /// Revokes all rights of a device, and begins an epoch whose key it does not get.
+    ///
+    /// # Errors
+    /// [`Fault::Forbidden`] if this device may not revoke, or if `who` created the space.
+    pub(crate) fn revoke(&mut self, cx: &mut Context, who: NodeId) -> Result<(), Fault> {
+        for cut in admission::revoke(cx, &self.replica, who)? {
+            self.state(cx, cut)?;
         }
-        (known, Rc::unwrap_or_clone(all))
+        credentials::tell_revoked(cx, &self.replica, &self.links, who);
+        self.rotate(cx)
     }
-}
 
-/// Adds `from` to `into`. Copies nothing if `into` is empty, or has everything already.
-fn unite(into: &mut Rc<BTreeSet<[u8; 32]>>, from: &Rc<BTreeSet<[u8; 32]>>) {
-    if into.is_empty() {
-        *into = Rc::clone(from);
-    } else if !Rc::ptr_eq(into, from) && !from.is_subset(into) {
-        Rc::make_mut(into).extend(from.iter());
+    /// Begins a new epoch, and gives its key to everybody who may still read.
+    pub(super) fn rotate(&mut self, cx: &mut Context) -> Result<(), Fault> {
+        let epoch = self.replica.keys.next_epoch(cx, self.id, &self.replica.members.readers());
+        self.state(cx, epoch)
+    }
+
+    /// Begins the epoch that is due, or gives the key of the present one to readers who lack it
+    /// (NODE-15).
+    pub(super) fn mend_keys(&mut self, cx: &mut Context) {
+        if !self.rotation.begin_check(cx, &self.replica, || self.signer.is_caught_up(cx, &self.replica)) {
+            return;
+        }
+        for who in self.replica.members.to_see_off(cx, &self.links) {
+            // If this fails, it is tried again at the next check.
+            let _ = self.revoke(cx, who);
+        }
+        match epochs::due_epoch(cx, &self.replica) {
+            Some(action) => drop(self.state(cx, action)),
+            None => self.rotation.plan(cx, &self.replica, &self.links),
+        }
+    }
+
+    /// Updates the rights of all links after somebody's access has ended. A manager then revokes
+    /// these members.
+    pub(crate) fn end_access(&mut self, cx: &mut Context) {
+        if !self.replica.members.look_at_ends(cx) {
+            return;
+        }
+        self.links.peers().into_iter().for_each(|peer| self.review_link(cx, peer));
+        self.changed(cx.now);
+        self.rotation.plan(cx, &self.replica, &self.links);
+    }
+
+    /// Endorses the content of forked logs that no other writer has endorsed yet (NODE-19).
+    pub(super) fn endorse(&mut self, cx: &mut Context) {
+        let Some(mut turn) = self.signer.begin_turn(cx, &self.replica) else { return };
+        let lacks_key = self.signer.lacks_endorser(cx, &self.replica, &turn);
+        let retry_at = if lacks_key { self.get_spare_key(cx) } else { None };
+        for (operation, key) in self.signer.endorsements(cx, &self.replica, &mut turn) {
+            if self.state_by(cx, &key, Action::Endorse { operation }).is_ok() {
+                turn.note_endorsed(operation);
+            }
+        }
+        self.signer.end_turn(cx, turn, retry_at);
+    }
+
+    /// Admits a new spare key of this device, or asks a manager to. Returns when to try again if
+    /// that did not help. `None` if this device may not write.
+    pub(super) fn get_spare_key(&mut self, cx: &mut Context) -> Option<Duration> {
+        let (key, retry_at) = self.signer.next_spare_key(cx, &mut self.replica)?;
+        if let Some(key) = key
+            && self.admit_spare_key(cx, cx.me, key).is_err()
+        {
+            spare_keys::ask_manager(cx, &self.replica, &self.links, key);
+        }
+        Some(retry_at)
+    }
+
+    /// Grants a spare key the right to write wherever its device may write.
+    pub(super) fn admit_spare_key(
+        &mut self,
+        cx: &mut Context,
+        device: NodeId,
+        key: NodeId,
+    ) -> Result<(), Fault> {
+        let area = spare_keys::area_of(&self.replica, device, key)?;
+        let issuer = self.issuer(cx)?;
+        let parent = self.replica.members.graph.grants_of(&issuer.node_id()).first().map(|(grant, _)| *grant);
+        self.state_by(cx, &issuer, naming(key, device))?;
+        self.state_by(
+            cx,
+            &issuer,
+            Action::Grant { parent, holder: key, area, rights: Rights::WRITE, depth: 0 },
+        )
+    }
+
+    /// Returns this manager's first issuer that still counts. Admits the next one if none does.
+    pub(crate) fn issuer(&mut self, cx: &mut Context) -> Result<SecretKey, Fault> {
+        let parent = self.replica.members.issuing_grant_of(&cx.me)?;
+        let key = cx.secret.clone();
+        for number in 0..=u8::MAX {
+            let issuer = spare_keys::derive_issuer(cx, &self.replica, number);
+            let holder = issuer.node_id();
+            if !self.replica.members.is_spare_key(&holder) {
+                let draft = spare_keys::repeatable(cx, &self.replica, parent, naming(holder, cx.me));
+                self.sign_statement(cx, &key, draft)?;
+            }
+            if !self.replica.members.ever_had(&holder, Rights::WRITE) {
+                let (area, rights) = (Area::everything(), Rights::WRITE);
+                let draft = spare_keys::repeatable(
+                    cx,
+                    &self.replica,
+                    parent,
+                    Action::Grant { parent, holder, area, rights, depth: 1 },
+                );
+                self.sign_statement(cx, &key, draft)?;
+            }
+            if self.replica.members.may_state(cx, &holder) {
+                return Ok(issuer);
+            }
+        }
+        Err(Fault::Forbidden)
     }
 }

@@ -7,7 +7,7 @@
 use cs_identity::{OpId, SpaceId};
 
 use crate::context::Context;
-use crate::space::Space;
+use crate::replica::Replica;
 
 /// The key prefix in the store, followed by the IDs of the space and of the draft.
 const SIGNED: &[u8] = b"signed draft/";
@@ -16,32 +16,28 @@ fn key(space: &SpaceId, draft: &OpId) -> Vec<u8> {
     [SIGNED, space.as_bytes(), draft.as_bytes()].concat()
 }
 
-impl Space {
+impl Replica {
     /// Stores which operations the draft of a file became.
     pub(crate) fn keep_signed_draft(&mut self, cx: &mut Context, draft: OpId, operations: Vec<OpId>) {
-        if self.files.dir.is_some() {
-            let ids: Vec<u8> = operations.iter().flat_map(|id| *id.as_bytes()).collect();
-            cx.store.put_local(&key(&self.id, &draft), &ids);
-        }
-        self.replica.drafts.became(draft, operations);
+        let ids: Vec<u8> = operations.iter().flat_map(|id| *id.as_bytes()).collect();
+        cx.store.put_local(&key(&self.id, &draft), &ids);
+        self.drafts.became(draft, operations);
     }
 
     pub(crate) fn load_signed_drafts(&mut self, cx: &Context) {
         for (key, ids) in cx.store.local_prefix(&[SIGNED, self.id.as_bytes()].concat()) {
             let Some(draft) = key.last_chunk().copied().map(OpId::from_bytes) else { continue };
-            self.replica
-                .drafts
-                .became(draft, ids.as_chunks().0.iter().copied().map(OpId::from_bytes).collect());
-            self.replica.drafts.of_earlier_runs.insert(draft);
+            self.drafts.became(draft, ids.as_chunks().0.iter().copied().map(OpId::from_bytes).collect());
+            self.drafts.of_earlier_runs.insert(draft);
         }
     }
 
     /// Removes the records of earlier runs that the folder does not need. Call this after the
     /// folder has reported all that it holds.
     pub(crate) fn forget_signed_drafts(&mut self, cx: &mut Context) {
-        for draft in std::mem::take(&mut self.replica.drafts.of_earlier_runs) {
+        for draft in std::mem::take(&mut self.drafts.of_earlier_runs) {
             cx.store.remove_local(&key(&self.id, &draft));
-            self.replica.drafts.forget(&draft);
+            self.drafts.forget(&draft);
         }
     }
 }

@@ -1,29 +1,14 @@
-//! Keeps a device that was restored from a backup from forking its statements (NODE-43).
+//! Finds out whether the state directory was restored or copied (NODE-43).
 //!
-//! Such a device may have forgotten statements that it signed. Another one in their place would
-//! cost it the right to manage for ever. So it signs none until it has reconciled with a member.
-//! All members may be gone, which is why its user can lift this rule.
-//!
-//! That member may have been away too, and lack the same statements. So for a while, the device
-//! does not replace an epoch only because it is old. The backup often lacks just such a statement.
-
-use std::time::Duration;
+//! [`crate::signer::restored`] says what follows from that in each space.
 
 use crate::commands::{Answer, done};
 use crate::context::Context;
 use crate::fault::Fault;
-use crate::space::Space;
 use crate::spaces::Spaces;
 
 /// The key in the store for the stamp that the state directory had when the store was written.
 const STAMP: &[u8] = b"stamp";
-
-/// The key prefix of the time at which the device last stopped waiting for a member, in Unix
-/// milliseconds. The space's ID follows.
-const RETURNED: &[u8] = b"restored/";
-
-/// The time in which a member that knows the forgotten statements is expected to connect.
-const CAUTION_MS: u64 = 30 * 24 * 60 * 60 * 1000;
 
 /// What the user of a restored device can do.
 pub(crate) const ADVICE: &str = "Start cosync on another device of the space, and let both connect. If all others \
@@ -36,7 +21,7 @@ pub(crate) fn check_stamp(cx: &mut Context, spaces: &mut Spaces, found: &[u8]) {
         return;
     }
     for space in spaces.values_mut() {
-        let has_others = !space.is_caught_up(cx);
+        let has_others = !space.signer.is_caught_up(cx, &space.replica);
         space.set_restored(cx, has_others);
     }
 }
@@ -53,7 +38,7 @@ pub(crate) fn keep_stamp(cx: &mut Context, renew: impl FnOnce() -> Vec<u8>) {
 
 /// Fails if this device may not sign statements in one of its spaces, since it was restored.
 pub(crate) fn check_none_restored(spaces: &Spaces) -> Result<(), Fault> {
-    spaces.values().try_for_each(Space::check_not_restored)
+    spaces.values().try_for_each(|space| space.signer.check_not_restored())
 }
 
 /// Lets this device sign statements in all spaces, without waiting for another member.
@@ -67,29 +52,4 @@ pub(crate) fn take_over(cx: &mut Context, spaces: &mut Spaces) -> Answer {
          that the backup lacks, this one loses that right."
             .to_owned(),
     )
-}
-
-impl Space {
-    pub(crate) fn set_restored(&mut self, cx: &mut Context, is_restored: bool) {
-        if std::mem::replace(&mut self.is_restored, is_restored) != is_restored {
-            self.keep_settings(cx);
-            cx.store.put_local(&[RETURNED, self.id.as_bytes()].concat(), &cx.unix_ms().to_le_bytes());
-        }
-    }
-
-    /// Returns for how long this device still avoids statements that can wait.
-    pub(crate) fn caution_left(&self, cx: &Context) -> Duration {
-        let since = cx.unix_ms().abs_diff(cx.store.count(&[RETURNED, self.id.as_bytes()].concat()));
-        Duration::from_millis(CAUTION_MS.saturating_sub(since))
-    }
-
-    pub(crate) fn check_not_restored(&self) -> Result<(), Fault> {
-        if self.is_restored { Err(Fault::Restored) } else { Ok(()) }
-    }
-
-    /// Tells a manager why it cannot change members now.
-    pub(crate) fn restored_notice(&self, cx: &Context) -> Option<String> {
-        (self.is_restored && self.replica.members.may_invite(cx).is_ok())
-            .then(|| format!("This device cannot invite or revoke yet: {}.", Fault::Restored))
-    }
 }

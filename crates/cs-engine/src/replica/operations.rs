@@ -1,0 +1,162 @@
+//! Checks and judges operations that arrive (NODE-10).
+//!
+//! An operation takes effect if its signature is right, and everything that it names is here. Its
+//! clock must be above the clocks of the operations that it names, and the control graph must call
+//! it valid. There are three other outcomes:
+//!
+//! - It names something that is not here: it waits in memory (`waiting`).
+//! - Nothing can ever make it valid: it is refused and not stored.
+//! - A revocation or a fork put it in quarantine: it is stored, and does not count.
+//!
+//! A new statement can change the verdict on stored operations. The space then judges and
+//! applies all of them again.
+
+use cs_identity::control::{OpFacts, Verdict};
+use cs_identity::{OpId, Signed, Unverified};
+use cs_store::Operation;
+
+use crate::context::Context;
+use crate::fault::Fault;
+use crate::replica::Replica;
+
+/// The result of taking an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Taken {
+    /// It was stored, and applied if it counts.
+    New,
+    /// It was already here.
+    Known,
+    /// It waits for something that it names.
+    Held,
+}
+
+impl Replica {
+    /// Decodes operations, and verifies those that are not known as one batch.
+    pub(crate) fn verify_new<'a>(
+        &self,
+        cx: &Context,
+        all: impl IntoIterator<Item = &'a [u8]>,
+    ) -> Vec<Result<Signed<Operation>, Fault>> {
+        let (mut new, mut results) = (Vec::new(), Vec::new());
+        for bytes in all {
+            match cx.store.unverified(bytes) {
+                Some(operation) if self.knows(&operation.id()) => {}
+                Some(operation) => new.push(operation),
+                None => results.push(Err(Fault::Malformed)),
+            }
+        }
+        if !new.is_empty() {
+            let verified = Unverified::verify_all(new).into_iter();
+            results.extend(verified.map(|it| it.map_err(|_| Fault::Malformed)));
+        }
+        results
+    }
+
+    /// Returns whether an operation is known, new, or must wait. In the last case it is held.
+    pub(crate) fn triage(&mut self, operation: &Signed<Operation>) -> Result<Taken, Fault> {
+        if operation.space != self.id {
+            return Err(Fault::OtherSpace);
+        }
+        if self.knows(&operation.id()) {
+            // It came twice in one message, or it had waited for an earlier one of that message.
+            return Ok(Taken::Known);
+        }
+        let Some(missing) = self.first_missing(operation) else { return Ok(Taken::New) };
+        let held = self.waiting.hold(operation.id(), operation.bytes().to_vec(), missing);
+        if held { Ok(Taken::Held) } else { Err(Fault::Flood) }
+    }
+
+    /// Returns the first thing that the operation names and that is not here.
+    fn first_missing(&self, operation: &Operation) -> Option<OpId> {
+        let data = operation.deps.iter().chain(&operation.backlink);
+        let lacking = data
+            .copied()
+            .find(|dep| !self.operations.contains(dep.as_bytes()) && !self.fates.may_be_gone(dep));
+        lacking.or_else(|| {
+            operation.control_heads.iter().copied().find(|head| self.members.graph.get(head).is_none())
+        })
+    }
+
+    /// Checks an operation against those that it names. Returns the one that its backlink names.
+    pub(crate) fn check_past(&self, cx: &Context, operation: &Operation) -> Result<Option<OpFacts>, Fault> {
+        let mut previous = None;
+        let named = operation.deps.iter().chain(&operation.backlink);
+        for dep in named.filter(|dep| self.operations.contains(dep.as_bytes())) {
+            let earlier = self.stored_operation(cx, dep).ok_or(Fault::Disk)?;
+            if earlier.clock >= operation.clock || earlier.document != operation.document {
+                return Err(Fault::Inconsistent);
+            }
+            if operation.backlink == Some(*dep) {
+                previous = Some(earlier.facts(*dep));
+            }
+        }
+        Ok(previous)
+    }
+
+    /// Judges an operation before it is stored. Fails if nothing can ever make it valid.
+    pub(crate) fn judge_new(&self, facts: &OpFacts) -> Result<Verdict, Fault> {
+        let verdict = self.verdict(facts);
+        match verdict {
+            // Everything that it names is here, so a verdict that is still pending can never be
+            // decided.
+            Verdict::Pending => Err(Fault::Inconsistent),
+            Verdict::Quarantined(reason) if reason.is_final() => Err(Fault::Forbidden),
+            Verdict::Quarantined(_) | Verdict::Valid => Ok(verdict),
+        }
+    }
+
+    /// Adds a stored operation to the set that is compared with peers, and observes its clock.
+    pub(crate) fn index(&mut self, cx: &mut Context, operation: &Signed<Operation>) {
+        self.operations.insert(*operation.id().as_bytes());
+        self.recent.note(operation);
+        cx.observe(&self.members.device_of(&operation.author), operation.clock);
+    }
+
+    /// Notes a stored operation in its log. `last` is the one noted before, which often saves a read.
+    pub(crate) fn replay(
+        &mut self,
+        cx: &Context,
+        operation: &Signed<Operation>,
+        last: Option<OpFacts>,
+    ) -> OpFacts {
+        self.note_early(cx, operation);
+        let backlink = operation.backlink.filter(|id| self.operations.contains(id.as_bytes()));
+        let stored = || backlink.and_then(|id| Some(self.stored_operation(cx, &id)?.facts(id)));
+        let previous = last.filter(|last| Some(last.id) == operation.backlink).or_else(stored);
+        let facts = operation.facts(operation.id());
+        self.note_in_log(previous.as_ref(), &facts);
+        facts
+    }
+
+    /// Forgets which operations are stored, before they are listed again.
+    pub(crate) fn clear_index(&mut self) {
+        (self.operations, self.logs, self.recent) = Default::default();
+    }
+
+    /// Notes an operation of another device that is dated more than a day ahead. If it counted now,
+    /// it would win every conflict until that date.
+    pub(crate) fn note_early(&mut self, cx: &Context, operation: &Signed<Operation>) {
+        if cx.is_future(operation.clock) && !self.members.is_own(&operation.author) {
+            self.early.insert(operation.id());
+        }
+    }
+
+    /// Lets the operations count that are no longer dated ahead. Returns whether there were any.
+    pub(crate) fn release_early(&mut self, cx: &Context) -> bool {
+        let before = self.early.len();
+        self.early.retain(|id| cx.store.operation(id).is_some_and(|operation| cx.is_future(operation.clock)));
+        self.early.len() < before
+    }
+
+    /// Notes an operation that waits for a lost statement.
+    pub(crate) fn note_unjudged(&mut self, id: OpId) {
+        self.is_unjudged = true;
+        self.sealed.push(id);
+    }
+
+    /// Forgets which operations could not be read or judged, before all are judged again.
+    pub(crate) fn forget_sealed(&mut self) {
+        self.sealed.clear();
+        self.is_unjudged = false;
+    }
+}

@@ -1,0 +1,244 @@
+//! Turns this device's edits into operations or drafts, as [`crate::signer`] decides.
+
+use std::collections::BTreeSet;
+
+use cs_folder::{Command, Content, FileVersion, LocalChange, RelPath};
+use cs_identity::OpId;
+use cs_proto::wire::Set;
+
+use crate::context::Context;
+use crate::fault::Fault;
+use crate::files::tree::Head;
+use crate::pruning;
+use crate::replica::Body;
+use crate::replica::body::KIND_FILE;
+use crate::replica::drafts::{Draft, Edit};
+use crate::replica::keys::document_id;
+use crate::space::Space;
+
+impl Space {
+    /// Whether this device may sign here now. See [`crate::signer::Signer::may_sign`].
+    pub(crate) fn may_sign(&mut self, cx: &Context) -> bool {
+        self.signer.may_sign(cx, &self.replica)
+    }
+
+    pub(crate) fn set_restored(&mut self, cx: &mut Context, is_restored: bool) {
+        if self.signer.set_restored(cx, &self.replica, is_restored) {
+            self.keep_settings(cx);
+        }
+    }
+
+    /// Writes a version of a file, directory or link. It becomes an operation, or a draft while
+    /// this device may not sign (NODE-16).
+    ///
+    /// # Errors
+    /// [`Fault::Forbidden`] if this device may not write there. Nothing changed then.
+    pub(crate) fn write(
+        &mut self,
+        cx: &mut Context,
+        file: FileVersion,
+        deps: Vec<OpId>,
+    ) -> Result<OpId, Fault> {
+        if !self.may_sign(cx) {
+            return self.draft(cx, Edit::File(file), deps);
+        }
+        let clock = cx.tick();
+        self.sign_at(cx, Body::File(file), deps, clock)
+    }
+
+    /// Signs, stores, applies and sends an operation of this device. See [`crate::signer::Signer::sign`].
+    pub(crate) fn sign_at(
+        &mut self,
+        cx: &mut Context,
+        body: Body,
+        deps: Vec<OpId>,
+        clock: u64,
+    ) -> Result<OpId, Fault> {
+        let body = match body {
+            Body::File(file) => Body::File(pruning::stating_access(&self.replica, &self.tree, file, &deps)),
+            body => body,
+        };
+        let path = self.replica.keys.blind(body.path()).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
+        if self.replica.keys.must_rotate() && self.replica.members.may_invite(cx).is_ok() {
+            self.rotate(cx)?;
+        }
+        let (signed, previous) = self.signer.sign(cx, &self.replica, path, &body, deps, clock)?;
+        self.keep_operation(cx, &signed, previous.as_ref(), Some(body))?;
+        if self.links.connected_devices() > 0 {
+            self.delays.begin(cx.now, self.summary().operations);
+        }
+        self.broadcast.publish(cx, &mut self.links, &self.neighbours, Set::Operations, signed.bytes());
+        self.changed(cx.now);
+        Ok(signed.id())
+    }
+
+    /// Stores an edit as a draft, and applies it on this device.
+    pub(crate) fn draft(&mut self, cx: &mut Context, edit: Edit, deps: Vec<OpId>) -> Result<OpId, Fault> {
+        let draft = self.replica.new_draft(cx, edit, deps)?;
+        let id = self.show_draft(draft);
+        cx.note_change(self, || Some((self.replica.draft_entry(&id, self.replica.drafts.get(&id)?), None)));
+        self.replica.store_draft(cx, id);
+        Ok(id)
+    }
+
+    pub(super) fn show_draft(&mut self, draft: Draft) -> OpId {
+        let id = draft.id(&self.id);
+        match &draft.edit {
+            Edit::File(file) => {
+                let head = Head {
+                    id,
+                    author: self.replica.members.me,
+                    clock: draft.clock,
+                    content: file.content.clone(),
+                };
+                self.tree.add(&file.path, &self.replica.drafts.resolve(&draft.deps), head);
+            }
+            Edit::Document { path, value, .. } => {
+                self.documents.show_draft(path, self.replica.members.me, draft.clock, value.is_none());
+            }
+        }
+        self.replica.drafts.insert(id, draft);
+        id
+    }
+
+    /// Signs the drafts in the order of the edits.
+    ///
+    /// Some drafts need no new operation: an existing version has the same content, and follows
+    /// everything that the draft had seen. Such a draft becomes that version. Every other draft
+    /// becomes an operation that depends only on the versions that the draft had seen. If somebody
+    /// else changed the same file, the two versions are then in conflict.
+    pub(super) fn sign_drafts(&mut self, cx: &mut Context) {
+        if !self.signer.begin_signing(cx, &self.replica) {
+            return;
+        }
+        let drafts = self.replica.drafts.take();
+        let paths: BTreeSet<RelPath> = drafts.iter().map(|(_, draft)| draft.path().clone()).collect();
+        paths.iter().for_each(|path| self.without_drafts(cx, path));
+        let texts = self.find_texts(cx, &drafts);
+        let mut drafts = drafts.into_iter();
+        let last_change = cx.changes.last();
+        while let Some((id, draft)) = drafts.next() {
+            let signed =
+                if texts.contains(draft.path()) { Ok(Vec::new()) } else { self.sign_draft(cx, &draft) };
+            let signed = match signed {
+                Err(Fault::NoKey | Fault::Disk) => {
+                    // Both faults are temporary. This draft and those after it wait.
+                    self.signer.sign_later(cx);
+                    std::iter::once(draft).chain(drafts.map(|(_, draft)| draft)).for_each(|draft| {
+                        self.show_draft(draft);
+                    });
+                    break;
+                }
+                Err(fault) => {
+                    self.files.paths.fail(draft.path(), format!("this edit stays here: {fault}"));
+                    Vec::new()
+                }
+                Ok(signed) => signed,
+            };
+            match draft.edit {
+                Edit::File(_) if self.files.dir.is_some() => self.replica.keep_signed_draft(cx, id, signed),
+                _ => self.replica.drafts.became(id, signed),
+            }
+            self.replica.remove_draft(cx, id);
+        }
+        // Each draft already caused an event when it was made.
+        cx.changes.forget_after(last_change);
+        self.confirm_signed(cx, paths);
+        self.settle(cx);
+    }
+
+    /// Returns the paths whose drafts are files, although a document has arrived there since. Such
+    /// a file is read as the text of that document, and its drafts are not signed. After a restore,
+    /// it may be the very text that this device wrote.
+    fn find_texts(&mut self, cx: &mut Context, drafts: &[(OpId, Draft)]) -> BTreeSet<RelPath> {
+        let of_documents: BTreeSet<&RelPath> = drafts
+            .iter()
+            .map(|(_, it)| it)
+            .filter(|it| !matches!(it.edit, Edit::File(_)))
+            .map(Draft::path)
+            .collect();
+        let text = |(id, draft): &(OpId, Draft)| match &draft.edit {
+            Edit::File(file) if !of_documents.contains(&file.path) => {
+                self.take_as_text(cx, *id, file).then(|| file.path.clone())
+            }
+            _ => None,
+        };
+        drafts.iter().filter_map(text).collect()
+    }
+
+    /// Returns the operations that a draft became. Empty for a document, since the folder does not
+    /// use the IDs of a document's versions.
+    fn sign_draft(&mut self, cx: &mut Context, draft: &Draft) -> Result<Vec<OpId>, Fault> {
+        match &draft.edit {
+            Edit::File(file) => {
+                let deps: Vec<OpId> = self
+                    .replica
+                    .drafts
+                    .resolve(&draft.deps)
+                    .into_iter()
+                    .filter(|dep| cx.store.has(dep))
+                    .collect();
+                if self.file_view().only_touches_old(cx, &file.path, &file.content, &deps) {
+                    return Ok(deps);
+                }
+                if let Some(version) = self.replica.version_with(cx, &file.path, &file.content, &deps) {
+                    return Ok(vec![version]);
+                }
+                let clock = self.signer.clock_of_draft(cx, &self.replica, &file.path, &deps, draft.clock)?;
+                self.sign_at(cx, Body::File(file.clone()), deps, clock).map(|id| vec![id])
+            }
+            Edit::Document { path, base, value } => {
+                self.edit_since(cx, path, &draft.deps, (base, value.as_ref())).map(|_| Vec::new())
+            }
+        }
+    }
+
+    /// Takes the drafts of a path out of the tree, so that only its operations count.
+    fn without_drafts(&mut self, cx: &Context, path: &RelPath) {
+        self.documents.hide_draft(path);
+        self.tree.forget_versions(path);
+        let Some(Ok(blind)) = self.replica.keys.blind(path) else { return };
+        let operations = cx.store.document(&self.id, &document_id(KIND_FILE, &blind));
+        let verdicts = self.replica.verdicts(cx, &operations);
+        for operation in &operations {
+            self.apply(operation, verdicts[&operation.id()], None);
+        }
+    }
+
+    /// Reports to the folder which operations the drafts of these paths became.
+    fn confirm_signed(&mut self, cx: &mut Context, paths: BTreeSet<RelPath>) {
+        let mut changes = Vec::new();
+        for path in paths {
+            let Some(node) = self.tree.node(&path) else { continue };
+            let versions = self.replica.drafts.resolve(&node.on_disk);
+            if versions == node.on_disk {
+                continue;
+            }
+            let content = node.heads().iter().find(|head| versions.contains(&head.id));
+            let content = content.map(|head| head.content.clone());
+            self.tree.set_on_disk(&path, versions.clone());
+            // The folder may already have replaced this content with another version.
+            if !self.files.paths.is_applying(&path) {
+                changes.extend(content.map(|content| (path, content, versions)));
+            }
+        }
+        if !changes.is_empty() {
+            self.tell_folder(cx, Command::Confirm { changes });
+        }
+    }
+
+    /// Removes the edits of paths outside the known interest from `changes`, and asks peers for the
+    /// versions of these paths. Until they arrive, the device cannot know whether a path is a
+    /// document, or who may read it.
+    pub(super) fn hold_unknown(&mut self, cx: &mut Context, changes: &mut Vec<LocalChange>) {
+        if self.replica.scope.known.is_whole() || self.files.joining.ours().is_some() {
+            return;
+        }
+        let is_unknown =
+            |it: &mut LocalChange| it.content != Content::Deleted && !self.replica.is_in_scope(&it.path);
+        let paths: Vec<RelPath> = changes.extract_if(.., is_unknown).map(|change| change.path).collect();
+        self.widen(cx, paths.iter().map(|path| self.replica.prefix_of(path)).collect::<Vec<_>>());
+        let why = "it is outside of the part that this device joined, and waits for another device";
+        paths.into_iter().for_each(|path| self.files.leave_edit(cx, path, why.to_owned()));
+    }
+}
