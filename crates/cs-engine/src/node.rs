@@ -267,7 +267,10 @@ impl Node {
 
     pub(crate) fn give_up(&mut self, now: Duration, command: CommandId) {
         self.cx.now = self.cx.now.max(now);
-        self.spaces.values_mut().for_each(|space| space.give_up_job(&mut self.cx, command));
+        for space in self.spaces.values_mut() {
+            space.freeing.cancel(command);
+            space.free_on(&mut self.cx);
+        }
         self.after();
     }
 

@@ -33,7 +33,7 @@ pub(crate) fn choose_parts(
         return Err(too_many());
     }
     if is_kept {
-        paths.iter().for_each(|path| space.want_moved(path));
+        paths.iter().for_each(|path| space.moved.want(path));
     }
     space.keep_parts(cx, parts);
     let has_some = |path: &RelPath| space.tree.below(path).any(|(_, node)| !node.on_disk.is_empty());

@@ -394,7 +394,7 @@ impl Merging {
         Some(Action::Examine(path.clone()))
     }
 
-    /// Notes the ID of a merge. `None` if it could not be written, which leaves it to other devices.
+    /// Notes the ID of a merge. `None` if it could not be written. Another device may write it.
     pub(crate) fn note_written(&mut self, now: Duration, path: RelPath, deps: Vec<OpId>, id: Option<OpId>) {
         let Some(id) = id else { return self.leave_conflict(now, &path) };
         self.cases.remove(&path);

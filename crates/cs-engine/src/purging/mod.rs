@@ -119,7 +119,7 @@ impl Purging {
         self.look_at = Some(cx.now);
     }
 
-    /// Returns the blinded path for a new order. `None` if an earlier order covers everything there.
+    /// Returns the blinded path for a new order. `None` if an earlier one covers everything there.
     pub(crate) fn check_order(
         &self,
         cx: &Context,

@@ -9,16 +9,15 @@
 //! - `jobs` carries out `cosync free` and the freeing before `leave`.
 //! - `freeing` removes a file once other devices have proved that they have it. `pass` reads a file
 //!   for a proof.
-//! - `promises` is the other side: it proves what this device has, and promises to keep it for a
-//!   while.
-//! - `doubts` explains why a file cannot be freed.
+//! - `leases` is the other side: it proves what this device has, and keeps it for a while.
+//! - `evidence` finds who may have a file, and explains why it cannot be freed.
 //! - `moved` keeps a renamed file from being fetched. `following` renames absent files with their
 //!   directory.
 //!
 //! A file that a user writes where content is absent conflicts with the existing version. Files
 //! that are already in the folder stay in sync, even at paths that are not kept.
 
-mod doubts;
+pub(crate) mod evidence;
 mod following;
 pub(crate) mod freeing;
 pub(crate) mod interest;
@@ -37,9 +36,7 @@ pub(crate) use crate::selective_sync::freeing::Freeing;
 pub(crate) use crate::selective_sync::leases::Leases;
 pub(crate) use crate::selective_sync::moved::Moved;
 
-use crate::context::Context;
 use crate::files::ignoring::is_ignore_file;
-use crate::space::Space;
 use cs_folder::{IGNORE_FILE, RelPath, is_within};
 
 /// The most bytes of all paths together. They fit into one fact of the store, with room to spare.
@@ -138,22 +135,6 @@ impl Parts {
         let parts = self.0.range::<ByteVec, _>((Bound::Included(from), Bound::Unbounded));
         let parts = parts.take_while(move |(part, _)| part.starts_with(&start));
         parts.filter(|(part, _)| !part.is_empty()).map(|(part, is_kept)| (part.as_slice(), *is_kept))
-    }
-}
-
-impl Space {
-    /// Sets which parts this device keeps. Their missing content is fetched, and the fetching of
-    /// other content stops.
-    pub(crate) fn keep_parts(&mut self, cx: &mut Context, parts: Parts) {
-        self.tree.keep_parts(parts);
-        self.render_all();
-        let given_up: Vec<RelPath> =
-            self.files.paths.applying().filter(|path| self.tree.is_elsewhere(path)).cloned().collect();
-        for path in given_up {
-            self.files.transfers.give_up(&self.files.paths, &path);
-            self.files.take_back(&path);
-        }
-        self.settle(cx);
     }
 }
 

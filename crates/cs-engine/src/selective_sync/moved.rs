@@ -13,9 +13,10 @@ use cs_identity::OpId;
 use minicbor::bytes::ByteVec;
 
 use crate::context::Context;
-use crate::files::tree::{Head, Node};
+use crate::files::tree::{Head, Node, Tree};
+use crate::replica::Replica;
+use crate::selective_sync::Parts;
 use crate::selective_sync::following::Deleted;
-use crate::space::Space;
 use cs_folder::{ChunkId, Content, RelPath};
 
 /// How often the old names are checked.
@@ -42,8 +43,8 @@ pub(crate) struct Moved {
     copies: BTreeSet<RelPath>,
     /// Paths that the user asked for, until all files at and below them are here.
     wanted: BTreeSet<RelPath>,
-    pub(crate) look_at: Option<Duration>,
-    pub(crate) deleted: Deleted,
+    look_at: Option<Duration>,
+    pub(super) deleted: Deleted,
 }
 
 impl Moved {
@@ -70,120 +71,115 @@ impl Moved {
     pub(crate) fn load(&mut self, stored: Vec<ByteVec>) {
         self.wanted = stored.into_iter().filter_map(|path| RelPath::new(path.to_vec()).ok()).collect();
     }
-}
 
-impl Space {
-    /// Lets the files at and below a path be fetched, even if they were only renamed.
-    pub(crate) fn want_moved(&mut self, path: &RelPath) {
-        self.moved.waiting.retain(|held, _| !path.holds(held));
-        self.moved.wanted.insert(path.clone());
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        self.look_at
     }
 
-    /// Forgets the wanted paths whose files have all arrived.
-    fn forget_fetched(&mut self, cx: &mut Context) {
-        let had_some = !self.moved.wanted.is_empty();
-        self.moved.wanted.retain(|path| self.tree.has_unsettled_in(path));
-        if had_some && self.moved.wanted.is_empty() {
-            self.keep_settings(cx);
-        }
+    /// Lets the files at and below a path be fetched, even if they were only renamed.
+    pub(crate) fn want(&mut self, path: &RelPath) {
+        self.waiting.retain(|held, _| !path.holds(held));
+        self.wanted.insert(path.clone());
+    }
+
+    /// Forgets the wanted paths whose files have all arrived. Returns `true` if the last one went,
+    /// so that the settings must be stored.
+    pub(crate) fn forget_fetched(&mut self, tree: &Tree) -> bool {
+        let had_some = !self.wanted.is_empty();
+        self.wanted.retain(|path| tree.has_unsettled_in(path));
+        had_some && self.wanted.is_empty()
     }
 
     /// Removes from `batch` the new files that may only have been renamed, and makes them wait.
-    pub(crate) fn hold_moved(&mut self, cx: &mut Context, batch: &mut Vec<(RelPath, Content, Vec<OpId>)>) {
-        self.forget_fetched(cx);
+    pub(crate) fn hold(
+        &mut self,
+        cx: &Context,
+        replica: &Replica,
+        tree: &Tree,
+        batch: &mut Vec<(RelPath, Content, Vec<OpId>)>,
+    ) {
         let mut new: BTreeMap<ChunkId, Vec<(RelPath, Head)>> = BTreeMap::new();
         for (path, content, _) in &*batch {
-            let node = self.tree.node(path).filter(|node| node.on_disk.is_empty());
+            let node = tree.node(path).filter(|node| node.on_disk.is_empty());
             let (Some(first), Some(head)) = (content.refs().first(), node.and_then(Node::winner)) else {
                 continue;
             };
-            if self.tree.parts().has_gaps_around(path) && !self.moved.is_fetched(path) {
+            if tree.parts().has_gaps_around(path) && !self.is_fetched(path) {
                 new.entry(first.id).or_default().push((path.clone(), head.clone()));
             }
         }
         if new.is_empty() {
             return;
         }
-        let former = self.former_names(cx, &new);
+        let former = former_names(cx, replica, tree, &new);
         for (path, content, _) in batch.extract_if(.., |(path, ..)| former.contains_key(path)) {
             let until = cx.now + WAIT + Duration::from_secs(content.size() / BYTES_A_SECOND);
-            self.moved.waiting.insert(path.clone(), (former[&path].clone(), until));
-            self.moved.look_at.get_or_insert(cx.now + LOOK_EVERY);
+            self.waiting.insert(path.clone(), (former[&path].clone(), until));
+            self.look_at.get_or_insert(cx.now + LOOK_EVERY);
         }
     }
 
-    /// Finds new files whose content is, or was, under another name that is not kept. `new` has the
-    /// candidates, by their first chunk.
-    fn former_names(
-        &self,
-        cx: &Context,
-        new: &BTreeMap<ChunkId, Vec<(RelPath, Head)>>,
-    ) -> BTreeMap<RelPath, RelPath> {
-        let parts = self.tree.parts();
-        let mut found = BTreeMap::new();
-        for (from, node) in self.tree.iter() {
-            let Some(winner) = node.winner().filter(|_| node.on_disk.is_empty() && !parts.keeps(&from))
-            else {
-                continue;
-            };
-            let is_near = |(_, head): &(RelPath, Head)| {
-                head.author == winner.author && head.clock.abs_diff(winner.clock) <= TOGETHER
-            };
-            let content = match &winner.content {
-                Content::Deleted if new.values().flatten().any(is_near) => {
-                    self.content_before(cx, &winner.id)
-                }
-                Content::Deleted => None,
-                content => Some(content.clone()),
-            };
-            let Some(content) = content else { continue };
-            let same = content.refs().first().and_then(|first| new.get(&first.id)).into_iter().flatten();
-            let same =
-                same.filter(|(path, head)| head.content.same_bytes(&content) && parts.has_gap(path, &from));
-            found.extend(same.map(|(path, _)| (path.clone(), from.clone())));
-        }
-        found
-    }
-
-    /// Returns what a path held before this version.
-    fn content_before(&self, cx: &Context, version: &OpId) -> Option<Content> {
-        self.replica
-            .stored_operation(cx, version)?
-            .deps
-            .iter()
-            .find_map(|before| self.replica.content_of(cx, before))
-    }
-
-    pub(crate) fn on_moved_timeout(&mut self, cx: &mut Context) {
-        if self.moved.look_at.take_if(|at| *at <= cx.now).is_none() {
-            return;
-        }
-        let mut parts = self.tree.parts().clone();
-        for (path, (from, until)) in std::mem::take(&mut self.moved.waiting) {
-            let is_gone = self.tree.node(&from).is_none_or(Node::is_gone);
+    /// Checks the old names. Returns the parts to keep from now on, if renames have changed them.
+    pub(crate) fn check(&mut self, cx: &Context, tree: &Tree) -> Option<Parts> {
+        let mut parts = tree.parts().clone();
+        for (path, (from, until)) in std::mem::take(&mut self.waiting) {
+            let is_gone = tree.node(&from).is_none_or(Node::is_gone);
             if is_gone {
-                parts.set(&self.new_part(&path, &from), false);
+                parts.set(&new_part(tree, &path, &from), false);
             } else if until <= cx.now {
-                self.moved.copies.insert(path);
+                self.copies.insert(path);
             } else {
-                self.moved.waiting.insert(path, (from, until));
+                self.waiting.insert(path, (from, until));
             }
         }
-        self.moved.look_at = (!self.moved.waiting.is_empty()).then_some(cx.now + LOOK_EVERY);
-        if parts != *self.tree.parts() && parts.fits() {
-            self.keep_parts(cx, parts);
-            self.keep_settings(cx);
-        } else {
-            self.settle(cx);
-        }
+        self.look_at = (!self.waiting.is_empty()).then_some(cx.now + LOOK_EVERY);
+        (parts != *tree.parts() && parts.fits()).then_some(parts)
     }
+}
 
-    /// Returns the path that is no longer kept after `from` was renamed to `path`. It is the whole
-    /// directory if all of it was renamed.
-    fn new_part(&self, path: &RelPath, from: &RelPath) -> RelPath {
-        let Some((old, new)) = self.tree.parts().renamed(path, from) else { return path.clone() };
-        let is_gone = self.tree.below(&old).all(|(_, node)| node.is_gone());
-        let is_free = !self.tree.below(&new).any(|(_, node)| node.has_content_here());
-        if is_gone && is_free { new } else { path.clone() }
+/// Finds new files whose content is, or was, under another name that is not kept. `new` has the
+/// candidates, by their first chunk.
+fn former_names(
+    cx: &Context,
+    replica: &Replica,
+    tree: &Tree,
+    new: &BTreeMap<ChunkId, Vec<(RelPath, Head)>>,
+) -> BTreeMap<RelPath, RelPath> {
+    let parts = tree.parts();
+    let mut found = BTreeMap::new();
+    for (from, node) in tree.iter() {
+        let Some(winner) = node.winner().filter(|_| node.on_disk.is_empty() && !parts.keeps(&from)) else {
+            continue;
+        };
+        let is_near = |(_, head): &(RelPath, Head)| {
+            head.author == winner.author && head.clock.abs_diff(winner.clock) <= TOGETHER
+        };
+        let content = match &winner.content {
+            Content::Deleted if new.values().flatten().any(is_near) => {
+                content_before(cx, replica, &winner.id)
+            }
+            Content::Deleted => None,
+            content => Some(content.clone()),
+        };
+        let Some(content) = content else { continue };
+        let same = content.refs().first().and_then(|first| new.get(&first.id)).into_iter().flatten();
+        let same =
+            same.filter(|(path, head)| head.content.same_bytes(&content) && parts.has_gap(path, &from));
+        found.extend(same.map(|(path, _)| (path.clone(), from.clone())));
     }
+    found
+}
+
+/// Returns what a path held before this version.
+fn content_before(cx: &Context, replica: &Replica, version: &OpId) -> Option<Content> {
+    replica.stored_operation(cx, version)?.deps.iter().find_map(|before| replica.content_of(cx, before))
+}
+
+/// Returns the path that is no longer kept after `from` was renamed to `path`. It is the whole
+/// directory if all of it was renamed.
+fn new_part(tree: &Tree, path: &RelPath, from: &RelPath) -> RelPath {
+    let Some((old, new)) = tree.parts().renamed(path, from) else { return path.clone() };
+    let is_gone = tree.below(&old).all(|(_, node)| node.is_gone());
+    let is_free = !tree.below(&new).any(|(_, node)| node.has_content_here());
+    if is_gone && is_free { new } else { path.clone() }
 }

@@ -38,7 +38,7 @@ impl Space {
         }
         let mut confirmed = Vec::with_capacity(changes.len());
         for change in changes {
-            self.note_deleted(&change);
+            self.moved.note_deleted(&self.tree, &change);
             // The version for this path is determined again after the edit.
             self.files.take_back(&change.path);
             self.files.paths.clear_refused(&change.path);

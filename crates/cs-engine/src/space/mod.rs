@@ -38,6 +38,7 @@ pub(crate) mod pages;
 mod projection;
 mod removal;
 pub(crate) mod report;
+mod selective_sync;
 pub(crate) mod settings;
 mod signing;
 mod statements;
@@ -229,7 +230,7 @@ impl Space {
             self.questions.timeout(),
             self.freeing.timeout(),
             self.leases.timeout(),
-            self.moved.look_at,
+            self.moved.timeout(),
             self.purging.timeout(),
             self.pruning.timeout(),
             self.projection.timeout(),

@@ -80,7 +80,7 @@ pub(crate) fn load_spaces(cx: &mut Context, spaces: &mut Spaces) {
         space.files.joining.load(cx, &space.id);
         space.files.deletions.load(cx, &space.id);
         space.keepers.load(cx, &space.replica);
-        space.load_promises(cx);
+        space.leases.load(cx, &space.replica);
         space.purging.load(cx, &space.id);
         space.seen.load(&id, cx);
         space.files.open(cx, &space.replica, false);

@@ -1,0 +1,130 @@
+//! Judges the copies of a file: whether the one here may be freed, and which other devices may have
+//! one. Explains to the user why they do not count.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cs_identity::{NodeId, OpId, Rights};
+
+use crate::context::Context;
+use crate::files::Files;
+use crate::files::tree::{Node, Tree};
+use crate::keepers::Keepers;
+use crate::replica::Replica;
+use crate::replication::link::Link;
+use crate::replication::link::Links;
+use crate::replication::link::Summary;
+use crate::replication::neighbours::Neighbours;
+use crate::replication::seen::Seen;
+use crate::selective_sync::Leases;
+use crate::selective_sync::freeing::Holder;
+use cs_folder::{Content, RelPath};
+use cs_proto::wire::ABILITY_FREEING;
+
+/// The parts of a space that decide whether a file can be freed.
+pub(crate) struct View<'a> {
+    pub(crate) replica: &'a Replica,
+    pub(crate) tree: &'a Tree,
+    pub(crate) files: &'a Files,
+    pub(crate) links: &'a Links,
+    pub(crate) seen: &'a Seen,
+    pub(crate) neighbours: &'a Neighbours,
+    pub(crate) keepers: &'a Keepers,
+    pub(crate) leases: &'a Leases,
+    pub(crate) summary: Summary,
+    /// Whether files of documents are still being written or removed.
+    pub(crate) is_projecting: bool,
+}
+
+impl View<'_> {
+    /// Returns the version that the folder holds at a path if it can be freed, or the reason why it
+    /// cannot.
+    pub(super) fn freeable(&self, path: &RelPath) -> Result<Option<(OpId, Content)>, &'static str> {
+        let node = self.tree.node(path).filter(|node| !node.on_disk.is_empty() && !node.is_gone());
+        let Some(node) = node else { return Ok(None) };
+        if node.in_conflict() {
+            return Err("it has concurrent versions: `cosync conflicts` lists them");
+        }
+        if self.files.is_stuck(path) || self.files.paths.is_refused(path) {
+            return Err("it was changed here, and nobody else has the change yet");
+        }
+        if !node.is_settled() {
+            return Err("a newer version of it is on its way here");
+        }
+        Ok(node.winner().map(|winner| (winner.id, winner.content.clone())))
+    }
+
+    /// Whether keepers have a file, or a connected older node that cannot prove it.
+    pub(super) fn is_backed(&self, path: &RelPath) -> bool {
+        let is_old = |link: &&Link| link.rights.contains(Rights::READ) && !link.can(ABILITY_FREEING);
+        let version = self.tree.node(path).and_then(Node::winner);
+        self.links.values().filter(is_old).any(|link| link.is_complete(&self.summary))
+            || version.is_some_and(|version| self.keepers.is_confirmed(&version.id))
+    }
+
+    /// Returns the connected devices that can prove what they have. Those that have everything come
+    /// first.
+    pub(super) fn provers(&self) -> Vec<NodeId> {
+        let able = self.links.iter().filter(|(_, link)| link.can(ABILITY_FREEING));
+        let mut able: Vec<_> = able.filter(|(_, link)| link.rights.contains(Rights::READ)).collect();
+        able.sort_by_key(|(_, link)| !link.is_complete(&self.summary));
+        able.into_iter().map(|(device, _)| *device).collect()
+    }
+
+    /// Returns the explanation for a file that fewer than `copies` other devices have proved to
+    /// have and promised to keep.
+    pub(super) fn who_lacks(
+        &self,
+        cx: &Context,
+        copies: usize,
+        holders: &BTreeMap<NodeId, Holder>,
+    ) -> String {
+        let is_complete = |device: &NodeId| {
+            self.replica.drafts.len() == 0
+                && self.seen.of(device).is_some_and(|seen| seen.summary().is_complete(&self.summary))
+        };
+        let is_in_sight = |device: &NodeId| !self.neighbours.is_out_of_sight(self.links, device);
+        let (mut counted, mut away, mut doubts) = (Vec::new(), Vec::new(), Vec::new());
+        // Two devices may have the same name.
+        let mut missed = BTreeSet::new();
+        let mut devices = 0;
+        for device in self.replica.members.other_devices().filter(is_in_sight) {
+            devices += 1;
+            let name = cx.called(&device);
+            match (holders.get(&device), self.links.get(&device)) {
+                (_, None) if is_complete(&device) => away.push(name),
+                (_, None) => {
+                    missed.insert(name);
+                }
+                (Some(Holder::Busy), _) => doubts.push(format!("{name} frees it at the same moment")),
+                (Some(Holder::Silent), _) => doubts.push(format!("{name} did not answer in time")),
+                (Some(Holder::Absent), _) => {}
+                (Some(_), _) => counted.push(name),
+                (None, Some(link)) if !link.can(ABILITY_FREEING) => doubts
+                    .push(format!("{name} runs an older version of cosync, which cannot prove what it has")),
+                // Too few devices could be asked, so none was asked.
+                (None, Some(link)) if link.rights.contains(Rights::READ) => counted.push(name),
+                _ => {}
+            }
+        }
+        doubts.extend(missed.into_iter().map(|name| format!("{name} is away")));
+        let has = |names: &[String]| if names.len() == 1 { "has it" } else { "have it" };
+        let only = if doubts.is_empty() && counted.is_empty() { "only " } else { "" };
+        if !away.is_empty() {
+            let are = if away.len() == 1 { "it is" } else { "they are" };
+            doubts.insert(0, format!("{only}{} {}, and {are} away", away.join(" and "), has(&away)));
+        }
+        if !counted.is_empty() {
+            let who = counted.join(" and ");
+            doubts.insert(0, format!("only {who} may have it, and {copies} copies are wanted"));
+        }
+        if devices < self.replica.members.other_devices().count() {
+            doubts.push("more devices are being dialled, so try again in 10 s".to_owned());
+        }
+
+        match devices {
+            0 => "no other device is in this space".to_owned(),
+            _ if doubts.is_empty() => "no other device has it".to_owned(),
+            _ => doubts.join("; "),
+        }
+    }
+}
