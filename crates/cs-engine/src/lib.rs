@@ -38,6 +38,7 @@ mod pruning;
 mod purging;
 mod replica;
 mod replication;
+mod reports;
 mod restore;
 mod restored;
 mod selective_sync;

@@ -61,7 +61,7 @@ fn overview(cx: &Context, spaces: &Spaces, discovery: &Discovery, limits: &Limit
         in_sync_with: 0,
         problems: Vec::new(),
         devices: Vec::new(),
-        ..space.status(cx)
+        ..space.report().status(cx)
     };
     let mut listed: Vec<_> = spaces.values().map(starting).collect();
     listed.sort_by(|a, b| a.name.cmp(&b.name));

@@ -65,7 +65,7 @@ impl Spaces {
     /// Returns the space with this name, if its folder works.
     pub(crate) fn find_ready(&self, named: Option<&str>) -> Result<SpaceId, Problem> {
         let id = self.find(named)?;
-        self[&id].folder_is_ready().map(|()| id)
+        self[&id].files.check_ready().map(|()| id)
     }
 
     pub(crate) fn named_or_all(&self, named: Option<&str>) -> Result<Vec<SpaceId>, Problem> {

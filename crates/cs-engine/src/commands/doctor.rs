@@ -17,7 +17,7 @@ impl Node {
         for space in
             self.spaces.values().filter(|s| asked(&s.name) || asked(&s.id.to_string()) || asked("folder"))
         {
-            findings.extend(space.findings(&self.cx));
+            findings.extend(space.report().findings(&self.cx));
         }
         let is_asked = |peer: &&NodeId| {
             let is_called = |name: String| subject.is_some_and(|asked| name.eq_ignore_ascii_case(asked));

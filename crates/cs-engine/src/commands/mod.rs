@@ -175,7 +175,7 @@ impl Node {
                 if matches!(request, Request::SafeEach { .. }) {
                     safety.each = space.copies().safety_of_each(&self.cx, path.as_ref());
                 }
-                safety.holdings = space.devices(&self.cx);
+                safety.holdings = space.holdings().devices(&self.cx);
                 trust::name_devices(&self.cx, safety.holdings.iter_mut());
                 trust::name_keepers(&self.cx, &mut safety.keepers);
                 Ok(Reply::Safe(safety))
@@ -192,11 +192,11 @@ impl Node {
             }
             Request::List { space, prefix } => {
                 let id = self.spaces.find(space.as_deref())?;
-                Ok(Reply::Entries { entries: self.spaces[&id].entries(&prefix) })
+                Ok(Reply::Entries { entries: self.spaces[&id].listing().entries(&prefix) })
             }
             Request::Arriving { space } => {
                 let id = self.spaces.find(space.as_deref())?;
-                Ok(Reply::Entries { entries: self.spaces[&id].arriving() })
+                Ok(Reply::Entries { entries: self.spaces[&id].listing().arriving() })
             }
             Request::PutEach { space, path, values } => {
                 documents::put_each(&mut self.cx, &mut self.spaces, space.as_deref(), &path, &values)
@@ -222,7 +222,9 @@ impl Node {
             Request::Conflicts { space, path } => {
                 let id = self.spaces.find(space.as_deref())?;
                 let path = path.map(rel_path).transpose()?;
-                Ok(Reply::Conflicts { conflicts: self.spaces[&id].conflicts(&self.cx, path.as_ref()) })
+                Ok(Reply::Conflicts {
+                    conflicts: self.spaces[&id].listing().conflicts(&self.cx, path.as_ref()),
+                })
             }
             Request::Resolve { space, path, keep } => {
                 conflicts::resolve(&mut self.cx, &mut self.spaces, space.as_deref(), path, &keep, None)
@@ -359,7 +361,7 @@ impl Node {
                 .collect(),
         });
         let status = |space: &Space| {
-            let mut status = space.status(&self.cx);
+            let mut status = space.report().status(&self.cx);
             status.problems.extend(clocks::clock_problems(&self.cx, &self.peers, space));
             status.problems.extend(guests::guest_problems(&self.spaces, space));
             status

@@ -9,7 +9,6 @@ use crate::context::Context;
 use crate::guests;
 use crate::ports::CommandId;
 use crate::selective_sync::jobs::Goal;
-use crate::space::{FolderState, Space};
 use crate::spaces::Spaces;
 use cs_folder::{Command, RelPath, is_reserved};
 use cs_proto::api::{Problem, ProblemCode};
@@ -70,7 +69,7 @@ pub(crate) fn free(
                 "Say how many other devices must have it: `--copies 1` or more.",
             ));
         }
-        space.folder_is_ready()?;
+        space.files.check_ready()?;
         let mut parts = space.tree.parts().clone();
         paths.iter().for_each(|path| parts.set(path, false));
         if !parts.fits() {
@@ -94,7 +93,7 @@ pub(crate) fn leave_empty(
         guests::may_remove_all(spaces, id)?;
         places::may_leave(cx, spaces, id)?;
         let space = spaces.get_mut(&id).expect("find returns spaces that are here");
-        space.folder_is_ready()?;
+        space.files.check_ready()?;
         let safety = space.safety(cx, None);
         if let Some(warning) = safety.warning.clone().filter(|_| safety.files > 0) {
             let hint = "Nothing was deleted, and the device stays in the space.";
@@ -116,7 +115,7 @@ pub(crate) fn leave_empty(
             ));
         }
         let mine = space.summary();
-        if safety.files > 0 && !space.linked_members().any(|link| link.is_in_sync(&mine)) {
+        if safety.files > 0 && !space.links.members().any(|link| link.is_in_sync(&mine)) {
             return Err(Problem::new(
                 ProblemCode::Forbidden,
                 "No connected device or keeper has all changes. So nothing is deleted, and the device stays in the space.",
@@ -179,19 +178,4 @@ fn too_many() -> Problem {
         "These are too many single paths.",
         "Name the directory that they are in.",
     )
-}
-
-impl Space {
-    /// Returns a problem if the folder cannot remove anything now.
-    pub(crate) fn folder_is_ready(&self) -> Result<(), Problem> {
-        let (what, hint) = match &self.files.state {
-            FolderState::Ready if !self.files.joining.is_asking() => return Ok(()),
-            FolderState::None => {
-                ("This device has no folder for the space.", "There is nothing to free here.")
-            }
-            FolderState::Failed(why) => (why.as_str(), "`cosync doctor folder` says more."),
-            _ => ("The folder is still being scanned.", "`cosync status` shows when the scan has ended."),
-        };
-        Err(Problem::new(ProblemCode::Folder, what, hint))
-    }
 }

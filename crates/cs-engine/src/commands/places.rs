@@ -4,24 +4,16 @@
 //! revokes its rights, so that no new keys are made for it.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
-use cs_identity::control::Action;
 use cs_identity::{NodeId, SpaceId};
 
 use crate::commands::{Answer, done};
 use crate::context::Context;
 use crate::guests;
-use crate::members::LEFT;
 use crate::ports::CommandId;
-use crate::space::Space;
 use crate::space::settings;
 use crate::spaces::Spaces;
 use cs_proto::api::{Problem, ProblemCode};
-
-/// The delay between `leave` and the removal of the space here. It lets the announcement reach the
-/// other devices.
-const FAREWELL: Duration = Duration::from_secs(1);
 
 /// Gives a space another name on this device, for `rename`.
 pub(crate) fn rename_space(cx: &mut Context, spaces: &mut Spaces, named: Option<&str>, name: &str) -> Answer {
@@ -107,16 +99,4 @@ pub(crate) fn may_leave(cx: &Context, spaces: &Spaces, id: SpaceId) -> Result<()
         ));
     }
     Ok(())
-}
-
-impl Space {
-    pub(crate) fn say_goodbye(&mut self, cx: &mut Context) {
-        if self.replica.members.other_devices().next().is_some() && self.ends_at.is_none() {
-            self.only_here_at_goodbye = self.safety(cx, None).only_here;
-        }
-        // A device without any right cannot state that it leaves, but leaves anyway.
-        let _ = self.state(cx, Action::Extension { kind: LEFT, body: Vec::new() });
-        let farewell = if self.links.is_empty() { Duration::ZERO } else { FAREWELL };
-        self.ends_at.get_or_insert(cx.now + farewell);
-    }
 }

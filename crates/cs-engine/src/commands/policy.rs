@@ -13,7 +13,7 @@ use crate::files::tree::Tree;
 use crate::merging::Rule;
 use crate::pruning::LEAST_DAYS;
 use crate::replica::Replica;
-use crate::space::report::show;
+use crate::reports::show;
 use crate::spaces::Spaces;
 use cs_folder::RelPath;
 use cs_proto::api::{PathPolicy, Problem, ProblemCode, Reply};

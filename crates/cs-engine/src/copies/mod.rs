@@ -24,7 +24,7 @@ use crate::members::Members;
 use crate::replica::Replica;
 use crate::replication::seen::Seen;
 use crate::replication::{Links, Summary};
-use crate::space::report::show;
+use crate::reports::show;
 
 /// What the rules about copies read of a space.
 pub(crate) struct View<'a> {

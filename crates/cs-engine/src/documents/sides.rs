@@ -18,7 +18,7 @@ use crate::json;
 use crate::merging::rules::Rule;
 use crate::projection::text;
 use crate::replica::Replica;
-use crate::space::report::show;
+use crate::reports::show;
 use cs_folder::RelPath;
 use cs_proto::api::{COMMON_VERSION, Problem, Version};
 

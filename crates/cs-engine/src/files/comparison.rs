@@ -148,7 +148,7 @@ impl Joining {
                 Compared::Differs => {
                     comparison.differ += 1;
                     if comparison.examples.len() < Comparison::EXAMPLES {
-                        comparison.examples.push(crate::space::report::show(&change.path));
+                        comparison.examples.push(crate::reports::show(&change.path));
                     }
                 }
             }

@@ -49,6 +49,8 @@ use crate::files::tree::Tree;
 use crate::health::healing::{Of, Trouble};
 use crate::ports::{Effect, Event, Output};
 use crate::replica::Replica;
+use cs_proto::api::Problem;
+use cs_proto::api::ProblemCode;
 
 /// A path that the folder could not read or update is tried again after this long.
 pub(crate) const TROUBLE_RETRY: Duration = Duration::from_secs(30);
@@ -243,5 +245,18 @@ impl Files {
             self.transfers.fetch.want(winner.id, chunks);
         }
         self.transfers.is_ask_due = true;
+    }
+
+    /// Returns a problem if the folder cannot remove anything now.
+    pub(crate) fn check_ready(&self) -> Result<(), Problem> {
+        let (what, hint) = match &self.state {
+            FolderState::Ready if !self.joining.is_asking() => return Ok(()),
+            FolderState::None => {
+                ("This device has no folder for the space.", "There is nothing to free here.")
+            }
+            FolderState::Failed(why) => (why.as_str(), "`cosync doctor folder` says more."),
+            _ => ("The folder is still being scanned.", "`cosync status` shows when the scan has ended."),
+        };
+        Err(Problem::new(ProblemCode::Folder, what, hint))
     }
 }

@@ -10,7 +10,7 @@ use cs_identity::NodeId;
 use crate::context::Context;
 use crate::files::View;
 use crate::files::tree::{Head, Tree};
-use crate::space::report::named;
+use crate::reports::named;
 use cs_folder::{Content, LocalChange, RelPath};
 
 /// Changes of one device within this time of each other may come from one backup. This is 10

@@ -20,9 +20,6 @@ use cs_identity::{Rights, SpaceId};
 
 use crate::commands::{not_found, show};
 use crate::context::Context;
-use crate::files::Files;
-use crate::ports::Output;
-use crate::projection::Projection;
 use crate::space::settings;
 use crate::space::{FolderState, Space};
 use crate::spaces::Spaces;
@@ -186,16 +183,6 @@ pub(crate) fn guest_problems(spaces: &Spaces, inner: &Space) -> Vec<PathProblem>
         })
     };
     spaces.values().filter_map(problem).collect()
-}
-
-impl Space {
-    /// Closes the folder, and forgets what was in it. The new one is not opened yet.
-    pub(crate) fn change_folder(&mut self, cx: &mut Context, dir: Option<PathBuf>) {
-        cx.push(Output::CloseFolder { space: self.id });
-        self.files = Files::new(self.id, dir);
-        self.tree.forget_disk();
-        self.projection = Projection::default();
-    }
 }
 
 /// Returns the path of `dir` in the folder `outer`, if it is inside.

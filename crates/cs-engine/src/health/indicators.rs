@@ -4,8 +4,8 @@ use crate::clocks::clock_difference_s;
 use crate::context::Context;
 use crate::health::Health;
 use crate::peers::Peers;
+use crate::reports::{FOLDER_FAILED, FULL_DISK};
 use crate::space::Space;
-use crate::space::report::{FOLDER_FAILED, FULL_DISK};
 use cs_proto::api::Indicator;
 use cs_proto::build;
 
@@ -75,14 +75,14 @@ pub(crate) const LIST: [Definition; 11] = [
         text: "Files that have not arrived yet",
         target: 0,
         total: Total::Sum,
-        measure: |_, spaces| sum(spaces, Space::files_wanted),
+        measure: |_, spaces| sum(spaces, |space| space.listing().files_wanted()),
     },
     Definition {
         name: "conflicts",
         text: "Conflicts that wait for a person",
         target: 0,
         total: Total::Mean,
-        measure: |_, spaces| sum(spaces, Space::count_conflicts),
+        measure: |_, spaces| sum(spaces, |space| space.listing().count_conflicts()),
     },
     Definition {
         name: "folders-in-trouble",
@@ -90,7 +90,7 @@ pub(crate) const LIST: [Definition; 11] = [
         target: 0,
         total: Total::Sum,
         measure: |_, spaces| {
-            sum(spaces, |it| matches!(it.holding().trouble, FULL_DISK | FOLDER_FAILED).into())
+            sum(spaces, |it| matches!(it.listing().holding().trouble, FULL_DISK | FOLDER_FAILED).into())
         },
     },
     Definition {

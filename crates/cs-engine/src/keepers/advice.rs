@@ -11,7 +11,7 @@ use crate::keepers::Keepers;
 use crate::keepers::sender::code_of_policy;
 use crate::members::Members;
 use crate::replication::Links;
-use crate::space::report::show;
+use crate::reports::show;
 
 impl Keepers {
     /// Returns a notice if a policy needs more keepers than the space has.

@@ -28,7 +28,7 @@ pub(crate) fn beside(path: &RelPath, version: &OpId) -> Result<RelPath, Fault> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::space::report::show;
+    use crate::reports::show;
 
     #[test]
     fn the_file_for_another_side_keeps_its_extension() {

@@ -19,7 +19,7 @@ use crate::ports::CommandId;
 use crate::projection::{Ask, Asked, Change};
 use crate::replication::neighbours::Neighbours;
 use crate::replication::{Link, Links};
-use crate::space::report::{show, version};
+use crate::reports::{show, version};
 use cs_folder::{ChunkId, ChunkList, ChunkRef, Content, RelPath};
 use cs_proto::api::{
     COMMON_VERSION, Difference, DifferentPlace, FileContent, Problem, ProblemCode, Reply, Version,

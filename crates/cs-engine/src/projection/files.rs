@@ -16,7 +16,7 @@ use crate::files::made::Made;
 use crate::json;
 use crate::ports::{CommandId, Output};
 use crate::projection::{Action, Job, PATIENCE, Projection, View, text};
-use crate::space::report::show;
+use crate::reports::show;
 use cs_folder::{Content, LocalChange, RelPath};
 use cs_proto::api::{Problem, ProblemCode, Reply};
 

@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::documents::Documents;
 use crate::projection::{Action, Projection, View};
 use crate::replica::Replica;
-use crate::space::report::show;
+use crate::reports::show;
 use cs_folder::{Access, RESERVED, RelPath};
 
 const WORDS: [(&str, Access); 3] =

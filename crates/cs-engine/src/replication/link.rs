@@ -229,6 +229,11 @@ impl Links {
             }
         }
     }
+
+    /// Returns the links to members. A revoked device can stay connected, and is never in sync.
+    pub(crate) fn members(&self) -> impl Iterator<Item = &Link> {
+        self.values().filter(|l| l.rights.contains(Rights::RELAY))
+    }
 }
 
 impl Deref for Links {

@@ -23,8 +23,8 @@ use cs_identity::{NodeId, OpId, Rights, SecretKey};
 use crate::context::Context;
 use crate::replica::{Body, Replica};
 use crate::replication::Links;
+use crate::reports::named;
 use crate::signer::Signer;
-use crate::space::report::named;
 
 /// The time between the turns of two writers.
 const TURN: Duration = Duration::from_secs(2);

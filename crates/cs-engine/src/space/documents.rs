@@ -19,9 +19,9 @@ use crate::projection::{document, text};
 use crate::replica::Body;
 use crate::replica::body::KIND_JSON;
 use crate::replica::keys::document_id;
+use crate::reports::show;
 use crate::restore::{Past, Restoration};
 use crate::space::Space;
-use crate::space::report::show;
 
 impl Space {
     /// Changes the document at a path into `value` by the smallest edits. Returns `false` if it was

@@ -152,9 +152,13 @@ impl Space {
     /// Returns how safe the files at and below a path are, or all files.
     pub(crate) fn safety(&self, cx: &Context, only: Option<&RelPath>) -> Safety {
         let mut safety = self.copies().safety(cx, only);
-        safety.devices = self.devices_with_everything().len() as u64;
-        safety.unchecked =
-            self.folder_is_ready().err().filter(|_| self.files.dir.is_some()).map(|problem| problem.message);
+        safety.devices = self.holdings().devices_with_everything().len() as u64;
+        safety.unchecked = self
+            .files
+            .check_ready()
+            .err()
+            .filter(|_| self.files.dir.is_some())
+            .map(|problem| problem.message);
         safety.warning = recovery_keys::recovery_warning(cx, &self.replica, self.keepers.is_keeper());
         safety
     }

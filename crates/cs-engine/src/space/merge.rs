@@ -11,7 +11,7 @@ use crate::merging::beside::{beside, other_sides};
 use crate::merging::rules::{self, Rules};
 use crate::merging::{Action, Outcome, Question, Rule, View};
 use crate::ports::Output;
-use crate::space::report::show;
+use crate::reports::show;
 use crate::space::{FolderState, Space};
 
 impl Space {

@@ -161,7 +161,7 @@ impl Space {
             // A change that does not count yet is not in the folder either.
             pending: self.files.lacking(&self.tree) + self.replica.early.len() as u64,
             scanning: self.files.is_scanning(),
-            holding: Some(self.holding()),
+            holding: Some(self.listing().holding()),
         }
     }
 
@@ -231,7 +231,7 @@ impl Space {
                 self.replica.keep_scope(cx);
             }
         } else if self.files.joining.ours().is_some()
-            || self.linked_members().any(|it| self.replica.scope.is_within(it))
+            || self.links.members().any(|it| self.replica.scope.is_within(it))
         {
             // This peer has only a part of what this device wants. That is not enough while the
             // folder joins, or while a connected member has all of it.

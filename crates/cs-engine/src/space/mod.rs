@@ -26,7 +26,6 @@
 //! have the same statements and operations. `PROTOCOL.md` defines the other terms.
 
 mod documents;
-mod findings;
 mod folder;
 pub(crate) mod holders;
 mod keepers;
@@ -37,7 +36,7 @@ mod operations;
 pub(crate) mod pages;
 mod projection;
 mod removal;
-pub(crate) mod report;
+mod reports;
 mod selective_sync;
 pub(crate) mod settings;
 mod signing;

@@ -13,8 +13,8 @@ use crate::context::Context;
 use crate::fault::Fault;
 use crate::ports::{CommandId, Output};
 use crate::projection::{Action, Places, Projection, Round, Update, View, with_readers};
+use crate::reports::show;
 use crate::space::Space;
-use crate::space::report::show;
 
 /// The wait before a file is read again, if it changed while it was read.
 const READ_AGAIN: Duration = Duration::from_secs(1);

@@ -1,4 +1,4 @@
-//! Stores the settings of spaces, and loads the spaces when the node starts.
+//! The life of a space on this device: its stored settings, its start, a new folder, and its end.
 
 use std::path::PathBuf;
 
@@ -8,12 +8,18 @@ use minicbor::{Decode, Encode};
 
 use crate::Event;
 use crate::context::Context;
+use crate::files::Files;
 use crate::keepers::KeeperTerms;
+use crate::members::LEFT;
+use crate::ports::Output;
+use crate::projection::Projection;
 use crate::replica::keys::Keyring;
 use crate::selective_sync::Parts;
 use crate::signer::Signer;
 use crate::space::Space;
 use crate::spaces::Spaces;
+use cs_identity::control::Action;
+use std::time::Duration;
 
 /// The key prefix of the settings of spaces in the store.
 const SPACE: &[u8] = b"space/";
@@ -99,6 +105,10 @@ pub(crate) fn keep_settings(cx: &mut Context, spaces: &Spaces, id: SpaceId) {
     }
 }
 
+/// The delay between `leave` and the removal of the space here. It lets the announcement reach the
+/// other devices.
+const FAREWELL: Duration = Duration::from_secs(1);
+
 impl Space {
     pub(crate) fn settings(&self) -> Settings {
         let folder =
@@ -120,6 +130,25 @@ impl Space {
     pub(crate) fn keep_settings(&self, cx: &mut Context) {
         let bytes = minicbor::to_vec(self.settings()).expect("writing to a vector cannot fail");
         cx.store.put_local(&settings_key(&self.id), &bytes);
+    }
+
+    /// Closes the folder, and forgets what was in it. The new one is not opened yet.
+    pub(crate) fn change_folder(&mut self, cx: &mut Context, dir: Option<PathBuf>) {
+        cx.push(Output::CloseFolder { space: self.id });
+        self.files = Files::new(self.id, dir);
+        self.tree.forget_disk();
+        self.projection = Projection::default();
+    }
+
+    /// Announces that this device leaves the space, and plans its removal.
+    pub(crate) fn say_goodbye(&mut self, cx: &mut Context) {
+        if self.replica.members.other_devices().next().is_some() && self.ends_at.is_none() {
+            self.only_here_at_goodbye = self.safety(cx, None).only_here;
+        }
+        // A device without any right cannot state that it leaves, but leaves anyway.
+        let _ = self.state(cx, Action::Extension { kind: LEFT, body: Vec::new() });
+        let farewell = if self.links.is_empty() { Duration::ZERO } else { FAREWELL };
+        self.ends_at.get_or_insert(cx.now + farewell);
     }
 }
 

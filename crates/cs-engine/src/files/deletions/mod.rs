@@ -29,7 +29,7 @@ use crate::files::plan::Consent;
 use crate::files::tree::{Head, Totals, Tree};
 use crate::ports::Event;
 use crate::replication::Links;
-use crate::space::report::show;
+use crate::reports::show;
 use cs_folder::{Content, RelPath};
 use cs_proto::api;
 use cs_proto::build;

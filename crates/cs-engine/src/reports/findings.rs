@@ -5,16 +5,17 @@ use cs_identity::Rights;
 use crate::clocks::WAITS_FOR_CLOCK;
 use crate::commands::counted;
 use crate::context::Context;
+use crate::files;
 use crate::joining::recovery_keys;
 use crate::keepers::is_keeper;
-use crate::space::report::{FORKED, REFUSED, REPLACED, show};
-use crate::space::{FolderState, Space};
+use crate::reports::{FORKED, REFUSED, REPLACED, Report, show};
+use crate::space::FolderState;
 use cs_proto::api::{self, Level};
 
-impl Space {
+impl Report<'_> {
     /// Returns what `doctor` reports about the space.
     pub(crate) fn findings(&self, cx: &Context) -> Vec<api::Finding> {
-        let mut findings = Findings { subject: self.name.clone(), said: Vec::new() };
+        let mut findings = Findings { subject: self.name.to_owned(), said: Vec::new() };
         self.folder_findings(&mut findings);
         self.access_findings(cx, &mut findings);
         self.sync_findings(cx, &mut findings);
@@ -48,10 +49,10 @@ impl Space {
         for path in self.files.paths.replaced().take(20) {
             findings.say(Level::Waiting, format!("{}: {REPLACED}.", show(path)), None);
         }
-        for (path, why) in self.projection.hidden_documents(self.document_places(), &self.files).take(20) {
+        for (path, why) in self.projection.hidden_documents(self.places, self.files).take(20) {
             findings.say(Level::Waiting, format!("{}: {why}.", show(path)), None);
         }
-        let held = self.files.deletions.held(&self.tree).count() as u64;
+        let held = self.files.deletions.held(self.tree).count() as u64;
         if held > 0 {
             let finding = format!(
                 "{} held back: this may be a mistake, and the content has no other copy.",
@@ -61,9 +62,11 @@ impl Space {
                           too, `cosync deletions restore` brings them back everywhere.";
             findings.say(Level::Waiting, finding, Some(advice));
         }
-        if self.count_conflicts() > 0 {
-            let finding =
-                format!("Files that were changed on two devices at once: {}.", self.count_conflicts());
+        if self.listing.count_conflicts() > 0 {
+            let finding = format!(
+                "Files that were changed on two devices at once: {}.",
+                self.listing.count_conflicts()
+            );
             findings.say(Level::Waiting, finding, Some("`cosync conflicts` lists them."));
         }
     }
@@ -118,7 +121,7 @@ impl Space {
     }
 
     fn sync_findings(&self, cx: &Context, findings: &mut Findings) {
-        if self.linked_members().next().is_none() && !self.paused {
+        if self.links.members().next().is_none() && !self.paused {
             let others = self.replica.members.members_without_spare_keys().count().saturating_sub(1);
             let (finding, advice) = match others {
                 0 => ("No other device has this space yet.", "`cosync invite` adds one."),
@@ -126,7 +129,7 @@ impl Space {
             };
             findings.say(Level::Waiting, finding.into(), Some(advice));
         }
-        if let Some(notice) = self.signer.restored_notice(cx, &self.replica) {
+        if let Some(notice) = self.signer.restored_notice(cx, self.replica) {
             findings.say(Level::Waiting, notice, Some(crate::restored::ADVICE));
         }
         if let Some(notice) = self.stranded_notice() {
@@ -139,22 +142,21 @@ impl Space {
                 ),
             );
         }
-        if let Some(notice) = recovery_keys::partial_recovery_notice(&self.replica) {
+        if let Some(notice) = recovery_keys::partial_recovery_notice(self.replica) {
             findings.say(Level::Problem, notice, None);
         }
         let notices = [
-            self.nowhere_notice(),
-            self.signer.fork_notice(&self.replica),
-            self.file_view().rollback_notice(cx),
-            recovery_keys::recovery_warning(cx, &self.replica, self.keepers.is_keeper()),
+            self.holdings.nowhere_notice(),
+            self.signer.fork_notice(self.replica),
+            files::View::new(self.tree, self.replica).rollback_notice(cx),
+            recovery_keys::recovery_warning(cx, self.replica, self.keepers.is_keeper()),
         ];
         let of_keepers = [
             self.keepers.too_few_keepers_notice(&self.replica.members),
-            self.keepers.crowded_place_notice(&self.replica.members, &self.links),
-            self.keepers.no_room_notice(&self.tree),
+            self.keepers.crowded_place_notice(&self.replica.members, self.links),
+            self.keepers.no_room_notice(self.tree),
         ];
-        for notice in notices.into_iter().chain(of_keepers).chain([self.pruning_view().notice(cx)]).flatten()
-        {
+        for notice in notices.into_iter().chain(of_keepers).chain([self.pruning.notice(cx)]).flatten() {
             findings.say(Level::Waiting, notice, None);
         }
         self.change_findings(cx, findings);
@@ -165,7 +167,7 @@ impl Space {
         if self.replica.drafts.len() > 0 {
             let (why, advice) = if cx.is_ahead {
                 (WAITS_FOR_CLOCK, "They are safe here, and shared once the wrong clock is corrected.")
-            } else if self.linked_members().next().is_some() {
+            } else if self.links.members().next().is_some() {
                 (
                     "this device still compares with the others what it has",
                     "They are safe here, and shared after that.",
@@ -222,13 +224,13 @@ impl Space {
                           `cosync invite --keeper`.";
             findings.say(Level::Problem, finding, Some(advice));
         }
-        let summary = self.summary();
+        let summary = self.holdings.summary;
         for (peer, link) in self.links.iter() {
             let is_keeper = is_keeper(link.rights);
             if is_keeper && self.keepers.distrusts(peer) {
                 continue;
             }
-            if is_keeper && !self.keepers.connected(&self.links).contains(peer) {
+            if is_keeper && !self.keepers.connected(self.links).contains(peer) {
                 let finding = format!("{} is a keeper, and offers no storage.", cx.called(peer));
                 findings.say(Level::Waiting, finding, Some("`cosync doctor` on that machine says why."));
                 continue;
@@ -239,7 +241,7 @@ impl Space {
                 "has no access, and is sent nothing".to_owned()
             } else if link.theirs.is_some_and(|theirs| theirs.scanning) {
                 "is scanning its folder".to_owned()
-            } else if self.is_in_sync(link, &summary) {
+            } else if self.holdings.is_in_sync(link, &summary) {
                 "has everything".to_owned()
             } else if link.is_in_sync(&summary) {
                 "knows of every change".to_owned()
@@ -257,7 +259,7 @@ impl Space {
                 String::new()
             };
             let finding = format!("{} {state}{files}", cx.called(peer));
-            match self.device(cx, peer) {
+            match self.holdings.device(cx, peer) {
                 api::DeviceHolding { needs_help: true, trouble: Some(trouble), .. } => {
                     let advice = "`cosync doctor` on that device says what to do.";
                     findings.say(Level::Waiting, format!("{finding}: {trouble}."), Some(advice));

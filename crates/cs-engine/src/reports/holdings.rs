@@ -1,0 +1,155 @@
+//! Reports what the other devices have. That comes from their last summaries, so it is also known
+//! for devices that are away.
+
+use std::collections::BTreeMap;
+
+use cs_identity::{NodeId, Rights};
+use cs_proto::wire::Holding;
+use cs_proto::{api, build};
+
+use crate::commands::counted;
+use crate::context::Context;
+use crate::files::Files;
+use crate::files::tree::Tree;
+use crate::members::access_name;
+use crate::replica::Replica;
+use crate::replication::Links;
+use crate::replication::Summary;
+use crate::replication::link::Link;
+use crate::replication::neighbours::Neighbours;
+use crate::replication::seen::Seen;
+use crate::reports::{FOLDER_FAILED, FORKED, FULL_DISK, NO_FOLDER, ONLY_A_PART, SKIPS_PATHS, trouble};
+use crate::space::FolderState;
+
+/// The summaries of other devices, and what they are compared with.
+pub(crate) struct Holdings<'a> {
+    pub(crate) replica: &'a Replica,
+    pub(crate) links: &'a Links,
+    pub(crate) tree: &'a Tree,
+    pub(crate) files: &'a Files,
+    pub(crate) seen: &'a Seen,
+    pub(crate) neighbours: &'a Neighbours,
+    /// The summary of this device.
+    pub(crate) summary: Summary,
+}
+
+impl Holdings<'_> {
+    /// Returns what each other device has, according to its last summary. Devices that lack
+    /// something come first.
+    pub(crate) fn devices(&self, cx: &Context) -> Vec<api::DeviceHolding> {
+        let readers = self.neighbours.devices_in_sight(self.replica, self.links);
+        let mut devices: Vec<api::DeviceHolding> = readers.map(|node| self.device(cx, &node)).collect();
+        devices.sort_by_key(|device| device.complete);
+        devices
+    }
+
+    pub(crate) fn device(&self, cx: &Context, node: &NodeId) -> api::DeviceHolding {
+        let mine = self.summary;
+        let link = self.links.get(node);
+        let seen = self.seen.of(node);
+        let theirs =
+            seen.filter(|_| !self.neighbours.is_out_of_sight(self.links, node)).map(|seen| seen.summary());
+        let said = theirs.and_then(|theirs| theirs.holding);
+        // Older nodes only report how many files they wait for. That number fits our total only if
+        // both know the same files.
+        let guess = theirs.filter(|theirs| theirs.is_in_sync_with(&mine)).map(|theirs| {
+            let known = self.tree.totals().files;
+            Holding { files: known.saturating_sub(theirs.pending), known, trouble: 0 }
+        });
+        let holding = said.or(guess).map(|holding| match holding.trouble {
+            ONLY_A_PART => Holding { known: holding.known.max(self.tree.totals().files), ..holding },
+            _ => holding,
+        });
+        build!(api::DeviceHolding {
+            node: node.to_string(),
+            name: None,
+            connected: link.is_some(),
+            // Nobody else has the drafts of this device.
+            complete: self.replica.drafts.len() == 0
+                && theirs.is_some_and(|theirs| theirs.is_complete(&mine)),
+            files: holding.map(|holding| holding.files),
+            known: holding.map(|holding| holding.known),
+            trouble: self
+                .neighbours
+                .is_out_of_sight(self.links, node)
+                .then_some("syncs through other devices")
+                .or_else(|| trouble(holding?.trouble))
+                .map(str::to_owned),
+            needs_help: holding.is_some_and(|holding| matches!(holding.trouble, FULL_DISK | FOLDER_FAILED)),
+            seen_unix_ms: if link.is_some() { Some(cx.unix_ms()) } else { seen.map(|seen| seen.unix_ms) },
+        })
+    }
+
+    /// Whether a connected device has everything that this one has. Drafts are on this device
+    /// alone.
+    pub(crate) fn is_in_sync(&self, link: &Link, mine: &Summary) -> bool {
+        self.replica.drafts.len() == 0 && link.is_complete(mine)
+    }
+
+    /// Returns the other devices that had everything when they were last connected.
+    pub(crate) fn devices_with_everything(&self) -> Vec<NodeId> {
+        let mine = self.summary;
+        let is_complete = |node: &NodeId| {
+            self.replica.drafts.len() == 0
+                && self.seen.of(node).is_some_and(|seen| seen.summary().is_complete(&mine))
+        };
+        self.neighbours.devices_in_sight(self.replica, self.links).filter(is_complete).collect()
+    }
+
+    /// Returns the members for `who`, also those whose access has just ended. The node adds names
+    /// and trust.
+    pub(crate) fn members(&self, cx: &Context) -> Vec<api::Member> {
+        let mine = self.summary;
+        let forked = self.replica.forked(cx);
+        let member = |(node, rights): (NodeId, Rights)| {
+            let link = self.links.get(&node);
+            api::Member {
+                node: node.to_string(),
+                access: access_name(rights).to_owned(),
+                me: node == cx.me,
+                connected: link.is_some() || node == cx.me,
+                in_sync: node == cx.me || link.is_some_and(|link| self.is_in_sync(link, &mine)),
+                name: None,
+                called: None,
+                person: None,
+                trusted: false,
+                why: String::new(),
+                warning: forked.contains(&node).then(|| FORKED.to_owned()),
+                has: (node != cx.me).then(|| self.device(cx, &node)),
+            }
+        };
+        let members: BTreeMap<NodeId, Rights> = self.replica.members.members_without_spare_keys().collect();
+        let is_over = |who: &NodeId| !members.contains_key(who);
+        let ended =
+            self.replica.members.ended_lately(cx).into_iter().filter(is_over).map(|who| (who, Rights::NONE));
+        members.iter().map(|(who, rights)| (*who, *rights)).chain(ended).map(member).collect()
+    }
+
+    /// Reports files that this device does not keep, if the other members cannot have all of them.
+    /// Devices report only how many files they have, so the result is a lower bound.
+    pub(crate) fn nowhere_notice(&self) -> Option<String> {
+        let (absent, mine) = (self.tree.absent().files, self.summary);
+        if absent == 0
+            || !self.replica.members.all_keepers().is_empty()
+            || self.files.state != FolderState::Ready
+        {
+            return None;
+        }
+        let held = |device: NodeId| {
+            let theirs = self
+                .seen
+                .of(&device)
+                .filter(|_| !self.neighbours.is_out_of_sight(self.links, &device))?
+                .summary();
+            let is_sure =
+                |it: &Holding| matches!(it.trouble, 0 | NO_FOLDER | SKIPS_PATHS) && !theirs.scanning;
+            Some(theirs.holding.filter(|it| is_sure(it) && theirs.is_in_sync_with(&mine))?.files)
+        };
+        let held: u64 = self.replica.members.other_devices().map(held).sum::<Option<u64>>()?;
+        let lost = counted(absent.checked_sub(held).filter(|lost| *lost > 0)?, "file is", "files are");
+        Some(format!(
+            "At least {lost} on no device that is left. `cosync ls` marks what is not here. \
+             A device that had it can join again with its folder."
+        ))
+    }
+}

@@ -1,0 +1,285 @@
+//! Describes a space for `status`, `doctor`, `ls`, `conflicts` and `who`. Everything here only reads.
+
+mod findings;
+mod holdings;
+mod listing;
+
+pub(crate) use holdings::Holdings;
+pub(crate) use listing::Listing;
+
+use cs_identity::Rights;
+
+use crate::commands::counted;
+use crate::context::Context;
+use crate::documents::Documents;
+use crate::files;
+use crate::files::Files;
+use crate::files::tree::Head;
+use crate::files::tree::Tree;
+use crate::joining::recovery_keys;
+use crate::keepers::Keepers;
+use crate::members::access_name;
+use crate::projection::Places;
+use crate::projection::Projection;
+use crate::pruning;
+use crate::replica::Replica;
+use crate::replication::Links;
+use crate::replication::link::Link;
+use crate::restored;
+use crate::signer::Signer;
+use crate::space::FolderState;
+use cs_folder::{Content, RelPath};
+use cs_proto::api::{self, SpaceState};
+
+/// Shown for a device whose log forked.
+pub(crate) const FORKED: &str =
+    "Its key signed two histories: it was copied or stolen, or a backup was put back.";
+
+/// Shown for a change that this device had no right to make.
+pub(crate) const REFUSED: &str = "this device may only read here, so your change stays on it until the next version comes; \
+                       `cosync revert` drops it";
+
+/// Shown for a space in which this device has no rights, with advice.
+const REVOKED: [&str; 2] = [
+    "This device has no access any more: it was revoked.",
+    "Ask a manager of the space for a new invitation.",
+];
+
+/// Shown for a space in which this device's grant is void, with advice.
+const VOID: [&str; 2] = [
+    "This device has no access any more: the device that invited it was revoked, or restored from a backup.",
+    REVOKED[1],
+];
+
+/// Shown for a space in which this device's access has expired, with advice.
+const ENDED: [&str; 2] = [
+    "The access of this device has ended, at the time that its invitation set.",
+    "The files stay here, and get no more changes. Ask for a new invitation to continue.",
+];
+
+/// Shown for a space whose records this device has lost, with advice.
+const FORGOTTEN: [&str; 2] = [
+    "This device has lost its records of the space. The files in the folder are safe.",
+    "Another device of the space sends them as soon as it connects. If there is none, run `cosync leave` and `cosync \
+     share` again.",
+];
+
+/// Shown after another version replaced a change that this device had no right to make.
+pub(crate) const REPLACED: &str = "another device changed it, so your change, which this device had no right to share, was moved \
+                        to the old versions: `.cosync/kept/list` of the folder names it; `cosync revert` ends this notice";
+
+/// Codes for the reason why a device lacks content. Other devices get them in summaries.
+pub(crate) const FULL_DISK: u8 = 1;
+pub(crate) const FOLDER_FAILED: u8 = 2;
+pub(crate) const NO_FOLDER: u8 = 3;
+pub(crate) const ONLY_A_PART: u8 = 4;
+pub(crate) const SKIPS_PATHS: u8 = 5;
+
+pub(crate) fn trouble(code: u8) -> Option<&'static str> {
+    match code {
+        0 => None,
+        FULL_DISK => Some("disk full"),
+        FOLDER_FAILED => Some("its folder cannot be used"),
+        NO_FOLDER => Some("keeps no folder"),
+        ONLY_A_PART | SKIPS_PATHS => Some("keeps only a part"),
+        _ => Some("in trouble: `cosync doctor` there says more"),
+    }
+}
+
+/// The most files that one line names.
+pub(crate) const NAMED: usize = 5;
+
+/// The parts of a space that have something to tell its user.
+pub(crate) struct Report<'a> {
+    pub(crate) replica: &'a Replica,
+    pub(crate) links: &'a Links,
+    pub(crate) tree: &'a Tree,
+    pub(crate) documents: &'a Documents,
+    pub(crate) files: &'a Files,
+    pub(crate) keepers: &'a Keepers,
+    pub(crate) signer: &'a Signer,
+    pub(crate) projection: &'a Projection,
+    pub(crate) name: &'a str,
+    pub(crate) paused: bool,
+    pub(crate) places: Places<'a>,
+    pub(crate) pruning: pruning::View<'a>,
+    pub(crate) listing: Listing<'a>,
+    pub(crate) holdings: Holdings<'a>,
+}
+
+impl Report<'_> {
+    /// Returns the space as `status` shows it.
+    pub(crate) fn status(&self, cx: &Context) -> api::Space {
+        let totals = self.tree.totals();
+        let mine = self.holdings.summary;
+        let connected = || self.links.values().filter(|l| l.rights.contains(Rights::READ));
+        let in_sync = connected().filter(|link| self.holdings.is_in_sync(link, &mine));
+        api::Space {
+            id: self.replica.id.to_string(),
+            name: self.name.to_owned(),
+            folder: self.files.dir.as_ref().map(|d| d.display().to_string()),
+            access: access_name(self.replica.members.rights_of(cx, &cx.me)).to_owned(),
+            state: self.state_now(cx),
+            files: totals.files,
+            bytes: totals.bytes,
+            documents: self.documents.list.count_of_users() as u64,
+            conflicts: self.listing.count_conflicts(),
+            held_deletions: self.files.deletions.held(self.tree).count() as u64,
+            files_wanted: self.listing.files_wanted(),
+            bytes_wanted: self.files.transfers.fetch.bytes(),
+            bytes_received: self.files.transfers.bytes_received(),
+            bytes_sent: self.files.uploads.bytes_sent(),
+            operations: self.replica.operations.len() as u64,
+            connected: connected().count() as u64,
+            in_sync_with: in_sync.count() as u64,
+            problems: self.problems(cx),
+            devices: self.holdings.devices(cx),
+            files_elsewhere: self.tree.absent().files,
+            keeps: self.keepers.store().use_of_room().map(|(used, room)| api::Keeps::new(used, room)),
+        }
+    }
+
+    /// Whether changes are still to be written to the folder.
+    fn is_unsettled(&self) -> bool {
+        let is_changing = || {
+            self.tree.count_unsettled() > self.files.deletions.held(self.tree).count()
+                || self.projection.is_busy(self.files)
+        };
+        self.files.state != FolderState::None && is_changing()
+    }
+
+    /// Returns why this device has no access, with advice. `None` if it has access. A keeper needs
+    /// only the right to relay.
+    pub(crate) fn lost_access(&self, cx: &Context) -> Option<[&'static str; 2]> {
+        let needed = if self.keepers.is_keeper() { Rights::RELAY } else { Rights::READ };
+        let why = || match self.replica.members.graph.root() {
+            None => FORGOTTEN,
+            Some(_) if self.replica.members.ended_at(cx, &cx.me).is_some() => ENDED,
+            Some(_) if self.replica.members.has_void_grant(&cx.me) => VOID,
+            Some(_) => REVOKED,
+        };
+        (!self.replica.members.rights_of(cx, &cx.me).contains(needed)).then(why)
+    }
+
+    fn state_now(&self, cx: &Context) -> SpaceState {
+        let more_to_come = |l: &Link| l.theirs.is_none_or(|theirs| theirs.scanning);
+        let catching_up =
+            self.links.members().any(|l| l.is_owed() || l.differs_since.is_some() || more_to_come(l));
+        match &self.files.state {
+            _ if self.paused => SpaceState::Paused,
+            FolderState::Failed(_) => SpaceState::Stopped,
+            _ if self.lost_access(cx).is_some() => SpaceState::Stopped,
+            _ if self.files.is_scanning() => SpaceState::Scanning,
+            _ if self.is_unsettled() || catching_up => SpaceState::Syncing,
+            _ if self.links.members().next().is_none() => SpaceState::Alone,
+            _ => SpaceState::UpToDate,
+        }
+    }
+
+    fn problems(&self, cx: &Context) -> Vec<api::PathProblem> {
+        let locked_out = self.lost_access(cx).map(|why| why.join(" "));
+        let folder = match &self.files.state {
+            FolderState::Failed(why) => Some(why.clone()),
+            _ => None,
+        };
+        let notices = [
+            locked_out,
+            folder,
+            self.files.notice.clone(),
+            self.early_notice(),
+            self.question(),
+            self.stranded_notice(),
+            self.holdings.nowhere_notice(),
+            self.signer.fork_notice(self.replica),
+            self.replica.members.no_manager_notice(),
+            recovery_keys::partial_recovery_notice(self.replica),
+            self.signer
+                .restored_notice(cx, self.replica)
+                .map(|notice| format!("{notice} {}", restored::ADVICE)),
+            files::View::new(self.tree, self.replica).rollback_notice(cx),
+        ];
+        let notices = notices.into_iter().flatten().map(|why| api::PathProblem { path: String::new(), why });
+        let paths = self.files.paths.failures().map(|(path, why)| (path, why.as_str()));
+        let refused = self.files.paths.refused().map(|(path, _)| (path, REFUSED));
+        let replaced = self.files.paths.replaced().map(|path| (path, REPLACED));
+        let paths = paths
+            .chain(refused)
+            .chain(replaced)
+            .chain(self.projection.hidden_documents(self.places, self.files))
+            .take(100);
+        let paths = paths.map(|(path, why)| api::PathProblem { path: show(path), why: why.to_owned() });
+        let waits = self.files.long_waits(cx.now).filter(|_| !self.paused);
+        let waits = waits.map(|(path, wait)| api::PathProblem { path: show(path), why: wait.to_string() });
+        notices.chain(paths).chain(waits).collect()
+    }
+
+    /// Returns the notice that `join` waits for the user's answer. `None` if it does not.
+    fn question(&self) -> Option<String> {
+        let text = "`cosync join` asks what to do with files here that differ from the space's. After 10 minutes \
+                    without an answer, both versions are kept.";
+        (self.files.joining.is_asking() && self.files.state == FolderState::Ready).then(|| text.to_owned())
+    }
+
+    /// Names the files whose content no connected device has, or no member at all. `None` if there
+    /// are none.
+    pub(crate) fn stranded_notice(&self) -> Option<String> {
+        let is_last = self.listing.files_wanted() > 0
+            && self.links.is_empty()
+            && self.replica.members.other_devices().next().is_none()
+            && self.replica.members.all_keepers().is_empty();
+        let lacks_content = |path: &&RelPath| self.tree.is_unsettled(path);
+        let (stranded, place): (Vec<&RelPath>, _) = match is_last {
+            true => (self.files.paths.applying().filter(lacks_content).collect(), "device that is left"),
+            false => (self.files.paths.stranded().collect(), "connected device"),
+        };
+        (!stranded.is_empty())
+            .then(|| format!("The newest version of these files is on no {place}: {}.", named(&stranded)))
+    }
+
+    /// Returns the notice that some changes are dated in the future. `None` if there are none.
+    pub(crate) fn early_notice(&self) -> Option<String> {
+        let count = counted(self.replica.early.len() as u64, "change", "changes");
+        let verb = match self.replica.early.len() {
+            0 => return None,
+            1 => "is",
+            _ => "are",
+        };
+        Some(format!(
+            "{count} by others {verb} dated more than a day ahead of this device's clock, and {verb} not in \
+             the folder before that time."
+        ))
+    }
+}
+
+pub(crate) fn version(cx: &Context, head: &Head) -> api::Version {
+    let what = match &head.content {
+        Content::File { size, exec, .. } => {
+            format!("{}file, {size} bytes", if *exec { "executable " } else { "" })
+        }
+        Content::Dir => "directory".to_owned(),
+        Content::Symlink { target } => format!("link to {}", String::from_utf8_lossy(target)),
+        Content::Deleted => "deleted".to_owned(),
+    };
+    api::Version {
+        id: head.id.to_string(),
+        author: head.author.to_string(),
+        by: None,
+        mine: head.author == cx.me,
+        unix_ms: head.unix_ms(),
+        what,
+    }
+}
+
+/// Names the first few of some files.
+pub(crate) fn named(paths: &[&RelPath]) -> String {
+    let first = paths.iter().copied().take(NAMED).map(show).collect::<Vec<_>>().join(", ");
+    match paths.len().saturating_sub(NAMED) as u64 {
+        0 => first,
+        more => format!("{first} and {}", counted(more, "other", "others")),
+    }
+}
+
+/// Returns a path as text. Each byte that is not UTF-8 becomes `\u{fffd}`.
+pub(crate) fn show(path: &RelPath) -> String {
+    String::from_utf8_lossy(path.as_bytes()).into_owned()
+}
