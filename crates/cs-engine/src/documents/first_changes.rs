@@ -1,8 +1,8 @@
 //! Keeps the only change of each new document until its file is written. So the many documents of
 //! an import need not be read back from the store.
 
-use crate::space::pages::Pages;
-use crate::space::pages::packing::{Authors, Packed};
+use crate::pages::Pages;
+use crate::pages::packing::{Authors, Packed};
 use cs_folder::RelPath;
 use cs_identity::wire::{put_bytes, take_bytes};
 

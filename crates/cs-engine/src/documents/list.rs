@@ -5,8 +5,8 @@ use std::ops::Bound;
 use cs_identity::wire::take_array;
 use cs_identity::{NodeId, OpId};
 
-use crate::space::pages::Pages;
-use crate::space::pages::packing::{Authors, Packed, put_ids, take_ids};
+use crate::pages::Pages;
+use crate::pages::packing::{Authors, Packed, put_ids, take_ids};
 use cs_folder::{RelPath, is_reserved};
 
 /// All documents of a space, also the deleted ones.
@@ -143,7 +143,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::space::pages::tests::{author, check_map, id};
+    use crate::pages::tests::{author, check_map, id};
 
     fn entry() -> impl Strategy<Value = Option<Entry>> {
         let fields = (some(id(), 0..3), some(id(), 0..3), any::<(Option<bool>, bool, u64)>(), of(author()));

@@ -21,7 +21,7 @@ use std::time::Duration;
 use cs_identity::{NodeId, OpId};
 
 use crate::context::at_the_latest;
-use crate::space::holders::{Holders, Need};
+use crate::holders::{Holders, Need};
 use cs_folder::ChunkRef;
 use cs_proto::wire::MAX_IDS;
 

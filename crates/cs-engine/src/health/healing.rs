@@ -140,7 +140,7 @@ static LIST: [Healing; 13] = [
         check: "the nearest devices answer",
         limit: "after 2 s, and later every minute",
     },
-    // core/space/sync.rs, NODE-8
+    // replication/sync.rs, NODE-8
     Healing {
         trouble: Trouble::Answers,
         found: "The device did not send its changes",

@@ -9,12 +9,12 @@ use cs_proto::wire::Keeping;
 
 use crate::context::Context;
 use crate::fault::Fault;
+use crate::holders::Holders;
 use crate::keepers::answers::sound_key;
 use crate::keepers::client::{Question, Task};
 use crate::keepers::downloads::Route;
 use crate::keepers::sweep::Sweep;
 use crate::keepers::{Action, Keepers, View, confirmed, renewal};
-use crate::space::holders::Holders;
 
 /// How long a device that has just reached a keeper waits for the other keepers, before it sends
 /// content.

@@ -23,11 +23,11 @@ use cs_store::segment::SegmentInfo;
 
 use crate::context::Context;
 use crate::files::fetch::PATIENCE;
+use crate::holders::{Holders, Need};
 use crate::keepers::client::{Client, Question, Task};
 use crate::keepers::flow::{Flow, Speed};
 use crate::keepers::sources::{Part, Source};
 use crate::keepers::{Action, View};
-use crate::space::holders::{Holders, Need};
 
 /// Maximum number of cached `SegmentInfo` values. Neighbouring chunks are mostly in the same
 /// segment.

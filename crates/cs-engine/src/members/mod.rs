@@ -1,4 +1,7 @@
 //! The members of a space and their rights, as the control statements give them.
+//!
+//! `rights`, `roles` and `ending` read the statements. `admission` and `epochs` compute new ones,
+//! which the caller signs.
 
 pub(crate) mod admission;
 pub(crate) mod ending;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::pages::Pages;
+use crate::pages::packing::{Authors, Packed, put_content, put_ids, take_content, take_id, take_ids};
 use crate::projection::shown::Shown;
-use crate::space::pages::Pages;
-use crate::space::pages::packing::{Authors, Packed, put_content, put_ids, take_content, take_id, take_ids};
 use cs_folder::RelPath;
 
 /// The state of the file of each document that is in the folder.
@@ -79,7 +79,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::space::pages::tests::{content, id};
+    use crate::pages::tests::{content, id};
 
     fn shown() -> impl Strategy<Value = Shown> {
         let fields = (id(), content(), some(id(), 0..3), some(id(), 0..3), of(id()), any::<bool>());

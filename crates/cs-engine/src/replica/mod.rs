@@ -1,4 +1,13 @@
 //! What this device has of the signed history of a space. All features read it.
+//!
+//! - `statements` and `operations` check what arrives. `waiting` holds operations that came before
+//!   something that they name. `logs` finds forked logs, and judges their operations.
+//! - `keys` decrypts an operation to its `body`. `versions` and `history` find and list them.
+//! - `drafts` has the edits that are not signed yet, and `signed_drafts` what they became.
+//! - `scope` has the paths whose operations this device wants.
+//!
+//! An operation *counts* if the control graph calls it valid, so that it takes effect. It *names*
+//! the operations and statements whose IDs it contains. `PROTOCOL.md` defines the other terms.
 
 pub(crate) mod body;
 pub(crate) mod drafts;

@@ -112,7 +112,7 @@ impl Replica {
         cx.observe(&self.members.device_of(&operation.author), operation.clock);
     }
 
-    /// Notes a stored operation in its log. `last` is the one noted before, which often saves a read.
+    /// Notes a stored operation in its log. Passing the one noted `last` often saves a read.
     pub(crate) fn replay(
         &mut self,
         cx: &Context,

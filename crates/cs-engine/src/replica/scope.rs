@@ -54,7 +54,13 @@ impl Replica {
             Scope { wanted: read(WANTED).unwrap_or_default(), known: read(KNOWN).unwrap_or_default() };
     }
 
-    pub(crate) fn keep_scope(&self, cx: &mut Context) {
+    /// Notes that the operations of all wanted paths have arrived.
+    pub(crate) fn complete_scope(&mut self, cx: &mut Context) {
+        self.scope.known = self.scope.wanted.clone();
+        self.keep_scope(cx);
+    }
+
+    fn keep_scope(&self, cx: &mut Context) {
         for (key, interest) in [(WANTED, &self.scope.wanted), (KNOWN, &self.scope.known)] {
             cx.store.put_local(&[key, self.id.as_bytes()].concat(), &interest.to_bytes());
         }

@@ -45,6 +45,15 @@ fn patience(link: &Link) -> Duration {
     if link.begins { BEGIN_AFTER } else { BEGIN_ANYWAY_AFTER }
 }
 
+/// A peer's message in a reconciliation.
+pub(crate) struct Step<'a> {
+    pub(crate) set: Set,
+    /// The number that the initiator gave the reconciliation.
+    pub(crate) number: u32,
+    pub(crate) from_initiator: bool,
+    pub(crate) body: &'a [u8],
+}
+
 /// Runs the reconciliations of a space. The state of each is in its [`Link`].
 #[derive(Default)]
 pub(crate) struct Reconciler {
@@ -114,10 +123,7 @@ impl Reconciler {
         replica: &Replica,
         links: &mut Links,
         peer: NodeId,
-        set: Set,
-        number: u32,
-        from_initiator: bool,
-        body: &[u8],
+        Step { set, number, from_initiator, body }: Step<'_>,
     ) -> Result<(), Fault> {
         let seed = cx.random();
         // The clone is cheap: it shares its content with the original.
@@ -161,12 +167,8 @@ impl Reconciler {
                 None => break,
                 Some(reconcile::Output::Send(body)) => {
                     let session = running.number;
-                    links.send(
-                        cx,
-                        peer,
-                        Lane::Control,
-                        &Message::Reconcile { space, set, session, initiator, body },
-                    );
+                    let message = Message::Reconcile { space, set, session, initiator, body };
+                    links.send(cx, peer, Lane::Control, &message);
                 }
                 Some(reconcile::Output::Missing(ids)) => {
                     running.found.extend(ids.into_iter().map(OpId::from_bytes));
@@ -174,14 +176,8 @@ impl Reconciler {
                 Some(reconcile::Output::Wanted(_)) => {}
                 Some(reconcile::Output::Done) => {
                     let ended = link.reconciling.remove(&(set, initiator));
-                    pulling::note_missing(
-                        cx,
-                        replica,
-                        links,
-                        peer,
-                        set,
-                        ended.map(|ended| ended.found).unwrap_or_default(),
-                    );
+                    let found = ended.map(|ended| ended.found).unwrap_or_default();
+                    pulling::note_missing(cx, replica, links, peer, set, found);
                     self.pull(cx, replica, links, peer, set);
                 }
             }

@@ -15,11 +15,11 @@ use crate::files::made::ToPlace;
 use crate::files::plan::Claim;
 use crate::files::serving::{self, Action};
 use crate::files::{FolderState, View, orphans};
+use crate::holders::Need;
 use crate::keepers::KEEPERS;
 use crate::pruning;
 use crate::replication::summaries;
 use crate::space::Space;
-use crate::space::holders::Need;
 
 /// After this many applied paths, the core looks for more paths to apply. The search goes through
 /// all paths that are being applied, so it is too slow to repeat after every path.

@@ -9,9 +9,9 @@ use crate::context::Context;
 use crate::copies::{self, Risk};
 use crate::fault::Fault;
 use crate::files::tree::Totals;
+use crate::holders::Holders;
 use crate::joining::recovery_keys;
 use crate::keepers::{Action, Chunks, KEEPERS, KeeperTerms, Keepers, View};
-use crate::space::holders::Holders;
 use crate::space::{FolderState, Space};
 
 impl Space {

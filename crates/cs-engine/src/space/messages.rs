@@ -44,16 +44,8 @@ impl Space {
                 self.on_summary(cx, peer, Summary { control, operations, pending, scanning, holding });
             }
             Message::Reconcile { set, session, initiator, body, .. } => {
-                self.reconciler.on_reconcile(
-                    cx,
-                    &self.replica,
-                    &mut self.links,
-                    peer,
-                    set,
-                    session,
-                    initiator,
-                    &body,
-                )?;
+                let step = sync::Step { set, number: session, from_initiator: initiator, body: &body };
+                self.reconciler.on_reconcile(cx, &self.replica, &mut self.links, peer, step)?;
             }
             Message::Want { set, ids, .. } => {
                 pulling::on_want(cx, &self.replica, &mut self.links, peer, set, &ids)
@@ -226,9 +218,8 @@ impl Space {
     fn caught_up_with(&mut self, cx: &mut Context, peer: &NodeId) {
         if self.links.get(peer).is_some_and(|link| self.replica.scope.is_within(link)) {
             if self.replica.scope.is_growing() {
-                self.replica.scope.known = self.replica.scope.wanted.clone();
+                self.replica.complete_scope(cx);
                 self.files.write_again(cx);
-                self.replica.keep_scope(cx);
             }
         } else if self.files.joining.ours().is_some()
             || self.links.members().any(|it| self.replica.scope.is_within(it))
@@ -274,14 +265,10 @@ impl Space {
             }
         };
         let was_pulled = pulling::note_answer(cx, &mut self.links, peer, set, done);
+        let has_all = was_pulled && done && set == Set::Operations && fault.is_ok();
         if was_pulled && !done && brought {
             self.reconciler.pull_more(cx, &self.replica, &mut self.links, peer, set);
-        } else if was_pulled
-            && done
-            && set == Set::Operations
-            && fault.is_ok()
-            && !self.replica.scope.is_growing()
-        {
+        } else if has_all && !self.replica.scope.is_growing() {
             self.caught_up_with(cx, &peer);
         }
         pulling::ask(cx, &self.replica, &mut self.links, peer);

@@ -1,39 +1,26 @@
 //! One space: its members, operations, folder and documents, and what connected peers know of it.
 //!
-//! [`Space`] holds the state, and each module below adds the methods of one concern:
+//! [`Space`] owns one value for each feature, and only connects them. It lends a feature the parts
+//! that it reads, calls it, and carries out what it returns. Each module below does that for one
+//! kind of event:
 //!
-//! - **Data that arrives**: `messages` gives each message of a peer to its handler. `statements`
-//!   and `operations` check, judge and store. `waiting` holds operations that arrived before
-//!   something that they name. `body` is the content of an operation.
-//! - **Agreement with peers**: `live` spreads new changes by gossip. `sync` finds what either side
-//!   lacks, and `pulling` transfers it. `link` has the state of one connected peer, and `seen` the
-//!   last state of each member. `neighbours` chooses the peers in a large space, and `scope` the
-//!   operations for each peer.
-//! - **Own edits**: `writing` signs them. `drafts` keeps them while this device may not sign, and
-//!   `signed_drafts` remembers what they became.
-//! - **Rights and keys**: `members`, `keys`. `ending` handles time-limited access.
-//! - **Keys that are used on two machines**: `logs` finds forked logs, `forks` rescues their
-//!   content, and `spare_keys` gives the device another key to write with.
-//! - **Content**: `files` is the folder, and `deletions` the protection against mass deletion.
-//!   `documents` signs edits of documents, and `projection` connects them with their files.
-//!   `orphans` has the old versions whose operations are lost. `pages` holds many paths in little
-//!   memory.
-//! - **Local choices**: `settings` has the name, the folder and the parts that this device keeps.
-//! - **Answers to the user**: `report` for `status`, `findings` for `doctor`, `history` for `log`.
+//! - `messages`: a peer connects, sends something, or leaves.
+//! - `statements`, `operations`: the replica grows, and everything that depends on it is updated.
+//! - `signing`: an edit of this device becomes an operation or a draft.
+//! - `folder`, `local_edits`: the folder reports something, or must be updated.
+//! - `documents`: the user edits a document.
+//! - `removal`: versions are purged or pruned.
+//! - `settings`: the name, the folder or another local choice is stored or loaded.
 //!
-//! Terms: an operation *counts* if the control graph calls it valid, so that it takes effect. It
-//! *names* the operations and statements whose IDs it contains. Two devices are *level* if they
-//! have the same statements and operations. `PROTOCOL.md` defines the other terms.
+//! The other modules are named after the feature that they connect.
 
 mod documents;
 mod folder;
-pub(crate) mod holders;
 mod keepers;
 mod local_edits;
 mod merge;
 mod messages;
 mod operations;
-pub(crate) mod pages;
 mod projection;
 mod removal;
 mod reports;
@@ -52,27 +39,25 @@ pub(crate) use crate::space::settings::settings_key;
 
 use crate::context::Context;
 use crate::copies::RiskCache;
-use crate::health::Delays;
-use crate::keepers::Keepers;
-use crate::merging::{Merging, Questions};
-
 use crate::documents::Documents;
 use crate::files::tree::Tree;
+use crate::health::Delays;
+use crate::keepers::Keepers;
+use crate::members::epochs::Rotation;
+use crate::merging::{Merging, Questions};
 use crate::ports::CommandId;
 use crate::projection::Projection;
 use crate::pruning::Pruning;
 use crate::purging::Purging;
 use crate::replica::Replica;
 use crate::replica::keys::Keyring;
-use crate::replication::seen::Seen;
-use crate::replication::{Links, sync};
-use crate::selective_sync::{Freeing, Leases, Moved};
-
-use crate::members::epochs::Rotation;
 use crate::replication::live::Broadcast;
 use crate::replication::neighbours::Neighbours;
+use crate::replication::seen::Seen;
 use crate::replication::summaries::Summaries;
 use crate::replication::sync::Reconciler;
+use crate::replication::{Links, sync};
+use crate::selective_sync::{Freeing, Leases, Moved};
 use crate::signer::Signer;
 
 /// The state of one space.
@@ -93,7 +78,7 @@ pub(crate) struct Space {
     rotation: Rotation,
     pub(crate) links: Links,
     pub(crate) broadcast: Broadcast,
-    pub(crate) summaries: Summaries,
+    summaries: Summaries,
     reconciler: Reconciler,
     pub(crate) tree: Tree,
     pub(crate) documents: Documents,
@@ -113,7 +98,7 @@ pub(crate) struct Space {
     pub(crate) seen: Seen,
     pub(crate) neighbours: Neighbours,
     /// When all operations are judged again.
-    pub(crate) rebuild_at: Option<Duration>,
+    rebuild_at: Option<Duration>,
 }
 
 impl Space {

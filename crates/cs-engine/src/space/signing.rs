@@ -46,7 +46,8 @@ impl Space {
         self.sign_at(cx, Body::File(file), deps, clock)
     }
 
-    /// Signs, stores, applies and sends an operation of this device. See [`crate::signer::Signer::sign`].
+    /// Signs, stores, applies and sends an operation of this device. If something that it names is
+    /// later than `clock`, its time is moved past that.
     pub(crate) fn sign_at(
         &mut self,
         cx: &mut Context,

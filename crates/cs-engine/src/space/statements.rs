@@ -248,11 +248,8 @@ impl Space {
         let issuer = self.issuer(cx)?;
         let parent = self.replica.members.graph.grants_of(&issuer.node_id()).first().map(|(grant, _)| *grant);
         self.state_by(cx, &issuer, naming(key, device))?;
-        self.state_by(
-            cx,
-            &issuer,
-            Action::Grant { parent, holder: key, area, rights: Rights::WRITE, depth: 0 },
-        )
+        let grant = Action::Grant { parent, holder: key, area, rights: Rights::WRITE, depth: 0 };
+        self.state_by(cx, &issuer, grant)
     }
 
     /// Returns this manager's first issuer that still counts. Admits the next one if none does.
@@ -268,12 +265,8 @@ impl Space {
             }
             if !self.replica.members.ever_had(&holder, Rights::WRITE) {
                 let (area, rights) = (Area::everything(), Rights::WRITE);
-                let draft = spare_keys::repeatable(
-                    cx,
-                    &self.replica,
-                    parent,
-                    Action::Grant { parent, holder, area, rights, depth: 1 },
-                );
+                let grant = Action::Grant { parent, holder, area, rights, depth: 1 };
+                let draft = spare_keys::repeatable(cx, &self.replica, parent, grant);
                 self.sign_statement(cx, &key, draft)?;
             }
             if self.replica.members.may_state(cx, &holder) {

@@ -15,8 +15,8 @@ use std::ops::Bound;
 
 use cs_identity::{NodeId, OpId};
 
+use crate::pages::Pages;
 use crate::selective_sync::Parts;
-use crate::space::pages::Pages;
 use cs_folder::{Access, Content, RelPath};
 
 /// A version that nothing supersedes.

@@ -3,7 +3,7 @@
 use cs_identity::wire::take_array;
 
 use super::{Head, Need, Node};
-use crate::space::pages::packing::{
+use crate::pages::packing::{
     Authors, Packed, put_content, put_ids, take_content, take_id, take_ids, take_list,
 };
 use cs_identity::wire::{put_varint, take_u8};
@@ -65,7 +65,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::space::pages::tests::{author, check_map, content, id};
+    use crate::pages::tests::{author, check_map, content, id};
 
     #[test]
     fn pages_of_nodes_are_an_ordered_map() {
