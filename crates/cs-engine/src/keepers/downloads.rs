@@ -3,9 +3,9 @@
 //! For [`Fetch`](crate::files::fetch::Fetch), all connected keepers together are one
 //! peer, [`KEEPERS`]. This module finds the segment that holds a chunk, and the keepers that have
 //! its shards. Once enough of them have answered, it waits only briefly for the others.
-//! `sources` chooses the shards to read, and [`Holders`]
-//! chooses among the keepers that have a shard. A chunk waits here while they have enough to do
-//! (`flow`). It is then checked and decrypted, and goes to the folder like any other.
+//! `sources` chooses the shards to read, and [`Holders`] chooses among the keepers that have a
+//! shard. A chunk waits here while they have enough to do (`flow`). It is then checked and
+//! decrypted, and goes to the folder like any other.
 //!
 //! If a chunk does not decrypt, it is read again in whole blocks. Their signed hashes show which
 //! keeper sent wrong bytes, and the other keepers are read instead.
