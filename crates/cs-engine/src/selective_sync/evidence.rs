@@ -82,12 +82,11 @@ impl View<'_> {
             self.replica.drafts.len() == 0
                 && self.seen.of(device).is_some_and(|seen| seen.summary().is_complete(&self.summary))
         };
-        let is_in_sight = |device: &NodeId| !self.neighbours.is_out_of_sight(self.links, device);
         let (mut counted, mut away, mut doubts) = (Vec::new(), Vec::new(), Vec::new());
         // Two devices may have the same name.
         let mut missed = BTreeSet::new();
         let mut devices = 0;
-        for device in self.replica.members.other_devices().filter(is_in_sight) {
+        for device in self.neighbours.devices_in_sight(self.replica, self.links) {
             devices += 1;
             let name = cx.called(&device);
             match (holders.get(&device), self.links.get(&device)) {
