@@ -82,6 +82,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "identity_text", run: identity::text, seeds: identity::text_seeds },
     Target { name: "identity_trust", run: identity::trust, seeds: identity::trust_seeds },
     Target { name: "node_file_version", run: node::file_version, seeds: node::file_version_seeds },
+    Target { name: "node_json_text", run: node::json_text, seeds: node::json_text_seeds },
     Target { name: "node_message", run: node::message, seeds: node::message_seeds },
     Target { name: "node_purge_note", run: node::purge_note, seeds: node::purge_note_seeds },
     Target { name: "node_recovery_proof", run: node::recovery_proof, seeds: node::recovery_proof_seeds },

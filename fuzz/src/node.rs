@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use cs_engine::rewrite_json;
 use cs_folder::{ChunkList, ChunkRef, Content, FileVersion, RelPath};
 use cs_identity::{OpId, Signed, SpaceId};
 use cs_proto::ticket::{RecoveryKey, RecoveryProof, Ticket};
@@ -24,6 +25,32 @@ pub fn message(bytes: &[u8]) -> bool {
 /// Decodes a version of a file or directory, as a sealed operation contains it.
 pub fn file_version(bytes: &[u8]) -> bool {
     one_encoding(bytes, FileVersion::from_bytes, |version| bytes_of(|out| version.encode(out)))
+}
+
+/// Reads two JSON texts with a zero byte between them, and writes the value of the second one in
+/// the layout of the first one.
+pub fn json_text(bytes: &[u8]) -> bool {
+    let mut texts = bytes.splitn(2, |byte| *byte == 0);
+    let (old, new) = (texts.next().unwrap_or_default(), texts.next().unwrap_or(bytes));
+    let (Some(plain), Some(text)) = (rewrite_json(b"", new), rewrite_json(old, new)) else { return false };
+    if rewrite_json(b"", old).is_none() {
+        // A mistake in the layout, such as a repeated key, may stay. No node rewrites such a text.
+        return false;
+    }
+    // `1.0` may have become `1`, so the values are compared in one layout.
+    assert_eq!(rewrite_json(&plain, &text).as_ref(), Some(&plain), "the layout changed the value");
+    true
+}
+
+/// Texts with each layout, a byte order mark, comments, and numbers in several forms.
+pub fn json_text_seeds() -> Vec<Vec<u8>> {
+    let seeds = [
+        "{\n\t\"z\": {},\n\t\"n\": 1.00\n}\0{\"n\":1,\"z\":{\"a\":[null]}}",
+        "[2E3, \"\\u00e4\", true]\0[7,2000,\"ä\"]",
+        "\u{feff}{\r\n \"a\": 2\r\n}\r\n\0{\"a\":2,\"b\":-0.5}",
+        "{\"a\":1}\0// note\n{\"a\": 18446744073709551615, /* end */}",
+    ];
+    seeds.map(Vec::from).to_vec()
 }
 
 /// Decodes an order to purge a path, or its confirmation.

@@ -56,4 +56,4 @@ pub use network::Network;
 pub use overview::Overview;
 pub use ports::{CommandId, Effect, Event, Input, Moved, Output, SessionId, Severity};
 #[doc(hidden)]
-pub use {guests::overlaps, json::rounded};
+pub use {guests::overlaps, json::rounded, projection::text::rewrite_json};

@@ -46,7 +46,7 @@ impl Projection {
             // written there.
             self.forget_shown(cx, view, &change.path);
         } else if !self.is_shown(&change.path) {
-            // If the folder's index is from a backup, this edit may be its first report of the file.
+            // If the folder's index is from a backup, this edit may be its first report.
             self.find_shown(cx, view, &change.path, &change.base);
         }
     }

@@ -24,7 +24,6 @@ impl Projection {
             }
             Event::Edited { path } => self.end_placing(cx, path, "it was changed at the same moment"),
             Event::Trouble { path, text: why, .. } => self.end_placing(cx, path, why),
-
             Event::Scanned => self.await_moves(cx),
             Event::Opened => self.render_all(view.documents),
             Event::Failed { why } => {

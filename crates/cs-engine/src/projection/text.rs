@@ -24,6 +24,14 @@ pub(crate) fn rewrite(old: &[u8], value: &Value) -> Vec<u8> {
     merged.ok().and_then(|merged| merged.bytes()).unwrap_or(new)
 }
 
+/// Returns the value of the text `new` in the layout of `old`, for fuzzing. `None` if `new` is
+/// neither a document nor a JSON file.
+#[must_use]
+pub fn rewrite_json(old: &[u8], new: &[u8]) -> Option<Vec<u8>> {
+    let value = read(new).map(|value| json::from_document(&value)).or_else(|_| read_as_is(new));
+    Some(rewrite(old, &value.ok()?))
+}
+
 /// Gives each number of `new` the form that it has in `old`, if only the form differs: `1.0` or `1`.
 fn keep_numbers(old: &Value, new: &mut Value) {
     /// Floats hold all whole numbers below this one.
