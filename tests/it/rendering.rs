@@ -494,3 +494,16 @@ fn a_document_does_not_grow_beyond_its_limit() {
     assert_eq!(command(&mut world, 0, more), Err(ProblemCode::Usage));
     set(&mut world, 0, TODO, "a", json!("y".repeat(MAX_DOCUMENT / 2)));
 }
+
+/// The folder may copy the file while it knows it only by a temporary ID.
+#[test]
+fn a_file_that_a_command_wrote_is_released_after_the_next_edit() {
+    let mut world = crate::drivers::pair(4, false);
+    for n in 0..40 {
+        put(&mut world, 0, "plain.json", format!("{{\"edit\": {n}}}").as_bytes());
+        world.run_for(2 * SECOND).unwrap();
+        write(&mut world, 0, "plain.json", json!({"command": n}));
+    }
+    world.run_for(60 * SECOND).unwrap();
+    assert_eq!(world.protected(0), 0);
+}

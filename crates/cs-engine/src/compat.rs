@@ -77,7 +77,8 @@ impl<D: Disk> NodeCore<D> {
     }
 
     /// Returns the paths whose old versions the folder must remove when it executes a command. Pass
-    /// them to [`Agent::purge`](cs_folder::Agent::purge). Otherwise this device never confirms a purge.
+    /// them to [`Agent::purge`](cs_folder::Agent::purge). Otherwise this device never confirms a
+    /// purge.
     pub fn purged_by(&self, space: &SpaceId, command: &FolderCommand) -> Vec<RelPath> {
         match (self.node.spaces.get(space), command) {
             (Some(space), FolderCommand::Scan { scope: Some(path) }) if space.purging.is_removing(path) => {

@@ -90,8 +90,9 @@ impl<D: Disk> NodeCore<D> {
         self.node.handle_input(now, input)
     }
 
-    /// Handles a request on the local API. It gets one answer: an [`Answer`](crate::Output::Answer), or one from
-    /// [`Self::poll_response`]. A [`Call::Request`] always gets the former.
+    /// Handles a request on the local API. It gets one answer: an
+    /// [`Answer`](crate::Output::Answer), or one from [`Self::poll_response`]. A [`Call::Request`]
+    /// always gets the former.
     pub fn handle_call(&mut self, now: Duration, id: CommandId, call: Call) {
         self.node.handle_call(now, id, call);
     }

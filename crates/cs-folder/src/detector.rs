@@ -30,7 +30,8 @@ const RESCAN_FACTOR: u32 = 5_000;
 pub enum Due {
     /// No scan is due.
     Nothing,
-    /// Files that may change without a report ([`Worker::scan_linked`](crate::Worker::scan_linked)).
+    /// Files that may change without a report
+    /// ([`Worker::scan_linked`](crate::Worker::scan_linked)).
     Linked,
     /// The whole folder.
     Everything,

@@ -72,7 +72,8 @@ impl<F: Vfs> Folder<F> {
 
     /// Removes all old versions of a path and of everything below it, whatever their age. Versions
     /// that a merge or a conflict may need are removed too. Call this when
-    /// [`Folder::adopt_kept`] has nothing left to do. Returns the number of removed files (NODE-34).
+    /// [`Folder::adopt_kept`] has nothing left to do. Returns the number of removed files
+    /// (NODE-34).
     pub fn purge(&mut self, path: &RelPath) -> Result<usize, FolderError> {
         let mut removed = 0;
         let mut walk = KeptWalk::default();

@@ -149,8 +149,8 @@ impl<F: Vfs> Folder<F> {
     }
 
     /// Forgets the files of the index that the folder has replaced since. The proof is in `strays`,
-    /// the kept files that the index does not know. A stray has the inode of such a file, unless the
-    /// folder was copied in between. Then its line in the list still names the path.
+    /// the kept files that the index does not know. A stray has the inode of such a file, unless
+    /// the folder was copied in between. Then its line in the list still names the path.
     pub(crate) fn forget_replaced(&mut self, strays: &[Stat]) -> Result<(), FolderError> {
         if strays.is_empty() {
             return Ok(());

@@ -29,7 +29,8 @@ pub enum Command {
         path: RelPath,
         /// The versions that it holds.
         versions: Vec<OpId>,
-        /// Until this Unix time in milliseconds, other devices keep the content. Later the file stays.
+        /// Until this Unix time in milliseconds, other devices keep the content. Later the file
+        /// stays.
         until_ms: u64,
     },
     /// Remove all old versions at and below a path, released or not. `Purged` follows.

@@ -35,7 +35,8 @@ impl View<'_> {
         placed.map(|version| vec![version])
     }
 
-    /// Returns the version for an edit that was made on `base`, and the versions that it supersedes.
+    /// Returns the version for an edit that was made on `base`, and the versions that it
+    /// supersedes.
     pub(crate) fn version_of(
         &self,
         cx: &Context,
@@ -99,8 +100,9 @@ impl View<'_> {
     }
 
     /// Returns a version that the folder had placed, but that its index lost in a crash. That
-    /// version is later than `base`, the versions in the index, and has the content and modification
-    /// time of the change. If the change counted as an edit, it would undo newer versions.
+    /// version is later than `base`, the versions in the index, and has the content and
+    /// modification time of the change. If the change counted as an edit, it would undo newer
+    /// versions.
     fn placed_before_a_crash(&self, cx: &Context, change: &LocalChange, base: &[OpId]) -> Option<OpId> {
         let heads = self.tree.node(&change.path).map(Node::heads).unwrap_or_default();
         let stands = |head: &Head| base.contains(&head.id) && head.content != Content::Deleted;

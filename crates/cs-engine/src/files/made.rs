@@ -30,7 +30,8 @@ impl Made {
 }
 
 impl Files {
-    /// Returns the commands that place files. The folder then holds the given versions at each path.
+    /// Returns the commands that place files. The folder then holds the given versions at each
+    /// path.
     pub(crate) fn place(&mut self, cx: &Context, files: impl IntoIterator<Item = ToPlace>) -> Vec<Command> {
         let (mut versions, mut chunks) = (Vec::new(), Vec::new());
         for (path, Made { content, pieces }, ids) in files {

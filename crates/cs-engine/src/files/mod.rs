@@ -99,7 +99,8 @@ pub(crate) struct Files {
     pub(crate) deletions: Deletions,
     pub(crate) joining: Joining,
     pub(crate) old_versions: OldVersions,
-    /// For `status`, the first paths that waited in the last plan, with the reason and its beginning.
+    /// For `status`, the first paths that waited in the last plan, with the reason and its
+    /// beginning.
     waits: BTreeMap<RelPath, (Wait, Duration)>,
     /// The last failure that was logged. The same one is not logged again.
     noted_failure: Option<String>,

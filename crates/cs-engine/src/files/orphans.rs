@@ -21,7 +21,7 @@ pub(crate) type Orphans = BTreeMap<RelPath, Vec<Head>>;
 
 /// Looks up an old version with an unknown ID, and returns the known versions with its bytes. If no
 /// version has them, it becomes an orphan.
-pub(crate) fn identify(cx: &Context, tree: &Tree, replica: &mut Replica, kept: &KeptVersion) -> Vec<OpId> {
+pub(crate) fn identify(cx: &Context, tree: &Tree, replica: &mut Replica, kept: &KeptVersion) -> Vec<Head> {
     let KeptVersion { path, content, versions, kept_unix_ms } = kept;
     // The content belongs to one of the versions. The others may be deletions that lost against
     // it, and their operations say nothing about the content.
@@ -39,5 +39,6 @@ pub(crate) fn identify(cx: &Context, tree: &Tree, replica: &mut Replica, kept: &
         of_path.push(Head { id, author: cx.me, clock: kept_unix_ms << 16, content: content.clone() });
         of_path.sort_by_key(|orphan| orphan.clock);
     }
-    equal.iter().map(|head| head.id).filter(|id| replica.is_known_version(id)).collect()
+    equal.retain(|head| replica.is_known_version(&head.id));
+    equal
 }

@@ -115,7 +115,8 @@ impl Wait {
         }
     }
 
-    /// Whether `status` sums up the paths with this reason, so that they need no lines of their own.
+    /// Whether `status` sums up the paths with this reason, so that they need no lines of their
+    /// own.
     pub(super) fn is_summed_up(self) -> bool {
         matches!(self, Self::Transfer | Self::Source | Self::Guard | Self::Person)
     }

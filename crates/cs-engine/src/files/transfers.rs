@@ -1,4 +1,5 @@
-//! Fetches the content of the paths that are being applied, from devices and keepers (NODE-5, NODE-35).
+//! Fetches the content of the paths that are being applied, from devices and keepers (NODE-5,
+//! NODE-35).
 
 use std::collections::BTreeSet;
 use std::time::Duration;

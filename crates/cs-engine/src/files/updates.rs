@@ -143,10 +143,12 @@ impl Files {
     ) {
         let identify = |mut kept: KeptVersion| {
             let (id, equal) = (kept.id(), orphans::identify(cx, tree, replica, &kept));
-            // The operation of a file that has just left the folder may still come back from a member.
-            if !equal.is_empty() && kept.kept_unix_ms < self.opened_unix_ms {
+            // The lost operation of a file that has just left the folder may still come back. An
+            // equal version from before this run does not show that the file was replaced.
+            let is_recent = |unix_ms| unix_ms >= self.opened_unix_ms;
+            if equal.iter().any(|head| is_recent(head.unix_ms()) || !is_recent(kept.kept_unix_ms)) {
                 kept.versions.retain(|version| replica.is_known_version(version));
-                kept.versions.extend(equal);
+                kept.versions.extend(equal.iter().map(|head| head.id));
             }
             (id, kept)
         };
@@ -177,7 +179,8 @@ impl Files {
         }
     }
 
-    /// Notes that all operations are judged again. Stranded and replacing versions may no longer count.
+    /// Notes that all operations are judged again. Stranded and replacing versions may no longer
+    /// count.
     pub(crate) fn doubt_versions(&mut self) {
         self.paths.cancel_if(|transfer| transfer.is_stranded);
         self.old_versions.doubt();

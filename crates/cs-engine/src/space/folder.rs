@@ -49,15 +49,7 @@ impl Space {
                 return Ok(());
             }
             Event::WrongChunk { from, .. } => self.files.transfers.distrust(cx, &mut self.files.paths, from),
-            Event::Opened => {
-                self.files.uploads.refuse_unread(&mut self.links);
-                self.serve(cx);
-                self.replica.forget_signed_drafts(cx);
-                self.files.opened(cx, &mut self.tree);
-                if !self.waits_to_look(cx) {
-                    self.begin_first_scan(cx);
-                }
-            }
+            Event::Opened => self.folder_opened(cx),
             Event::Failed { why } => {
                 if self.files.failed(cx, why) {
                     self.changed(cx.now);
@@ -95,14 +87,8 @@ impl Space {
                 self.files.transfers.ask_soon();
                 return Ok(());
             }
-            Event::ChunkRead { peer, id, data } if peer == cx.me => {
-                self.take_read_chunk(cx, &id, data.as_deref());
-                self.take_own_chunk(cx, id, data);
-                return Ok(());
-            }
             Event::ChunkRead { peer, id, data } => {
-                self.files.uploads.send_chunk(cx, &mut self.links, self.id, peer, id, data);
-                self.serve(cx);
+                self.chunk_read(cx, peer, id, data);
                 return Ok(());
             }
             Event::Purged { path } => {
@@ -113,6 +99,26 @@ impl Space {
         }
         self.settle(cx);
         Ok(())
+    }
+
+    fn folder_opened(&mut self, cx: &mut Context) {
+        self.files.uploads.refuse_unread(&mut self.links);
+        self.serve(cx);
+        self.replica.forget_signed_drafts(cx);
+        self.files.opened(cx, &mut self.tree);
+        if !self.waits_to_look(cx) {
+            self.begin_first_scan(cx);
+        }
+    }
+
+    fn chunk_read(&mut self, cx: &mut Context, peer: NodeId, id: [u8; 32], data: Option<Vec<u8>>) {
+        if peer == cx.me {
+            self.take_read_chunk(cx, &id, data.as_deref());
+            self.take_own_chunk(cx, id, data);
+        } else {
+            self.files.uploads.send_chunk(cx, &mut self.links, self.id, peer, id, data);
+            self.serve(cx);
+        }
     }
 
     fn scanned(&mut self, cx: &mut Context) {
@@ -174,7 +180,7 @@ impl Space {
     }
 
     /// Whether the first scan must wait until a member has sent all versions.
-    pub(crate) fn waits_to_look(&mut self, cx: &Context) -> bool {
+    fn waits_to_look(&mut self, cx: &Context) -> bool {
         self.files.joining.ours().is_some() && !self.signer.is_caught_up(cx, &self.replica)
     }
 

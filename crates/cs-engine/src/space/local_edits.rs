@@ -74,12 +74,7 @@ impl Space {
     }
 
     /// Takes the changes that the first scan found.
-    pub(crate) fn take_found(
-        &mut self,
-        cx: &mut Context,
-        ours: Ours,
-        changes: Vec<LocalChange>,
-    ) -> Result<(), Fault> {
+    fn take_found(&mut self, cx: &mut Context, ours: Ours, changes: Vec<LocalChange>) -> Result<(), Fault> {
         let changes = self.files.comparable(cx, &self.replica, changes);
         if ours == Ours::Ask {
             self.files.joining.defer(changes);

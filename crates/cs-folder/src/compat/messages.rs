@@ -142,8 +142,8 @@ impl From<FolderCommand> for Command {
     }
 }
 
-/// Leaves out the details that the driver asks the core for. Returns a command without a predecessor
-/// as the error.
+/// Leaves out the details that the driver asks the core for. Returns a command without a
+/// predecessor as the error.
 impl TryFrom<Command> for FolderCommand {
     type Error = Command;
 
