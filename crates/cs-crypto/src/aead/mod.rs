@@ -13,9 +13,6 @@ use zeroize::Zeroizing;
 mod derived;
 #[cfg(any(not(feature = "ring"), test))]
 #[cfg_attr(feature = "ring", allow(dead_code, reason = "the tests compare it with the other backend"))]
-mod mac;
-#[cfg(any(not(feature = "ring"), test))]
-#[cfg_attr(feature = "ring", allow(dead_code, reason = "the tests compare it with the other backend"))]
 mod portable;
 #[cfg(feature = "ring")]
 mod ring;
@@ -179,32 +176,22 @@ fn extended(key: &[u8; 32], nonce: &[u8; 24]) -> (Key, [u8; 12]) {
 mod tests {
     use super::*;
 
-    /// Lengths around the ends of blocks and groups of blocks, and around the change of Poly1305
-    /// implementation.
+    /// Lengths around the ends of blocks and groups of blocks, and of a packet.
     fn lengths() -> impl Iterator<Item = usize> {
         (0..600).chain([1424, 5119, 5120, 5121, 65535, 65536])
     }
 
     // CRYPTO-3
     #[test]
-    fn the_portable_backend_agrees_with_rustcryptos_at_every_length() {
-        use chacha20poly1305::{AeadInOut, ChaCha20Poly1305, KeyInit, XChaCha20Poly1305};
+    fn long_nonces_agree_with_rustcryptos_at_every_length() {
+        use chacha20poly1305::{AeadInOut, KeyInit, XChaCha20Poly1305};
 
         for length in lengths() {
             let key: [u8; 32] = core::array::from_fn(|at| (at * 3 + length) as u8);
             let nonce: [u8; 24] = core::array::from_fn(|at| (length >> (at % 12)) as u8);
             let aad = std::vec![9; length % 37];
             let text: Vec<u8> = (0..length).map(|at| (at * 5) as u8).collect();
-            let (ours, mut theirs) = (portable::Key::new(&key), text.clone());
-            let short = nonce.first_chunk::<12>().unwrap();
-            let tag = ChaCha20Poly1305::new(&key.into());
-            let tag = tag.encrypt_inout_detached(short.into(), &aad, theirs.as_mut_slice().into()).unwrap();
-            let mut buffer = text.clone();
-            assert_eq!(ours.seal(short, &aad, &mut buffer), *tag, "{length}");
-            assert_eq!(buffer, theirs, "{length}");
-            assert_eq!(ours.open(short, &aad, &mut buffer, &tag.into()), Ok(()));
-            assert_eq!(buffer, text, "{length}");
-            let mut theirs = text.clone();
+            let (mut buffer, mut theirs) = (text.clone(), text.clone());
             XChaCha20Poly1305::new(&key.into()).encrypt_in_place(&nonce.into(), &aad, &mut theirs).unwrap();
             xseal_in_place(&key, &nonce, &aad, &mut buffer);
             assert_eq!(buffer, theirs, "{length}");

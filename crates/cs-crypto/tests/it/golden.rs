@@ -9,11 +9,12 @@ use cs_crypto::invite::{Code, Inviter, Joiner, Meeting};
 use cs_crypto::noise::{Hash, Pattern, Protocol, Setup};
 use cs_crypto::ratchet::{Initial, Prekeys, Session, SignedPrekey};
 use cs_crypto::{kdf, secret_file};
+use data_encoding::HEXLOWER;
 
 use crate::vectors::unhex;
 
 pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    HEXLOWER.encode(bytes)
 }
 
 fn root() -> EpochRoot {

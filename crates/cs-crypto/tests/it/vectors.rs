@@ -3,6 +3,7 @@
 use cs_crypto::aead::{HeaderKey, Key, TAG_LENGTH, xopen_in_place, xseal_in_place};
 use cs_crypto::dh::{LowOrderPoint, public_key, shared_secret};
 use cs_crypto::kdf;
+use data_encoding::HEXLOWER;
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
@@ -11,8 +12,7 @@ const SUNSCREEN: &[u8] =
     sunscreen would be it.";
 
 pub(crate) fn unhex(text: &str) -> Vec<u8> {
-    let digits: Vec<u8> = text.chars().map(|digit| digit.to_digit(16).expect("hex") as u8).collect();
-    digits.chunks(2).map(|pair| pair[0] << 4 | pair[1]).collect()
+    HEXLOWER.decode(text.as_bytes()).expect("hex")
 }
 
 fn array<const N: usize>(text: &str) -> [u8; N] {
