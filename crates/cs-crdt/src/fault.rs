@@ -131,6 +131,9 @@ pub enum EditError {
     /// The key `"\0record"` is reserved for the status of a [record](crate::Kind::Record).
     #[error("the key \"\\0record\" is reserved: choose another one")]
     Reserved,
+    /// A conversion from or to a type of the crate `crdts` would lose content.
+    #[error("a count is out of range or a register has a conflict: write a value that fits first")]
+    Inconvertible,
 }
 
 /// Why the history could not be read. Nothing was changed.

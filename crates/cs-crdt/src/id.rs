@@ -3,6 +3,8 @@
 use alloc::string::String;
 use core::{fmt, str::FromStr};
 
+use data_encoding::HEXLOWER;
+
 use crate::{
     actor::{Actor, Actors, Dot},
     fault::EditError,
@@ -32,8 +34,7 @@ impl Id {
 
 impl fmt::Display for Id {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}@", self.counter)?;
-        self.actor.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        write!(f, "{}@{}", self.counter, HEXLOWER.encode_display(&self.actor.0))
     }
 }
 
@@ -53,10 +54,7 @@ impl FromStr for Id {
         if actor.len() != 64 || !(1..=MAX_COUNTER).contains(&counter) {
             return Err(EditError::NotFound);
         }
-        for (byte, digits) in bytes.iter_mut().zip(actor.as_bytes().chunks(2)) {
-            let digits = core::str::from_utf8(digits).map_err(|_| EditError::NotFound)?;
-            *byte = u8::from_str_radix(digits, 16).map_err(|_| EditError::NotFound)?;
-        }
+        HEXLOWER.decode_mut(actor.as_bytes(), &mut bytes).map_err(|_| EditError::NotFound)?;
         let id = Self { actor: Actor(bytes), counter };
         // Accepts only one spelling: no capitals, no plus sign, no leading zeros.
         if alloc::format!("{id}") == text { Ok(id) } else { Err(EditError::NotFound) }

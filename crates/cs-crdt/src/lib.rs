@@ -1,4 +1,5 @@
-#![doc = include_str!("../README.md")]
+// An example in the README needs the feature, so its examples are tested only with it.
+#![cfg_attr(any(feature = "crdts", not(doctest)), doc = include_str!("../README.md"))]
 #![no_std]
 #![forbid(unsafe_code)]
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]
@@ -7,6 +8,8 @@ extern crate alloc;
 mod actor;
 mod bytes;
 mod change;
+#[cfg(feature = "crdts")]
+pub mod convert;
 mod diff;
 mod document;
 mod fault;

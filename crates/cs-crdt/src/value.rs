@@ -4,7 +4,7 @@ use alloc::{boxed::Box, collections::BTreeMap, string::String, vec::Vec};
 use core::{cmp::Ordering, fmt};
 
 /// A finite floating-point number, ordered and compared by value, with -0.0 below 0.0.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Float(u64);
 
 impl Float {
@@ -42,7 +42,7 @@ impl fmt::Debug for Float {
 }
 
 /// A value without parts. Two scalars of different type are never equal: `1` is not `1.0`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Scalar {
     /// JSON `null`.
     #[default]

@@ -1,9 +1,10 @@
 //! Bytes that older versions wrote.
 
 use cs_crdt::{Document, Value, wire::Change};
+use data_encoding::HEXLOWER;
 
 fn bytes(hex: &str) -> Vec<u8> {
-    (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect()
+    HEXLOWER.decode(hex.as_bytes()).expect("hex")
 }
 
 /// The rest of each line of a golden file that begins with `name`.

@@ -24,6 +24,8 @@ mod trimming;
 mod undo;
 mod updates;
 mod versions;
+#[cfg(feature = "crdts")]
+mod with_crdts;
 mod with_git;
 #[cfg(feature = "serde")]
 mod with_serde;
