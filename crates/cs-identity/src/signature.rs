@@ -201,7 +201,7 @@ mod tests {
     const DOMAIN: Domain = Domain::new("cs-identity signature test");
 
     fn hex(text: &str) -> Vec<u8> {
-        (0..text.len() / 2).map(|i| u8::from_str_radix(&text[2 * i..2 * i + 2], 16).unwrap()).collect()
+        data_encoding::HEXLOWER.decode(text.as_bytes()).expect("hex")
     }
 
     /// ID-4: RFC 8032, section 7.1: tests 1 to 3, and SHA(abc).

@@ -30,6 +30,8 @@
 //! ```
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]
 
+use data_encoding::HEXLOWER;
+
 use crate::disk::{DirDisk, Disk, DiskFile};
 use crate::segment::MAX_SEGMENT;
 use std::io;
@@ -330,21 +332,12 @@ fn charge(length: u64) -> u64 {
 }
 
 fn hex(name: &[u8; 32]) -> String {
-    let digits = name.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    digits.map(|digit| char::from(if digit < 10 { b'0' + digit } else { b'a' + digit - 10 })).collect()
+    HEXLOWER.encode(name)
 }
 
 fn unhex(text: &str) -> Option<[u8; 32]> {
-    let mut name = [0; 32];
-    let (digits, []) = text.as_bytes().as_chunks::<2>() else { return None };
-    if digits.len() != name.len() {
-        return None;
-    }
-    for (byte, digits) in name.iter_mut().zip(digits) {
-        *byte = u8::from_str_radix(str::from_utf8(digits).ok()?, 16).ok()?;
-    }
-    // Refuses capital letters and signs, so that each object has one file name.
-    Some(name).filter(|name| hex(name) == text)
+    // Refuses capital letters, so that each object has one file name.
+    HEXLOWER.decode(text.as_bytes()).ok()?.try_into().ok()
 }
 
 impl From<io::Error> for VaultError {

@@ -8,6 +8,7 @@ use cs_dht::{
     Contact, ImmutableValue, Key, MutableValue, NetworkConfig, PeerRecord, ProviderRecord, Record, RecordKind,
 };
 use cs_identity::{NodeId, SecretKey, Signed};
+use data_encoding::HEXLOWER;
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -200,9 +201,7 @@ proptest! {
 }
 
 fn hex(text: &str) -> Vec<u8> {
-    let digits: Vec<u8> =
-        text.bytes().filter_map(|digit| char::from(digit).to_digit(16)).map(|d| d as u8).collect();
-    digits.chunks(2).map(|pair| pair[0] << 4 | pair[1]).collect()
+    HEXLOWER.decode(text.as_bytes()).expect("hex")
 }
 
 /// Lines of `accept|refuse request|reply hex # why`.

@@ -1,6 +1,7 @@
 //! Compares parity with recorded bytes, which must not change.
 
 use cs_erasure::{Code, Lrc};
+use data_encoding::HEXLOWER;
 
 /// `tests/data/parity.txt`: k, m, and the parity as `folded` prints it.
 const PARITY: &str = include_str!("../data/parity.txt");
@@ -36,8 +37,7 @@ fn wheel<const N: usize>(shards: &[[u8; N]]) -> String {
             *sum = sum.rotate_left(1).wrapping_add(*byte);
         }
     }
-    let bytes: Vec<String> =
-        wheel.iter().map(|shard| shard.map(|byte| format!("{byte:02x}")).concat()).collect();
+    let bytes: Vec<String> = wheel.iter().map(|shard| HEXLOWER.encode(shard)).collect();
     bytes.join("-")
 }
 
@@ -79,8 +79,7 @@ fn local_and_global_parities_agree_with_the_test_vectors() {
             (0..data).map(|i| [(i + 1) as u8, (i * i + 3) as u8, 255 - i as u8]).collect();
         let mut out = vec![[0; 3]; locals + globals];
         Lrc::new(data, locals, globals).unwrap().encode(&shards, &mut out).unwrap();
-        let bytes: Vec<String> =
-            out.iter().map(|shard| shard.map(|byte| format!("{byte:02x}")).concat()).collect();
+        let bytes: Vec<String> = out.iter().map(|shard| HEXLOWER.encode(shard)).collect();
         assert_eq!(bytes.join("-"), expected, "({data}, {locals}, {globals})");
         checked += 1;
     }

@@ -2,16 +2,12 @@
 
 use cs_gossip::reconcile::{Config, Index, Output, Session, wire as reconcile_wire};
 use cs_gossip::wire;
+use data_encoding::HEXLOWER;
 
 use crate::reconciling::ids;
 
 fn from_hex(text: &str) -> Vec<u8> {
-    let digits: Vec<u8> = text.bytes().filter(|byte| !byte.is_ascii_whitespace()).collect();
-    digits.chunks(2).map(|pair| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap()).collect()
-}
-
-fn to_hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    HEXLOWER.decode(text.replace(' ', "").as_bytes()).expect("hex")
 }
 
 /// Lines of `ok HEX # why` or `FAULT HEX # why`.
@@ -71,7 +67,7 @@ fn speak(name: &str, from: &mut Session, to: &mut Session, to_index: &Index) -> 
     let mut said = String::new();
     while let Some(output) = from.poll_output() {
         if let Output::Send(bytes) = output {
-            said += &format!("{name} {}\n", to_hex(&bytes));
+            said += &format!("{name} {}\n", HEXLOWER.encode(&bytes));
             to.handle_input(to_index, &bytes).unwrap();
         }
     }

@@ -6,6 +6,7 @@ use cs_identity::{
     Claim, Domain, IdError, NodeId, OpId, SecretKey, Signed, SignedFault, SpaceId, Unverified, verify_batch,
 };
 use curve25519_dalek::montgomery::MontgomeryPoint;
+use data_encoding::HEXLOWER;
 
 use crate::world::{World, key};
 use cs_identity::Rights;
@@ -31,7 +32,7 @@ fn the_x25519_keys_of_one_device_match() {
 #[test]
 fn the_text_and_the_dht_position_of_an_id_do_not_change() {
     let seed = "9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60";
-    let seed: Vec<u8> = (0..32).map(|i| u8::from_str_radix(&seed[2 * i..2 * i + 2], 16).unwrap()).collect();
+    let seed = HEXLOWER.decode(seed.as_bytes()).unwrap();
     let id = SecretKey::from_bytes(seed.try_into().unwrap()).node_id();
     assert_eq!(id.to_string(), "25njqamcweflpvkl73j4szahhihoc4xt3ktcgjnpaingr5yhkena");
     assert_eq!(id.to_string().parse(), Ok(id));

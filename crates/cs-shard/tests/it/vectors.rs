@@ -4,6 +4,7 @@ use cs_shard::wire::DecodeError;
 use cs_shard::{
     Config, CountMin, HyperLogLog, Member, PartitionMap, Quantiles, Ring, Subnet, Top, Weight, Zone, hash_key,
 };
+use data_encoding::HEXLOWER;
 
 use crate::member;
 
@@ -124,5 +125,5 @@ fn digest(map: &PartitionMap) -> String {
 }
 
 fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    HEXLOWER.encode(bytes)
 }

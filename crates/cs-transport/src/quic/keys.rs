@@ -327,7 +327,7 @@ mod tests {
     use super::*;
 
     fn hex<const N: usize>(text: &str) -> [u8; N] {
-        core::array::from_fn(|i| u8::from_str_radix(&text[2 * i..2 * i + 2], 16).expect("hex"))
+        data_encoding::HEXLOWER.decode(text.as_bytes()).expect("hex").try_into().expect("N bytes")
     }
 
     // TP-5: RFC 9001 appendix A.5, whose key and packet are ChaCha20's.

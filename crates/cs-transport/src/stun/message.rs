@@ -285,13 +285,7 @@ fn integrity_sha256(key: &[u8], covered: &[u8]) -> [u8; 32] {
 }
 
 fn fingerprint(covered: &[u8]) -> u32 {
-    crc32(covered) ^ FINGERPRINT_MASK
-}
-
-/// Computes the CRC-32 of ITU V.42 bit by bit, because messages are short and rare.
-fn crc32(bytes: &[u8]) -> u32 {
-    let step = |crc: u32, _| if crc & 1 == 0 { crc >> 1 } else { (crc >> 1) ^ 0xedb8_8320 };
-    !bytes.iter().fold(u32::MAX, |crc, byte| (0..8).fold(crc ^ u32::from(*byte), step))
+    crc32fast::hash(covered) ^ FINGERPRINT_MASK
 }
 
 /// Combines class and method. The class has bits 4 and 8, and the method the others (section 5,

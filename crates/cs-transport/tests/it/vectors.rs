@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use cs_transport::stun::{
     AttributeKind, Builder, Credentials, Message, PasswordAlgorithm, read_binding_answer,
 };
+use data_encoding::HEXLOWER;
 use serde_json::Value;
 
 fn vectors() -> Vec<Value> {
@@ -14,7 +15,7 @@ fn vectors() -> Vec<Value> {
 }
 
 fn unhex(text: &str) -> Vec<u8> {
-    (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).expect("hex")).collect()
+    HEXLOWER.decode(text.as_bytes()).expect("hex")
 }
 
 fn text<'a>(vector: &'a Value, field: &str) -> &'a str {
