@@ -21,9 +21,9 @@ use super::meet;
 use super::monitor::{self, Ways};
 use super::parking;
 use super::peers::{Item, Outcome};
-use super::settings::WINDOW;
 use super::signal::{self, SignalLane};
 use super::tail::{self, TAIL_STREAM};
+use super::window::{GRANT_STREAM, Grants, Window};
 use crate::arbiter::Verdict;
 use crate::quic::Peer;
 use crate::wire::{Lane, LinkMessage, MAX_LINK_MESSAGE, MAX_MESSAGE, PARK_STREAM, StreamKind};
@@ -65,6 +65,7 @@ pub(crate) struct Link {
     pub(crate) dialled: bool,
     pub(crate) connection: Connection,
     pub(crate) lanes: Lanes,
+    grants: Grants,
     pub(crate) signals: SignalLane,
     pub(crate) ways: Ways,
     /// Requests another path.
@@ -182,6 +183,7 @@ fn open(shared: &Shared, connection: Connection, dialled: bool) -> Option<Arc<Li
         peer: *peer,
         dialled,
         lanes: Lanes::new(connection.clone(), peer.node, shared.sending.clone()),
+        grants: Grants::default(),
         signals: SignalLane::new(connection.clone()),
         ways: Ways::default(),
         renew: Notify::new(),
@@ -190,7 +192,7 @@ fn open(shared: &Shared, connection: Connection, dialled: bool) -> Option<Arc<Li
         closed_here: OnceLock::new(),
     });
     // Until now, the connection had the smaller window for unknown peers (TP-9).
-    link.connection.set_receive_window(VarInt::from_u32(WINDOW));
+    link.connection.set_receive_window(Window::default().bytes());
     link.ways.begin(shared, &link);
     shared.peers().opened(&link);
     Some(link)
@@ -284,6 +286,10 @@ async fn read(shared: Arc<Shared>, link: Arc<Link>, stream: RecvStream) {
         Some(StreamKind::Lane(lane)) => read_lane(&shared, &link, lane, stream).await,
         None if kind == PARK_STREAM => parking::read(&shared, &link, stream).await,
         None if kind == TAIL_STREAM => tail::read(&shared, &link.connection, stream).await,
+        None if kind == GRANT_STREAM => {
+            link.lanes.widen();
+            true
+        }
         // Dropping the stream stops it (TP-6).
         None => true,
     };
@@ -321,12 +327,13 @@ async fn read_lane(shared: &Shared, link: &Link, lane: Lane, stream: RecvStream)
     loop {
         match reader.next().await {
             Ok(Some(bytes)) => {
+                let length = bytes.len();
                 if lane == Lane::Bulk {
                     tokio::select! {
                         // Without a rate limit, a message is delivered even if its session has just
                         // ended.
                         biased;
-                        () = shared.receiving.wait(&link.peer.node, bytes.len()) => {}
+                        () = shared.receiving.wait(&link.peer.node, length) => {}
                         _ = link.connection.closed() => return true,
                     }
                 }
@@ -336,6 +343,9 @@ async fn read_lane(shared: &Shared, link: &Link, lane: Lane, stream: RecvStream)
                     return true;
                 }
                 link.delivered.add();
+                if lane == Lane::Bulk {
+                    link.grants.delivered(&link.connection, length, || link.ways.in_use()).await;
+                }
                 // A stream that always has another message must not block other tasks.
                 consume_budget().await;
             }

@@ -2,7 +2,7 @@
 //! each incoming stream (TP-6, TP-8).
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use bytes::{Buf, Bytes};
 use cs_identity::NodeId;
@@ -12,12 +12,9 @@ use tokio::task::JoinSet;
 
 use super::event::SendRefused;
 use super::pace::Pace;
+use super::window::Window;
 use crate::wire::{DecodeError, Lane, LaneBuffer, PARK_STREAM, ParkMessage, StreamKind, encode_length};
 
-/// Streams that share the bulk messages. Eight streams can carry 320 Mbit/s at a round trip of 200
-/// ms. The window of each is only 1 MiB. With a larger one, slow start can overshoot on a fast path
-/// with a long round trip, and end the connection.
-pub(crate) const BULK_STREAMS: usize = 8;
 /// Messages taken from a queue at a time, on lanes that keep the order.
 const BATCH: usize = 32;
 /// Chunks read from a stream at a time, about one flight of packets.
@@ -27,7 +24,15 @@ const PIECE: usize = 16 << 10;
 /// The priority of streams with link messages, above every lane.
 const LINK_PRIORITY: i32 = 4;
 
-type Queue = mpsc::UnboundedSender<Bytes>;
+/// The messages of a lane that no writer has taken yet.
+#[derive(Debug)]
+struct Queue {
+    sender: mpsc::UnboundedSender<Bytes>,
+    /// Only the writers own the receiver, so sending fails when they have ended.
+    receiver: Weak<Receiver>,
+}
+
+type Receiver = AsyncMutex<mpsc::UnboundedReceiver<Bytes>>;
 
 /// The outgoing lanes of one session. A lane takes no memory before its first message.
 #[derive(Debug)]
@@ -43,6 +48,7 @@ pub(crate) struct Lanes {
 struct Open {
     queues: [Option<Queue>; 4],
     writers: JoinSet<()>,
+    window: Window,
     closed: bool,
 }
 
@@ -64,12 +70,33 @@ impl Lanes {
             return Err(SendRefused::Gone);
         }
         let length = message.len();
-        let Open { queues, writers, .. } = &mut *open;
+        let Open { queues, writers, window, .. } = &mut *open;
         let slot = queues.get_mut(lane as usize).ok_or(SendRefused::Gone)?;
         let queued = self.queued.get(lane as usize).ok_or(SendRefused::Gone)?;
-        let queue = slot.get_or_insert_with(|| self.start(lane, queued, writers));
+        let queue = slot.get_or_insert_with(|| {
+            let (sender, receiver) = mpsc::unbounded_channel();
+            let receiver = Arc::new(AsyncMutex::new(receiver));
+            for _ in 0..if lane == Lane::Bulk { window.bulk_streams } else { 1 } {
+                writers.spawn(self.writer(lane, &receiver, queued).run());
+            }
+            Queue { sender, receiver: Arc::downgrade(&receiver) }
+        });
         queued.fetch_add(length, Ordering::Relaxed);
-        queue.send(message).map_err(|_| SendRefused::Gone)
+        queue.sender.send(message).map_err(|_| SendRefused::Gone)
+    }
+
+    /// Doubles the bulk streams after a grant. Ignores grants beyond the largest window (TP-61).
+    pub(crate) fn widen(&self) {
+        let Open { queues: [.., bulk], writers, window, .. } = &mut *self.lock();
+        let Some(doubled) = window.doubled() else { return };
+        self.connection.set_send_window(doubled.bytes().into());
+        if let Some(receiver) = bulk.as_ref().and_then(|queue| queue.receiver.upgrade()) {
+            let [.., queued] = &self.queued;
+            for _ in window.bulk_streams..doubled.bulk_streams {
+                writers.spawn(self.writer(Lane::Bulk, &receiver, queued).run());
+            }
+        }
+        *window = doubled;
     }
 
     /// Returns whether nothing is queued, and the session is not ending.
@@ -99,22 +126,20 @@ impl Lanes {
         while writers.join_next().await.is_some() {}
     }
 
-    fn start(&self, lane: Lane, queued: &Arc<AtomicUsize>, writers: &mut JoinSet<()>) -> Queue {
-        let (queue, receiver) = mpsc::unbounded_channel();
-        let receiver = Arc::new(AsyncMutex::new(receiver));
-        let (count, batch) = if lane == Lane::Bulk { (BULK_STREAMS, 1) } else { (1, BATCH) };
-        for _ in 0..count {
-            let writer = Writer {
-                connection: self.connection.clone(),
-                limit: self.limit.clone(),
-                lane,
-                batch,
-                receiver: receiver.clone(),
-                queued: queued.clone(),
-            };
-            writers.spawn(writer.run());
+    #[cfg(test)]
+    pub(crate) fn writers(&self) -> usize {
+        self.lock().writers.len()
+    }
+
+    fn writer(&self, lane: Lane, receiver: &Arc<Receiver>, queued: &Arc<AtomicUsize>) -> Writer {
+        Writer {
+            connection: self.connection.clone(),
+            limit: self.limit.clone(),
+            lane,
+            batch: if lane == Lane::Bulk { 1 } else { BATCH },
+            receiver: receiver.clone(),
+            queued: queued.clone(),
         }
-        queue
     }
 
     fn lock(&self) -> MutexGuard<'_, Open> {
@@ -131,7 +156,7 @@ struct Limit {
     /// Whether the session is ending. Messages that wait for the limit are then dropped, because
     /// the wait could be long.
     closing: Arc<watch::Sender<bool>>,
-    /// Held while a message of more than one piece is written. Otherwise eight messages would share
+    /// Held while a message of more than one piece is written. Otherwise many messages would share
     /// the rate, and all of them would arrive late.
     turn: Arc<AsyncMutex<()>>,
 }
@@ -163,7 +188,7 @@ struct Writer {
     limit: Limit,
     lane: Lane,
     batch: usize,
-    receiver: Arc<AsyncMutex<mpsc::UnboundedReceiver<Bytes>>>,
+    receiver: Arc<Receiver>,
     queued: Arc<AtomicUsize>,
 }
 

@@ -46,11 +46,14 @@ mod settings;
 mod sightings;
 mod signal;
 mod socket;
+#[cfg(test)]
+mod speed;
 mod stun;
 mod tail;
 #[cfg(test)]
 mod tests;
 mod tls;
+mod window;
 
 pub use ask::AskError;
 pub use change::addresses as local_addresses;

@@ -12,19 +12,12 @@ use super::config::{BindError, EndpointConfig};
 use super::endpoint::entropy;
 use super::handshakes::HANDSHAKES_MAX;
 use super::jumbo::JUMBO_BYTES;
-use super::lanes::BULK_STREAMS;
+use super::window::{STREAM_WINDOW, Window};
 use crate::quic::{ClientCrypto, CongestionConfig, QUIC_VERSION, ResetKey, ServerCrypto, TokenKey};
 use crate::wire::EARLY_WINDOW;
 
-/// Bytes in flight on one stream. `BULK_STREAMS` has the reason.
-const STREAM_WINDOW: u32 = 1 << 20;
-/// Bytes in flight on one connection (TP-9). All bulk streams can be full, and the other lanes
-/// still have room.
-pub(crate) const WINDOW: u32 = STREAM_WINDOW * 12;
 /// Bytes of unread datagrams a session may hold (TP-19).
 const DATAGRAMS: usize = 32 << 10;
-/// Streams that a peer may have open, for lanes, link messages and signals.
-const STREAMS: u32 = 16;
 /// Paths that a session may have at a time: one through a relay, one for each address family, and
 /// one that replaces another. Idle sessions have the same limit, because noq cannot raise it later.
 const PATHS: u32 = 4;
@@ -47,7 +40,6 @@ pub(crate) fn quic(secret: &SecretKey) -> noq::EndpointConfig {
 pub(crate) fn transport(config: &EndpointConfig) -> Result<noq::TransportConfig, BindError> {
     let mut transport = noq::TransportConfig::default();
     let idle = config.idle_timeout.try_into().map_err(|_| BindError::OutOfRange("idle_timeout"))?;
-    debug_assert!(BULK_STREAMS as u32 * STREAM_WINDOW < WINDOW, "bulk leaves room for the other lanes");
     transport
         .max_idle_timeout(Some(idle))
         .keep_alive_interval(Some(config.keep_alive).filter(|interval| !interval.is_zero()))
@@ -55,10 +47,10 @@ pub(crate) fn transport(config: &EndpointConfig) -> Result<noq::TransportConfig,
         .default_path_max_idle_timeout(Some(config.idle_timeout))
         .default_path_keep_alive_interval(Some(config.keep_alive).filter(|interval| !interval.is_zero()))
         .max_concurrent_bidi_streams(VarInt::from_u32(ASKS))
-        .max_concurrent_uni_streams(VarInt::from_u32(STREAMS))
+        .max_concurrent_uni_streams(Window::default().streams())
         .stream_receive_window(VarInt::from_u32(STREAM_WINDOW))
         .receive_window(VarInt::from_u32(EARLY_WINDOW))
-        .send_window(WINDOW.into())
+        .send_window(Window::default().bytes().into())
         .mtu_discovery_config(Some(noq::MtuDiscoveryConfig::default()))
         .congestion_controller_factory(Arc::new(CongestionConfig::default()))
         .datagram_receive_buffer_size(Some(DATAGRAMS))

@@ -1,5 +1,5 @@
 //! Endpoints on the loopback in virtual time, with paths and relays that become slow or fail
-//! (TP-59, TP-60).
+//! (TP-51, TP-59 to TP-61).
 
 use core::net::SocketAddr;
 use core::pin::Pin;
@@ -441,4 +441,48 @@ async fn tp_50_a_path_that_is_wide_only_at_its_ends_gets_the_datagrams_of_ethern
     one.connect(&two, vec![Line::to(&two, MS).await.addr], vec![]).await;
     let largest = largest_datagrams(&one, two).await;
     assert!(largest.iter().all(|bytes| (1450..=1452).contains(bytes)), "{largest:?}");
+}
+
+/// Sends bulk messages, and returns the virtual time until all have arrived.
+async fn send_bulk(from: &Node, to: &mut Node, mebibytes: usize) -> Duration {
+    let (began, session) = (Instant::now(), from.link(to).unwrap().session());
+    for _ in 0..16 * mebibytes {
+        from.endpoint.send(session, Lane::Bulk, vec![7; 64 << 10].into()).unwrap();
+    }
+    for _ in 0..16 * mebibytes {
+        let wait = async { while !matches!(to.events.recv().await.unwrap(), Event::Message { .. }) {} };
+        timeout(10 * SECOND, wait).await.expect("the message arrives");
+    }
+    began.elapsed()
+}
+
+#[tokio::test(start_paused = true)]
+async fn tp_61_a_long_path_gets_more_bulk_streams_up_to_the_limit() {
+    advance_in_steps();
+    let (one, mut two) = (Node::new(1, V6).await, Node::new(2, V4).await);
+    let line = Line::to(&two, 400 * MS).await;
+    one.connect(&two, vec![line.addr], vec![]).await;
+    send_bulk(&one, &mut two, 17).await;
+    let lanes = &one.link(&two).unwrap().lanes;
+    until(|| lanes.writers() == 16).await;
+    (0..3).for_each(|_| lanes.widen());
+    assert_eq!(lanes.writers(), 32);
+}
+
+#[tokio::test(start_paused = true)]
+async fn tp_51_a_relayed_transfer_after_small_messages_reaches_the_limit_of_the_relay() {
+    advance_in_steps();
+    let (node, mut peer, hub) = (Node::new(1, V6).await, Node::new(2, V4).await, Node::new(3, V4).await);
+    let line = Line::to(&hub, 30 * MS).await;
+    node.endpoint.set_relays(vec![hub.as_relay(line.addr, RelayTransport::Udp)]);
+    until(|| node.endpoint.shared().allocations.relayed().len() == 1).await;
+    peer.connect(&hub, vec![hub.addr], vec![]).await;
+    node.connect(&peer, vec![], vec![Via { node: hub.endpoint.node_id(), addrs: vec![line.addr] }]).await;
+    for _ in 0..40 {
+        node.send(&mut peer, 100).await;
+    }
+    // The relay passes 4 MiB at once, and then 4 MiB a second.
+    let took = send_bulk(&node, &mut peer, 12).await;
+    assert!(node.link(&peer).unwrap().ways.is_relayed());
+    assert!(took < 4 * SECOND, "{took:?}");
 }
