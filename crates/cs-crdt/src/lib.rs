@@ -14,6 +14,7 @@ mod diff;
 mod document;
 mod fault;
 mod id;
+mod identity;
 mod json;
 mod patch;
 mod path;

@@ -1,29 +1,30 @@
 //! Makes a list equal to a JSON array. Elements that are in both keep their names, and move if
 //! their place has changed.
 
-use alloc::{collections::BTreeMap, vec, vec::Vec};
+use alloc::{vec, vec::Vec};
 use core::ops::Range;
 
 use crate::{
     actor::Dot,
-    diff::{Hunk, diff},
+    change::Kind,
+    diff::diff,
     document::observe::index_of,
-    document::transaction::Transaction,
+    document::transaction::{Transaction, below},
     fault::EditError,
+    identity::{Field, Item, Key, Origin, Shape, origins},
     path::Hop,
     state::slot::Slot,
     value::{Scalar, Value, Worth},
 };
 
-/// Members that may identify a record (a map in a list), in order of preference.
-const KEYS: [&str; 7] = ["id", "key", "_id", "uuid", "ID", "Id", "name"];
-
 impl Transaction<'_> {
-    /// Matches records by one of [`KEYS`], if no two have the same value there, and other elements
-    /// by value.
+    /// Edits an element only if the wanted value is, or may be, the same item (CRDT-29).
     pub(crate) fn merge_list(&mut self, hops: &mut Vec<Hop>, want: &[Value]) -> Result<(), EditError> {
         let (dots, have) = self.shown_elements(hops);
-        let pairs = pair(&have, want);
+        let [old, new]: [Vec<Worth<'_>>; 2] = [&have, want].map(|values| values.iter().map(Worth).collect());
+        let origins = origins(&Key::choose(&[&old, &new]), &old, &new, || diff(&old, &new));
+        let pair = |origin: &Origin| origin.index().filter(|_| !matches!(origin, Origin::Replaces(_)));
+        let pairs: Vec<Option<usize>> = origins.iter().map(pair).collect();
         self.remove_unpaired(hops, &dots, &pairs)?;
         let stays = longest_ascent(&pairs);
         let dot_of = |at: usize| pairs.get(at).copied().flatten().and_then(|old| dots.get(old)).copied();
@@ -49,14 +50,42 @@ impl Transaction<'_> {
                 self.move_before(hops, next.get(at).copied().flatten(), dot)?;
             }
             hops.push(Hop::Element(dot));
-            let merged = if have.get(old).is_some_and(|have| Worth(have) == Worth(value)) {
-                Ok(())
-            } else {
-                self.merge_at(hops, value)
+            let merged = match have.get(old) {
+                Some(have) if Worth(have) == Worth(value) => Ok(()),
+                Some(have) if origins.get(at) == Some(&Origin::Perhaps(old)) => {
+                    self.restate(hops, have, value).and_then(|()| self.merge_at(hops, value))
+                }
+                _ => self.merge_at(hops, value),
             };
             hops.pop();
             merged?;
             at += 1;
+        }
+        Ok(())
+    }
+
+    /// Writes the unchanged fields of a record again, since it may have become another record. A
+    /// concurrent edit of one of them is then a conflict. Lists in the record are left out: their
+    /// items have identities of their own. Recursion is bounded by the depth of the values.
+    fn restate(&mut self, hops: &mut Vec<Hop>, have: &Value, want: &Value) -> Result<(), EditError> {
+        match (self.kind(hops), have, want) {
+            (Some(Kind::Register), ..) if Worth(have) == Worth(want) => self.replace(hops, have)?,
+            (Some(Kind::Map), Value::Object(members), _) => {
+                for (key, have) in members.iter().filter(|(_, have)| !matches!(have, Value::Array(_))) {
+                    let Some(want) = want.member(key) else { continue };
+                    self.restate(&mut below(hops, key)?, have, want)?;
+                }
+            }
+            // A row of a table, unless it has only numbers, like a point or the row of a matrix.
+            (Some(Kind::List), Value::Array(have), Value::Array(want))
+                if have.len() == want.len() && have.iter().any(|cell| cell.as_str().is_some()) =>
+            {
+                for (dot, (have, want)) in self.shown_elements(hops).0.into_iter().zip(have.iter().zip(want))
+                {
+                    self.restate(&mut [hops.as_slice(), &[Hop::Element(dot)]].concat(), have, want)?;
+                }
+            }
+            _ => {}
         }
         Ok(())
     }
@@ -117,99 +146,31 @@ impl Transaction<'_> {
     }
 }
 
-/// Finds, for each wanted value, the present element that it stands for, if any.
-fn pair(have: &[Value], want: &[Value]) -> Vec<Option<usize>> {
-    let mut pairs = vec![None; want.len()];
-    let named = best_names(have, want);
-    if named.as_ref().is_none_or(|(_, _, new)| new.len() < want.len()) {
-        pair_equals(have, want, &mut pairs);
-    }
-    let mut is_free = vec![true; have.len()];
-    if let Some((key, old, new)) = &named {
-        for (name, at) in new {
-            pairs.get_mut(*at).into_iter().for_each(|pair| *pair = old.get(name).copied());
-        }
-        // A record with another `name` may be a renamed one. With another ID it is another record.
-        for at in old.values().filter(|_| *key != "name") {
-            is_free.get_mut(*at).into_iter().for_each(|free| *free = false);
-        }
-    }
-    pair_neighbours(is_free, &mut pairs);
-    pairs
-}
+impl<'a> Item<'a> for Worth<'a> {
+    type Value = Self;
 
-/// The index of each record, by its name.
-type Names<'a> = BTreeMap<Worth<'a>, usize>;
+    fn value(self) -> Self {
+        self
+    }
 
-/// Returns the key that names the most records, with the present names and the wanted ones.
-fn best_names<'a>(have: &'a [Value], want: &'a [Value]) -> Option<(&'static str, Names<'a>, Names<'a>)> {
-    let (mut best, mut most) = (None, 0);
-    for key in KEYS {
-        if most < have.len() + want.len()
-            && let Some(old) = names(have, key)
-            && let Some(new) = names(want, key)
-            && old.len() + new.len() > most
-        {
-            most = old.len() + new.len();
-            best = Some((key, old, new));
+    fn shape(self) -> Shape {
+        match self.0 {
+            Value::Scalar(Scalar::Null | Scalar::Bool(_)) => Shape::Flag,
+            Value::Scalar(Scalar::Int(number)) => Shape::Number(Some(*number)),
+            Value::Scalar(Scalar::Float(_)) => Shape::Number(None),
+            Value::Scalar(Scalar::String(_)) => Shape::String,
+            Value::Array(_) | Value::Object(_) => Shape::Record,
         }
     }
-    best
-}
 
-/// Returns the names that records have at `key`. `None` if there are none, or if two are equal.
-fn names<'a>(values: &'a [Value], key: &str) -> Option<Names<'a>> {
-    let mut names = BTreeMap::new();
-    for (at, value) in values.iter().enumerate() {
-        if let Some(name @ Value::Scalar(scalar)) = value.member(key)
-            && *scalar != Scalar::Null
-            && names.insert(Worth(name), at).is_some()
-        {
-            return None;
-        }
-    }
-    (!names.is_empty()).then_some(names)
-}
-
-/// Pairs equal values: first those that kept their order, then those that moved.
-fn pair_equals(have: &[Value], want: &[Value], pairs: &mut [Option<usize>]) {
-    let [old, new]: [Vec<Worth<'_>>; 2] = [have, want].map(|values| values.iter().map(Worth).collect());
-    let hunks = diff(&old, &new);
-    let end = Hunk { old: have.len()..have.len(), new: want.len()..want.len() };
-    let mut at = (0, 0);
-    for Hunk { old, new } in hunks.iter().cloned().chain([end]) {
-        for (old, new) in (at.0..old.start).zip(at.1..new.start) {
-            pairs.get_mut(new).into_iter().for_each(|pair| *pair = Some(old));
-        }
-        at = (old.end, new.end);
-    }
-    let mut left: BTreeMap<Worth<'_>, Vec<usize>> = BTreeMap::new();
-    for old in hunks.iter().flat_map(|hunk| hunk.old.clone()).rev() {
-        have.get(old).into_iter().for_each(|value| left.entry(Worth(value)).or_default().push(old));
-    }
-    for new in hunks.iter().flat_map(|hunk| hunk.new.clone()) {
-        let old = want.get(new).and_then(|value| left.get_mut(&Worth(value))?.pop());
-        pairs.get_mut(new).into_iter().for_each(|pair| *pair = old);
-    }
-}
-
-/// Pairs the remaining values by position. A value between the same two neighbours as an old
-/// element counts as an edit of that element. Only elements that are marked in `is_free` can get a
-/// pair.
-fn pair_neighbours(mut is_free: Vec<bool>, pairs: &mut [Option<usize>]) {
-    for old in pairs.iter().flatten() {
-        is_free.get_mut(*old).into_iter().for_each(|free| *free = false);
-    }
-    let mut next = 0;
-    for pair in pairs {
-        match pair {
-            Some(old) => next = *old + 1,
-            None if is_free.get(next) == Some(&true) => {
-                *pair = Some(next);
-                next += 1;
-            }
-            None => {}
-        }
+    fn fields(self) -> impl Iterator<Item = (Field<'a>, Self)> {
+        let (members, items) = match self.0 {
+            Value::Object(members) => (members.iter(), [].iter()),
+            Value::Array(items) => (Default::default(), items.iter()),
+            Value::Scalar(_) => Default::default(),
+        };
+        let members = members.map(|(key, value)| (Field::Member(key), Self(value)));
+        members.chain(items.enumerate().map(|(at, value)| (Field::Index(at), Self(value))))
     }
 }
 

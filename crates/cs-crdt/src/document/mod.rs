@@ -220,8 +220,9 @@ impl Document {
     /// survive. Existing containers keep their kind. So an array updates a list or a set, a string
     /// updates a text, and a number updates a counter.
     ///
-    /// Records (objects in an array) are matched by their member `id`, `key`, `_id`, `uuid`, `ID`,
-    /// `Id` or `name`.
+    /// Records in an array are matched by the fields that identify them, such as an ID or a title
+    /// (CRDT-29). A record with another title and no ID is a new record. So concurrent edits of the
+    /// old one are not in it, and [`quarantine`](Self::quarantine) lists them.
     ///
     /// # Errors
     /// [`EditError::TooDeep`], [`EditError::TooLarge`].

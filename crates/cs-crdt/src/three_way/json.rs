@@ -1,12 +1,13 @@
 //! Merges JSON by its values. Parts that neither side changed keep their formatting.
 
-use alloc::{format, string::String, vec::Vec};
+use alloc::{collections::BTreeSet, format, string::String, vec::Vec};
 
 use super::{
     Conflict, MAX_SIZE, MergeError, Merged, Place,
+    items::by_identity,
     lines::changed,
     merged::{Open, Part},
-    rows::{Row, by_key, by_place, by_record, entries, rows},
+    rows::{Row, by_key, entries, rows},
     script::Search,
     tree::{Entries, Entry, Kinds, Node, Tree},
 };
@@ -14,13 +15,13 @@ use super::{
 /// Merges two versions of a JSON file that both come from `base`: objects key by key, lists item by
 /// item.
 ///
-/// Records of a list are matched by `id`, `key` or `name`, the first of these that all of them
-/// have. If both sides added items at one place, all of them stay. A list of numbers, booleans and
-/// nulls that keeps its length merges index by index, since it may be a point or a size. Numbers
-/// compare by value: 1 equals 1.0.
+/// Records of a list are matched by the fields that identify them, such as an ID or a title
+/// (CRDT-29). If both sides added items at one place, all of them stay. A list of numbers, booleans
+/// and nulls that keeps its length merges index by index, since it may be a point or a size.
+/// Numbers compare by value: 1 equals 1.0.
 ///
 /// A conflict is a value that both sides changed differently, or that one changed and the other
-/// removed. A list that both reordered differently is also a conflict.
+/// removed or may have replaced. A list that both reordered differently is also a conflict.
 ///
 /// Indentation, the order of keys and the way numbers are written stay. Swapping the sides gives
 /// the same bytes.
@@ -46,17 +47,17 @@ pub fn json(base: &[u8], left: &[u8], right: &[u8]) -> Result<Merged, MergeError
     let base = Tree::read(base, &mut kinds)?;
     let left = Tree::read(left, &mut kinds)?;
     let right = Tree::read(right, &mut kinds)?;
-    let mut merge =
-        Merge { search: Search::new(0), path: String::new(), same: String::new(), parts: Vec::new() };
+    let searches = [(); 2].map(|()| Search::new(kinds.count()));
+    let mut merge = Merge { searches, path: String::new(), same: String::new(), parts: Vec::new() };
     merge.same.push_str(changed(&base.before, left.before, right.before));
-    merge.value(Some(&base.root), &left.root, &right.root);
+    merge.value(Some(&base.root), &left.root, &right.root, false);
     merge.same.push_str(changed(&base.after, left.after, right.after));
     merge.end_same();
     Ok(Merged::new(merge.parts, None))
 }
 
 struct Merge {
-    search: Search,
+    searches: [Search; 2],
     /// The pointer to the value that is being merged.
     path: String,
     /// Merged text that is not in `parts` yet.
@@ -74,8 +75,9 @@ fn agreed<T: Ord>(base: Option<T>, left: T, right: T) -> T {
 }
 
 impl Merge {
-    /// Recursion is bounded by the depth of the trees.
-    fn value(&mut self, base: Option<&Node<'_>>, left: &Node<'_>, right: &Node<'_>) {
+    /// Merges a value. If it `is_doubted`, the sides may be different records, and only one of them
+    /// can stay. Recursion is bounded by the depth of the trees.
+    fn value(&mut self, base: Option<&Node<'_>>, left: &Node<'_>, right: &Node<'_>, is_doubted: bool) {
         let is_old = |node: &Node<'_>| base.is_some_and(|base| base.text == node.text);
         if left.text == right.text || is_old(right) {
             return self.same.push_str(left.text);
@@ -83,8 +85,10 @@ impl Merge {
         if is_old(left) {
             return self.same.push_str(right.text);
         }
+        let are_both_new = base.is_none_or(|base| base.kind != left.kind && base.kind != right.kind);
         for is_list in [false, true] {
-            if let (Some(mine), Some(theirs)) = (entries(left, is_list), entries(right, is_list))
+            if !(is_doubted && are_both_new)
+                && let (Some(mine), Some(theirs)) = (entries(left, is_list), entries(right, is_list))
                 && self.entries(base.and_then(|base| entries(base, is_list)), mine, theirs, is_list)
             {
                 return;
@@ -115,10 +119,10 @@ impl Merge {
         let none = Entries { all: Vec::new(), close: "" };
         let versions = [base.unwrap_or(&none), left, right];
         let names = match is_list {
-            false => Some(by_key(versions)),
-            true => by_record(versions).or_else(|| base.and_then(|_| by_place(versions, &mut self.search))),
+            false => Some((by_key(versions), BTreeSet::new())),
+            true => by_identity(versions, base.is_some(), &mut self.searches),
         };
-        let Some(names) = names else { return false };
+        let Some((names, doubted)) = names else { return false };
         let (rows, is_torn) = rows(versions, &names);
         if is_torn && is_list {
             return false;
@@ -127,14 +131,21 @@ impl Merge {
         self.same.push(if is_list { '[' } else { '{' });
         let mut written = Written::Nothing;
         for row in rows {
-            self.row(versions, row, &style, &mut written);
+            self.row(versions, row, doubted.contains(&row.name), &style, &mut written);
         }
         self.same.push_str(if written == Written::Nothing { "" } else { style.close });
         self.same.push(if is_list { ']' } else { '}' });
         true
     }
 
-    fn row(&mut self, versions: [&Entries<'_>; 3], row: Row, style: &Style<'_>, written: &mut Written) {
+    fn row(
+        &mut self,
+        versions: [&Entries<'_>; 3],
+        row: Row,
+        is_doubted: bool,
+        style: &Style<'_>,
+        written: &mut Written,
+    ) {
         let at = [row.base, row.left, row.right];
         let find = |side: usize| versions.get(side)?.all.get((*at.get(side)?)?);
         let (base, left, right) = (find(0), find(1), find(2));
@@ -150,7 +161,7 @@ impl Merge {
                 let (Some(mine), Some(theirs)) = (lead(1), lead(2)) else { return };
                 self.begin(agreed(lead(0), mine, theirs), written);
                 self.same.push_str(agreed(base.map(|base| base.head), left.head, right.head));
-                self.value(base.map(|base| &base.value), &left.value, &right.value);
+                self.value(base.map(|base| &base.value), &left.value, &right.value, is_doubted);
                 self.same.push_str(agreed(base.map(|base| base.tail), left.tail, right.tail));
             }
             _ => {

@@ -1,9 +1,9 @@
 //! Merges files that two devices changed at the same time.
 //!
-//! [`text`] merges line by line, [`json()`] value by value. Both need the last version that the
-//! sides have in common. Every device computes the same bytes, whichever side it names first
-//! (CRDT-21). If both sides changed one place differently, that is a [`Conflict`], which a person
-//! or the program settles.
+//! [`text`] and [`notes`] merge line by line, [`json()`] value by value. They need the last version
+//! that the sides have in common. Every device computes the same bytes, whichever side it names
+//! first (CRDT-21). If both sides changed one place differently, that is a [`Conflict`], which a
+//! person or the program settles.
 //!
 //! ```
 //! use cs_crdt::three_way::{self, Keep};
@@ -20,11 +20,11 @@
 //!
 //! Every choice depends on content. If both sides changed the formatting differently, the text that
 //! sorts first is taken. If both put entries at one place, the entry that sorts first comes first.
-//! The edits between two versions are those that the search in the module `script` finds. With
-//! another search, or other bounds in it, devices would disagree. So a new search needs a new merge
-//! rule next to the old one.
+//! Another release of this crate may merge the same files differently. So send the result of a
+//! merge to other devices, unless all of them run the same release.
 
 mod fault;
+mod items;
 mod json;
 mod lines;
 mod merged;
@@ -33,12 +33,13 @@ mod script;
 mod show;
 mod text;
 mod tree;
+mod weave;
 
 pub use fault::MergeError;
 pub use json::json;
 pub use merged::{Conflict, Keep, Merged, Place};
 pub use show::{Change, Edit, diff};
-pub use text::text;
+pub use text::{notes, text};
 
 /// The largest version of a file that is merged, in bytes.
 pub const MAX_SIZE: usize = 4 << 20;

@@ -2,11 +2,12 @@
 //!
 //! Items that occur once on both sides are matched first (patience diff, Bram Cohen). A blank line
 //! or a bracket occurs often, so it says little about where it belongs. The items between them are
-//! matched with few edits (Myers 1986, the greedy algorithm). Versions of this crate must agree
-//! about every hunk, or two devices would merge the same files to different bytes.
+//! matched with few edits (Myers 1986, the greedy algorithm).
 
 use alloc::{vec, vec::Vec};
 use core::ops::Range;
+
+use crate::diff::Hunk;
 
 /// How many times, recursively, a part is divided at items that occur once. Deeper parts are only
 /// matched with few edits.
@@ -14,19 +15,12 @@ const LEVELS_MAX: usize = 24;
 /// After this many edits, the search keeps the path that came furthest, and starts again from
 /// there. Bounds its memory to 2 MiB.
 const EDITS_MAX: usize = 1_024;
-/// Maximum number of steps of all searches together, which take a few tenths of a second. After
-/// them, the rest counts as replaced.
-const STEPS_MAX: usize = 1 << 26;
+/// Maximum number of steps of a [`Search`]. After them, the rest counts as replaced. That can turn
+/// a merge into a conflict, but not into a wrong result.
+const STEPS_MAX: usize = 1 << 23;
 
-/// Replaces a range of the old items by a range of the new ones.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Hunk {
-    pub(crate) old: Range<usize>,
-    pub(crate) new: Range<usize>,
-}
-
-/// Finds the edits between sequences of items, which are numbers. All searches of a merge share one
-/// `Search`, which bounds their total work.
+/// Finds the edits between sequences of items, which are numbers. A merge has one `Search` for each
+/// side, which bounds its total work. With a shared bound, the order of the sides would matter.
 pub(crate) struct Search {
     /// Indexed by item. All are zero between two calls of `anchors`.
     once: Vec<Occurrence>,
@@ -37,11 +31,6 @@ impl Search {
     /// Makes a search for items that are numbers less than `kinds`.
     pub(crate) fn new(kinds: usize) -> Self {
         Self { once: vec![Occurrence::default(); kinds], steps: STEPS_MAX }
-    }
-
-    /// Makes room for items that are numbers less than `kinds`.
-    pub(crate) fn widen(&mut self, kinds: usize) {
-        self.once.resize(self.once.len().max(kinds), Occurrence::default());
     }
 
     /// Turns `old` into `new`: hunks in order, with at least one equal item between two of them. An
@@ -89,7 +78,8 @@ impl<'a> Pair<'a, '_> {
         self.matched(old.start, new.start, head);
         (old.start, new.start) = (old.start + head, new.start + head);
         (old.end, new.end) = (old.end - tail, new.end - tail);
-        if !old.is_empty() && !new.is_empty() {
+        if !old.is_empty() && !new.is_empty() && self.search.steps > 0 {
+            self.search.steps = self.search.steps.saturating_sub(old.len() + new.len());
             let anchors = if level < LEVELS_MAX { self.anchors(&old, &new) } else { Vec::new() };
             if anchors.is_empty() {
                 self.few_edits(old.clone(), new.clone());
@@ -342,6 +332,14 @@ mod tests {
             (0..count).map(|at| mix(at) as u32).collect()
         };
         assert!(!check(&row(3, 20_000), &row(7, 20_000)).is_empty());
+    }
+
+    #[test]
+    fn a_search_without_steps_replaces_all_between_the_equal_ends() {
+        let (old, new) = ([0, 1, 2, 3, 4], [0, 5, 2, 6, 4]);
+        let mut search = Search { steps: 6, ..Search::new(7) };
+        assert_eq!(search.hunks(&old, &new).len(), 2);
+        assert_eq!(search.hunks(&old, &new), [Hunk { old: 1..4, new: 1..4 }]);
     }
 
     proptest! {

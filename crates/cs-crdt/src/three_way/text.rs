@@ -7,8 +7,10 @@ use super::{
     Conflict, MAX_LINES, MAX_SIZE, MergeError, Merged, Place,
     lines::{Encoding, Frame, Numbers},
     merged::{Open, Part},
-    script::{Hunk, Search},
+    script::Search,
+    weave::weave,
 };
+use crate::diff::Hunk;
 
 /// Maximum depth of the recursion that merges the rest of a region again.
 const LEVELS_MAX: usize = 8;
@@ -30,6 +32,35 @@ const LEVELS_MAX: usize = 8;
 /// [`MergeError::NotText`] for a text with a zero character, [`MergeError::Encodings`] if one was
 /// stored in another encoding. If only one side changed, that side is the result without any check.
 pub fn text(base: &[u8], left: &[u8], right: &[u8]) -> Result<Merged, MergeError> {
+    by_lines(base, left, right, Touching::Conflict)
+}
+
+/// Merges two versions of prose, a list, a table or a log, whose lines stand for themselves.
+///
+/// All that [`text`] merges gives the same bytes here. In addition, edits of neighbouring lines
+/// merge. If both sides inserted lines at one place, both insertions stay. The one that sorts first
+/// comes first.
+///
+/// ```
+/// let merged = cs_crdt::three_way::notes(b"milk\n", b"milk\ntea\n", b"milk\neggs\n")?;
+/// assert_eq!(merged.bytes().unwrap(), b"milk\neggs\ntea\n");
+/// # Ok::<(), cs_crdt::three_way::MergeError>(())
+/// ```
+///
+/// # Errors
+/// As for [`text`].
+pub fn notes(base: &[u8], left: &[u8], right: &[u8]) -> Result<Merged, MergeError> {
+    by_lines(base, left, right, Touching::Merge)
+}
+
+/// What becomes of edits that touch and do not overlap.
+#[derive(Clone, Copy, PartialEq)]
+enum Touching {
+    Conflict,
+    Merge,
+}
+
+fn by_lines(base: &[u8], left: &[u8], right: &[u8], touching: Touching) -> Result<Merged, MergeError> {
     if left == right || right == base {
         return Ok(Merged::whole(left));
     }
@@ -51,8 +82,9 @@ pub fn text(base: &[u8], left: &[u8], right: &[u8]) -> Result<Merged, MergeError
     let mut numbers = Numbers::default();
     let [base, left, right] = lines.map(|lines| Version { numbers: numbers.of(&lines), lines });
     let whole = Region { base: 0..base.lines.len(), left: 0..left.lines.len(), right: 0..right.lines.len() };
-    let (encoding, search) = (frame.encoding, Search::new(numbers.count()));
-    let mut merge = Merge { encoding, search, base, left, right, same: Vec::new(), parts: Vec::new() };
+    let (encoding, searches) = (frame.encoding, [(); 2].map(|()| Search::new(numbers.count())));
+    let mut merge =
+        Merge { encoding, touching, searches, base, left, right, same: Vec::new(), parts: Vec::new() };
     merge.region(&whole, 0);
     merge.end_same();
     Ok(Merged::new(merge.parts, Some(frame)))
@@ -69,8 +101,12 @@ impl Version<'_> {
         self.numbers.get(range.clone()).unwrap_or_default()
     }
 
+    fn lines(&self, range: &Range<usize>) -> &[&[u8]] {
+        self.lines.get(range.clone()).unwrap_or_default()
+    }
+
     fn bytes(&self, range: &Range<usize>) -> Vec<u8> {
-        self.lines.get(range.clone()).unwrap_or_default().concat()
+        self.lines(range).concat()
     }
 }
 
@@ -92,7 +128,8 @@ enum By {
 
 struct Merge<'a> {
     encoding: Encoding,
-    search: Search,
+    touching: Touching,
+    searches: [Search; 2],
     base: Version<'a>,
     left: Version<'a>,
     right: Version<'a>,
@@ -164,6 +201,7 @@ impl Merge<'_> {
             match by {
                 By::Left => self.same.extend(self.left.bytes(&changed.left)),
                 By::Right => self.same.extend(self.right.bytes(&changed.right)),
+                By::Both if level == 0 && self.touching == Touching::Merge => self.both_in_notes(&changed),
                 By::Both => self.both(changed, level),
             }
         }
@@ -173,9 +211,9 @@ impl Merge<'_> {
     /// The changes in a region, in order, with ranges that count from its start. Hunks that touch
     /// are one change.
     fn changes(&mut self, region: &Region) -> Vec<(Region, By)> {
+        let scripts = self.scripts(region);
         let old = self.base.numbers(&region.base);
         let sides = [self.left.numbers(&region.left), self.right.numbers(&region.right)];
-        let scripts = sides.map(|new| self.search.hunks(old, new));
         let mut left = Side { hunks: scripts[0].iter().peekable(), text: sides[0], old: 0, new: 0 };
         let mut right = Side { hunks: scripts[1].iter().peekable(), text: sides[1], old: 0, new: 0 };
         let mut changes: Vec<(Region, By)> = Vec::new();
@@ -217,6 +255,31 @@ impl Merge<'_> {
             changes.extend(by.map(|by| (changed, by)));
         }
         changes
+    }
+
+    /// The hunks of each side in a region.
+    fn scripts(&mut self, region: &Region) -> [Vec<Hunk>; 2] {
+        let (old, [left, right]) = (self.base.numbers(&region.base), &mut self.searches);
+        [
+            left.hunks(old, self.left.numbers(&region.left)),
+            right.hunks(old, self.right.numbers(&region.right)),
+        ]
+    }
+
+    /// Does the same as `both`. If that finds a conflict, tries to keep the edits of both sides.
+    fn both_in_notes(&mut self, region: &Region) {
+        self.end_same();
+        let before = self.parts.len();
+        self.both(region.clone(), 0);
+        if self.parts.len() == before {
+            return;
+        }
+        let [left, right] = self.scripts(region);
+        let sides = [(self.left.lines(&region.left), left), (self.right.lines(&region.right), right)];
+        if let Some(woven) = weave(self.base.lines(&region.base), sides) {
+            self.parts.truncate(before);
+            self.same = woven;
+        }
     }
 
     /// Both sides changed these lines. Equal lines of both at the start or at the end count once,

@@ -72,6 +72,10 @@ enum Worth<'a> {
 }
 
 impl<'a> Kinds<'a> {
+    pub(crate) fn count(&self) -> usize {
+        self.0.len()
+    }
+
     fn of(&mut self, worth: Worth<'a>) -> u32 {
         let next = self.0.len() as u32;
         *self.0.entry(worth).or_insert(next)

@@ -7,6 +7,7 @@ mod differential;
 mod golden;
 mod histories;
 mod hostile;
+mod identities;
 mod intentions;
 mod laws;
 mod long_strings;

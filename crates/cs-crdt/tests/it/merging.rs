@@ -6,7 +6,7 @@ use proptest::{collection::vec, prelude::*};
 use crate::concurrent_edits::{json, pair, swap};
 
 /// Two people change a file and write it back. Returns the merged document.
-fn merged(base: &str, one: &str, other: &str) -> Document {
+pub(crate) fn merged(base: &str, one: &str, other: &str) -> Document {
     let (mut a, mut b) = pair(base);
     let x = a.merge_json(1, &json(one)).unwrap();
     let y = b.merge_json(2, &json(other)).unwrap();

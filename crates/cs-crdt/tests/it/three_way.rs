@@ -1,12 +1,12 @@
 //! Files that two devices changed at the same time: texts by lines, JSON by values (CRDT-21).
 
-use cs_crdt::three_way::{Keep, MAX_SIZE, MergeError, Merged, Place, diff, json, text};
+use cs_crdt::three_way::{Keep, MAX_SIZE, MergeError, Merged, Place, diff, json, notes, text};
 use proptest::{collection::vec, prelude::*};
 
 type Merge = fn(&[u8], &[u8], &[u8]) -> Result<Merged, MergeError>;
 
 /// Merges, and merges again with the sides swapped. Both must give the same result.
-fn merged(merge: Merge, base: &[u8], left: &[u8], right: &[u8]) -> Merged {
+pub(crate) fn merged(merge: Merge, base: &[u8], left: &[u8], right: &[u8]) -> Merged {
     let ahead = merge(base, left, right).expect("it can be merged");
     let swapped = merge(base, right, left).expect("it can be merged");
     assert_eq!(ahead.bytes(), swapped.bytes(), "swapping the sides changes the result");
@@ -47,6 +47,32 @@ fn edits_of_one_line_or_of_adjacent_lines_are_a_conflict() {
     let adjacent = conflicts(text, "a\nb\nc\n", "A\nb\nc\n", "a\nB\nc\n");
     assert_eq!(adjacent, [["lines 1 to 2", "a\nb\n", "A\nb\n", "a\nB\n"]]);
     assert_eq!(conflicts(text, "a\nb\n", "a\n", "a\nB\n"), [["line 2", "b\n", "", "B\n"]]);
+}
+
+#[test]
+fn notes_keep_both_insertions_and_edits_of_neighbouring_lines() {
+    for [base, left, right, both] in [
+        ["a\n", "a\nc\n", "a\nb\nd\n", "a\nb\nd\nc\n"],
+        ["", "b\n", "a\n", "a\nb\n"],
+        ["a\nb\nc\n", "A\nb\nC\n", "a\nB\nc\n", "A\nB\nC\n"],
+        ["a\nb\nc\n", "A\nB\nc\n", "a\nB\nC\n", "A\nB\nC\n"],
+        ["a\nb\n", "b\n", "a\nB\n", "B\n"],
+        ["a\n", "A\nz\n", "a\nb\n", "A\nz\nb\n"],
+        ["a\n", "a\nb\nc\nd\n", "a\nc\n", "a\nb\nc\nd\n"],
+        // A common heading counts once. Paragraphs and blocks of code stay whole.
+        ["a\n", "a\n# h\nb\n", "a\n# h\nc\n", "a\n# h\nb\nc\n"],
+        ["a\n", "a\n\nb\nok\n", "a\n\nc\nok\n", "a\n\nb\nok\n\nc\nok\n"],
+        ["", "```sh\nb\n```\n", "```sh\nc\n```\n", "```sh\nb\n```\n```sh\nc\n```\n"],
+    ] {
+        assert_eq!(clean(notes, base, left, right), both, "{base:?} {left:?} {right:?}");
+    }
+}
+
+#[test]
+fn two_edits_of_one_line_of_a_note_are_a_conflict() {
+    for [left, right] in [["a\nB\n", "a\nx\n"], ["a\n", "a\nB\n"], ["", "a\nx\nb\n"]] {
+        assert_eq!(conflicts(notes, "a\nb\n", left, right).len(), 1, "{left:?} {right:?}");
+    }
 }
 
 #[test]
@@ -288,6 +314,17 @@ proptest! {
                 prop_assert!(all.chunks(2).any(|kept| kept == line), "{:?} {:?}: a new line is lost", new, other);
             }
         }
+    }
+
+    #[test]
+    fn notes_lose_no_new_line_and_agree_with_each_merge_as_text(
+        base in vec(0u8..4, 0..8), left in vec(0u8..7, 0..8), right in vec(0u8..7, 0..8),
+    ) {
+        let [base, left, right] = [base, left, right].map(lines);
+        let [strict, woven] = [text, notes].map(|merge| merged(merge, &base, &left, &right).bytes());
+        prop_assert!(strict.is_none() || strict == woven);
+        let mut new = left.iter().chain(&right).filter(|letter| !base.contains(letter));
+        prop_assert!(woven.is_none_or(|woven| new.all(|letter| woven.contains(letter))));
     }
 
     #[test]

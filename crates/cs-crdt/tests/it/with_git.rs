@@ -91,10 +91,10 @@ fn merged_by_git(dir: &Path, [base, left, right]: [&str; 3]) -> Option<Vec<u8>> 
 }
 
 /// A linear congruential generator, with the constants of Knuth's MMIX.
-struct Random(u64);
+pub(crate) struct Random(pub(crate) u64);
 
 impl Random {
-    fn below(&mut self, limit: usize) -> usize {
+    pub(crate) fn below(&mut self, limit: usize) -> usize {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) as usize % limit
     }
