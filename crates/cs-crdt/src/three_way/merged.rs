@@ -164,7 +164,7 @@ impl Merged {
         };
         let (left, right) = (frame.fit(frame, left), frame.fit(other, right));
         let [left, right] = [&left, &right].map(|body| frame.encoding.lines(body).collect::<Vec<_>>());
-        let mut numbers = Numbers::default();
+        let mut numbers = Numbers::new(left.len() + right.len());
         let (old, new) = (numbers.of(&left), numbers.of(&right));
         let mut out = Vec::new();
         let mut add =

@@ -48,7 +48,7 @@ pub fn diff(old: &[u8], new: &[u8]) -> Result<Vec<Change>, MergeError> {
     if old.len().max(new.len()) > MAX_LINES {
         return Err(MergeError::TooLarge);
     }
-    let mut numbers = Numbers::default();
+    let mut numbers = Numbers::new(old.len() + new.len());
     let [a, b] =
         [&old, &new].map(|lines| numbers.of(&lines.iter().map(|line| line.as_bytes()).collect::<Vec<_>>()));
     let mut changes: Vec<Change> = Vec::new();

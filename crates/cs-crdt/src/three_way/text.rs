@@ -79,7 +79,7 @@ fn by_lines(base: &[u8], left: &[u8], right: &[u8], touching: Touching) -> Resul
     if lines.iter().any(|lines| lines.len() > MAX_LINES) {
         return Err(MergeError::TooLarge);
     }
-    let mut numbers = Numbers::default();
+    let mut numbers = Numbers::new(lines.iter().map(Vec::len).sum());
     let [base, left, right] = lines.map(|lines| Version { numbers: numbers.of(&lines), lines });
     let whole = Region { base: 0..base.lines.len(), left: 0..left.lines.len(), right: 0..right.lines.len() };
     let (encoding, searches) = (frame.encoding, [(); 2].map(|()| Search::new(numbers.count())));
