@@ -101,11 +101,11 @@ pub fn presence(bytes: &[u8]) -> bool {
     is_accepted
 }
 
-/// Merges three versions of a file, as text and as JSON.
+/// Merges three versions of a file, as text, as notes and as JSON.
 pub fn three_way(bytes: &[u8]) -> bool {
     let versions = split(bytes);
     let [base, left, right] = versions[..] else { return false };
-    let merges = [three_way::text, three_way::json].map(|merge| {
+    let merges = [three_way::text, three_way::notes, three_way::json].map(|merge| {
         let (ahead, swapped) = (merge(base, left, right), merge(base, right, left));
         let (Ok(ahead), Ok(swapped)) = (&ahead, &swapped) else {
             assert!(ahead.is_err() && swapped.is_err(), "swapping the sides decides whether they merge");

@@ -8,6 +8,7 @@ pub mod folder;
 pub mod gossip;
 pub mod identity;
 mod laws;
+pub mod merge;
 pub mod node;
 pub mod paths;
 pub mod shard;
@@ -81,6 +82,8 @@ pub const TARGETS: &[Target] = &[
     Target { name: "identity_statement", run: identity::statement, seeds: identity::statement_seeds },
     Target { name: "identity_text", run: identity::text, seeds: identity::text_seeds },
     Target { name: "identity_trust", run: identity::trust, seeds: identity::trust_seeds },
+    Target { name: "merge_commented", run: merge::commented, seeds: merge::commented_seeds },
+    Target { name: "merge_file", run: merge::file, seeds: merge::file_seeds },
     Target { name: "node_file_version", run: node::file_version, seeds: node::file_version_seeds },
     Target { name: "node_json_text", run: node::json_text, seeds: node::json_text_seeds },
     Target { name: "node_message", run: node::message, seeds: node::message_seeds },

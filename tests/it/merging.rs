@@ -94,6 +94,62 @@ fn settings_in_json_merge_by_key_and_stay_as_they_are_written() {
     assert_eq!([0, 1].map(|node| text(&world, node, "settings.json")), [merged, merged]);
 }
 
+/// Lets each device write its text of a file while all are apart, and then lets them meet.
+fn write_apart(world: &mut World, name: &str, texts: &[&str]) {
+    for (node, text) in texts.iter().enumerate() {
+        (0..texts.len()).filter(|other| *other != node).for_each(|other| world.cut(node, other));
+        put(world, node, name, text.as_bytes());
+    }
+    world.run_for(2 * SECOND).unwrap();
+    world.converge(LIMIT).unwrap();
+    world.run_for(60 * SECOND).unwrap();
+}
+
+#[test]
+fn lines_that_three_devices_append_are_there_once_in_the_same_order() {
+    for seed in 70..75 {
+        let mut world = world_with(seed, 2, "day.md", "a\n");
+        write_apart(&mut world, "day.md", &["a\nb\n", "a\nc\n", "a\nd\n"]);
+        let note = text(&world, 0, "day.md");
+        assert_eq!(["a", "b", "c", "d"].map(|line| note.matches(line).count()), [1; 4], "seed {seed}");
+        for node in 0..3 {
+            assert_eq!((&text(&world, node, "day.md"), conflicts(&mut world, node).len()), (&note, 0));
+        }
+    }
+}
+
+#[test]
+fn edits_that_would_repeat_a_key_stay_a_conflict() {
+    let mut world = world_with(75, 1, "a.yaml", "a: 1\n");
+    write_apart(&mut world, "a.yaml", &["p: 1\na: 1\n", "a: 1\np: 2\n"]);
+    assert_eq!((text(&world, 0, "a.yaml").matches('p').count(), conflicts(&mut world, 0).len()), (1, 1));
+}
+
+#[test]
+fn of_two_new_files_the_fuller_one_stays() {
+    let mut world = world_with(76, 1, "again.md", PLAN);
+    world.edit(0, "/d", &["again.md"], |vfs| vfs.remove_all(&path("again.md")));
+    let photo = "\0".repeat(5 << 20);
+    for (name, full, less) in
+        [("a.jpg", &*photo, ""), ("a.md", PLAN, "# Plan\n"), ("again.md", PLAN, "# Plan")]
+    {
+        write_apart(&mut world, name, &[full, less]);
+        for node in 0..2 {
+            assert!(text(&world, node, name) == full && conflicts(&mut world, node).is_empty(), "{name}");
+        }
+    }
+}
+
+#[test]
+fn a_new_file_does_not_bring_back_lines_that_were_removed() {
+    let mut world = world_with(77, 1, "other", "");
+    world.partition(|node| node == 0);
+    put(&mut world, 0, "plan.md", PLAN.as_bytes());
+    world.run_for(5 * SECOND).unwrap();
+    write_apart(&mut world, "plan.md", &["# Plan\n", &PLAN.replace("call anna\n", "")]);
+    assert_eq!(conflicts(&mut world, 0).len(), 1);
+}
+
 #[test]
 fn three_devices_that_were_all_apart_have_all_three_edits() {
     for seed in 55..60 {

@@ -56,6 +56,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "cs-identity",
             "cs-transport",
             "cs-crdt",
+            "cs-merge",
             "cs-store",
             "cs-folder",
             "cs-proto",

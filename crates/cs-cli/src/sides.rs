@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use cs_crdt::three_way::{self, Merged};
 use cs_daemon::http;
+use cs_merge::Merged;
 use cs_proto::api::{COMMON_VERSION, Problem, Reply, Request, Version};
 use data_encoding::BASE64;
 
@@ -56,8 +56,7 @@ impl Sides {
     /// Merges everything that only one side has changed. `None` if the sides are not text.
     pub(crate) fn merged(&self) -> Option<Merged> {
         let [base, here, other] = &self.texts;
-        let json = self.is_json.then(|| three_way::json(base, here, other).ok()).flatten();
-        json.or_else(|| three_way::text(base, here, other).ok())
+        cs_merge::propose(&self.path, base, here, other).ok()
     }
 
     /// Returns why a result is not JSON, if both sides are.

@@ -6,7 +6,6 @@ mod archive;
 mod changes;
 mod clocks;
 mod commands;
-mod commented;
 mod compat;
 mod context;
 mod copies;
@@ -19,7 +18,6 @@ mod guests;
 mod health;
 mod holders;
 mod joining;
-mod json;
 mod keepers;
 mod leaving;
 mod limits;
@@ -47,6 +45,8 @@ mod selective_sync;
 mod signer;
 mod space;
 mod spaces;
+
+use cs_merge::json;
 
 pub use commands::check_ticket;
 pub use context::Entropy;

@@ -15,7 +15,7 @@ use jsonc_parser::tokens::Token;
 use jsonc_parser::{CollectOptions, ParseOptions, Scanner, ScannerOptions, ast, parse_to_ast};
 
 /// Each edit of a text costs time in proportion to the text. This bounds their product in a merge.
-const MERGE_WORK_MAX: usize = 1 << 24;
+const MERGE_WORK_MAX: usize = 1 << 22;
 
 const MARK: char = '\u{feff}';
 

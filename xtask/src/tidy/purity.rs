@@ -9,7 +9,7 @@ use crate::tree::RustFile;
 
 /// Crates whose whole shipped code is pure. Clippy checks them.
 pub(crate) const PURE_CRATES: &[&str] =
-    &["cs-identity", "cs-crypto", "cs-dht", "cs-gossip", "cs-crdt", "cs-erasure", "cs-shard"];
+    &["cs-identity", "cs-crypto", "cs-dht", "cs-gossip", "cs-crdt", "cs-erasure", "cs-shard", "cs-merge"];
 
 /// Pure parts of the node, and of crates that also have drivers.
 const PURE_PARTS: &[&str] = &[

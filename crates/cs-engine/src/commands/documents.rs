@@ -163,7 +163,7 @@ fn read(
     let at = space.documents.version_now(&space.replica, rel).to_string();
     let document = space.documents.document(cx, &space.replica, rel)?;
     let value = json::from_document(&document.to_json());
-    let conflicts = document.conflicts().iter().map(json::pointer).collect();
+    let conflicts = document.conflicts().iter().map(|conflict| conflict.path.to_string()).collect();
     Ok(match with_version {
         true => Reply::Version { path, value, conflicts, at },
         false => Reply::Document { path, value, conflicts },

@@ -361,7 +361,8 @@ impl Merging {
         let case = self.cases.get_mut(path)?;
         let plan = case.plans.pop_front()?;
         let Stage::Reading(reading) = &case.stage else { return None };
-        let merged = if reading.is_complete() { plan.merge(self.rules.merging(path), reading) } else { None };
+        let merged =
+            if reading.is_complete() { plan.merge(path, self.rules.merging(path), reading) } else { None };
         let key = view.replica.keys.cutting();
         let Some(made) = merged.zip(key).and_then(|(bytes, key)| plan.file(key, &bytes)) else {
             return self.begin_merge(cx, view, path);

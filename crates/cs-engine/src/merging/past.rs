@@ -56,7 +56,7 @@ impl Past {
 
     /// Returns a version and everything in its past: the versions that its author had seen, and
     /// merges of these.
-    fn within(&self, version: OpId) -> BTreeSet<OpId> {
+    pub(super) fn within(&self, version: OpId) -> BTreeSet<OpId> {
         let mut within = BTreeSet::from([version]);
         for (id, seen) in self.versions.iter().rev() {
             if within.contains(id) {

@@ -18,7 +18,7 @@ use cs_folder::{ChunkKey, Content, RelPath};
 const MAX_SIDES: usize = 4;
 
 /// The largest file that is merged, in bytes.
-const MAX_BYTES: u64 = cs_crdt::three_way::MAX_SIZE as u64;
+const MAX_BYTES: u64 = cs_merge::MAX_SIZE as u64;
 
 /// The modification time of a merged file is this much later than that of the newer side. So
 /// programs that have the file open notice the change.
@@ -27,9 +27,10 @@ const LATER_NS: i64 = 1_000_000;
 /// Two versions that may become one.
 #[derive(Clone, Debug)]
 pub(super) struct Plan {
-    /// The last common version. Empty if `right` has all edits of `left`. For [`Shared::Crossed`]
-    /// it has three versions, and the merge of the last two serves as the last common version.
-    base: Vec<(OpId, Content)>,
+    /// The last common version. `None` if `right` has all edits of `left`, and empty if both sides
+    /// created the file. For [`Shared::Crossed`] it has three versions, and the merge of the last
+    /// two serves as the last common version.
+    base: Option<Vec<(OpId, Content)>>,
     left: Head,
     right: Head,
     /// The versions that the merge replaces, sorted.
@@ -41,7 +42,7 @@ impl Plan {
     pub(super) fn versions(&self) -> Option<Vec<(OpId, Content)>> {
         let side = |head: &Head| (head.id, head.content.clone());
         let sides = [side(&self.left), side(&self.right)];
-        (!self.base.is_empty()).then(|| self.base.iter().cloned().chain(sides).collect())
+        Some(self.base.as_ref()?.iter().cloned().chain(sides).collect())
     }
 
     /// Returns the content of the merge when `right` has all edits of `left`, so that nothing must
@@ -51,11 +52,14 @@ impl Plan {
     }
 
     /// Returns the merged bytes. `None` if people have to choose.
-    pub(super) fn merge(&self, rule: Rule, reading: &Reading) -> Option<Vec<u8>> {
-        let contents = reading.contents();
-        match contents.as_slice() {
-            [base, left, right] => rule.merge(base, left, right),
-            [base, older, newer, left, right] => rule.merge(&rule.merge(base, older, newer)?, left, right),
+    pub(super) fn merge(&self, path: &RelPath, rule: Rule, reading: &Reading) -> Option<Vec<u8>> {
+        let name = &String::from_utf8_lossy(path.name());
+        match reading.contents().as_slice() {
+            [left, right] => cs_merge::fuller(name, left, right).ok().map(Vec::from),
+            [base, left, right] => rule.merge(name, base, left, right),
+            [base, older, newer, left, right] => {
+                rule.merge(name, &rule.merge(name, base, older, newer)?, left, right)
+            }
             _ => None,
         }
     }
@@ -67,9 +71,9 @@ impl Plan {
             Content::File { exec, mtime_ns, .. } => Some((*exec, *mtime_ns)),
             _ => None,
         };
-        let (_, base) = self.base.first()?;
-        let ((was, _), (left, left_ns), (right, right_ns)) =
-            (of(base)?, of(&self.left.content)?, of(&self.right.content)?);
+        let was =
+            self.base.iter().flatten().next().and_then(|(_, base)| of(base)).is_some_and(|(exec, _)| exec);
+        let ((left, left_ns), (right, right_ns)) = (of(&self.left.content)?, of(&self.right.content)?);
         let exec = if left == was { right } else { left };
         Some(Made::new(key, bytes, exec, left_ns.max(right_ns).saturating_add(LATER_NS)))
     }
@@ -100,15 +104,17 @@ impl View<'_> {
             sides.iter().skip(at + 1).map(move |left| ((*left).clone(), (*right).clone()))
         });
         let plan = |(left, right): (Head, Head)| {
-            let (base, left, right) = match past.shared_by(left.id, right.id) {
-                Shared::Nothing => return None,
-                Shared::All(id) if id == left.id => (Vec::new(), right, left),
-                Shared::All(_) => (Vec::new(), left, right),
-                Shared::Base(id) => (vec![id], left, right),
-                Shared::Crossed(ids) => (ids.to_vec(), left, right),
-            };
             let read = |id: OpId| Some((id, self.replica.content_of(cx, &id).filter(is_mergeable)?));
-            let base = base.into_iter().map(read).collect::<Option<Vec<_>>>()?;
+            let (base, left, right) = match past.shared_by(left.id, right.id) {
+                Shared::All(id) if id == left.id => (None, right, left),
+                Shared::All(_) => (None, left, right),
+                _ if self.are_both_new(cx, &past, &left, &right) => (Some(Vec::new()), left, right),
+                Shared::Nothing => return None,
+                Shared::Base(id) => (Some(vec![read(id)?]), left, right),
+                Shared::Crossed(ids) => {
+                    (Some(ids.into_iter().map(read).collect::<Option<_>>()?), left, right)
+                }
+            };
             let is_in_it = |head: &&Head| {
                 let is_side = |side: &Head| head.content.same_data(&side.content);
                 head.content == Content::Deleted || is_side(&left) || is_side(&right)
@@ -120,13 +126,30 @@ impl View<'_> {
         pairs.filter_map(plan).collect()
     }
 
+    /// Whether both sides created the file, and the smaller one was never larger. Otherwise the
+    /// fuller side may be an old copy, with lines that somebody has removed since.
+    fn are_both_new(&self, cx: &Context, past: &Past, a: &Head, b: &Head) -> bool {
+        let content = |id: &OpId| self.replica.content_of(cx, id);
+        let [small, large] = if a.content.size() < b.content.size() { [a, b] } else { [b, a] };
+        let (own, other) = (past.within(small.id), past.within(large.id));
+        let was_absent = match past.shared_by(a.id, b.id) {
+            Shared::Base(id) => content(&id) == Some(Content::Deleted),
+            _ => own.is_disjoint(&other),
+        };
+        let was_small = |id| content(id).is_some_and(|old| old.size() <= small.content.size());
+        was_absent && own.difference(&other).all(was_small)
+    }
+
     /// Returns the content of the only side of a conflict that changed the data. Each other side
-    /// must have the same data, or still have the data of the last version that both share.
-    pub(super) fn only_change(&self, cx: &Context, path: &RelPath) -> Option<Content> {
+    /// must have the same data, or still have the data of the last version that both share. If
+    /// `rule` merges, it may also have been created empty.
+    pub(super) fn only_change(&self, cx: &Context, path: &RelPath, rule: Rule) -> Option<Content> {
         let (heads, past) = (self.tree.node(path)?.heads(), self.past_of_file(cx, path)?);
         let sides = || heads.iter().filter(|head| head.content != Content::Deleted);
+        let is_empty = |side: &Head| matches!(side.content, Content::File { size: 0, .. });
         let gives_way = |side: &Head, to: &Head| match past.shared_by(side.id, to.id) {
             _ if side.content.same_data(&to.content) => true,
+            _ if rule.merges() && is_empty(side) && self.are_both_new(cx, &past, side, to) => true,
             Shared::Base(id) => {
                 self.replica.content_of(cx, &id).is_some_and(|base| base.same_data(&side.content))
             }

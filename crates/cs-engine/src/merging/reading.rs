@@ -119,7 +119,7 @@ impl Reading {
             _ => &[],
         };
         let content =
-            |(_, content): &(OpId, Content)| content.refs().iter().flat_map(bytes).copied().collect();
+            |(_, content): &(OpId, Content)| content.refs().iter().map(bytes).collect::<Vec<_>>().concat();
         self.versions.iter().map(content).collect()
     }
 }

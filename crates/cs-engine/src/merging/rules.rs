@@ -4,13 +4,12 @@
 //! devices have the same ones.
 //!
 //! The longest pattern that matches a path decides. By default, `.json` files merge as JSON, files
-//! below `.git` not at all, and other files as text if they are UTF-8.
+//! below `.git` not at all, and other files by their kind (see cs-merge) if they are UTF-8.
 
-use cs_crdt::three_way;
+use cs_merge::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::commented;
 use cs_folder::{IgnoreRules, RelPath};
 
 /// The document with the rules of a space.
@@ -28,7 +27,7 @@ const MAX_RULES: usize = 1000;
 pub(crate) enum Rule {
     /// The edits are merged line by line.
     Text,
-    /// Like `Text`, but only if the file is UTF-8. This is the default for most files.
+    /// Like `Json`, but only if the file is UTF-8. This is the default for most files.
     #[serde(skip)]
     Utf8,
     /// The edits are merged value by value. A file that is not JSON is merged as text.
@@ -82,20 +81,15 @@ impl Rule {
         matches!(self, Self::Text | Self::Utf8 | Self::Json)
     }
 
-    /// Returns the merged bytes, which are the same on every device. `None` if both sides changed
-    /// the same place, or if the files cannot be merged by this rule.
-    pub(crate) fn merge(self, base: &[u8], left: &[u8], right: &[u8]) -> Option<Vec<u8>> {
-        let is_utf8 = |bytes: &&[u8]| std::str::from_utf8(bytes).is_ok() && !bytes.contains(&0);
-        if !self.merges() || self == Self::Utf8 && ![base, left, right].iter().all(is_utf8) {
-            return None;
-        }
-        if self == Self::Json {
-            let plain = three_way::json(base, left, right).ok().map(|merged| merged.bytes());
-            if let Some(merged) = plain.or_else(|| commented::merge(base, left, right)) {
-                return merged;
-            }
-        }
-        three_way::text(base, left, right).ok()?.bytes()
+    /// Returns the merged bytes of the file with this name. `None` if people have to choose.
+    pub(crate) fn merge(self, name: &str, base: &[u8], left: &[u8], right: &[u8]) -> Option<Vec<u8>> {
+        let method = match self {
+            Self::Text => Method::Text,
+            Self::Utf8 => Method::Detect,
+            Self::Json => Method::Json,
+            Self::Ask | Self::Newest | Self::KeepBoth => return None,
+        };
+        method.merge(name, base, left, right).ok()
     }
 }
 
@@ -189,14 +183,18 @@ mod tests {
     #[test]
     fn edits_of_two_places_merge_by_the_rule_and_others_do_not() {
         let (base, left, right) = (br#"{"a": 1, "b": 1}"#, br#"{"a": 2, "b": 1}"#, br#"{"a": 1, "b": 2}"#);
-        assert_eq!(Rule::Json.merge(base, left, right).as_deref(), Some(&br#"{"a": 2, "b": 2}"#[..]));
-        assert_eq!(Rule::Text.merge(base, left, right), None, "both changed the one line");
-        assert_eq!(Rule::Ask.merge(b"1\n\n2\n", b"3\n\n2\n", b"1\n\n4\n"), None);
+        assert_eq!(Rule::Json.merge("a", base, left, right).as_deref(), Some(&br#"{"a": 2, "b": 2}"#[..]));
+        assert_eq!(Rule::Text.merge("a", base, left, right), None, "both changed the one line");
+        assert_eq!(Rule::Ask.merge("a", b"1\n\n2\n", b"3\n\n2\n", b"1\n\n4\n"), None);
         let (base, left, right) = (b"// x\n{}\n\n1\n", b"// y\n{}\n\n1\n", b"// x\n{}\n\n2\n");
-        assert_eq!(Rule::Json.merge(base, left, right).as_deref(), Some(&b"// y\n{}\n\n2\n"[..]), "as text");
+        assert_eq!(
+            Rule::Json.merge("a", base, left, right).as_deref(),
+            Some(&b"// y\n{}\n\n2\n"[..]),
+            "as text"
+        );
         let latin1: [&[u8]; 3] = [b"\xff\n\na\n", b"\xff\n\nb\n", b"\xfe\n\na\n"];
-        assert_eq!(Rule::Utf8.merge(latin1[0], latin1[1], latin1[2]), None, "it may be no text");
-        let merged = Rule::Text.merge(latin1[0], latin1[1], latin1[2]);
+        assert_eq!(Rule::Utf8.merge("a", latin1[0], latin1[1], latin1[2]), None, "it may be no text");
+        let merged = Rule::Text.merge("a", latin1[0], latin1[1], latin1[2]);
         assert_eq!(merged.as_deref(), Some(&b"\xfe\n\nb\n"[..]), "somebody said that it is text");
     }
 }

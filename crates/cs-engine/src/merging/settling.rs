@@ -21,7 +21,7 @@ impl Merging {
     /// Returns the end of a conflict that does not merge. `None` if a person has to choose.
     pub(super) fn settled(&self, cx: &Context, view: &View<'_>, path: &RelPath) -> Option<Settled> {
         let node = view.tree.node(path)?;
-        if let Some(content) = view.only_change(cx, path) {
+        if let Some(content) = view.only_change(cx, path, self.rules.merging(path)) {
             return Some(Settled { content, keeps_others: false });
         }
         let (content, keeps_others) = match self.rule(path) {

@@ -8,7 +8,6 @@ use cs_identity::{OpId, Rights};
 use serde_json::Value;
 
 use crate::commands::written;
-use crate::commented::{self, Commented};
 use crate::context::Context;
 use crate::documents::{merged, write};
 use crate::fault::Fault;
@@ -18,6 +17,7 @@ use crate::ports::{CommandId, Output};
 use crate::projection::{Action, Job, PATIENCE, Projection, View, text};
 use crate::reports::show;
 use cs_folder::{Content, LocalChange, RelPath};
+use cs_merge::Commented;
 use cs_proto::api::{Problem, ProblemCode, Reply};
 
 /// The purpose of a command on a JSON file.
@@ -180,10 +180,10 @@ fn rewrite(path: &str, old: &[u8], value: &Value) -> Result<Vec<u8>, Problem> {
     let Some(old) = Commented::read(old).filter(|old| !old.is_plain()) else {
         return Ok(text::rewrite(old, value));
     };
-    old.rewrite(&text::rewrite(old.plain.as_bytes(), value)).ok_or_else(|| {
+    old.rewrite(&text::rewrite(old.plain().as_bytes(), value)).ok_or_else(|| {
         Problem::new(
             ProblemCode::Usage,
-            format!("`{path}` has comments, and would be larger than {} KiB.", commented::MAX_BYTES >> 10),
+            format!("`{path}` has comments, and would be larger than {} KiB.", Commented::MAX_BYTES >> 10),
             "Nothing was changed. Change it in an editor.",
         )
     })

@@ -7,9 +7,9 @@ use serde::Serialize;
 use serde_json::Value;
 use serde_json::ser::{CompactFormatter, Formatter, PrettyFormatter, Serializer};
 
-use crate::commented::Commented;
 use crate::json;
 use cs_folder::text::place;
+use cs_merge::Commented;
 
 /// Returns a text for `value`. Everything that is the same in `old` keeps its layout: indentation,
 /// the order of keys, and how numbers are written. If `old` is empty, each level is indented by two
@@ -80,7 +80,7 @@ fn utf8(text: &[u8]) -> Result<&str, String> {
 /// A description of the mistake.
 pub(crate) fn read_as_is(text: &[u8]) -> Result<Value, String> {
     let commented = Commented::read(text);
-    let text = utf8(commented.as_ref().map_or(text, |text| text.plain.as_bytes()))?;
+    let text = utf8(commented.as_ref().map_or(text, |text| text.plain().as_bytes()))?;
     match cs_crdt::Value::from_json(text) {
         Ok(_) | Err(JsonError::Number(_)) => {}
         Err(error) => return Err(describe(text, &error)),
