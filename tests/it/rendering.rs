@@ -196,6 +196,58 @@ fn a_record_that_is_edited_and_removed_at_the_same_time_stays_whole() {
     }
 }
 
+fn tasks(all: &[(&str, bool)]) -> Value {
+    let tasks: Vec<_> = all.iter().map(|(title, done)| json!({"title": title, "done": done})).collect();
+    json!([{"id": 1, "tasks": tasks}])
+}
+
+#[test]
+fn an_edit_of_a_record_that_another_device_replaced_is_a_conflict() {
+    let (tea, rent, milk) = (("tea", true), ("rent", false), ("milk", true));
+    for (decider, result) in [(0, tasks(&[tea, rent])), (1, tasks(&[tea, milk, rent]))] {
+        let (mut world, _) = world_of(214, &[Access::Write; 2]);
+        write(&mut world, 0, TODO, tasks(&[("tea", false), ("milk", false)]));
+        settled(&mut world);
+        world.partition(|node| node == 0);
+        put(&mut world, 0, TODO, tasks(&[("tea", false), rent]).to_string().as_bytes());
+        put(&mut world, 1, TODO, tasks(&[("tea", false), milk]).to_string().as_bytes());
+        settled(&mut world);
+        // Later edits do not end the conflict, and stay on both sides.
+        for (node, done) in [(2, true), (1, false), (2, true)] {
+            set(&mut world, node, TODO, "/0/tasks/0/done", done.into());
+            settled(&mut world);
+        }
+        for node in 0..3 {
+            assert_eq!(get(&mut world, node, TODO), Ok(tasks(&[tea, rent])));
+            let mine: Vec<bool> = conflicts(&mut world, node)[0].versions.iter().map(|it| it.mine).collect();
+            assert_eq!(mine, [node == 0, node == 1]);
+        }
+        let keep_mine = Request::Resolve { space: None, path: TODO.into(), keep: "mine".into() };
+        command(&mut world, decider, keep_mine).unwrap();
+        settled(&mut world);
+        for node in 0..3 {
+            assert_eq!(get(&mut world, node, TODO).as_ref(), Ok(&result));
+            assert!(conflicts(&mut world, node).is_empty());
+        }
+    }
+}
+
+#[test]
+fn an_edited_record_outlives_the_deletion_of_its_document_without_a_conflict() {
+    let (mut world, _) = world_of(215, &[Access::Write]);
+    write(&mut world, 0, TODO, tasks(&[("milk", false)]));
+    settled(&mut world);
+    world.partition(|node| node == 0);
+    delete(&mut world, 0, TODO);
+    write(&mut world, 1, TODO, tasks(&[("milk", true)]));
+    settled(&mut world);
+    world.run_for(40 * SECOND).unwrap();
+    for node in 0..2 {
+        assert_eq!(get(&mut world, node, TODO), Ok(tasks(&[("milk", true)])));
+        assert!(conflicts(&mut world, node).is_empty());
+    }
+}
+
 #[test]
 fn invalid_json_stays_in_the_file_until_it_is_corrected() {
     let (mut world, _) = world_of(204, &[Access::Write]);

@@ -18,6 +18,7 @@
 //! | `version` | names a version of a document |
 //! | `edits` | turns an edit into changes to sign |
 //! | `survival` | keeps a whole record that one device edits while another removes it |
+//! | `removed_records` | finds edits in list items that another device removed |
 //! | `sides` | shows documents as versions, and chooses a side of a conflict |
 
 mod edits;
@@ -25,6 +26,7 @@ mod first_changes;
 mod history;
 pub(crate) mod list;
 mod open;
+mod removed_records;
 pub(crate) mod sides;
 mod snapshots;
 mod survival;
@@ -32,6 +34,7 @@ pub(crate) mod version;
 
 pub(crate) use edits::{Unsigned, merged, next_clock, write};
 pub(crate) use history::{before_last_edit, document_before};
+pub(crate) use removed_records::hidden_edits;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,9 +2,10 @@
 //!
 //! Concurrent edits of a document merge. If two devices changed the same place, the document keeps
 //! both values and shows the later one. A [`Side`] is the document as one of these devices would
-//! have it: with its own value in each such place.
+//! have it: with its own value in each such place, and with the records that it edited while
+//! others removed them.
 
-use cs_crdt::{Actor, Candidate, Conflict, Document, Explanation, Path};
+use cs_crdt::{Actor, Candidate, Conflict, Document, EditError, Explanation, Path, Transaction};
 use cs_identity::{NodeId, OpId, Signed};
 use cs_store::Operation;
 use serde_json::Value;
@@ -12,6 +13,7 @@ use serde_json::Value;
 use crate::commands::not_found;
 use crate::context::Context;
 use crate::documents::history::past;
+use crate::documents::removed_records::{Record, Removals, hidden_edits};
 use crate::documents::{Documents, version};
 use crate::files::tree::Tree;
 use crate::json;
@@ -30,10 +32,28 @@ pub(crate) struct Side {
     pub(crate) version: Version,
     pub(crate) value: Value,
     /// For each place in conflict, the value of this side.
-    pub(crate) chosen: Vec<(Path, Candidate)>,
+    chosen: Vec<(Path, Candidate)>,
+    /// The edits of all sides in removed records.
+    hidden: Vec<Path>,
+    /// The removed records that this side has.
+    records: Vec<Record>,
 }
 
 impl Side {
+    /// Ends all conflicts of the document in favour of this side.
+    pub(crate) fn decide(&self, tx: &mut Transaction<'_>) -> Result<(), EditError> {
+        self.hidden.iter().try_for_each(|edit| tx.remove(edit))?;
+        self.chosen.iter().try_for_each(|(place, chosen)| tx.resolve(place.clone(), chosen))?;
+        self.records.iter().try_for_each(|record| tx.insert(&record.list, record.index, record.value.clone()))
+    }
+
+    fn add_record(&mut self, mut record: Record) {
+        if let Some(index) = record.insert(&mut self.value, json::from_document(&record.value)) {
+            record.index = index;
+            self.records.push(record);
+        }
+    }
+
     pub(crate) fn text(&self) -> Vec<u8> {
         text::rewrite(&[], &self.value)
     }
@@ -48,7 +68,8 @@ impl Documents {
     /// Finds out whether places of a changed document are in conflict.
     pub(crate) fn note_conflict(&mut self, cx: &Context, replica: &Replica, path: &RelPath) {
         let may_be = self.entry(path).is_some_and(|entry| entry.was_forked);
-        if may_be && self.document(cx, replica, path).is_ok_and(|document| !document.conflicts().is_empty()) {
+        let has_conflict = |it: &mut Document| !it.conflicts().is_empty() || !hidden_edits(it).is_empty();
+        if may_be && self.document(cx, replica, path).is_ok_and(has_conflict) {
             self.in_conflict.insert(path.clone());
         } else {
             self.in_conflict.remove(path);
@@ -67,9 +88,24 @@ impl Documents {
             }
         }
         let changes = self.document_changes(cx, replica, path).unwrap_or_default();
+        let edits = hidden_edits(&document);
+        let device = |change: &Signed<Operation>| (change.id(), replica.members.device_of(&change.author));
+        let devices: Vec<_> = changes.iter().map(device).collect();
+        let at = |heads| {
+            self.document_at(cx, replica, path, &version::Version { heads, ..Default::default() }).ok()
+        };
+        let removals = Removals { edits: &edits, changes: &devices, document_at: &at };
+        for device in removals.devices() {
+            if !authors.iter().any(|author| author.is_of(device)) {
+                authors.push(device);
+            }
+        }
         let mut sides: Vec<Side> = Vec::new();
         for author in authors {
-            let side = side(cx, replica, &changes, &document, &conflicts, author);
+            let mut side = side(cx, replica, &changes, &document, &conflicts, author);
+            side.hidden = edits.iter().map(|edit| edit.path.clone()).collect();
+            removals.records_of(author).into_iter().for_each(|record| side.add_record(record));
+            side.version.what = side.value.to_string();
             if sides.iter().all(|known| known.value != side.value) {
                 sides.push(side);
             }
@@ -134,7 +170,7 @@ impl Documents {
         let pasts = sides.iter().map(|side| past(&changes, [side.id].into()));
         let common = version::Version { heads: pasts.reduce(|a, b| &a & &b)?, ..Default::default() };
         let before = json::from_document(&self.value_at(cx, replica, path, &common).ok()?);
-        let mut value = sides.first()?.value.clone();
+        let mut value = json::from_document(&self.read_document(cx, replica, path).ok()?.0.to_json());
         for place in sides.first()?.chosen.iter().map(|(place, _)| place.to_string()) {
             // If the base had the value of one side, a three-way merge would silently choose the
             // other side.
@@ -144,6 +180,9 @@ impl Documents {
             if let Some(shown) = value.pointer_mut(&place) {
                 *shown = old.cloned().unwrap_or_else(|| "(in conflict)".into());
             }
+        }
+        for record in sides.iter().flat_map(|side| &side.records) {
+            record.insert(&mut value, "(in conflict)".into());
         }
         Some(Side { value, ..sides.pop()? })
     }
@@ -200,9 +239,10 @@ fn side(
         by: author.and_then(|author| cx.name_of(&author)),
         mine: author == Some(cx.me),
         unix_ms: unix_ms.max(newest.map_or(0, |change| change.clock >> 16)),
-        what: value.to_string(),
+        what: String::new(),
     };
-    Side { id: newest.map_or(OpId::from_bytes(actor), |change| change.id()), version, value, chosen }
+    let id = newest.map_or(OpId::from_bytes(actor), |change| change.id());
+    Side { id, version, value, chosen, hidden: Vec::new(), records: Vec::new() }
 }
 
 /// Returns the side that a word such as `mine`, or the beginning of an ID, names.

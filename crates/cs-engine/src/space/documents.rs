@@ -11,7 +11,7 @@ use crate::absent::{Absent, arrival};
 use crate::commands::no_such_side;
 use crate::context::Context;
 use crate::copies::has_recent_keeper;
-use crate::documents::{Unsigned, next_clock, sides};
+use crate::documents::{Unsigned, hidden_edits, next_clock, sides};
 use crate::fault::Fault;
 use crate::files::tree::Node;
 use crate::merging::beside::beside;
@@ -100,9 +100,11 @@ impl Space {
             return Ok(());
         }
         let whole = self.documents.whole_values(cx, &self.replica, path, places)?;
-        self.edit(cx, path, "", |tx, _| {
-            whole.into_iter().try_for_each(|(place, value)| tx.merge(place, &value))
-        })?;
+        self.edit(cx, path, "", |tx, _| whole.iter().try_for_each(|(place, value)| tx.merge(place, value)))?;
+        // The records of lists in these places are new elements now, and have the edits of the old.
+        let mut saved = hidden_edits(self.documents.document(cx, &self.replica, path)?);
+        saved.retain(|edit| whole.iter().any(|(place, _)| edit.path.0.starts_with(&place.0)));
+        self.edit(cx, path, "", |tx, _| saved.iter().try_for_each(|edit| tx.remove(&edit.path)))?;
         Ok(())
     }
 
@@ -119,9 +121,7 @@ impl Space {
         for other in sides.iter().skip(1).filter(|_| keep == "both") {
             self.put(cx, &beside(path, &other.id)?, &document(&other.value)?)?;
         }
-        self.edit(cx, path, "", |tx, _| {
-            side.chosen.iter().try_for_each(|(place, chosen)| tx.resolve(place.clone(), chosen))
-        })?;
+        self.edit(cx, path, "", |tx, _| side.decide(tx))?;
         Ok(side.version.id.clone())
     }
 
@@ -143,15 +143,9 @@ impl Space {
             return Err(refused("it has changed in the meantime"));
         }
         self.may_decide(cx)?;
-        let shown = self
-            .documents
-            .sides(cx, &self.replica, path)
-            .into_iter()
-            .next()
-            .map(|side| side.chosen)
-            .unwrap_or_default();
+        let shown = self.documents.sides(cx, &self.replica, path).into_iter().next();
         self.edit(cx, path, "", |tx, root| {
-            shown.iter().try_for_each(|(place, chosen)| tx.resolve(place.clone(), chosen))?;
+            shown.iter().try_for_each(|side| side.decide(tx))?;
             tx.merge(root, &value)
         })?;
         self.settle(cx);

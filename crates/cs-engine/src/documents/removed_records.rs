@@ -1,0 +1,136 @@
+//! Finds the records of lists that one device edited while another removed or replaced them
+//! (NODE-27).
+//!
+//! The document does not show such an edit (CRDT-17). It is a conflict, in which the side of the
+//! editor still has the record. The document keeps only the edited values, so the whole record
+//! comes from the editor's last version that had it.
+
+use std::collections::BTreeSet;
+
+use cs_crdt::{Actor, Document, Mismatch, Path, Step, Value};
+use cs_identity::{NodeId, OpId};
+
+/// The most versions of one device from which records are read. Each takes a binary search through
+/// the history. Older records are then only in the history.
+const MAX_VERSIONS: usize = 16;
+
+/// An edit in a removed record.
+#[derive(Debug)]
+pub(crate) struct HiddenEdit {
+    /// The record. List elements are named by their IDs, so the path fits every version.
+    pub(crate) path: Path,
+    /// The JSON pointer to its list.
+    pointer: String,
+    authors: Vec<Actor>,
+}
+
+/// A removed record, as the device that edited it last had it.
+#[derive(Debug)]
+pub(super) struct Record {
+    pub(super) list: Path,
+    /// The JSON pointer to its list.
+    pointer: String,
+    pub(super) index: usize,
+    pub(super) value: Value,
+    version: OpId,
+}
+
+/// Returns the edits in removed records. Takes time in proportion to the document.
+pub(crate) fn hidden_edits(document: &Document) -> Vec<HiddenEdit> {
+    let by_id = |mut path: Path, step: &Step| {
+        path.0.push(match step {
+            Step::Index(index) => Step::Node(document.id_at(&path, *index)?),
+            step => step.clone(),
+        });
+        Some(path)
+    };
+    let removed = document.quarantine().into_iter().filter(|found| found.why == Mismatch::Removed);
+    let edits = removed.filter_map(|mut found| {
+        let path = found.path.0.iter().try_fold(Path::root(), by_id)?;
+        found.path.0.pop().filter(|last| matches!(last, Step::Node(_)))?;
+        Some(HiddenEdit { path, pointer: found.path.to_string(), authors: found.authors })
+    });
+    edits.collect()
+}
+
+/// The history of a document with hidden edits.
+pub(super) struct Removals<'a> {
+    pub(super) edits: &'a [HiddenEdit],
+    /// All changes in causal order, each with its device.
+    pub(super) changes: &'a [(OpId, NodeId)],
+    /// Rebuilds the document from some changes and their past.
+    pub(super) document_at: &'a dyn Fn(BTreeSet<OpId>) -> Option<Document>,
+}
+
+impl Removals<'_> {
+    /// Returns the removed records that the device of `author` edited, in an order in which they
+    /// can be inserted: inner lists first.
+    pub(super) fn records_of(&self, author: Actor) -> Vec<Record> {
+        let is_of = |actor: &Actor, device: &NodeId| actor.is_of(Actor(*device.as_bytes()));
+        let own: Vec<_> = self.changes.iter().filter(|(_, device)| is_of(&author, device)).collect();
+        let Some((_, device)) = own.first() else { return Vec::new() };
+        let is_own = |edit: &&HiddenEdit| edit.authors.iter().any(|actor| is_of(actor, device));
+        let (mut sought, mut records): (Vec<_>, _) = (self.edits.iter().filter(is_own).collect(), Vec::new());
+        for _ in 0..MAX_VERSIONS {
+            let end = own.partition_point(|(id, _)| !sought.is_empty() && !self.hides([*id].into(), &sought));
+            let Some((version, _)) = own[..end].last() else { break };
+            let Some(document) = (self.document_at)([*version].into()) else { break };
+            sought.retain(|edit| edit.record(&document, *version).map(|it| records.push(it)).is_none());
+        }
+        records.sort_by_key(|record| (std::cmp::Reverse(record.list.0.len()), record.index));
+        records
+    }
+
+    /// Returns a device that removed a record, and then the devices that edited one.
+    pub(super) fn devices(&self) -> impl Iterator<Item = Actor> {
+        let all: BTreeSet<Actor> = self.changes.iter().map(|(_, device)| Actor(*device.as_bytes())).collect();
+        let authors = || self.edits.iter().flat_map(|edit| &edit.authors);
+        let editors = all.into_iter().filter(move |device| authors().any(|author| author.is_of(*device)));
+        self.remover().into_iter().chain(editors)
+    }
+
+    fn remover(&self) -> Option<Actor> {
+        let edit = self.edits.first()?;
+        let one = Removals { edits: &self.edits[..1], ..*self };
+        let edited = one.records_of(*edit.authors.first()?).first()?.version;
+        let at = self.changes.partition_point(|(last, _)| {
+            let before = self.changes.iter().map(|(id, _)| *id).take_while(|id| id != last);
+            !self.hides(before.chain([*last, edited]).collect(), &[edit])
+        });
+        self.changes.get(at).map(|(_, device)| Actor(*device.as_bytes()))
+    }
+
+    /// Whether a version has all these edits, and the removals of their records.
+    fn hides(&self, heads: BTreeSet<OpId>, edits: &[&HiddenEdit]) -> bool {
+        let hidden = (self.document_at)(heads).map(|document| hidden_edits(&document));
+        let hidden: BTreeSet<Path> = hidden.into_iter().flatten().map(|edit| edit.path).collect();
+        edits.iter().all(|edit| hidden.contains(&edit.path))
+    }
+}
+
+impl HiddenEdit {
+    /// Returns the record, if this version of the document shows it.
+    fn record(&self, document: &Document, version: OpId) -> Option<Record> {
+        let mut list = self.path.clone();
+        let element = list.0.pop();
+        let index =
+            (0..document.len(&list)).find(|at| document.id_at(&list, *at).map(Step::Node) == element)?;
+        Some(Record {
+            list,
+            pointer: self.pointer.clone(),
+            index,
+            value: document.value(&self.path)?,
+            version,
+        })
+    }
+}
+
+impl Record {
+    /// Inserts `value` at the place of this record. Returns its index.
+    pub(super) fn insert(&self, document: &mut serde_json::Value, value: serde_json::Value) -> Option<usize> {
+        let list = document.pointer_mut(&self.pointer)?.as_array_mut()?;
+        let index = self.index.min(list.len());
+        list.insert(index, value);
+        Some(index)
+    }
+}
