@@ -142,10 +142,14 @@ impl Files {
         kept: Vec<KeptVersion>,
     ) {
         let identify = |mut kept: KeptVersion| {
-            let (id, equal) = (kept.id(), orphans::identify(cx, tree, replica, &kept));
+            let (id, is_recent) = (kept.id(), |unix_ms| unix_ms >= self.opened_unix_ms);
+            if is_recent(kept.kept_unix_ms) && kept.versions.iter().all(|version| replica.knows(version)) {
+                // Pruning makes the folder report it again. That must not bring it back into the log.
+                return (id, kept);
+            }
+            let equal = orphans::identify(cx, tree, replica, &kept);
             // The lost operation of a file that has just left the folder may still come back. An
             // equal version from before this run does not show that the file was replaced.
-            let is_recent = |unix_ms| unix_ms >= self.opened_unix_ms;
             if equal.iter().any(|head| is_recent(head.unix_ms()) || !is_recent(kept.kept_unix_ms)) {
                 kept.versions.retain(|version| replica.is_known_version(version));
                 kept.versions.extend(equal.iter().map(|head| head.id));
