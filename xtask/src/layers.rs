@@ -18,7 +18,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("cs-merge", &["cs-crdt"]),
     ("cs-folder", &["cs-identity", "cs-crypto"]),
     ("cs-proto", &["cs-identity", "cs-store"]),
-    ("cs-keeper", &["cs-identity", "cs-crypto", "cs-store", "cs-erasure", "cs-shard", "cs-proto"]),
+    ("cs-keeper", &["cs-identity", "cs-store", "cs-erasure", "cs-shard", "cs-proto"]),
     (
         "cs-engine",
         &[
