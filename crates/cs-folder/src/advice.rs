@@ -54,6 +54,7 @@ impl Why {
     pub(crate) fn advice(self) -> String {
         let text = match self {
             Self::Changing => "it changes while it is read; cosync tries again after a pause",
+            Self::InUse => "a program has it open; close it there, and try again",
             Self::Special => "it is a device, socket or pipe, which cannot be synced",
             Self::OtherFileSystem => "another disk is mounted there; share it separately",
             Self::Ignored => "the ignore file names it, so it is not written to this folder",

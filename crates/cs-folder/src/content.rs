@@ -223,4 +223,6 @@ pub enum Why {
     /// A link that leads out of the folder is in the place of a directory. The files of the
     /// directory are not deleted.
     LinkedAway,
+    /// A program has the file open, so it is not freed.
+    InUse,
 }

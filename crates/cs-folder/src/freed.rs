@@ -56,6 +56,9 @@ impl<F: Vfs> Folder<F> {
                 return Ok(Placed::Done);
             }
             self.dirty.insert(path);
+        } else if self.index.entry(&path)?.is_some_and(|entry| !entry.is_present()) {
+            // A new file of this name is not based on the freed one.
+            self.index.remove_entry(&path)?;
         }
         self.forget_kept(source, &kept)?;
         Ok(if is_written { Placed::Edited } else { Placed::Done })

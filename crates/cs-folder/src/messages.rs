@@ -135,6 +135,11 @@ pub enum Event {
         /// Who may read the edited paths, where a user chose that.
         access: Vec<(RelPath, Access)>,
     },
+    /// A scan has left changed files for later. Sent before `Scanned`, if the list has changed.
+    PutOff {
+        /// All files that wait to be read.
+        paths: Vec<RelPath>,
+    },
     /// A scan has ended.
     Scanned,
     /// A path now holds the content of these versions.
@@ -205,7 +210,9 @@ pub enum Event {
 }
 
 impl Event {
-    pub(crate) fn trouble(path: RelPath, why: Why) -> Self {
+    /// Returns an [`Event::Trouble`] with advice for the user.
+    #[must_use]
+    pub fn trouble(path: RelPath, why: Why) -> Self {
         Self::Trouble { path, why, text: why.advice() }
     }
 }

@@ -35,6 +35,8 @@ pub struct Worker<F: Vfs> {
     unanswered: usize,
     /// Paths with a reported problem.
     troubled: BTreeSet<RelPath>,
+    /// The paths of the last [`Event::PutOff`].
+    put_off: Vec<RelPath>,
     /// The number of warnings about old versions when problems were last reported.
     warnings: usize,
     /// Whether there was a flush since old versions were last reported.
@@ -72,6 +74,7 @@ impl<F: Vfs> Worker<F> {
             staged: 0,
             unanswered: 0,
             troubled: BTreeSet::new(),
+            put_off: Vec::new(),
             warnings: 0,
             has_flushed: false,
             has_releases: false,
@@ -279,6 +282,11 @@ impl<F: Vfs> Worker<F> {
             Step::More(_) => self.scan = Some(scan),
             Step::Done(_) => {
                 self.tell_problems(tell);
+                let paths: Vec<RelPath> = self.folder.dirty.iter().cloned().collect();
+                if paths != self.put_off {
+                    self.put_off.clone_from(&paths);
+                    tell(Event::PutOff { paths });
+                }
                 tell(Event::Scanned);
             }
         }

@@ -14,13 +14,14 @@ use cs_identity::{NodeId, OpId, SpaceId};
 
 use crate::driver::Answer;
 use crate::driver::clock::unix_ms;
+use crate::driver::open_files::OpenFiles;
 use crate::driver::reports::{Received, Report, ReportSender, Reporter};
 use crate::driver::turns::{Turn, Turns};
 use crate::home::Home;
 use cs_engine::overlaps;
 use cs_folder::{
     Access, ChangeDetector, ChunkKey, Command, DirVfs, Dirty, Due, Event, Folder, FolderError, IGNORE_FILE,
-    Index, IndexError, KeptLimit, Options, RESERVED, RelPath, Retention, SPACE_FILE, VfsError, Worker,
+    Index, IndexError, KeptLimit, Options, RESERVED, RelPath, Retention, SPACE_FILE, VfsError, Why, Worker,
     replace_index,
 };
 
@@ -170,13 +171,14 @@ fn serve(
         notices.watching.replace(notice);
         tell();
     };
+    let mut open_files = OpenFiles::below(&opening.dir);
     let mut detector = ChangeDetector::over(opening.dir.clone(), see, notice);
     worker.set_outer_rules(outer_rules(&opening.dir));
     loop {
         loop {
             match tasks.try_recv() {
                 Ok(Task::Close) | Err(TryRecvError::Disconnected) => return worker.close(),
-                Ok(task) => take(task, &mut worker, &mut detector, &mut reporter),
+                Ok(task) => take(task, &mut worker, &mut detector, &mut open_files, &mut reporter),
                 Err(TryRecvError::Empty) => break,
             }
         }
@@ -210,7 +212,7 @@ fn serve(
         });
         match next {
             Ok(Task::Close) | Err(RecvTimeoutError::Disconnected) => return worker.close(),
-            Ok(task) => take(task, &mut worker, &mut detector, &mut reporter),
+            Ok(task) => take(task, &mut worker, &mut detector, &mut open_files, &mut reporter),
             Err(RecvTimeoutError::Timeout) => worker.look_again(unix_ms()),
         }
         match detector.check() {
@@ -242,11 +244,20 @@ impl Notices {
     }
 }
 
-fn take(task: Task, worker: &mut Worker<DirVfs>, detector: &mut ChangeDetector, reporter: &mut Reporter) {
+fn take(
+    task: Task,
+    worker: &mut Worker<DirVfs>,
+    detector: &mut ChangeDetector,
+    open_files: &mut OpenFiles<'_>,
+    reporter: &mut Reporter,
+) {
     match task {
         Task::Scan(client) => {
             worker.command(Command::Scan { scope: None });
             reporter.clients.push(client);
+        }
+        Task::Command(Command::Free { path, .. }) if open_files.contains(&path) => {
+            reporter.report(Event::trouble(path, Why::InUse));
         }
         Task::Command(command) => worker.command(command),
         Task::Seen(Dirty::Paths(paths)) => {

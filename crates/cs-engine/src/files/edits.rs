@@ -47,6 +47,12 @@ impl View<'_> {
         let base = self.replica.drafts.resolve(base);
         let is_here = |version: &OpId| cx.store.has(version) || self.replica.drafts.get(version).is_some();
         let mut deps: Vec<OpId> = base.into_iter().filter(is_here).collect();
+        if let Some(node) = self.tree.node(&change.path).filter(|node| node.on_disk.is_empty())
+            && change.content != Content::Deleted
+        {
+            // The content was freed here, so the writer has not seen it. The edit conflicts with it.
+            deps.retain(|id| !node.heads().iter().any(|head| head.id == *id && head.content.size() > 0));
+        }
         // An edit that equals the newest version replaces that version. New content at a deleted
         // path replaces the deletion.
         let is_seen = |node: &&Node| node.shows(&change.content) || (deps.is_empty() && node.is_gone());

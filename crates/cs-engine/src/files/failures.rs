@@ -57,8 +57,8 @@ impl Files {
         let may_hide = |state: &PathState| {
             state.failure.as_ref().is_some_and(|it| it.why.is_none_or(Why::may_hide_content))
         };
-        let failed = self.paths.with(may_hide).filter(|path| tree.node(path).is_none_or(Node::is_settled));
-        failed.chain(self.paths.with(|state| state.is_unwritten))
+        let failed = self.paths.with(may_hide).filter(|path| !tree.is_unsettled(path));
+        failed.chain(self.paths.with(|state| state.is_unwritten)).chain(&self.put_off)
     }
 
     /// Handles a path that the folder cannot read or update. It is tried again later.

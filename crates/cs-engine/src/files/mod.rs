@@ -99,6 +99,8 @@ pub(crate) struct Files {
     pub(crate) deletions: Deletions,
     pub(crate) joining: Joining,
     pub(crate) old_versions: OldVersions,
+    /// The changed files that the last scan has not read.
+    pub(crate) put_off: Vec<RelPath>,
     /// For `status`, the first paths that waited in the last plan, with the reason and its
     /// beginning.
     waits: BTreeMap<RelPath, (Wait, Duration)>,
@@ -126,6 +128,7 @@ impl Files {
             deletions: Deletions::default(),
             joining: Joining::default(),
             old_versions: OldVersions::default(),
+            put_off: Vec::new(),
             waits: BTreeMap::new(),
             noted_failure: None,
             altered: 0,
@@ -207,6 +210,7 @@ impl Files {
         self.transfers.fetch.nothing_unwritten();
         self.joining.ignore_file = IgnoreFile::default();
         self.old_versions.reset();
+        self.put_off.clear();
     }
 
     /// Notes that the folder cannot be used. Returns whether the reason is new.

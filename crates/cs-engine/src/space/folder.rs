@@ -58,6 +58,7 @@ impl Space {
                 self.serve(cx);
             }
             Event::Dirty { scope } => self.tell_folder(cx, Command::Scan { scope }),
+            Event::PutOff { paths } => self.files.put_off = paths,
             Event::Scanned => self.scanned(cx),
             Event::Changed { changes, .. } => self.take_local_changes(cx, changes)?,
             Event::Applied { path, versions } => {

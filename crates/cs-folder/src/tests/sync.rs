@@ -202,3 +202,22 @@ proptest! {
         world.check_kept();
     }
 }
+
+#[test]
+fn a_file_that_rests_is_reported_until_it_is_read() {
+    let mut peer = Peer::new(0);
+    peer.vfs.put(&path("x"), b"edit");
+    let mut worker = Worker::new(peer.folder.take().expect("open"), &mut drop);
+    worker.folder.busy.was_read(&path("x"), peer.now_ms, peer.now_ms, false);
+    let mut lists = Vec::new();
+    let mut note = |event| {
+        if let Event::PutOff { paths } = event {
+            lists.push(paths);
+        }
+    };
+    for after_ms in [0, 500, 5_000] {
+        worker.command(Command::Scan { scope: None });
+        while worker.step(peer.now_ms + after_ms, &mut note) {}
+    }
+    assert_eq!(lists, [vec![path("x")], vec![]]);
+}
