@@ -71,7 +71,7 @@ fn members_that_stay_away_and_content_that_keepers_lack_miss_their_targets() {
     (1..3).for_each(|node| world.kill(node));
     put(&mut world, 0, "note", b"text");
     world.run_for(8 * 24 * 60 * MINUTE).unwrap();
-    assert_eq!(values(&mut world), [1, 4, 2]);
+    assert_eq!(values(&mut world), [2, 4, 2], "the copy of the older file no longer counts");
     (1..3).for_each(|node| world.start_after(node, Duration::ZERO));
     world.run_for(4 * MINUTE).unwrap();
     assert_eq!(values(&mut world), [0, 0, 0]);

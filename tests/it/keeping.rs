@@ -423,12 +423,12 @@ fn the_only_device_keeps_its_files_while_no_recovery_key_leads_to_a_keeper() {
 
 /// NODE-20.
 #[test]
-fn keepers_that_were_not_seen_for_a_week_are_no_copy() {
+fn a_keeper_that_is_away_is_not_a_copy() {
     let mut world = alone_with_keeper(96);
-    world.kill(1);
-    world.run_for(HOUR).unwrap();
+    world.ask(0, Request::RecoveryKey).unwrap().unwrap();
+    world.run_for(10 * SECOND).unwrap();
     assert_eq!(safety(&mut world, Some("large")).only_here, 0);
-    world.skew_clock(0, 8 * 24 * HOUR.as_millis() as i64);
+    world.kill(1);
     world.run_for(70 * SECOND).unwrap();
     assert_eq!(safety(&mut world, Some("large")).only_here, 1);
 }

@@ -4,6 +4,7 @@ mod absences;
 mod byzantine;
 mod catching_up;
 mod clocks;
+mod copies;
 mod copying;
 mod deletions;
 mod documents;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use cs_daemon::{Handle, Home, http};
 use cs_folder::text;
-use cs_proto::api::{Problem, ProblemCode, Reply, Request};
+use cs_proto::api::{Call, Problem, ProblemCode, Reply, Request, Response};
 
 use crate::input::json;
 use crate::live;
@@ -63,6 +63,12 @@ impl Client {
     /// Sends one request to the running node.
     pub(crate) async fn ask(&self, request: Request) -> Result<Reply, Problem> {
         live::patiently(self.out, "waiting for cosync to answer", self.line().ask(request)).await
+    }
+
+    /// Sends one call to the running node.
+    pub(crate) async fn call(&self, call: Call) -> Result<Response, Problem> {
+        live::patiently(self.out, "waiting for cosync to answer", http::call(&self.home.socket(), &call))
+            .await
     }
 }
 

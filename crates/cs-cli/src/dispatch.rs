@@ -137,7 +137,10 @@ async fn dispatch(command: Command, client: &Client) -> Result<(), Problem> {
             "It needs Linux, and the feature `mount`, which is on by default.",
         )),
         Command::Fetch { space, paths } => parts::fetch(client, space.space, paths).await,
-        Command::Safe { .. } => keeping::safe(client, command).await,
+        Command::Safe { space, path, each, within } => {
+            keeping::safe(client, space.space, path, each, within).await
+        }
+        Command::Revoke { space, node, yes } => keeping::revoke(client, space.space, node, yes).await,
         Command::Status { .. } => pausing::status(client).await,
         Command::Up(up) => start::up(client, up).await,
         Command::Down => background::down(client).await,

@@ -1,13 +1,19 @@
-//! `cosync keep`, `cosync invite --keeper` and `cosync safe`.
+//! `cosync keep`, `cosync invite --keeper`, `cosync safe` and `cosync revoke`.
 
-use cs_proto::api::{Keeper, Problem, ProblemCode, Reply, Request, Safety};
+use std::time::Duration;
 
-use crate::args::{Command, Keep};
+use cs_proto::api::{
+    Call, CopiesQuery, Keeper, LastCopies, LastCopiesQuery, Problem, ProblemCode, Reply, Request, Response,
+    Safety,
+};
+use cs_proto::build;
+
+use crate::args::Keep;
 use crate::client::{Client, Line};
 use crate::input;
 use crate::live::{self, Live};
 use crate::words::{count, safe as printable, size, table, when};
-use crate::{invited, place, request, show, start, words};
+use crate::{invited, place, show, start, words};
 
 pub(crate) async fn keep(client: &Client, keep: Keep) -> Result<(), Problem> {
     let ticket = input::ticket::alone(&keep.invitation, &keep.more)?;
@@ -54,16 +60,48 @@ pub(crate) async fn invite(client: &Client, space: Option<String>, expires_s: u6
     ))
 }
 
-pub(crate) async fn safe(client: &Client, command: Command) -> Result<(), Problem> {
-    let request = request::of(command)?;
-    let (Request::Safe { space, path: only } | Request::SafeEach { space, path: only }) = request.clone()
-    else {
-        unreachable!("the request of `safe`")
+/// Runs `cosync revoke`. On a terminal, it asks first if files may be lost.
+pub(crate) async fn revoke(
+    client: &Client,
+    space: Option<String>,
+    node: String,
+    yes: bool,
+) -> Result<(), Problem> {
+    let query = build!(LastCopiesQuery { space: space.clone(), node: node.clone() });
+    if !yes
+        && let Ok(Response::LastCopies(LastCopies { warning: Some(warning), .. })) =
+            client.call(Call::LastCopies(query)).await
+        && input::confirm(&format!("{} Revoke it all the same?", printable(&warning))) == Some(false)
+    {
+        return Err(Problem::new(
+            ProblemCode::Usage,
+            "Nothing was revoked.",
+            "`cosync fetch PATH` gets the files first.",
+        ));
+    }
+    client.out.reply(&client.ask(Request::Revoke { space, node }).await?)
+}
+
+pub(crate) async fn safe(
+    client: &Client,
+    space: Option<String>,
+    path: Option<String>,
+    each: bool,
+    within: Option<Duration>,
+) -> Result<(), Problem> {
+    let only = path.filter(|path| !path.is_empty());
+    let call = match (space.clone(), only.clone(), within.map(|within| within.as_secs())) {
+        // A node of an older version knows these two.
+        (space, path, None) if each => Call::Request(Request::SafeEach { space, path }),
+        (space, path, None) => Call::Request(Request::Safe { space, path }),
+        (space, path, within_s) => Call::Copies(build!(CopiesQuery { space, path, each, within_s })),
     };
     // The next request reports what is wrong with the space or its folder.
     let _ =
         live::patiently(client.out, "scanning the folder", client.line().ask(Request::Scan { space })).await;
-    let reply = client.ask(request).await?;
+    let reply = client.call(call).await?.into_reply().ok_or_else(|| {
+        Problem::new(ProblemCode::Failed, "The node sent no report.", "Restart cosync, and try again.")
+    })?;
     if let (Reply::Safe(Safety { files: 0, unchecked: None, .. }), Some(path)) = (&reply, only) {
         return Err(Problem::new(
             ProblemCode::NotFound,
@@ -81,12 +119,16 @@ pub(crate) async fn safe(client: &Client, command: Command) -> Result<(), Proble
         Reply::Safe(safety) if safety.only_here == 0 && !safety.is_safe() => Err(Problem::new(
             ProblemCode::Failed,
             format!("No device is known to have {}.", count(safety.unaccounted, "file", "files")),
-            "`cosync ls` marks what is not here. Connect a device that has it.",
+            "`cosync ls` marks what is not here or in conflict. Connect a device that has it.",
         )),
         Reply::Safe(safety) if !safety.is_safe() => Err(Problem::new(
             ProblemCode::Failed,
             format!("{} may be only on this device.", count(safety.only_here, "file", "files")),
-            if safety.no_room.is_none() && safety.keepers.iter().any(|it| it.connected && !it.distrusted) {
+            if safety.warning.is_some() {
+                "The report says why other copies do not count, and what to do."
+            } else if safety.no_room.is_none()
+                && safety.keepers.iter().any(|it| it.connected && !it.distrusted)
+            {
                 "Keepers may still be getting them, so try again soon. Settle what `cosync status` reports."
             } else {
                 "Settle what `cosync status` reports. Connect another device, or add a keeper: `cosync invite --keeper`."

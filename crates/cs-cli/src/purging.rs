@@ -1,11 +1,11 @@
 //! `cosync purge`: removes a path with its history from all devices and keepers.
 
-use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
 use cs_proto::api::{Problem, ProblemCode, Purge, PurgeMember, Reply, Request};
 
 use crate::client::Client;
+use crate::input;
 use crate::live::Live;
 use crate::words::{count, now_ms, safe, short, table, when};
 
@@ -56,21 +56,14 @@ fn confirm(path: &str) -> Result<(), Problem> {
             "`cosync purge --yes PATH` does not ask. `cosync rm` can be undone.",
         )
     };
-    if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
-        return Err(refused("Nothing was purged, since nobody can be asked here."));
-    }
-    eprint!(
-        "Remove {} and all its versions from every device and keeper? Nothing brings them back. [y/N] ",
+    let question = format!(
+        "Remove {} and all its versions from every device and keeper? Nothing brings them back.",
         safe(path)
     );
-    // A failure is harmless: a user who sees no question does not answer `y`.
-    let _ = std::io::stderr().flush();
-    let mut answer = String::new();
-    let read = std::io::stdin().read_line(&mut answer);
-    if read.is_ok() && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes") {
-        Ok(())
-    } else {
-        Err(refused("Nothing was purged."))
+    match input::confirm(&question) {
+        Some(true) => Ok(()),
+        Some(false) => Err(refused("Nothing was purged.")),
+        None => Err(refused("Nothing was purged, since nobody can be asked here.")),
     }
 }
 

@@ -43,15 +43,10 @@ pub(crate) fn of(command: Command) -> Result<Request, Problem> {
                 Request::SetPolicy { space: space.space, name, value, path }
             }
         },
-        Command::Revoke { space, node } => Request::Revoke { space: space.space, node },
         Command::Pause { space, time } => pausing::pause(space.space, &time)?,
         Command::Limit { command } => limits::request(command)?,
         Command::Resume { space } => Request::Resume { space: space.space },
         Command::Doctor { subject } => Request::Doctor { subject },
-        Command::Safe { space, path, each: true } => {
-            Request::SafeEach { space: space.space, path: below_top(path) }
-        }
-        Command::Safe { space, path, .. } => Request::Safe { space: space.space, path: below_top(path) },
         Command::Health { all: true, .. } => Request::HealthOfAll,
         Command::Health { .. } => Request::Health,
         Command::Logs { all, since, level, device } => {
@@ -62,6 +57,8 @@ pub(crate) fn of(command: Command) -> Result<Request, Problem> {
         Command::Share(_)
         | Command::Join(_)
         | Command::Keep(_)
+        | Command::Safe { .. }
+        | Command::Revoke { .. }
         | Command::Move { .. }
         | Command::Leave { .. }
         | Command::Web(_)

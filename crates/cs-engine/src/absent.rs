@@ -8,7 +8,6 @@ use crate::files::tree::{Head, Node, Tree};
 use crate::files::{Files, FolderState};
 use crate::projection::{Places, Projection};
 use crate::replica::Replica;
-use crate::replication::seen::Seen;
 use cs_folder::{Content, RelPath};
 use cs_proto::api::AbsentEntry;
 use cs_proto::{api, build};
@@ -62,28 +61,6 @@ impl<'a> Absent<'a> {
     /// Whether a file or document at or below a path is in conflict.
     pub(crate) fn has_conflict_in(&self, dir: &RelPath) -> bool {
         self.tree.conflicts().iter().chain(&self.documents.in_conflict).any(|path| dir.holds(path))
-    }
-
-    /// Whether the content at and below a path would still be stored after a rename. A device that
-    /// keeps only some paths removes a file that leaves them, even if it has the last copy.
-    pub(crate) fn survives_rename(
-        &self,
-        seen: &Seen,
-        is_with_keepers: impl Fn(&Node) -> bool,
-        path: &RelPath,
-    ) -> bool {
-        let keeps_all = |device| {
-            let summary = seen.of(&device).map(|seen| seen.summary());
-            summary
-                .is_some_and(|it| it.lacking() == 0 && it.holding.is_none_or(|holding| holding.trouble == 0))
-        };
-
-        let is_stored = |node: &Node| {
-            let is_empty = node.winner().is_none_or(|head| head.content.size() == 0);
-            is_empty || !node.on_disk.is_empty() || is_with_keepers(node)
-        };
-        self.replica.members.other_devices().any(keeps_all)
-            || self.tree.below(path).all(|(_, node)| is_stored(node))
     }
 
     fn file_entry(&self, node: &Node) -> Option<AbsentEntry> {

@@ -20,7 +20,6 @@ impl Call {
     pub fn to_json(&self) -> Vec<u8> {
         let json = match self {
             Self::Request(request) => serde_json::to_vec(request),
-            #[allow(unreachable_patterns)]
             later => serde_json::to_vec(later),
         };
         json.expect("all keys are strings")
@@ -47,7 +46,6 @@ impl Response {
     pub fn into_reply(self) -> Option<Reply> {
         match self {
             Self::Reply(reply) => Some(*reply),
-            #[allow(unreachable_patterns)]
             _ => None,
         }
     }
@@ -57,7 +55,6 @@ impl Response {
     pub fn to_json(&self) -> Vec<u8> {
         let json = match self {
             Self::Reply(reply) => serde_json::to_vec(reply),
-            #[allow(unreachable_patterns)]
             later => serde_json::to_vec(later),
         };
         json.expect("all keys are strings")

@@ -97,6 +97,9 @@ pub(crate) enum Command {
         /// List for each file which devices and how many keepers have it
         #[arg(long)]
         each: bool,
+        /// Count a device only if it was connected within this time: 1h, 30d [default: 7d]
+        #[arg(long, value_name = "TIME", value_parser = time)]
+        within: Option<Duration>,
     },
     /// Run cosync until Ctrl-C, or in the background
     #[command(alias = "start")]
@@ -403,6 +406,9 @@ pub(crate) enum Command {
         /// Name of the device, or the beginning of its ID
         #[arg(value_name = "DEVICE", add = complete::devices())]
         node: String,
+        /// Do not ask, even if it may have the only copy of some files
+        #[arg(long)]
+        yes: bool,
     },
     /// Stop syncing one space, or all, until `resume` or for some time
     Pause {

@@ -3,3 +3,14 @@
 pub(crate) mod json;
 pub(crate) mod ticket;
 pub(crate) mod values;
+
+use std::io::{IsTerminal, stderr, stdin};
+
+/// Asks a question, and returns whether the answer is yes. `None` if there is no terminal.
+pub(crate) fn confirm(question: &str) -> Option<bool> {
+    (stdin().is_terminal() && stderr().is_terminal()).then(|| {
+        eprint!("{question} [y/N] ");
+        let mut answer = String::new();
+        stdin().read_line(&mut answer).is_ok() && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
+    })
+}

@@ -90,7 +90,7 @@ async fn copies(node: &Shared, space: &str, path: &str) -> Markup {
     let holders = safety.holdings.iter().filter(|device| safety.whole_on.contains(&device.node));
     let mut holders: Vec<String> =
         holders.map(|device| show::called(device.name.as_deref(), &device.node)).collect();
-    holders.extend((safety.files_kept == safety.files).then(|| "the keepers".to_owned()));
+    holders.extend((safety.is_safe() && safety.files_kept == safety.files).then(|| "the keepers".to_owned()));
     html! {
         @if safety.files == 0 {}
         @else if !holders.is_empty() { p.good { "Also on " (holders.join(", ")) "." } }

@@ -143,6 +143,9 @@ fn safe_or_not(safety: &Safety) -> Markup {
     html! {
         @if safety.files == 0 || safety.unchecked.is_some() {}
         @else if safety.is_safe() { p.good { "Safe: everything is also on another device." } }
+        @else if safety.only_here == 0 {
+            p.bad { "No device is known to have " (count(safety.unaccounted, "file", "files")) "." }
+        }
         @else { p.bad {
             "A version of " (count(safety.only_here, "file", "files")) " may be only on this device"
             @if let Some(path) = safety.examples.first() { ", such as " code { (safe(path)) } } "."

@@ -138,6 +138,12 @@ impl Epochs {
         newest.map_or_else(|| Next::Rotate { number: self.next_number() }, |(id, _)| Next::Write(*id))
     }
 
+    /// Whether a statement has a box of the epoch for this device.
+    #[must_use]
+    pub fn serves(&self, id: &EpochId, device: &Device) -> bool {
+        self.known.get(id).is_some_and(|known| known.readers.contains(device))
+    }
+
     /// The devices of `readers` that have no box of the epoch. Seal the epoch to them, or begin a
     /// new epoch if new members get no history.
     pub fn unserved<'a>(

@@ -1,8 +1,11 @@
 //! Opens the store in the state directory, and connects a core to that directory.
 
+use std::io::ErrorKind;
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use cs_store::vault::Vault;
+use cs_store::vault::{Vault, VaultError};
 use cs_store::{DirDisk, OnDamage, OpenOptions, Recovery, Store};
 
 use super::{StartError, random, utc_offset_s};
@@ -31,9 +34,18 @@ pub(crate) fn settle_in(core: &mut NodeCore<DirDisk>, home: &Home) -> Result<(),
     core.set_name(&rustix::system::uname().nodename().to_string_lossy());
     core.set_utc_offset(utc_offset_s());
     let own = home.clone();
+    let has_started = Arc::new(AtomicBool::new(false));
+    let may_create = Arc::clone(&has_started);
     core.set_vaults(move |space, dir, room| {
+        // Only `keep` creates a vault in a chosen directory. At a start, its disk may not be mounted.
+        let is_missing =
+            |dir: &Path| dir.read_dir().map_or_else(|_| !dir.exists(), |mut it| it.next().is_none());
+        if !may_create.load(Ordering::Relaxed) && dir.is_some_and(is_missing) {
+            return Err(VaultError::Failed(ErrorKind::NotFound));
+        }
         Vault::open(dir.map_or_else(|| own.vault(&space.to_string()), Path::to_owned), room)
     });
+    has_started.store(true, Ordering::Relaxed);
     if let Some(error) = core.broken() {
         return Err(StartError::Broken(error));
     }

@@ -62,7 +62,7 @@ pub(crate) fn relocate(
         let what = format!("There is a conflict in `{}`.", show(&from));
         return refused(ProblemCode::NeedsDecision, what, "Decide it first: `cosync conflicts`.");
     }
-    if !space.survives_rename(cx, &from) {
+    if !space.copies().survives_rename(cx, &from) {
         let what = format!("No device is known to keep `{}` under a new name.", show(&from));
         return refused(ProblemCode::Failed, what, "Run `cosync fetch` first, and rename it in the folder.");
     }

@@ -7,6 +7,7 @@
 
 mod absent;
 mod conflicts;
+mod copies;
 mod doctor;
 mod documents;
 mod parts;
@@ -43,7 +44,10 @@ use crate::restored;
 use crate::selective_sync::Parts;
 use crate::space::Space;
 use cs_folder::RelPath;
-use cs_proto::api::{API_VERSION, Call, Ours, Problem, ProblemCode, Reply, Request, Status};
+use cs_proto::api::{
+    API_VERSION, Call, CopiesQuery, Ours, Problem, ProblemCode, Reply, Request, Response, Status,
+};
+use cs_proto::build;
 use cs_proto::ticket::{Ticket, TicketError};
 
 pub(crate) type Answer = Result<Reply, Problem>;
@@ -52,6 +56,10 @@ impl Node {
     fn call(&mut self, id: CommandId, call: Call) {
         let result = match call {
             Call::Request(request) => return self.command(id, request),
+            Call::Copies(query) => copies::safe(&self.cx, &self.spaces, query).map(Response::from),
+            Call::LastCopies(query) => {
+                copies::last_copies(&self.cx, &self.spaces, &query).map(Response::LastCopies)
+            }
             _ => Err(Problem::new(
                 ProblemCode::Usage,
                 "This node does not know the request.",
@@ -168,17 +176,11 @@ impl Node {
                 let id = self.spaces.find(space.as_deref())?;
                 self.invite(id, Terms { access: None, expires_s, history: None, until: None })
             }
-            Request::Safe { ref space, ref path } | Request::SafeEach { ref space, ref path } => {
-                let space = &self.spaces[&self.spaces.find(space.as_deref())?];
-                let path = path.clone().map(rel_path).transpose()?;
-                let mut safety = space.safety(&self.cx, path.as_ref());
-                if matches!(request, Request::SafeEach { .. }) {
-                    safety.each = space.copies().safety_of_each(&self.cx, path.as_ref());
-                }
-                safety.holdings = space.holdings().devices(&self.cx);
-                trust::name_devices(&self.cx, safety.holdings.iter_mut());
-                trust::name_keepers(&self.cx, &mut safety.keepers);
-                Ok(Reply::Safe(safety))
+            Request::Safe { space, path } => {
+                copies::safe(&self.cx, &self.spaces, build!(CopiesQuery { space, path }))
+            }
+            Request::SafeEach { space, path } => {
+                copies::safe(&self.cx, &self.spaces, build!(CopiesQuery { space, path, each: true }))
             }
             Request::Comparison { space } => {
                 let id = self.spaces.find(space.as_deref())?;
@@ -503,6 +505,9 @@ impl Node {
                  until this device is up to date.",
             ));
         }
+        let loss = space.copies().last_copies_on(&self.cx, who);
+        let loss =
+            loss.map(|it| format!(" {it} Do not erase it yet: it can be invited again.")).unwrap_or_default();
         space.revoke(&mut self.cx, who)?;
         let keys = space.replica.members.recovery_keys_of(&who);
         keys.iter().try_for_each(|key| space.revoke(&mut self.cx, *key))?;
@@ -514,7 +519,7 @@ impl Node {
         };
         done(format!(
             "{name} ({}) no longer has access. It keeps the files that it has, and gets no changes from now \
-             on.{of_keys}",
+             on.{of_keys}{loss}",
             who.short()
         ))
     }

@@ -94,7 +94,7 @@ pub(crate) fn leave_empty(
         places::may_leave(cx, spaces, id)?;
         let space = spaces.get_mut(&id).expect("find returns spaces that are here");
         space.files.check_ready()?;
-        let safety = space.safety(cx, None);
+        let safety = space.copies().safety(cx, None);
         if let Some(warning) = safety.warning.clone().filter(|_| safety.files > 0) {
             let hint = "Nothing was deleted, and the device stays in the space.";
             return Err(Problem::new(ProblemCode::Forbidden, warning, hint));

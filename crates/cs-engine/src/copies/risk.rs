@@ -3,7 +3,8 @@
 use std::cell::Cell;
 
 use crate::context::Context;
-use crate::copies::{View, has_recent_keeper};
+use crate::copies::View;
+use crate::copies::account::Account;
 use crate::files::tree::{Head, Node};
 use crate::replication::Summary;
 
@@ -23,12 +24,11 @@ pub(crate) struct Risk {
 pub(crate) struct RiskCache(Cell<Option<(State, Risk)>>);
 
 /// Everything that a [`Risk`] depends on.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(PartialEq)]
 struct State {
     summary: Summary,
-    has_recent_keeper: bool,
-    others: (bool, Option<u64>, Option<u64>),
-    own_changes: usize,
+    account: Account,
+    unshared: usize,
     answers: u64,
     hour: u64,
 }
@@ -38,13 +38,12 @@ impl View<'_> {
     pub(crate) fn risk(&self, cx: &Context, cache: &RiskCache) -> Risk {
         let state = State {
             summary: self.summary,
-            has_recent_keeper: has_recent_keeper(cx, &self.replica.members, self.links, self.seen),
-            others: (!self.keepers_in_sync().is_empty(), self.least_lacking(), self.held_by_any_until()),
-            own_changes: self.own_changes().len(),
+            account: Account::without(cx, self, Some(cx.me)),
+            unshared: self.unshared().len(),
             answers: self.keepers.confirmation_changes(),
             hour: cx.unix_ms() / HOUR_MS,
         };
-        let known = cache.0.get().filter(|(then, _)| *then == state).map(|(_, risk)| risk);
+        let known = cache.0.take().filter(|(then, _)| *then == state).map(|(_, risk)| risk);
         let risk = known.unwrap_or_else(|| Risk {
             files_only_here: self.safety(cx, None).only_here,
             bytes_to_repair: self.bytes_to_repair(cx),

@@ -190,8 +190,8 @@ impl Health {
     }
 
     fn present_hour(&self, cx: &Context, spaces: &Spaces, peers: &Peers) -> Hour {
+        let running = || spaces.values().filter(|space| !space.paused);
         let spaces = spaces.readable();
-        let running = || spaces.iter().filter(|space| !space.paused);
         let device = Device { cx, health: self, peers };
         Hour {
             number: cx.unix_ms() / HOUR_MS,

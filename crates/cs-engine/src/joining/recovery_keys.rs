@@ -157,6 +157,11 @@ pub(crate) fn recovery_warning(cx: &Context, replica: &Replica, is_keeper: bool)
     if keepers.is_empty() || is_keeper || replica.members.other_devices().next().is_some() {
         return None;
     }
+    why_unusable(cx, replica, &keepers)
+}
+
+/// Returns why no recovery key leads to one of these keepers.
+pub(crate) fn why_unusable(cx: &Context, replica: &Replica, keepers: &[NodeId]) -> Option<String> {
     let names_one = |named: &[u8]| named.chunks(32).any(|id| keepers.iter().any(|it| it.as_bytes() == id));
     let alone = "Only this device can read what the keepers store";
     let (what, why) = match cx.store.local(&[NAMED, replica.id.as_bytes()].concat()) {

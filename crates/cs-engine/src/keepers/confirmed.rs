@@ -61,6 +61,7 @@ pub(super) struct Confirmed {
 #[derive(Clone, Copy)]
 pub(crate) struct Record {
     pub(crate) margin: Margin,
+    pub(crate) holders: KeeperFilter,
     /// When they answered, in seconds since 1970. The store has whole minutes.
     unix_s: u32,
     is_doubted: bool,
@@ -69,6 +70,25 @@ pub(crate) struct Record {
 impl Record {
     pub(crate) fn unix_ms(&self) -> u64 {
         u64::from(self.unix_s) * 1000
+    }
+}
+
+/// A Bloom filter of the keepers that have shards of a version. A false match only makes the
+/// version look less safe while that keeper is away.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct KeeperFilter(u64);
+
+impl KeeperFilter {
+    pub(super) fn insert(&mut self, keeper: &NodeId) {
+        self.0 |= Self::bits(keeper);
+    }
+
+    pub(crate) fn may_contain(self, keeper: &NodeId) -> bool {
+        Self::bits(keeper) & !self.0 == 0
+    }
+
+    fn bits(keeper: &NodeId) -> u64 {
+        keeper.as_bytes().iter().take(4).fold(0, |bits, byte| bits | (1 << (byte % 64)))
     }
 }
 
@@ -110,6 +130,8 @@ impl Confirmed {
             let margin = Margin { spare, keepers: *keepers.first().unwrap_or(&spare.saturating_add(1)) };
             let record = Record {
                 margin,
+                // Without a filter in the row, any keeper may be a holder.
+                holders: KeeperFilter(keepers.last_chunk().copied().map_or(u64::MAX, u64::from_le_bytes)),
                 unix_s: u32::from_le_bytes(*minute).saturating_mul(60),
                 is_doubted: keepers.is_empty(),
             };
@@ -126,19 +148,23 @@ impl Confirmed {
         space: &SpaceId,
         version: &OpId,
         margin: Option<Margin>,
+        holders: KeeperFilter,
     ) {
         let key = record_key(space, Listed::short(version));
         self.changes += 1;
         let records = &mut self.records;
         if let Some(margin) = margin {
             let unix_s = u32::try_from(cx.unix_ms() / 1000).unwrap_or(u32::MAX);
-            let (record, minute) = (Record { margin, unix_s, is_doubted: false }, unix_s / 60);
+            let (record, minute) = (Record { margin, holders, unix_s, is_doubted: false }, unix_s / 60);
             if records.insert(Listed::short(version), record).is_none() {
                 // A keeper that missed its shard gets it from the others later.
                 self.doubt_at.get_or_insert(cx.now + DOUBT_AFTER);
             }
-            cx.store
-                .put_local(&key, &[&[margin.spare][..], &minute.to_le_bytes(), &[margin.keepers]].concat());
+            cx.store.put_local(
+                &key,
+                &[&[margin.spare][..], &minute.to_le_bytes(), &[margin.keepers], &holders.0.to_le_bytes()]
+                    .concat(),
+            );
         } else if records.remove(&Listed::short(version)).is_some() {
             cx.store.remove_local(&key);
         }

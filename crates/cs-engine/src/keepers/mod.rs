@@ -58,7 +58,7 @@ pub(crate) use confirmed::Record;
 pub(crate) use cs_keeper::is_keeper;
 pub(crate) use downloads::KEEPERS;
 pub(crate) use terms::{KeeperTerms, OpenVault};
-pub(crate) use view::{MOST_PATIENCE_MS, View};
+pub(crate) use view::View;
 
 use crate::context::Context;
 use crate::files::tree::Node;
@@ -127,7 +127,11 @@ impl Keepers {
 
     /// Returns the record of a file's newest content. `None` if keepers may not have all of it.
     pub(crate) fn confirmation(&self, node: &Node) -> Option<Record> {
-        self.uploads.confirmed.record(&node.winner()?.id)
+        self.record(&node.winner()?.id)
+    }
+
+    pub(crate) fn record(&self, version: &OpId) -> Option<Record> {
+        self.uploads.confirmed.record(version)
     }
 
     /// Whether keepers have confirmed a version since it was last doubted.

@@ -22,7 +22,7 @@ use crate::files::tree::{Head, Node, Tree};
 use crate::health::healing::{Of, Trouble};
 use crate::keepers::answers::{Looked, Margin, is_sound, note_sound};
 use crate::keepers::client::{Client, Question, Task};
-use crate::keepers::confirmed::Confirmed;
+use crate::keepers::confirmed::{Confirmed, KeeperFilter};
 use crate::keepers::sender::{CHUNK_OVERHEAD, Sender, Wanted, survival_by_policy};
 use crate::keepers::sweep::Sweep;
 use crate::keepers::{Action, View};
@@ -98,6 +98,7 @@ struct File {
     epoch: u64,
     /// `None` if the keepers lack a chunk.
     margin: Option<Margin>,
+    holders: KeeperFilter,
     /// Whether all missing chunks are being sent.
     is_sent: bool,
 }
@@ -316,6 +317,7 @@ impl Uploads {
             version: head.id,
             epoch,
             margin: Some(Margin::MAX),
+            holders: KeeperFilter::default(),
             is_sent,
         });
         true
@@ -374,6 +376,9 @@ impl Uploads {
             if let Some(looked) = batch.names.get(&found.name.0).and_then(|id| batch.page.get_mut(id)) {
                 self.sweep.iter_mut().for_each(|sweep| sweep.note_holder(found.segment.0, from));
                 looked.note(from, found);
+                if found.shards != 0 {
+                    looked.files.iter().for_each(|file| batch.files[*file].holders.insert(&from));
+                }
             }
         }
         batch.unanswered -= 1;
@@ -542,8 +547,8 @@ impl Uploads {
 
     fn end_batch(&mut self, cx: &mut Context, view: &View<'_>) {
         let Some(batch) = self.batch.take() else { return };
-        for File { path, version, margin, is_sent, .. } in batch.files {
-            self.confirmed.note_answer(cx, &view.id, &version, margin);
+        for File { path, version, margin, holders, is_sent, .. } in batch.files {
+            self.confirmed.note_answer(cx, &view.id, &version, margin, holders);
             if margin.is_none() && is_sent {
                 self.sender.end_file(batch.wanted, path, version);
             }

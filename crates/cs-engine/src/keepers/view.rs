@@ -16,7 +16,7 @@ use crate::replication::{Links, Summary};
 
 /// A keeper counts as lost after twice its usual absence, but within these limits.
 const LEAST_PATIENCE_MS: u64 = 60 * 60 * 1000;
-pub(crate) const MOST_PATIENCE_MS: u64 = 7 * 24 * 60 * 60 * 1000;
+const MOST_PATIENCE_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
 pub(crate) struct View<'a> {
     pub(crate) id: SpaceId,

@@ -116,7 +116,7 @@ pub(crate) fn hear_names(cx: &mut Context, members: &Members, names: Vec<DeviceN
 pub(crate) fn who(cx: &Context, spaces: &Spaces, claims: &Claims, named: Option<&str>) -> Answer {
     let id = spaces.find(named)?;
     let (names, mut web) = (cx.petnames(), web_of_trust(cx, spaces));
-    let mut members = spaces[&id].holdings().members(cx);
+    let mut members = spaces[&id].copies().members(cx);
     let (warnings, keys) = (claims.warnings(), spaces[&id].replica.members.recovery_keys());
     for member in &mut members {
         if let Ok(node) = member.node.parse() {

@@ -145,9 +145,33 @@ impl Keyring {
     /// of its first epoch. So equal chunks are stored once until somebody is revoked. A device that
     /// does not have the first epoch uses the present one.
     pub(crate) fn storage(&self) -> Option<(StorageSecret, ChunkKey)> {
-        let first = self.known.generations().into_iter().rev().find_map(|id| self.roots.get(&id));
-        let root = first.or_else(|| self.roots.get(&self.writing?))?;
+        let root = self.roots.get(&self.storage_epoch(&self.known.generations())?)?;
         Some((storage_secret(root), self.chunk.clone()?))
+    }
+
+    fn storage_epoch(&self, generations: &[EpochId]) -> Option<EpochId> {
+        generations.iter().rfind(|id| self.roots.contains_key(id)).copied().or(self.writing)
+    }
+
+    /// Returns the epochs of [`Keyring::storage_secrets_since`]. `None` if a reader of a version
+    /// from `epoch` would not try all of these secrets.
+    pub(crate) fn storage_epochs(&self, epoch: u64) -> Option<BTreeSet<u64>> {
+        let generations = self.known.generations();
+        let present =
+            self.storage_epoch(&generations).filter(|id| generations.contains(id) || id.number == epoch)?;
+        let former = generations.windows(2).filter(|pair| epoch < pair[1].number);
+        Some(former.map(|pair| pair[0].number).chain([present.number]).collect())
+    }
+
+    /// Returns the readers that lack keys of this device, with the numbers of these epochs.
+    pub(crate) fn missing_epochs(&self, readers: &[NodeId]) -> BTreeMap<NodeId, BTreeSet<u64>> {
+        let mut missing = BTreeMap::<_, BTreeSet<_>>::new();
+        for id in self.roots.keys() {
+            for reader in readers.iter().filter(|reader| !self.known.serves(id, reader.as_bytes())) {
+                missing.entry(*reader).or_default().insert(id.number);
+            }
+        }
+        missing
     }
 
     /// Returns all secrets that may have sealed the chunks of a version written in `epoch`, the

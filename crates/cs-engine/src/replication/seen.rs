@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use cs_identity::control::{Action, Statement};
 use cs_identity::{NodeId, SpaceId};
 use minicbor::{Decode, Encode};
 
@@ -130,6 +131,22 @@ impl Seen {
         for (member, sighting) in self.members.iter_mut().filter(|(_, it)| it.has_until >= Some(clock)) {
             sighting.has_until = clock.checked_sub(1);
             sighting.store(space, member, cx);
+        }
+    }
+
+    /// Notes a new statement. If it hands existing keys to members, their earlier reports do not
+    /// cover all that they can read now. Unlike a new epoch, it has no box for its author.
+    pub(crate) fn doubt_new_readers(&mut self, statement: &Statement, space: &SpaceId, cx: &mut Context) {
+        let Action::Epoch { boxes, .. } = &statement.action else { return };
+        if boxes.iter().any(|(reader, _)| *reader == statement.author) {
+            return;
+        }
+        for (reader, _) in boxes {
+            if let Some(sighting) = self.members.get_mut(reader)
+                && sighting.has_until.take().is_some()
+            {
+                sighting.store(space, reader, cx);
+            }
         }
     }
 

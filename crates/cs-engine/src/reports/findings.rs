@@ -146,7 +146,7 @@ impl Report<'_> {
             findings.say(Level::Problem, notice, None);
         }
         let notices = [
-            self.holdings.nowhere_notice(),
+            self.copies.nowhere_notice(),
             self.signer.fork_notice(self.replica),
             files::View::new(self.tree, self.replica).rollback_notice(cx),
             recovery_keys::recovery_warning(cx, self.replica, self.keepers.is_keeper()),
@@ -224,7 +224,7 @@ impl Report<'_> {
                           `cosync invite --keeper`.";
             findings.say(Level::Problem, finding, Some(advice));
         }
-        let summary = self.holdings.summary;
+        let summary = self.copies.summary;
         for (peer, link) in self.links.iter() {
             let is_keeper = is_keeper(link.rights);
             if is_keeper && self.keepers.distrusts(peer) {
@@ -241,7 +241,7 @@ impl Report<'_> {
                 "has no access, and is sent nothing".to_owned()
             } else if link.theirs.is_some_and(|theirs| theirs.scanning) {
                 "is scanning its folder".to_owned()
-            } else if self.holdings.is_in_sync(link, &summary) {
+            } else if self.copies.has_everything(cx, peer) {
                 "has everything".to_owned()
             } else if link.is_in_sync(&summary) {
                 "knows of every change".to_owned()
@@ -259,7 +259,7 @@ impl Report<'_> {
                 String::new()
             };
             let finding = format!("{} {state}{files}", cx.called(peer));
-            match self.holdings.device(cx, peer) {
+            match self.copies.device(cx, peer) {
                 api::DeviceHolding { needs_help: true, trouble: Some(trouble), .. } => {
                     let advice = "`cosync doctor` on that device says what to do.";
                     findings.say(Level::Waiting, format!("{finding}: {trouble}."), Some(advice));

@@ -1,16 +1,15 @@
 //! Describes a space for `status`, `doctor`, `ls`, `conflicts` and `who`. Everything here only reads.
 
 mod findings;
-mod holdings;
 mod listing;
 
-pub(crate) use holdings::Holdings;
 pub(crate) use listing::Listing;
 
 use cs_identity::Rights;
 
 use crate::commands::counted;
 use crate::context::Context;
+use crate::copies;
 use crate::documents::Documents;
 use crate::files;
 use crate::files::Files;
@@ -104,16 +103,16 @@ pub(crate) struct Report<'a> {
     pub(crate) places: Places<'a>,
     pub(crate) pruning: pruning::View<'a>,
     pub(crate) listing: Listing<'a>,
-    pub(crate) holdings: Holdings<'a>,
+    pub(crate) copies: copies::View<'a>,
 }
 
 impl Report<'_> {
     /// Returns the space as `status` shows it.
     pub(crate) fn status(&self, cx: &Context) -> api::Space {
         let totals = self.tree.totals();
-        let mine = self.holdings.summary;
+        let mine = self.copies.summary;
         let connected = || self.links.values().filter(|l| l.rights.contains(Rights::READ));
-        let in_sync = connected().filter(|link| self.holdings.is_in_sync(link, &mine));
+        let in_sync = connected().filter(|link| self.copies.is_in_sync(link, &mine));
         api::Space {
             id: self.replica.id.to_string(),
             name: self.name.to_owned(),
@@ -133,7 +132,7 @@ impl Report<'_> {
             connected: connected().count() as u64,
             in_sync_with: in_sync.count() as u64,
             problems: self.problems(cx),
-            devices: self.holdings.devices(cx),
+            devices: self.copies.devices(cx),
             files_elsewhere: self.tree.absent().files,
             keeps: self.keepers.store().use_of_room().map(|(used, room)| api::Keeps::new(used, room)),
         }
@@ -189,7 +188,7 @@ impl Report<'_> {
             self.early_notice(),
             self.question(),
             self.stranded_notice(),
-            self.holdings.nowhere_notice(),
+            self.copies.nowhere_notice(),
             self.signer.fork_notice(self.replica),
             self.replica.members.no_manager_notice(),
             recovery_keys::partial_recovery_notice(self.replica),

@@ -1,20 +1,15 @@
-//! Judges the copies of a file: whether the one here may be freed, and which other devices may have
-//! one. Explains to the user why they do not count.
+//! Decides whether a file may be freed, and whom to ask for proofs. Explains to the user why there
+//! are too few.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use cs_identity::{NodeId, OpId, Rights};
 
 use crate::context::Context;
+use crate::copies;
 use crate::files::Files;
-use crate::files::tree::{Node, Tree};
-use crate::keepers::Keepers;
-use crate::replica::Replica;
-use crate::replication::link::Link;
+use crate::files::tree::Tree;
 use crate::replication::link::Links;
-use crate::replication::link::Summary;
-use crate::replication::neighbours::Neighbours;
-use crate::replication::seen::Seen;
 use crate::selective_sync::Leases;
 use crate::selective_sync::freeing::Holder;
 use cs_folder::{Content, RelPath};
@@ -22,15 +17,11 @@ use cs_proto::wire::ABILITY_FREEING;
 
 /// The parts of a space that decide whether a file can be freed.
 pub(crate) struct View<'a> {
-    pub(crate) replica: &'a Replica,
     pub(crate) tree: &'a Tree,
     pub(crate) files: &'a Files,
     pub(crate) links: &'a Links,
-    pub(crate) seen: &'a Seen,
-    pub(crate) neighbours: &'a Neighbours,
-    pub(crate) keepers: &'a Keepers,
     pub(crate) leases: &'a Leases,
-    pub(crate) summary: Summary,
+    pub(crate) copies: copies::View<'a>,
     /// Whether files of documents are still being written or removed.
     pub(crate) is_projecting: bool,
 }
@@ -54,11 +45,9 @@ impl View<'_> {
     }
 
     /// Whether keepers have a file, or a connected older node that cannot prove it.
-    pub(super) fn is_backed(&self, path: &RelPath) -> bool {
-        let is_old = |link: &&Link| link.rights.contains(Rights::READ) && !link.can(ABILITY_FREEING);
-        let version = self.tree.node(path).and_then(Node::winner);
-        self.links.values().filter(is_old).any(|link| link.is_complete(&self.summary))
-            || version.is_some_and(|version| self.keepers.is_confirmed(&version.id))
+    pub(super) fn is_backed(&self, cx: &Context, path: &RelPath) -> bool {
+        let is_old = |device: &NodeId| self.links.get(device).is_some_and(|link| !link.can(ABILITY_FREEING));
+        self.copies.is_backed(cx, path, is_old)
     }
 
     /// Returns the connected devices that can prove what they have. Those that have everything come
@@ -66,7 +55,7 @@ impl View<'_> {
     pub(super) fn provers(&self) -> Vec<NodeId> {
         let able = self.links.iter().filter(|(_, link)| link.can(ABILITY_FREEING));
         let mut able: Vec<_> = able.filter(|(_, link)| link.rights.contains(Rights::READ)).collect();
-        able.sort_by_key(|(_, link)| !link.is_complete(&self.summary));
+        able.sort_by_key(|(_, link)| !link.is_complete(&self.copies.summary));
         able.into_iter().map(|(device, _)| *device).collect()
     }
 
@@ -78,19 +67,15 @@ impl View<'_> {
         copies: usize,
         holders: &BTreeMap<NodeId, Holder>,
     ) -> String {
-        let is_complete = |device: &NodeId| {
-            self.replica.drafts.len() == 0
-                && self.seen.of(device).is_some_and(|seen| seen.summary().is_complete(&self.summary))
-        };
         let (mut counted, mut away, mut doubts) = (Vec::new(), Vec::new(), Vec::new());
         // Two devices may have the same name.
         let mut missed = BTreeSet::new();
         let mut devices = 0;
-        for device in self.neighbours.devices_in_sight(self.replica, self.links) {
+        for device in self.copies.neighbours.devices_in_sight(self.copies.replica, self.links) {
             devices += 1;
             let name = cx.called(&device);
             match (holders.get(&device), self.links.get(&device)) {
-                (_, None) if is_complete(&device) => away.push(name),
+                (_, None) if self.copies.has_everything(cx, &device) => away.push(name),
                 (_, None) => {
                     missed.insert(name);
                 }
@@ -116,7 +101,7 @@ impl View<'_> {
             let who = counted.join(" and ");
             doubts.insert(0, format!("only {who} may have it, and {copies} copies are wanted"));
         }
-        if devices < self.replica.members.other_devices().count() {
+        if devices < self.copies.replica.members.other_devices().count() {
             doubts.push("more devices are being dialled, so try again in 10 s".to_owned());
         }
 

@@ -241,7 +241,7 @@ impl Freeing {
 
     /// Does the next step of each file. Returns `false` once an answer must be awaited.
     pub(crate) fn step(&mut self, cx: &mut Context, view: &View<'_>) -> bool {
-        if self.begin_job(view) {
+        if self.begin_job(cx, view) {
             // The kept parts must change before any file is chosen.
             return true;
         }
@@ -280,7 +280,7 @@ impl Freeing {
         let next: Vec<NodeId> = new.take(lacking).collect();
         if next.len() < lacking {
             let path = file.path.clone();
-            if is_leaving && view.is_backed(&path) {
+            if is_leaving && view.is_backed(cx, &path) {
                 self.files.entry(version).and_modify(|file| file.copies = 0);
             } else {
                 self.lacks_copies(cx, view, version);

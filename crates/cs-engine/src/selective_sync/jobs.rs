@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use cs_identity::Rights;
+use cs_identity::{NodeId, Rights};
 
 use crate::context::Context;
 use crate::files::ignoring::is_ignore_file;
@@ -108,13 +108,15 @@ impl Freeing {
     }
 
     /// Begins the first job. From now on, the content that it frees is not fetched again.
-    pub(super) fn begin_job(&mut self, view: &View<'_>) -> bool {
+    pub(super) fn begin_job(&mut self, cx: &Context, view: &View<'_>) -> bool {
         let Some(Job { goal, .. }) = self.jobs.0.front().filter(|job| job.parts.is_none()) else {
             return false;
         };
-        let has_all = |link: &Link| link.rights.contains(Rights::READ) && link.is_complete(&view.summary);
-        let needs_keepers = matches!(goal, Goal::Leave) && !view.links.values().any(has_all);
-        if needs_keepers && !view.keepers.is_search_over() {
+        let has_all = |(peer, link): (&NodeId, &Link)| {
+            link.rights.contains(Rights::READ) && view.copies.has_everything(cx, peer)
+        };
+        let needs_keepers = matches!(goal, Goal::Leave) && !view.links.iter().any(has_all);
+        if needs_keepers && !view.copies.keepers.is_search_over() {
             return false;
         }
 

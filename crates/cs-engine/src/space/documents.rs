@@ -10,7 +10,6 @@ use cs_proto::api::{Arrival, Problem, ProblemCode};
 use crate::absent::{Absent, arrival};
 use crate::commands::no_such_side;
 use crate::context::Context;
-use crate::copies::has_recent_keeper;
 use crate::documents::{Unsigned, hidden_edits, next_clock, sides};
 use crate::fault::Fault;
 use crate::files::tree::Node;
@@ -245,13 +244,6 @@ impl Space {
         let has_source =
             self.links.connected_devices() > 0 || self.keepers.as_peer(&self.replica, &self.links).is_some();
         arrival(&self.tree, &self.files, has_source, path)
-    }
-
-    /// Whether the content at and below a path would still be stored after a rename.
-    pub(crate) fn survives_rename(&self, cx: &Context, path: &RelPath) -> bool {
-        let keepers_count = has_recent_keeper(cx, &self.replica.members, &self.links, &self.seen);
-        let is_with_keepers = |node: &Node| keepers_count && self.keepers.confirmation(node).is_some();
-        self.absent().survives_rename(&self.seen, is_with_keepers, path)
     }
 
     /// Renames the entries at and below `from` that this folder lacks, on all devices. Returns the

@@ -1,18 +1,22 @@
-//! Connects a space with its [`Keepers`], and with the rules about [`copies`].
+//! Connects a space with its [`Keepers`].
 
-use cs_folder::{ChunkId, Command, RelPath};
+use std::io::ErrorKind;
+
+use cs_folder::{ChunkId, Command};
 use cs_identity::{NodeId, OpId};
-use cs_proto::api::{Problem, ProblemCode, Safety};
+use cs_proto::api::{Problem, ProblemCode};
 use cs_proto::wire::Keeping;
+use cs_store::vault::VaultError;
 
 use crate::context::Context;
-use crate::copies::{self, Risk};
+use crate::copies::Risk;
 use crate::fault::Fault;
-use crate::files::tree::Totals;
 use crate::holders::Holders;
-use crate::joining::recovery_keys;
 use crate::keepers::{Action, Chunks, KEEPERS, KeeperTerms, Keepers, View};
 use crate::space::{FolderState, Space};
+
+const VAULT_MISSING: &str = "The directory of this keeper is missing or empty, so nothing is stored. Mount its disk, \
+                             and restart cosync. For a new disk, run `cosync keep` again.";
 
 impl Space {
     /// Calls the keepers, and carries out their actions.
@@ -120,47 +124,11 @@ impl Space {
     /// why.
     pub(crate) fn open_vault(&mut self, cx: &mut Context) {
         if let Some(opened) = self.with_keepers(cx, |keepers, cx, view, _| keepers.open_vault(cx, view)) {
-            self.files.notice =
-                opened.err().map(|error| format!("The storage for others cannot be opened: {error}."));
+            self.files.notice = opened.err().map(|error| match error {
+                VaultError::Failed(ErrorKind::NotFound) => VAULT_MISSING.to_owned(),
+                _ => format!("The storage for others cannot be opened: {error}."),
+            });
         }
-    }
-
-    pub(crate) fn copies(&self) -> copies::View<'_> {
-        let without_size = self
-            .files
-            .unread_paths(&self.tree)
-            .chain(self.projection.edits())
-            .chain(self.signer.frozen_paths());
-        let without_size = without_size.map(|path| (path, Totals { files: 1, bytes: 0 }));
-        let refused = self.files.paths.refused();
-        copies::View {
-            replica: &self.replica,
-            links: &self.links,
-            tree: &self.tree,
-            documents: &self.documents,
-            seen: &self.seen,
-            distant: &self.neighbours.distant,
-            keepers: &self.keepers,
-            summary: self.summary(),
-            unshared: without_size
-                .chain(self.files.deletions.held_contents(&self.tree))
-                .chain(refused)
-                .collect(),
-        }
-    }
-
-    /// Returns how safe the files at and below a path are, or all files.
-    pub(crate) fn safety(&self, cx: &Context, only: Option<&RelPath>) -> Safety {
-        let mut safety = self.copies().safety(cx, only);
-        safety.devices = self.holdings().devices_with_everything().len() as u64;
-        safety.unchecked = self
-            .files
-            .check_ready()
-            .err()
-            .filter(|_| self.files.dir.is_some())
-            .map(|problem| problem.message);
-        safety.warning = recovery_keys::recovery_warning(cx, &self.replica, self.keepers.is_keeper());
-        safety
     }
 
     pub(crate) fn risk(&self, cx: &Context) -> Risk {

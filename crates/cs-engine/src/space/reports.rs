@@ -1,6 +1,7 @@
-//! Lends the parts of a space to `reports`.
+//! Lends the parts of a space to `reports` and `copies`.
 
-use crate::reports::{Holdings, Listing, Report};
+use crate::copies;
+use crate::reports::{Listing, Report};
 use crate::space::Space;
 
 impl Space {
@@ -9,9 +10,34 @@ impl Space {
         Listing { replica, tree, documents, files }
     }
 
-    pub(crate) fn holdings(&self) -> Holdings<'_> {
-        let Self { replica, links, tree, files, seen, neighbours, .. } = self;
-        Holdings { replica, links, tree, files, seen, neighbours, summary: self.summary() }
+    pub(crate) fn copies(&self) -> copies::View<'_> {
+        let Self {
+            replica,
+            links,
+            tree,
+            documents,
+            files,
+            projection,
+            signer,
+            seen,
+            neighbours,
+            keepers,
+            ..
+        } = self;
+        copies::View {
+            replica,
+            links,
+            tree,
+            documents,
+            files,
+            projection,
+            signer,
+            seen,
+            neighbours,
+            keepers,
+            summary: self.summary(),
+            within: copies::RECENT,
+        }
     }
 
     pub(crate) fn report(&self) -> Report<'_> {
@@ -30,7 +56,7 @@ impl Space {
             places: self.document_places(),
             pruning: self.pruning_view(),
             listing: self.listing(),
-            holdings: self.holdings(),
+            copies: self.copies(),
         }
     }
 }

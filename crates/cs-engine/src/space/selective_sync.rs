@@ -72,21 +72,14 @@ impl Space {
             if !goes_on || !self.freeing.has_jobs() {
                 return;
             }
-            let (summary, is_projecting) = (self.summary(), self.projection.is_busy(&self.files));
-            let Self { freeing, replica, tree, files, links, seen, neighbours, keepers, leases, .. } = self;
-            let view = evidence::View {
-                replica,
-                tree,
-                files,
-                links,
-                seen,
-                neighbours,
-                keepers,
-                leases,
-                summary,
-                is_projecting,
-            };
-            goes_on = freeing.step(cx, &view);
+            let mut freeing = std::mem::take(&mut self.freeing);
+            let is_projecting = self.projection.is_busy(&self.files);
+            let Self { tree, files, links, leases, .. } = &*self;
+            goes_on = freeing.step(
+                cx,
+                &evidence::View { tree, files, links, leases, copies: self.copies(), is_projecting },
+            );
+            self.freeing = freeing;
         }
     }
 
@@ -219,6 +212,6 @@ impl Space {
         let mut paths = files.map(|(path, _)| path).chain(self.absent().documents_in(from));
         paths.all(|path| path.moved(from, to).is_some_and(is_free))
             && !self.absent().has_conflict_in(from)
-            && self.survives_rename(cx, from)
+            && self.copies().survives_rename(cx, from)
     }
 }

@@ -143,7 +143,7 @@ impl Space {
     /// Announces that this device leaves the space, and plans its removal.
     pub(crate) fn say_goodbye(&mut self, cx: &mut Context) {
         if self.replica.members.other_devices().next().is_some() && self.ends_at.is_none() {
-            self.only_here_at_goodbye = self.safety(cx, None).only_here;
+            self.only_here_at_goodbye = self.copies().safety(cx, None).only_here;
         }
         // A device without any right cannot state that it leaves, but leaves anyway.
         let _ = self.state(cx, Action::Extension { kind: LEFT, body: Vec::new() });

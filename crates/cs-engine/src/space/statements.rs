@@ -121,6 +121,9 @@ impl Space {
         for peer in self.links.peers() {
             self.review_link(cx, peer);
         }
+        for statement in new.iter().filter_map(|id| self.replica.members.graph.get(id)) {
+            self.seen.doubt_new_readers(statement, &self.id, cx);
+        }
         let effect = self.replica.effect(new, opens_more);
         if effect > Effect::None {
             // Other versions may count now.

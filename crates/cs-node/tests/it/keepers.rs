@@ -53,3 +53,18 @@ fn two_of_three_keepers_bring_back_a_folder_that_they_cannot_read() {
     lab.node("new").json(&[&recover[..], &LOCAL].concat());
     until_file(&back.join(CANARY), &text);
 }
+
+#[test]
+fn a_keeper_without_its_directory_stores_nothing_and_reports_that() {
+    let lab = Lab::new();
+    let (device, keeper, disk) = (lab.node("device"), lab.node("keeper"), lab.path("disk"));
+    device.share(&lab.folder("notes", &[]), &[]);
+    let invited = device.json(&["invite", "--keeper"]);
+    let keep = ["keep", invited["invitation"].as_str().unwrap(), "--room", "1GB", "--no-wait"];
+    keeper.json(&[&keep[..], &["--dir", disk.to_str().unwrap()], &LOCAL].concat());
+    assert_eq!(keeper.json(&["health"])["devices"], 1);
+    keeper.json(&["down"]);
+    fs::rename(&disk, lab.path("unplugged")).unwrap();
+    keeper.up(&[]);
+    assert!(keeper.run(&["status"]).out.contains("missing or empty") && !disk.exists());
+}

@@ -276,6 +276,8 @@ fn safe_finds_a_change_that_the_system_did_not_report() {
     std::fs::write(&notes, "old").unwrap();
     until("the file is safe", || (a.run(&["safe", "notes"]).code == 0).then_some(()));
     b.json(&["down"]);
+    until("the report is too old", || (a.run(&["safe", "--within", "1s"]).code == 1).then_some(()));
+    assert_eq!(a.run(&["safe", "--within", "30d"]).code, 0);
     std::fs::hard_link(notes, lab.path("other name")).unwrap();
     std::fs::write(lab.path("other name"), "only here").unwrap();
     assert_eq!(a.run(&["safe"]).code, 1);
@@ -369,4 +371,19 @@ fn a_pattern_leaves_files_out_and_deletes_them_nowhere() {
     until_file(&lab.path("copy/after"), "after");
     in_sync(&b);
     assert!(!lab.path("copy/new.tmp").exists() && lab.path("copy/old.tmp").exists());
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn free_leaves_a_file_until_it_is_closed() {
+    let lab = Lab::new();
+    let (a, _b) = pair(&lab, &[]);
+    let log = std::path::Path::new(a.space()["folder"].as_str().unwrap()).join("log");
+    std::fs::write(&log, "one").unwrap();
+    until("the file is safe", || (a.run(&["safe", "log"]).code == 0).then_some(()));
+    let open = std::fs::File::options().append(true).open(&log).unwrap();
+    let refused = a.run(&["free", "log"]);
+    assert!((refused.out + &refused.err).contains("a program has it open") && log.exists());
+    drop(open);
+    until("the file is freed", || (a.run(&["free", "log"]).code == 0 && !log.exists()).then_some(()));
 }

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Reply, Request};
+use super::{CopiesQuery, LastCopies, LastCopiesQuery, Reply, Request};
 
 /// Any request to a node. All of them use the same route, and name their kind in the field
 /// `request`. [`Call::to_json`] and [`Call::from_json`] write and read all variants.
@@ -14,6 +14,10 @@ pub enum Call {
     /// A request of the frozen set. A [`Response::Reply`] answers it.
     #[serde(skip)]
     Request(Request),
+    /// Does the same as [`Request::Safe`], with more options. A [`Reply::Safe`] answers it.
+    Copies(CopiesQuery),
+    /// Asks what the space may lose with a member. A [`Response::LastCopies`] answers it.
+    LastCopies(LastCopiesQuery),
 }
 
 /// The answer to a [`Call`]. [`Response::to_json`] and [`Response::from_json`] write and read all
@@ -25,4 +29,6 @@ pub enum Response {
     /// A reply of the frozen set.
     #[serde(skip)]
     Reply(Box<Reply>),
+    /// What the space may lose with a member.
+    LastCopies(LastCopies),
 }

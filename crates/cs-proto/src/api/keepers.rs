@@ -5,6 +5,39 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::DeviceHolding;
 
+/// The options of [`Call::Copies`](crate::api::Call::Copies).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CopiesQuery {
+    /// The name or ID of the space. It may be left out if there is only one.
+    pub space: Option<String>,
+    /// Only this file or directory.
+    pub path: Option<String>,
+    /// Whether to fill [`Safety::each`].
+    #[serde(default)]
+    pub each: bool,
+    /// A device counts if it was connected within this many seconds. The default is 7 days.
+    pub within_s: Option<u64>,
+}
+
+/// The options of [`Call::LastCopies`](crate::api::Call::LastCopies).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LastCopiesQuery {
+    /// The name or ID of the space. It may be left out if there is only one.
+    pub space: Option<String>,
+    /// The name of a device or keeper, or the beginning of its ID.
+    pub node: String,
+}
+
+/// What a space may lose with one of its members.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LastCopies {
+    /// Names the files that no other member is known to have. `None` if there are none.
+    pub warning: Option<String>,
+}
+
 /// Which files of a space other devices and keepers have, as far as this device knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -13,7 +46,7 @@ pub struct Safety {
     pub files: u64,
     /// Size of these files in bytes.
     pub bytes: u64,
-    /// Files whose newest content keepers have. It can be restored without any other device.
+    /// Files whose newest content keepers have confirmed. `warning` says if they do not count.
     pub files_kept: u64,
     /// Size of these files in bytes.
     pub bytes_kept: u64,
@@ -49,7 +82,7 @@ pub struct Safety {
     /// Whether the space has an ignore file. The files that it names are not checked.
     #[serde(default)]
     pub ignores: bool,
-    /// Why the content on keepers could not be read if this device were lost, and what to do.
+    /// Why the content on keepers or on another device does not count, and what to do.
     #[serde(default)]
     pub warning: Option<String>,
     /// Names a file for which the keepers have no room, and says what to do.

@@ -34,7 +34,7 @@ pub use events::Event;
 pub use finding::{Finding, Level};
 pub use health::{Health, HealthHour, Indicator, SpaceHealth};
 pub use joining::{Comparison, Ours};
-pub use keepers::{FileSafety, Keeper, Safety};
+pub use keepers::{CopiesQuery, FileSafety, Keeper, LastCopies, LastCopiesQuery, Safety};
 pub use limits::DAY;
 pub use limits::{Direction, Limit, NoTimes, Times};
 pub use logs::{LogLine, Logs};

@@ -9,31 +9,15 @@ use cs_proto::{api, build};
 
 use crate::commands::counted;
 use crate::context::Context;
-use crate::files::Files;
-use crate::files::tree::Tree;
+use crate::copies::View;
+use crate::copies::items::Item;
 use crate::members::access_name;
-use crate::replica::Replica;
-use crate::replication::Links;
 use crate::replication::Summary;
 use crate::replication::link::Link;
-use crate::replication::neighbours::Neighbours;
-use crate::replication::seen::Seen;
 use crate::reports::{FOLDER_FAILED, FORKED, FULL_DISK, NO_FOLDER, ONLY_A_PART, SKIPS_PATHS, trouble};
 use crate::space::FolderState;
 
-/// The summaries of other devices, and what they are compared with.
-pub(crate) struct Holdings<'a> {
-    pub(crate) replica: &'a Replica,
-    pub(crate) links: &'a Links,
-    pub(crate) tree: &'a Tree,
-    pub(crate) files: &'a Files,
-    pub(crate) seen: &'a Seen,
-    pub(crate) neighbours: &'a Neighbours,
-    /// The summary of this device.
-    pub(crate) summary: Summary,
-}
-
-impl Holdings<'_> {
+impl View<'_> {
     /// Returns what each other device has, according to its last summary. Devices that lack
     /// something come first.
     pub(crate) fn devices(&self, cx: &Context) -> Vec<api::DeviceHolding> {
@@ -56,17 +40,17 @@ impl Holdings<'_> {
             let known = self.tree.totals().files;
             Holding { files: known.saturating_sub(theirs.pending), known, trouble: 0 }
         });
-        let holding = said.or(guess).map(|holding| match holding.trouble {
-            ONLY_A_PART => Holding { known: holding.known.max(self.tree.totals().files), ..holding },
-            _ => holding,
+        let lacks_keys = self.lacks_keys(cx, node);
+        // A device counts only the files that it lists and can read.
+        let holding = said.or(guess).map(|holding| match lacks_keys || holding.trouble == ONLY_A_PART {
+            true => Holding { known: holding.known.max(self.tree.totals().files), ..holding },
+            false => holding,
         });
         build!(api::DeviceHolding {
             node: node.to_string(),
             name: None,
             connected: link.is_some(),
-            // Nobody else has the drafts of this device.
-            complete: self.replica.drafts.len() == 0
-                && theirs.is_some_and(|theirs| theirs.is_complete(&mine)),
+            complete: theirs.is_some() && !lacks_keys && self.reports_everything(node),
             files: holding.map(|holding| holding.files),
             known: holding.map(|holding| holding.known),
             trouble: self
@@ -74,26 +58,43 @@ impl Holdings<'_> {
                 .is_out_of_sight(self.links, node)
                 .then_some("syncs through other devices")
                 .or_else(|| trouble(holding?.trouble))
+                .or(lacks_keys.then_some("cannot read older content"))
                 .map(str::to_owned),
             needs_help: holding.is_some_and(|holding| matches!(holding.trouble, FULL_DISK | FOLDER_FAILED)),
             seen_unix_ms: if link.is_some() { Some(cx.unix_ms()) } else { seen.map(|seen| seen.unix_ms) },
         })
     }
 
-    /// Whether a connected device has everything that this one has. Drafts are on this device
-    /// alone.
-    pub(crate) fn is_in_sync(&self, link: &Link, mine: &Summary) -> bool {
-        self.replica.drafts.len() == 0 && link.is_complete(mine)
+    /// Whether a device had everything when it was last connected.
+    pub(crate) fn has_everything(&self, cx: &Context, device: &NodeId) -> bool {
+        self.reports_everything(device) && !self.lacks_keys(cx, device)
     }
 
-    /// Returns the other devices that had everything when they were last connected.
-    pub(crate) fn devices_with_everything(&self) -> Vec<NodeId> {
-        let mine = self.summary;
-        let is_complete = |node: &NodeId| {
-            self.replica.drafts.len() == 0
-                && self.seen.of(node).is_some_and(|seen| seen.summary().is_complete(&mine))
-        };
-        self.neighbours.devices_in_sight(self.replica, self.links).filter(is_complete).collect()
+    fn reports_everything(&self, device: &NodeId) -> bool {
+        self.replica.drafts.len() == 0
+            && self.seen.of(device).is_some_and(|seen| seen.summary().is_complete(&self.summary))
+    }
+
+    /// Whether a reader cannot open the newest version of some file or document.
+    fn lacks_keys(&self, cx: &Context, device: &NodeId) -> bool {
+        let is_reader = self.replica.members.rights_of(cx, device).contains(Rights::READ);
+        is_reader
+            && self.replica.keys.missing_epochs(&[*device]).get(device).is_some_and(|missing| {
+                let is_closed =
+                    |item: Item| item.version.is_some() && !item.opens_without(cx, self.replica, missing);
+                // A device that lists as many files as this one can read them. That saves looking them up.
+                match self.seen.of(device).and_then(|seen| seen.summary().holding) {
+                    Some(holding) if holding.known == self.tree.totals().files => {
+                        self.document_items().any(is_closed)
+                    }
+                    _ => self.items(None).any(is_closed),
+                }
+            })
+    }
+
+    /// Whether a connected device has nothing more to get from this one.
+    pub(crate) fn is_in_sync(&self, link: &Link, mine: &Summary) -> bool {
+        self.replica.drafts.len() == 0 && link.is_complete(mine)
     }
 
     /// Returns the members for `who`, also those whose access has just ended. The node adds names
