@@ -1,7 +1,7 @@
 //! Runs a random script in a simulated world, and repeats it exactly:
-//! `sim --seed N --nodes N --steps N [--restores] [--trace]`.
+//! `sim --seed N --nodes N --steps N [--restores | --rewinds] [--trace]`.
 
-use cs_tests::sim::{Script, restores, run, shrink, swarm};
+use cs_tests::sim::{Script, restores, rewinds, run, shrink, swarm};
 use data_encoding::HEXLOWER;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -10,19 +10,21 @@ struct Args {
     seed: u64,
     nodes: usize,
     steps: usize,
-    restores: bool,
+    /// The maker of the script, and the option that chose it.
+    kind: (fn(u64, usize, usize) -> Script, &'static str),
     trace: bool,
     shrink: bool,
 }
 
 fn parse(mut args: impl Iterator<Item = String>) -> Option<Args> {
-    let mut parsed = Args { seed: 1, nodes: 30, steps: 200, restores: false, trace: false, shrink: false };
+    let mut parsed = Args { seed: 1, nodes: 30, steps: 200, kind: (swarm, ""), trace: false, shrink: false };
     while let Some(arg) = args.next() {
         match arg.as_str() {
             "--seed" => parsed.seed = args.next()?.parse().ok()?,
             "--nodes" => parsed.nodes = args.next()?.parse().ok()?,
             "--steps" => parsed.steps = args.next()?.parse().ok()?,
-            "--restores" => parsed.restores = true,
+            "--restores" => parsed.kind = (restores, " --restores"),
+            "--rewinds" => parsed.kind = (rewinds, " --rewinds"),
             "--trace" => parsed.trace = true,
             "--shrink" => parsed.shrink = true,
             _ => return None,
@@ -36,11 +38,12 @@ const LIMIT: Duration = Duration::from_secs(600);
 
 fn main() -> ExitCode {
     let Some(args) = parse(std::env::args().skip(1)) else {
-        eprintln!("usage: sim [--seed N] [--nodes N] [--steps N] [--restores] [--trace] [--shrink]");
+        eprintln!(
+            "usage: sim [--seed N] [--nodes N] [--steps N] [--restores | --rewinds] [--trace] [--shrink]"
+        );
         return ExitCode::from(2);
     };
-    let kind = if args.restores { restores } else { swarm };
-    let option = if args.restores { " --restores" } else { "" };
+    let (kind, option) = args.kind;
     let script = kind(args.seed, args.nodes, args.steps);
     println!("seed {} nodes {} steps {}", args.seed, args.nodes, args.steps);
     let begun = Instant::now();

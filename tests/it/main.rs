@@ -42,6 +42,7 @@ mod recovering;
 mod regressions;
 mod rendering;
 mod revoking;
+mod rewinding;
 mod sabotage;
 mod segments;
 mod set_back;

@@ -6,7 +6,7 @@ use cs_crypto::epoch::seal_operation;
 use cs_engine::Event;
 use cs_folder::{Content, FileVersion, Vfs, VfsFile};
 use cs_identity::{Signed, SpaceId};
-use cs_proto::api::{Access, Reply, Request};
+use cs_proto::api::{Access, Obstacle, Reply, Request};
 use cs_proto::wire::{Message, Set};
 use cs_store::{OpenOptions, Operation, Store};
 use cs_tests::sim::{Chance, Weather, World};
@@ -14,6 +14,7 @@ use cs_tests::sim::{Chance, Weather, World};
 use crate::byzantine::{operations, secrets_of};
 use crate::healing::finding;
 use crate::keeping::keep;
+use crate::rewinding::rewind;
 use crate::stories::{conflicts, file, invite, join, join_all, path, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -406,4 +407,15 @@ fn nothing_is_lost_in_months_of_edits_with_devices_that_come_and_go() {
         let left = operations(&mut world, new);
         assert!(left < 100, "seed {seed}: {left}");
     }
+}
+
+#[test]
+fn a_rewind_to_a_removed_version_does_not_delete_the_file() {
+    let (mut world, _) = world_of(830, &[Access::Write]);
+    retain(&mut world, "30d", None);
+    let at = world.unix_ms(0) + 10_000;
+    wear(&mut world, 0, "note");
+    go_to_day(&mut world, 31);
+    assert_eq!(rewind(&mut world, 0, at), [("note".into(), Obstacle::NoHistory)]);
+    assert_eq!(file(&world, 0, "note").unwrap(), b"note 69");
 }

@@ -1,7 +1,7 @@
 //! Random worlds. A failure prints its seed, and `cargo xtask sim` repeats it.
 
 use cs_tests::sample_or_full;
-use cs_tests::sim::{Outcome, restores, run, swarm};
+use cs_tests::sim::{Outcome, restores, rewinds, run, swarm};
 use std::time::Duration;
 
 /// Time limit for all members to become equal after the last fault.
@@ -49,6 +49,17 @@ fn machines_without_room_remove_only_replaced_versions_after_many_restores() {
         if let Err(violation) = run(&restores(seed, nodes, 150), LIMIT, false) {
             let options = format!("--seed {seed} --nodes {nodes} --steps 150 --restores --trace");
             panic!("{violation}\nreplay: cargo xtask sim {options}");
+        }
+    }
+}
+
+#[test]
+fn nodes_converge_after_rewinds_among_random_faults() {
+    for seed in 1..=sample_or_full(12, 100) {
+        if let Err(violation) = run(&rewinds(seed, 3, 100), LIMIT, false) {
+            panic!(
+                "{violation}\nreplay: cargo xtask sim --seed {seed} --nodes 3 --steps 100 --rewinds --trace"
+            );
         }
     }
 }

@@ -12,8 +12,8 @@ use crate::input::values::with_units;
 use crate::text::Output;
 use crate::{
     background, complete, demo, each, habits, ignoring, invited, keeping, locate, moving, overview, parts,
-    pausing, purging, recovery, request, resolving, restore, service, settings, start, versions, watch, web,
-    words,
+    past, pausing, purging, recovery, request, resolving, restore, service, settings, start, versions, watch,
+    web, words,
 };
 
 /// Runs the command that the arguments of this process name. Returns the exit code of
@@ -127,6 +127,9 @@ async fn dispatch(command: Command, client: &Client) -> Result<(), Problem> {
         Command::Keep(keep) => keeping::keep(client, keep).await,
         Command::Status { space: InSpace { space: Some(named) } } => moving::status(client, &named).await,
         Command::Ls { tree: true, .. } => parts::tree(client, command).await,
+        Command::Ls { space, path, at, deleted, .. } if deleted || at.is_some() => {
+            past::ls(client, space.space, path, at).await
+        }
         Command::Free { space, copies, paths } => parts::free(client, space.space, copies, paths).await,
         #[cfg(all(feature = "mount", target_os = "linux"))]
         Command::Mount(mount) => crate::mount::run(client, mount).await,
@@ -152,11 +155,15 @@ async fn dispatch(command: Command, client: &Client) -> Result<(), Problem> {
         }
         Command::Invite(invite) => invited::invite(client, invite).await,
         Command::Purge { space, yes, path } => purging::run(client, space.space, path, yes).await,
-        Command::Restore { space, paths } => restore::run(client, space.space, paths).await,
+        Command::Restore(asked) => match asked.at {
+            Some(at) => past::restore(client, asked, at).await,
+            None => restore::run(client, asked.space.space, asked.paths).await,
+        },
         Command::Put { space, path, value, each: true, .. } => {
             each::put(client, space.space, path, &value).await
         }
-        Command::Cat { space, path } => versions::cat(client, space.space, path).await,
+        Command::Cat { space, path, at: Some(at) } => past::cat(client, space.space, path, at).await,
+        Command::Cat { space, path, at: None } => versions::cat(client, space.space, path).await,
         Command::Conflicts { space, command: Some(ConflictsCommand::Show { path }) } => {
             versions::show_conflict(client, space.space, path).await
         }

@@ -27,6 +27,7 @@ mod moving;
 mod net;
 mod overview;
 mod parts;
+mod past;
 mod pausing;
 mod place;
 mod proposal;

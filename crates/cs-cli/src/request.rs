@@ -67,7 +67,7 @@ pub(crate) fn of(command: Command) -> Result<Request, Problem> {
         | Command::Service { .. }
         | Command::Recover(_)
         | Command::Invite(_)
-        | Command::Restore { .. }
+        | Command::Restore(_)
         | Command::Fetch { .. }
         | Command::Free { .. }
         | Command::Mount(_)

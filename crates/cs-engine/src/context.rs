@@ -148,6 +148,11 @@ impl Context {
         self.clock
     }
 
+    /// Makes all further values of the hybrid clock higher than `clock`.
+    pub(crate) fn tick_past(&mut self, clock: u64) {
+        self.clock = self.clock.max(clock);
+    }
+
     /// Whether a claimed hybrid time is more than a day ahead. Such an operation does not count
     /// yet.
     ///

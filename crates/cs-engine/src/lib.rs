@@ -41,6 +41,7 @@ mod replication;
 mod reports;
 mod restore;
 mod restored;
+mod rewind;
 mod selective_sync;
 mod signer;
 mod space;

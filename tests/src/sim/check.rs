@@ -141,6 +141,11 @@ struct Put {
 }
 
 impl Ledger {
+    /// Notes that a user put a path back as it was. A document loses its later keys by that.
+    pub(crate) fn note_rewound(&mut self, path: &str) {
+        self.puts.retain(|put| put.path != path);
+    }
+
     /// Notes the edits that a core confirms to a folder.
     pub(crate) fn note_command(&mut self, node: usize, space: SpaceId, command: &Command) {
         if let Command::Confirm { changes } = command {

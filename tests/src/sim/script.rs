@@ -69,6 +69,8 @@ pub enum Action {
     EditDocument { node: usize, space: usize, document: usize },
     /// A user decides the first conflict. `keep` is `mine`, `theirs`, `newest` or `both`.
     Resolve { node: usize, space: usize, keep: &'static str },
+    /// A user puts the whole space back as it was some time ago.
+    Rewind { node: usize, space: usize, ago_ms: u64 },
     /// A manager revokes the rights of a device.
     Revoke { node: usize, space: usize, who: usize },
     /// A user pauses a space or resumes it.
@@ -232,16 +234,16 @@ impl Stage {
     fn take(&mut self, action: &Action) -> Result<(), Violation> {
         self.collect()?;
         self.world.tell(|| format!("-- {action:?}"));
-        if self.act(action) {
+        if self.act(action)? {
             self.done += 1;
         }
         Ok(())
     }
 
     /// Executes an action. Returns `false` if it is not possible.
-    fn act(&mut self, action: &Action) -> bool {
+    fn act(&mut self, action: &Action) -> Result<bool, Violation> {
         let nodes = self.world.len();
-        match *action {
+        Ok(match *action {
             Action::Share { node, space } => self.share(node % nodes, space),
             Action::Join { inviter, node, space, means } => {
                 self.invite(inviter % nodes, node % nodes, space, means)
@@ -255,13 +257,14 @@ impl Stage {
                 self.edit_document(node % nodes, space, document)
             }
             Action::Resolve { node, space, keep } => self.resolve(node % nodes, space, keep),
+            Action::Rewind { node, space, ago_ms } => self.rewind(node % nodes, space, ago_ms)?,
             Action::Revoke { node, space, who } => self.revoke(node % nodes, space, who % nodes),
             Action::Pause { node, space, paused } => self.pause(node % nodes, space, paused),
             ref fault => {
                 self.fault(fault, nodes);
                 true
             }
-        }
+        })
     }
 
     fn fault(&mut self, action: &Action, nodes: usize) {
@@ -441,6 +444,12 @@ impl Stage {
             self.world.ask_now(node, Request::Resolve { space, path, keep: keep.to_owned() }),
             Some(Ok(_))
         )
+    }
+
+    fn rewind(&mut self, node: usize, space: usize, ago_ms: u64) -> Result<bool, Violation> {
+        let Some(id) = self.spaces.get(&space).cloned() else { return Ok(false) };
+        let preview = self.world.preview(node, Some(id), self.world.unix_ms(node) - ago_ms)?;
+        Ok(preview.is_some_and(|preview| self.world.rewind(node, &preview).is_some()))
     }
 
     fn revoke(&mut self, node: usize, space: usize, who: usize) -> bool {

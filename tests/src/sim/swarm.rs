@@ -34,6 +34,22 @@ pub fn swarm(seed: u64, nodes: usize, actions: usize) -> Script {
     Script { seed, nodes, steps }
 }
 
+/// Returns the script of [`swarm`], with a rewind after about every fourth write.
+#[must_use]
+pub fn rewinds(seed: u64, nodes: usize, actions: usize) -> Script {
+    let (mut chance, mut steps) = (Chance::new(seed, "rewinds"), Vec::new());
+    for step in swarm(seed, nodes, actions).steps {
+        steps.push(step.clone());
+        if let Action::Write { space, .. } = step.action
+            && chance.one_in(4)
+        {
+            let action = Action::Rewind { node: chance.index(nodes), space, ago_ms: chance.below(30_000) };
+            steps.push(Step { after_ms: chance.below(2_000), action });
+        }
+    }
+    Script { seed, nodes, steps }
+}
+
 fn action(chance: &mut Chance, nodes: usize, spaces: usize) -> Action {
     let (node, other) = (chance.index(nodes), chance.index(nodes));
     let space = chance.index(spaces);

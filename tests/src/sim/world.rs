@@ -8,7 +8,7 @@ use crate::sim::node::Machine;
 use cs_dht::Contact;
 use cs_engine::{CommandId, Effect, Event, Input, Output};
 use cs_identity::{NodeId, SecretKey, SpaceId};
-use cs_proto::api::{Problem, Reply, Request};
+use cs_proto::api::{Call, Problem, Reply, Request, Response};
 use cs_store::MemDisk;
 use cs_transport::wire::Lane;
 use std::collections::BTreeMap;
@@ -478,6 +478,17 @@ impl World {
         self.carry_out(node);
         self.tells = tells;
         self.take_answer(node, id?)
+    }
+
+    /// Makes a call that a node answers at once, and returns the answer.
+    pub fn call_now(&mut self, node: usize, call: Call) -> Option<Result<Response, Problem>> {
+        let (id, now, is_awake) = (self.number(), self.now, self.machines[node].is_awake());
+        let process = self.machines[node].process.as_mut().filter(|_| is_awake)?;
+        let local = process.local(now);
+        process.core.handle_call(local, id, call);
+        let answer = std::iter::from_fn(|| process.core.poll_response()).find(|(of, _)| *of == id);
+        self.turn_at(node, now);
+        answer.map(|(_, result)| result)
     }
 
     /// Sends a command to a node, and lets time pass until the answer.

@@ -3,6 +3,7 @@
 mod decisions;
 mod limits;
 mod node;
+mod past;
 mod people;
 mod space;
 mod start;
@@ -13,6 +14,7 @@ use std::time::Duration;
 use clap::{Parser, Subcommand};
 
 use crate::complete;
+use crate::input::moment::moment;
 use crate::input::values::{path, time};
 use crate::service::ServiceCommand;
 use crate::watch::Watch;
@@ -20,6 +22,7 @@ use crate::watch::Watch;
 pub(crate) use decisions::{ConflictsCommand, DeletionsCommand, PolicyCommand};
 pub(crate) use limits::{LimitCommand, LimitTo};
 pub(crate) use node::{ConfigCommand, Demo, DhtCommand, Web};
+pub(crate) use past::Restore;
 pub(crate) use people::{DeviceCommand, Invite};
 pub(crate) use space::{InSpace, SpaceFirst};
 pub(crate) use start::{Join, Keep, Mount, Node, Recover, Share, Up};
@@ -119,6 +122,12 @@ pub(crate) enum Command {
         /// Show for each directory how much is here and how much is elsewhere
         #[arg(long)]
         tree: bool,
+        /// List what there was at this local time, such as "yesterday 18:00" or 2h
+        #[arg(long, value_name = "TIME", value_parser = moment, conflicts_with = "tree")]
+        at: Option<u64>,
+        /// List what was deleted, when and by which device
+        #[arg(long, conflicts_with_all = ["tree", "at"])]
+        deleted: bool,
         /// Only this file or directory
         #[arg(add = complete::paths())]
         path: Option<String>,
@@ -179,13 +188,10 @@ pub(crate) enum Command {
     /// For a directory, this brings back the files that were last deleted in it.
     /// `restore PATH VERSION` brings back an earlier version of one path. VERSION is the beginning
     /// of an ID that `log` prints.
-    Restore {
-        #[command(flatten)]
-        space: InSpace,
-        /// Paths, or one path and the version to bring back
-        #[arg(value_name = "PATH", required = true, add = complete::paths_ever())]
-        paths: Vec<String>,
-    },
+    ///
+    /// `restore --at TIME [PATH]` puts a directory or the whole space back as it was. It shows the
+    /// changes, asks, and prints the command that undoes them.
+    Restore(Restore),
     /// Drop changes that this device had no right to make, and get the space's files back
     Revert {
         #[command(flatten)]
@@ -198,6 +204,9 @@ pub(crate) enum Command {
     Cat {
         #[command(flatten)]
         space: InSpace,
+        /// Print it as it was at this local time, such as "yesterday 18:00" or 2h
+        #[arg(long, value_name = "TIME", value_parser = moment)]
+        at: Option<u64>,
         /// Path of the file. For an earlier version, add `@` and the beginning of its ID from `log`
         #[arg(value_name = "PATH[@VERSION]", add = complete::paths())]
         path: String,

@@ -2,7 +2,7 @@
 
 use clap::Args as ClapArgs;
 
-use super::{Command, ConflictsCommand, DeletionsCommand, Invite, Mount, PolicyCommand};
+use super::{Command, ConflictsCommand, DeletionsCommand, Invite, Mount, PolicyCommand, Restore};
 use crate::complete;
 use crate::locate::Subject;
 
@@ -51,13 +51,13 @@ impl Command {
             | Self::Put { space, path, .. }
             | Self::Set { space, path, .. }
             | Self::Revert { space, path }
-            | Self::Cat { space, path }
+            | Self::Cat { space, path, .. }
             | Self::Diff { space, path, .. } => (space, vec![path]),
             Self::Want { space, paths, .. }
             | Self::Skip { space, paths, .. }
             | Self::Free { space, paths, .. }
             | Self::Fetch { space, paths }
-            | Self::Restore { space, paths }
+            | Self::Restore(Restore { space, paths, .. })
             | Self::Rm { space, paths } => (space, paths.iter_mut().collect()),
             Self::Conflicts { space, command } => {
                 (space, command.as_mut().map(ConflictsCommand::paths).unwrap_or_default())

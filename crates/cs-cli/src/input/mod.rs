@@ -1,6 +1,7 @@
 //! Readers for everything that people type, paste and save.
 
 pub(crate) mod json;
+pub(crate) mod moment;
 pub(crate) mod ticket;
 pub(crate) mod values;
 

@@ -9,8 +9,8 @@ use jiff::ZonedDateTime;
 use jiff::civil::Date;
 
 /// Options and policies whose value is a number with a unit.
-const MEASURES: [&str; 7] =
-    ["--room", "--cache", "--expires", "--timeout", "--since", "--until", "retention"];
+const MEASURES: [&str; 8] =
+    ["--at", "--room", "--cache", "--expires", "--timeout", "--since", "--until", "retention"];
 
 /// Joins a number and its unit if a blank between them made two arguments: `--room 1 GB`.
 pub(crate) fn with_units(arguments: impl Iterator<Item = OsString>) -> Vec<OsString> {

@@ -6,6 +6,7 @@ use data_encoding::BASE64;
 
 use crate::commands::{Answer, done, rel_path, show};
 use crate::context::Context;
+use crate::files::tree::Head;
 use crate::merging::{Question, present_version};
 use crate::ports::CommandId;
 use crate::spaces::Spaces;
@@ -28,19 +29,20 @@ pub(crate) fn absent(cx: &Context, spaces: &Spaces, named: Option<&str>, path: S
 pub(crate) fn layout(spaces: &Spaces, named: Option<&str>, path: String) -> Answer {
     let (id, path) = spaces.locate(named, path)?;
     let present = present_version(&spaces[&id].tree, &path)?;
-    let Content::File { size, chunks, .. } = &present.content else {
-        return Err(Problem::new(
-            ProblemCode::Usage,
-            format!("`{path}` is not a file."),
-            "`cosync ls` shows what it is.",
-        ));
-    };
-    Ok(Reply::Layout(build!(Layout {
-        version: present.id.to_string(),
+    layout_of(&present).map(Reply::Layout).ok_or_else(|| {
+        Problem::new(ProblemCode::Usage, format!("`{path}` is not a file."), "`cosync ls` shows what it is.")
+    })
+}
+
+/// Returns the chunks of a version, if it is a file.
+pub(super) fn layout_of(version: &Head) -> Option<Layout> {
+    let Content::File { size, chunks, .. } = &version.content else { return None };
+    Some(build!(Layout {
+        version: version.id.to_string(),
         size: *size,
         is_list: matches!(chunks, ChunkList::Indirect(_)),
         chunks: chunks.refs().iter().map(written).collect(),
-    })))
+    }))
 }
 
 pub(crate) fn relocate(

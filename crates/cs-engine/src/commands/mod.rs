@@ -11,6 +11,7 @@ mod copies;
 mod doctor;
 mod documents;
 mod parts;
+mod past;
 mod places;
 mod policy;
 mod purging;
@@ -59,6 +60,10 @@ impl Node {
             Call::Copies(query) => copies::safe(&self.cx, &self.spaces, query).map(Response::from),
             Call::LastCopies(query) => {
                 copies::last_copies(&self.cx, &self.spaces, &query).map(Response::LastCopies)
+            }
+            Call::Past(query) => past::list(&self.cx, &self.spaces, query).map(Response::Past),
+            Call::Rewind(asked) => {
+                past::rewind(&mut self.cx, &mut self.spaces, &asked).map(Response::Rewound)
             }
             _ => Err(Problem::new(
                 ProblemCode::Usage,

@@ -25,7 +25,11 @@ pub(crate) struct Deferred {
 
 /// Returns the space of a request, and the paths that it needs. An empty list means all paths.
 fn needs(call: &Call) -> Option<(Option<&str>, &[String])> {
-    let Call::Request(request) = call else { return None };
+    let request = match call {
+        Call::Request(request) => request,
+        Call::Past(query) => return Some((query.space.as_deref(), query.path.as_slice())),
+        _ => return None,
+    };
     let (space, paths) = match request {
         Request::Want { space, paths } | Request::Delete { space, paths } => (space, paths.as_slice()),
         Request::PutEach { space, path, .. } if path.trim_matches('/').is_empty() => (space, &[][..]),

@@ -17,6 +17,7 @@ use crate::replica::body::{KIND_JSON, Span};
 use crate::replica::drafts::Edit;
 use crate::replica::keys::document_id;
 use crate::replica::{Body, Replica};
+use crate::rewind::State;
 
 /// The most old values of a document that are compared with a file.
 const MAX_PAST: usize = 1_000;
@@ -38,6 +39,43 @@ impl Documents {
             }
         }
         Ok(document)
+    }
+
+    /// Returns a document as it was at a hybrid time. `None` if a change cannot be read.
+    pub(crate) fn state_at(
+        &self,
+        cx: &Context,
+        replica: &Replica,
+        path: &RelPath,
+        until: u64,
+    ) -> Option<State> {
+        let Some(entry) = self.entry_ever(path) else { return Some(State::Unused) };
+        let (mut value, mut origin) = (None, None);
+        let drafts = replica.drafts.of(path);
+        if entry.clock <= until && drafts.is_empty() {
+            origin = entry.author.map(|author| (entry.clock, author));
+            if !entry.is_gone() {
+                value = self.read_signed(cx, replica, path).ok()?.0.value(Path::root());
+            }
+        } else {
+            let (mut document, hidden) = (blank(cx), self.hidden_changes(replica, path).ok()?);
+            for change in self.each_change(cx, replica, path).ok()?.filter(|change| change.clock <= until) {
+                replica.open_body(&change)?;
+                replay(replica, &hidden, &mut document, &change);
+                origin = origin.max(Some((change.clock, change.author)));
+            }
+            value = document.value(Path::root());
+        }
+        for (_, draft) in drafts.into_iter().filter(|(_, draft)| draft.clock <= until) {
+            if let Edit::Document { value: drafted, .. } = &draft.edit {
+                (value, origin) = (drafted.clone(), Some((draft.clock, cx.me)));
+            }
+        }
+        Some(match (value, origin) {
+            (_, None) => State::Unused,
+            (None, _) => State::Deleted,
+            (Some(value), Some(origin)) => State::Document(value, origin),
+        })
     }
 
     /// Rebuilds a document from its stored changes. Also returns how many of them were applied.

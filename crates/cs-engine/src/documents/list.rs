@@ -28,6 +28,11 @@ impl DocumentList {
         within.filter_map(|(path, entry)| Some((path, entry.as_ref()?)))
     }
 
+    /// Returns the paths after this one, or all paths. Deleted documents are included.
+    pub(crate) fn paths_after(&self, path: Option<&RelPath>) -> impl Iterator<Item = RelPath> {
+        self.entries.copies(path.map_or(Bound::Unbounded, Bound::Excluded)).map(|(path, _)| path)
+    }
+
     /// Returns copies of the documents that are not deleted.
     pub(crate) fn present(&self) -> impl Iterator<Item = (RelPath, Entry)> {
         self.entries.values().filter(|(_, entry)| !entry.is_gone())

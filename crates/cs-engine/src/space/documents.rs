@@ -225,7 +225,7 @@ impl Space {
         Ok(restored)
     }
 
-    fn past(&self) -> Past<'_> {
+    pub(crate) fn past(&self) -> Past<'_> {
         Past { replica: &self.replica, tree: &self.tree, documents: &self.documents, purging: &self.purging }
     }
 

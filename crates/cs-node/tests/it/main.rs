@@ -14,6 +14,7 @@ mod mistakes;
 #[cfg(feature = "mount")]
 mod mount;
 mod parts;
+mod past;
 mod session;
 mod settings;
 mod typed;

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{CopiesQuery, LastCopies, LastCopiesQuery, Reply, Request};
+use super::{CopiesQuery, LastCopies, LastCopiesQuery, PastPage, PastQuery, Reply, Request, Rewind, Rewound};
 
 /// Any request to a node. All of them use the same route, and name their kind in the field
 /// `request`. [`Call::to_json`] and [`Call::from_json`] write and read all variants.
@@ -18,6 +18,10 @@ pub enum Call {
     Copies(CopiesQuery),
     /// Asks what the space may lose with a member. A [`Response::LastCopies`] answers it.
     LastCopies(LastCopiesQuery),
+    /// Lists paths as they were at an earlier time. A [`Response::Past`] answers it.
+    Past(PastQuery),
+    /// Puts paths back as they were. A [`Response::Rewound`] answers it.
+    Rewind(Rewind),
 }
 
 /// The answer to a [`Call`]. [`Response::to_json`] and [`Response::from_json`] write and read all
@@ -31,4 +35,8 @@ pub enum Response {
     Reply(Box<Reply>),
     /// What the space may lose with a member.
     LastCopies(LastCopies),
+    /// Some paths of an earlier time.
+    Past(PastPage),
+    /// The result of a rewind.
+    Rewound(Rewound),
 }

@@ -17,6 +17,7 @@ mod limits;
 mod logs;
 mod net;
 mod parts;
+mod past;
 mod pausing;
 mod people;
 mod problem;
@@ -40,6 +41,7 @@ pub use limits::{Direction, Limit, NoTimes, Times};
 pub use logs::{LogLine, Logs};
 pub use net::{Net, NetCount, NetHolder, NetHub, NetPath, NetRelay, NetSession, PortMapping};
 pub use parts::{Arrival, Freed, Stays};
+pub use past::{Obstacle, PastEntry, PastPage, PastQuery, PastSelection, Rewind, RewindStep, Rewound};
 pub use pausing::Pause;
 pub use people::{
     Access, Device, Invitation, InviteWith, Invited, Member, PathPolicy, RECOVERY_KEY, Recoverable, Trust,

@@ -152,7 +152,7 @@ impl Node {
 }
 
 /// See [`Node::winner`].
-pub(super) fn winner(heads: &[Head]) -> Option<&Head> {
+pub(crate) fn winner(heads: &[Head]) -> Option<&Head> {
     heads.iter().max_by_key(|h| (h.content != Content::Deleted, h.clock, h.id))
 }
 

@@ -1,0 +1,42 @@
+//! The commands about an earlier time, on real disks.
+
+use std::fs;
+
+use cs_node::api::Rewind;
+
+use crate::harness::{Lab, until, until_file};
+
+#[test]
+fn an_earlier_folder_is_listed_copied_put_back_and_undone() {
+    let lab = Lab::new();
+    let (a, b) = (lab.node("a"), lab.node("b"));
+    let notes = lab.folder("notes", &[("text", "good")]);
+    // With these, the list has a second page.
+    (0..Rewind::MAX_STEPS).for_each(|n| fs::write(notes.join(n.to_string()), "").unwrap());
+    std::os::unix::fs::symlink("text", notes.join("link")).unwrap();
+    let (invited, other) = (a.share(&notes, &[]), lab.path("other"));
+    b.join(&invited["invitation"], &other);
+    until_file(&other.join("link"), "good");
+    until("all files", || (b.space()["files"] == Rewind::MAX_STEPS + 2).then_some(()));
+    let at = &humantime::format_rfc3339_millis(std::time::SystemTime::now()).to_string();
+    assert_eq!(a.json(&["ls", "--at", at])["entries"].as_array().unwrap().len(), Rewind::MAX_STEPS + 2);
+    fs::write(notes.join("text"), "bad").unwrap();
+    fs::remove_file(notes.join("link")).unwrap();
+    until_file(&other.join("text"), "bad");
+
+    assert_eq!(a.run(&["restore", "--at", at]).code, 2, "nobody can be asked");
+    assert_eq!(a.run(&["restore", "--at", "2001-01-01", "--yes"]).code, 3);
+    assert!(a.run(&["restore", "--at", at, "--dry-run"]).out.starts_with("add      link\nreplace  text\n"));
+    assert_eq!(a.json(&["ls", "--deleted"])["entries"][0]["path"], "link");
+    assert_eq!(a.run(&["cat", "--at", at, "text"]).out, "good");
+    let copy = lab.path("copy");
+    let codes = [(); 2].map(|()| a.run(&["restore", "--at", at, "--to", copy.to_str().unwrap()]).code);
+    assert_eq!(codes, [0, 2], "a copy replaces nothing");
+    assert_eq!(fs::read(copy.join("link")).unwrap(), b"good");
+    assert_eq!(fs::read(notes.join("text")).unwrap(), b"bad");
+
+    let done = a.json(&["restore", "--at", at, "--yes"]);
+    assert_eq!(fs::read(notes.join("link")).unwrap(), b"good");
+    a.json(&done["undo"].as_str().unwrap().split(' ').skip(1).chain(["--yes"]).collect::<Vec<_>>());
+    assert_eq!(fs::read(notes.join("text")).unwrap(), b"bad");
+}
