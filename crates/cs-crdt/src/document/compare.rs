@@ -10,8 +10,6 @@ use crate::{
     actor::{Actors, Dot},
     change::Kind,
     diff::{Hunk, diff},
-    document::{Document, Version},
-    fault::HistoryError,
     id::Id,
     patch::Patch,
     path::{Path, Step},
@@ -19,18 +17,6 @@ use crate::{
     state::text::Text,
     value::Value,
 };
-
-impl Document {
-    /// The patches that turn the JSON of one version into that of another. Either may be the older
-    /// one.
-    ///
-    /// # Errors
-    /// As for [`at`](Self::at).
-    pub fn diff(&self, from: &Version, to: &Version) -> Result<Vec<Patch>, HistoryError> {
-        let (from, to) = (self.at(from)?, self.at(to)?);
-        Ok(compare(&from.state.root, &to.state.root, &self.state.actors))
-    }
-}
 
 /// Finds the patches that turn `old` into `new`. Both use the numbering of `actors`.
 pub(crate) fn compare(old: &Slot, new: &Slot, actors: &Actors) -> Vec<Patch> {

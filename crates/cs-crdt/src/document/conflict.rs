@@ -15,6 +15,8 @@ use crate::{
     path::{Path, Step},
     state::entries::Entries,
     state::fold::Fold,
+    state::list::List,
+    state::map::Map,
     state::marks::{MarkSpan, RichRun, rich_runs},
     state::slot::Slot,
     value::{Scalar, Value},
@@ -155,6 +157,35 @@ impl Document {
             conflicts.retain(|conflict| !schema.settles(&conflict.path));
         }
         conflicts
+    }
+
+    /// Returns the paths of maps and lists that were removed, and still exist only because of
+    /// concurrent edits in them. They have lost everything that the removal had seen. A program
+    /// that wants such a record whole writes it again, from a version before the removal.
+    ///
+    /// A path names list elements by their IDs, so it also fits other versions of the document.
+    /// Outer places come first. Takes time in proportion to the document.
+    ///
+    /// ```
+    /// use cs_crdt::{Document, Path, Value};
+    ///
+    /// let (mut a, mut b) = (Document::new([1; 32]), Document::new([2; 32]));
+    /// let card = Value::from_json(r#"{"title": "Milk", "done": false}"#)?;
+    /// let first = a.edit(1, |tx| tx.merge("card", &card))?;
+    /// b.apply(&first.unwrap())?;
+    /// let removal = a.edit(2, |tx| tx.remove("card"))?;
+    /// b.edit(2, |tx| tx.set(["card", "done"], true))?;
+    /// assert!(b.remnants().is_empty());
+    ///
+    /// b.apply(&removal.unwrap())?;
+    /// assert_eq!(b.remnants(), [Path::from("card")]);
+    /// assert_eq!(b.value(["card", "title"]), None);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn remnants(&self) -> Vec<Path> {
+        let mut found = Vec::new();
+        self.state.root.remnants(&mut Path::root(), &self.state.actors, &mut found);
+        found
     }
 }
 
@@ -307,6 +338,25 @@ impl Slot {
         for (node, _) in tree.outline(actors) {
             path.0.push(Step::Node(Id::new(node, actors)));
             tree.content(node).iter().for_each(|slot| slot.conflicts(path, actors, found));
+            path.0.pop();
+        }
+    }
+}
+
+impl Slot {
+    /// Recursion is bounded by `MAX_DEPTH`.
+    fn remnants(&self, path: &mut Path, actors: &Actors, found: &mut Vec<Path>) {
+        let Some(kind @ (Kind::Map | Kind::List)) = self.kind() else { return };
+        if self.was_removed(kind) && !path.0.is_empty() {
+            found.push(path.clone());
+        }
+        let members = self.map().into_iter().flat_map(Map::live_children);
+        let members = members.map(|(key, slot)| (Step::Key(key.into()), slot));
+        let elements = self.list().into_iter().flat_map(List::live_elements);
+        let elements = elements.map(|(dot, slot)| (Step::Node(Id::new(dot, actors)), slot));
+        for (step, slot) in members.chain(elements) {
+            path.0.push(step);
+            slot.remnants(path, actors, found);
             path.0.pop();
         }
     }

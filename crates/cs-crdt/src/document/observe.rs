@@ -9,8 +9,9 @@ use alloc::{boxed::Box, collections::VecDeque, vec::Vec};
 use crate::{
     actor::{Actors, Dot},
     change::{Action, Change, Edit, Kind},
-    document::Document,
-    document::compare::Comparison,
+    document::compare::{Comparison, compare},
+    document::{Document, Version},
+    fault::HistoryError,
     patch::Patch,
     path::{Hop, Path},
     state::apply::{apply_edit, hops_of},
@@ -87,6 +88,16 @@ impl Document {
         if let Some(watch) = &mut self.watch {
             watch.extend(patches);
         }
+    }
+
+    /// The patches that turn the JSON of one version into that of another. Either may be the older
+    /// one.
+    ///
+    /// # Errors
+    /// As for [`at`](Self::at).
+    pub fn diff(&self, from: &Version, to: &Version) -> Result<Vec<Patch>, HistoryError> {
+        let (from, to) = (self.at(from)?, self.at(to)?);
+        Ok(compare(&from.state.root, &to.state.root, &self.state.actors))
     }
 }
 

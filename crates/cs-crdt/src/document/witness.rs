@@ -5,12 +5,12 @@
 //! *witness*: a removed character under a key of the root. The key names the actor and the change.
 //! No replica shows it, and snapshots keep it until the next compaction.
 
-use alloc::{collections::BTreeSet, format, vec::Vec};
+use alloc::format;
 
 use crate::{
     actor::Dot,
     change::{Action, Change, Edit},
-    document::{Document, transaction::Transaction, writer::Digest},
+    document::{transaction::Transaction, writer::Digest},
     fault::EditError,
     path::Hop,
     state::{apply::apply_own, context::Seen, map::Map, slot::Slot},
@@ -49,28 +49,6 @@ impl Transaction<'_> {
     }
 }
 
-impl Document {
-    /// Whether `others` are from a twin: an actor has witnesses there and here, and none in common.
-    /// So a hostile writer cannot block snapshots by adding a second witness.
-    pub(crate) fn has_twin(&self, others: impl Iterator<Item = Witness>) -> bool {
-        let others: BTreeSet<Witness> = others.collect();
-        if others.is_empty() {
-            return false;
-        }
-        let own: BTreeSet<Witness> = witnesses(&self.state.root, self.pending.iter()).collect();
-        let mut suspects: BTreeSet<u64> = others.iter().map(|(actor, _)| *actor).collect();
-        own.intersection(&others).for_each(|(actor, _)| _ = suspects.remove(actor));
-        own.iter().any(|(actor, _)| suspects.contains(actor))
-    }
-
-    /// Returns the witnesses' characters whose actors made no later change.
-    pub(crate) fn final_witnesses(&self) -> Vec<Dot> {
-        let texts = places(&self.state.root).filter_map(|(_, slot)| slot.text());
-        let dots = texts.flat_map(|text| text.runs.spans()).map(|span| span.id());
-        dots.filter(|dot| self.state.context.last(dot.actor) == dot.counter + 1).collect()
-    }
-}
-
 /// Returns the witnesses in a document and in changes.
 pub(crate) fn witnesses<'a>(
     root: &'a Slot,
@@ -84,7 +62,8 @@ pub(crate) fn witnesses<'a>(
     places(root).map(|(witness, _)| witness).chain(keys)
 }
 
-fn places(root: &Slot) -> impl Iterator<Item = (Witness, &Slot)> {
+/// Returns each witness of a document with its place.
+pub(super) fn places(root: &Slot) -> impl Iterator<Item = (Witness, &Slot)> {
     let first = root.map().into_iter().flat_map(Map::children).take_while(|(key, _)| *key < "\x01");
     first.filter_map(|(key, slot)| Some((parse(key)?, slot)))
 }

@@ -4,13 +4,16 @@
 //! changes of its own actor. The new actor depends on the content of the document's next own edit.
 //! So two copies that are edited separately get different actors.
 
-use alloc::vec::Vec;
+use alloc::{collections::BTreeSet, vec::Vec};
 use core::sync::atomic::{AtomicU32, Ordering};
 
 use crate::{
-    actor::Actor,
+    actor::{Actor, Dot},
     change::Change,
-    document::{Document, witness::witnesses},
+    document::{
+        Document,
+        witness::{Witness, places, witnesses},
+    },
     state::{context::Context, slot::Slot},
 };
 
@@ -185,6 +188,26 @@ impl Document {
             }
         }
         told
+    }
+
+    /// Whether `others` are from a twin: an actor has witnesses there and here, and none in common.
+    /// So a hostile writer cannot block snapshots by adding a second witness.
+    pub(crate) fn has_twin(&self, others: impl Iterator<Item = Witness>) -> bool {
+        let others: BTreeSet<Witness> = others.collect();
+        if others.is_empty() {
+            return false;
+        }
+        let own: BTreeSet<Witness> = witnesses(&self.state.root, self.pending.iter()).collect();
+        let mut suspects: BTreeSet<u64> = others.iter().map(|(actor, _)| *actor).collect();
+        own.intersection(&others).for_each(|(actor, _)| _ = suspects.remove(actor));
+        own.iter().any(|(actor, _)| suspects.contains(actor))
+    }
+
+    /// Returns the witnesses' characters whose actors made no later change.
+    pub(crate) fn final_witnesses(&self) -> Vec<Dot> {
+        let texts = places(&self.state.root).filter_map(|(_, slot)| slot.text());
+        let dots = texts.flat_map(|text| text.runs.spans()).map(|span| span.id());
+        dots.filter(|dot| self.state.context.last(dot.actor) == dot.counter + 1).collect()
     }
 }
 
