@@ -1,5 +1,5 @@
-//! Stops the node. Before that, the node transfers the DHT records that it holds to other nodes, Also removes a space that this device has left.
-//! and then leaves the gossip of its spaces.
+//! Stops the node. Before that, the node transfers the DHT records that it holds to other nodes,
+//! and then leaves the gossip of its spaces. Also removes a space that this device has left.
 
 use std::time::Duration;
 

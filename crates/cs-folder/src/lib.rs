@@ -42,15 +42,14 @@ mod spelling;
 #[doc(hidden)]
 pub mod system;
 mod tables;
+#[cfg(test)]
+mod tests;
 pub mod text;
 mod unsynced;
 mod vfs;
 mod watch;
 pub mod wire;
 mod worker;
-
-#[cfg(test)]
-mod tests;
 
 pub use access::Access;
 pub use apply::{Applied, Placed};
@@ -62,6 +61,7 @@ pub use detector::{ChangeDetector, Due};
 pub use dir::{DirFile, DirVfs};
 pub use download::Written;
 pub use folder::{Folder, FolderError, Options, Retention, SPACE_FILE, replace_index};
+use folder::{KEPT, MARKER, TMP, make_dir_if_missing, own};
 pub use ignore::{IGNORE_FILE, IgnoreRules, RESERVED, is_reserved};
 pub use index::{Index, IndexError, Materialised};
 pub use kept::KeptVersion;
@@ -77,5 +77,3 @@ pub use vfs::{Kind, Rename, Stat, Vfs, VfsError, VfsFile};
 pub use watch::{Debounce, Dirty, WatchError, Watcher};
 pub use wire::DecodeError;
 pub use worker::Worker;
-
-use folder::{KEPT, MARKER, TMP, make_dir_if_missing, own};

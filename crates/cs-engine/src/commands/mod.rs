@@ -75,6 +75,7 @@ impl Node {
     }
 
     fn command(&mut self, id: CommandId, request: Request) {
+        let Self { cx, spaces, .. } = self;
         let answer = match request {
             Request::Share { folder, name, access, expires_s, history } => {
                 let terms = Terms { access: Some(access), expires_s, history, until: None };
@@ -98,66 +99,42 @@ impl Node {
             Request::Recoverable { key, limit_s } => {
                 self.begin_recovery(id, &key, None, limit_s).err().map(Err)
             }
-            Request::Dht(ask) => self.discovery.ask_dht(&self.cx, &self.spaces, id, &ask),
-            Request::Logs { all, device, since_s, level } => self.gatherings.logs(
-                &mut self.cx,
-                &self.spaces,
-                &self.peers,
-                id,
-                (since_s, level.as_deref()),
-                (all, device),
-            ),
-            Request::Settle { space, path, base64, seen } => conflicts::settle_conflict(
-                &mut self.cx,
-                &mut self.spaces,
-                id,
-                space.as_deref(),
-                path,
-                &base64,
-                seen.as_deref(),
-            ),
-            Request::Content { space, path, version } => conflicts::content(
-                &mut self.cx,
-                &mut self.spaces,
-                id,
-                space.as_deref(),
-                path,
-                version.as_deref(),
-            ),
+            Request::Dht(ask) => self.discovery.ask_dht(cx, spaces, id, &ask),
+            Request::Logs { all, device, since_s, level } => {
+                self.gatherings.logs(cx, spaces, &self.peers, id, (since_s, level.as_deref()), (all, device))
+            }
+            Request::Settle { space, path, base64, seen } => {
+                conflicts::settle_conflict(cx, spaces, id, space.as_deref(), path, &base64, seen.as_deref())
+            }
+            Request::Content { space, path, version } => {
+                conflicts::content(cx, spaces, id, space.as_deref(), path, version.as_deref())
+            }
             Request::Chunk { space, version, chunk } => {
-                absent::chunk(&mut self.cx, &mut self.spaces, id, space.as_deref(), &version, &chunk)
+                absent::chunk(cx, spaces, id, space.as_deref(), &version, &chunk)
             }
             Request::Free { space, paths, copies } => {
-                parts::free(&mut self.cx, &mut self.spaces, id, space.as_deref(), &paths, copies)
+                parts::free(cx, spaces, id, space.as_deref(), &paths, copies)
             }
-            Request::Leave { space } => {
-                places::leave_space(&mut self.cx, &mut self.spaces, id, space.as_deref())
-            }
-            Request::LeaveEmpty { space } => {
-                parts::leave_empty(&mut self.cx, &mut self.spaces, id, space.as_deref())
-            }
+            Request::Leave { space } => places::leave_space(cx, spaces, id, space.as_deref()),
+            Request::LeaveEmpty { space } => parts::leave_empty(cx, spaces, id, space.as_deref()),
             Request::Difference { space, path, from, to } => conflicts::difference(
-                &mut self.cx,
-                &mut self.spaces,
+                cx,
+                spaces,
                 id,
                 space.as_deref(),
                 path,
                 (from.as_deref(), to.as_deref()),
             ),
-            Request::Get { space, path } => {
-                documents::value_of(&mut self.cx, &mut self.spaces, id, space, path, Ask::Get)
-            }
-            Request::Read { space, path } => {
-                documents::value_of(&mut self.cx, &mut self.spaces, id, space, path, Ask::Read)
-            }
+            Request::Get { space, path } => documents::value_of(cx, spaces, id, space, path, Ask::Get),
+            Request::Read { space, path } => documents::value_of(cx, spaces, id, space, path, Ask::Read),
             Request::Put { space, path, value } => {
-                documents::change(&mut self.cx, &mut self.spaces, id, space, path, Change::Put(value))
+                documents::change(cx, spaces, id, space, path, Change::Put(value))
             }
             Request::Merge { space, path, base, value } => {
-                documents::change(&mut self.cx, &mut self.spaces, id, space, path, Change::Merge(base, value))
+                documents::change(cx, spaces, id, space, path, Change::Merge(base, value))
             }
             Request::Set { space, path, key, value } => {
-                documents::change(&mut self.cx, &mut self.spaces, id, space, path, Change::Set(key, value))
+                documents::change(cx, spaces, id, space, path, Change::Set(key, value))
             }
             other => Some(self.answer(other)),
         };
@@ -171,14 +148,15 @@ impl Node {
 
     /// Answers requests about spaces, files and documents, and forwards the others.
     fn answer(&mut self, request: Request) -> Answer {
+        let Self { cx, spaces, .. } = self;
         match request {
             Request::Status => Ok(Reply::Status(self.status())),
             Request::Invite { space, access, expires_s, history } => {
-                let id = self.spaces.find(space.as_deref())?;
+                let id = spaces.find(space.as_deref())?;
                 self.invite(id, Terms { access: Some(access), expires_s, history, until: None })
             }
             Request::InviteKeeper { space, expires_s } => {
-                let id = self.spaces.find(space.as_deref())?;
+                let id = spaces.find(space.as_deref())?;
                 self.invite(id, Terms { access: None, expires_s, history: None, until: None })
             }
             Request::Safe { space, path } => {
@@ -188,64 +166,60 @@ impl Node {
                 copies::safe(&self.cx, &self.spaces, build!(CopiesQuery { space, path, each: true }))
             }
             Request::Comparison { space } => {
-                let id = self.spaces.find(space.as_deref())?;
-                Ok(Reply::Comparison(self.spaces[&id].comparison(&self.cx)))
+                let id = spaces.find(space.as_deref())?;
+                Ok(Reply::Comparison(spaces[&id].comparison(cx)))
             }
             Request::SettleComparison { space, ours } => {
-                let id = self.spaces.find(space.as_deref())?;
-                let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
-                space.settle_comparison(&mut self.cx, ours)?;
+                let id = spaces.find(space.as_deref())?;
+                let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+                space.settle_comparison(cx, ours)?;
                 done("The folder joins the space.".to_owned())
             }
             Request::List { space, prefix } => {
-                let id = self.spaces.find(space.as_deref())?;
-                Ok(Reply::Entries { entries: self.spaces[&id].listing().entries(&prefix) })
+                let id = spaces.find(space.as_deref())?;
+                Ok(Reply::Entries { entries: spaces[&id].listing().entries(&prefix) })
             }
             Request::Arriving { space } => {
-                let id = self.spaces.find(space.as_deref())?;
-                Ok(Reply::Entries { entries: self.spaces[&id].listing().arriving() })
+                let id = spaces.find(space.as_deref())?;
+                Ok(Reply::Entries { entries: spaces[&id].listing().arriving() })
             }
             Request::PutEach { space, path, values } => {
-                documents::put_each(&mut self.cx, &mut self.spaces, space.as_deref(), &path, &values)
+                documents::put_each(cx, spaces, space.as_deref(), &path, &values)
             }
-            Request::Absent { space, path } => absent::absent(&self.cx, &self.spaces, space.as_deref(), path),
-            Request::Layout { space, path } => absent::layout(&self.spaces, space.as_deref(), path),
+            Request::Absent { space, path } => absent::absent(cx, spaces, space.as_deref(), path),
+            Request::Layout { space, path } => absent::layout(spaces, space.as_deref(), path),
             Request::Log { space, path, limit } => {
-                let id = self.spaces.find(space.as_deref())?;
+                let id = spaces.find(space.as_deref())?;
                 let path = path.map(rel_path).transpose()?;
-                Ok(Reply::Log { entries: self.spaces[&id].replica.history(&self.cx, path.as_ref(), limit) })
+                Ok(Reply::Log { entries: spaces[&id].replica.history(cx, path.as_ref(), limit) })
             }
-            Request::Changes { after } => Ok(changes::changes(&mut self.cx, after)),
+            Request::Changes { after } => Ok(changes::changes(cx, after)),
             Request::Restore { space, path, version } => {
-                conflicts::restore(&mut self.cx, &mut self.spaces, space.as_deref(), path, version.as_deref())
+                conflicts::restore(cx, spaces, space.as_deref(), path, version.as_deref())
             }
-            Request::Revert { space, path } => {
-                conflicts::revert(&mut self.cx, &mut self.spaces, space.as_deref(), path)
-            }
+            Request::Revert { space, path } => conflicts::revert(cx, spaces, space.as_deref(), path),
             Request::Arrival { space, path } => {
-                let id = self.spaces.find(space.as_deref())?;
-                Ok(Reply::Arrival(self.spaces[&id].arrival(&rel_path(path)?)))
+                let id = spaces.find(space.as_deref())?;
+                Ok(Reply::Arrival(spaces[&id].arrival(&rel_path(path)?)))
             }
             Request::Conflicts { space, path } => {
-                let id = self.spaces.find(space.as_deref())?;
+                let id = spaces.find(space.as_deref())?;
                 let path = path.map(rel_path).transpose()?;
-                Ok(Reply::Conflicts {
-                    conflicts: self.spaces[&id].listing().conflicts(&self.cx, path.as_ref()),
-                })
+                Ok(Reply::Conflicts { conflicts: spaces[&id].listing().conflicts(cx, path.as_ref()) })
             }
             Request::Resolve { space, path, keep } => {
-                conflicts::resolve(&mut self.cx, &mut self.spaces, space.as_deref(), path, &keep, None)
+                conflicts::resolve(cx, spaces, space.as_deref(), path, &keep, None)
             }
             Request::Decide { space, path, keep, seen } => {
-                conflicts::resolve(&mut self.cx, &mut self.spaces, space.as_deref(), path, &keep, Some(&seen))
+                conflicts::resolve(cx, spaces, space.as_deref(), path, &keep, Some(&seen))
             }
             Request::Deletions { space, accept } => self.deletions(space.as_deref(), accept, None),
             Request::DecideDeletions { space, accept, paths } => {
                 self.deletions(space.as_deref(), accept, Some(paths))
             }
             Request::HeldDeletions { space } => {
-                let id = self.spaces.find(space.as_deref())?;
-                let space = &self.spaces[&id];
+                let id = spaces.find(space.as_deref())?;
+                let space = &spaces[&id];
                 Ok(Reply::Deletions { deletions: space.files.deletions.list_held(&space.tree) })
             }
             other => self.answer_about_devices(other),
@@ -254,6 +228,7 @@ impl Node {
 
     /// Answers requests about devices, rights and the settings of spaces.
     fn answer_about_devices(&mut self, request: Request) -> Answer {
+        let Self { cx, spaces, .. } = self;
         // These sign statements in several spaces, and must not stop halfway.
         if matches!(
             request,
@@ -263,94 +238,60 @@ impl Node {
                 | Request::RecoveryKey
                 | Request::Trust { space: None, .. }
         ) {
-            restored::check_none_restored(&self.spaces)?;
+            restored::check_none_restored(spaces)?;
         }
         match request {
-            Request::TakeOver => restored::take_over(&mut self.cx, &mut self.spaces),
-            Request::Who { space } => trust::who(&self.cx, &self.spaces, &self.claims, space.as_deref()),
-            Request::Name { node, name } => {
-                trust::set_petname(&mut self.cx, &self.spaces, &node, name.as_deref())
-            }
-            Request::Devices => devices::devices(&self.cx, &self.spaces),
-            Request::DeviceConsent { person } => devices::consent(&self.cx, &person),
+            Request::TakeOver => restored::take_over(cx, spaces),
+            Request::Who { space } => trust::who(cx, spaces, &self.claims, space.as_deref()),
+            Request::Name { node, name } => trust::set_petname(cx, spaces, &node, name.as_deref()),
+            Request::Devices => devices::devices(cx, spaces),
+            Request::DeviceConsent { person } => devices::consent(cx, &person),
             Request::DeviceAdd { node, label, consent } => {
-                devices::add_device(&mut self.cx, &mut self.spaces, &node, label, &consent)
+                devices::add_device(cx, spaces, &node, label, &consent)
             }
-            Request::DeviceRemove { node } => devices::remove_device(&mut self.cx, &mut self.spaces, &node),
-            Request::DeviceRecover { person, key } => {
-                devices::recover(&mut self.cx, &mut self.spaces, &person, &key)
-            }
-            Request::Policies { space } => policy::policies(&self.cx, &mut self.spaces, space.as_deref()),
+            Request::DeviceRemove { node } => devices::remove_device(cx, spaces, &node),
+            Request::DeviceRecover { person, key } => devices::recover(cx, spaces, &person, &key),
+            Request::Policies { space } => policy::policies(cx, spaces, space.as_deref()),
             Request::SetPolicy { space, name, value, path } => {
-                policy::set_policy(&mut self.cx, &mut self.spaces, space.as_deref(), &name, &value, path)
+                policy::set_policy(cx, spaces, space.as_deref(), &name, &value, path)
             }
-            Request::Rename { space, name } => {
-                places::rename_space(&mut self.cx, &mut self.spaces, space.as_deref(), &name)
-            }
+            Request::Rename { space, name } => places::rename_space(cx, spaces, space.as_deref(), &name),
             Request::Move { space, folder } => {
-                places::move_folder(&mut self.cx, &mut self.spaces, space.as_deref(), PathBuf::from(folder))
+                places::move_folder(cx, spaces, space.as_deref(), PathBuf::from(folder))
             }
             Request::Invitations { space } => self.list_invitations(space.as_deref()),
             Request::Withdraw { code } => self.withdraw_invitation(&code),
-            Request::RecoveryKey => recovery_keys::make_recovery_key(
-                &mut self.cx,
-                &mut self.spaces,
-                &self.peers,
-                &mut self.discovery,
-            ),
+            Request::RecoveryKey => {
+                recovery_keys::make_recovery_key(cx, spaces, &self.peers, &mut self.discovery)
+            }
             Request::Trust { space, node, trust, name } => {
-                trust::attest(&mut self.cx, &mut self.spaces, space.as_deref(), &node, trust, name)
+                trust::attest(cx, spaces, space.as_deref(), &node, trust, name)
             }
             Request::Revoke { space, node } => self.revoke(space.as_deref(), &node),
             Request::Pause { space } => self.pause(space.as_deref(), true),
             Request::PauseFor { space, seconds } => self.pause_for(space.as_deref(), seconds),
-            Request::Pauses => Ok(pausing::pauses(&self.spaces)),
-            Request::Limits => Ok(self.limits.list(&self.cx)),
-            Request::UseMetered { allowed } => {
-                self.limits.use_metered(&mut self.cx, &mut self.spaces, allowed)
-            }
+            Request::Pauses => Ok(pausing::pauses(spaces)),
+            Request::Limits => Ok(self.limits.list(cx)),
+            Request::UseMetered { allowed } => self.limits.use_metered(cx, spaces, allowed),
             Request::SetLimit { direction, rate, times, device } => {
-                self.limits.set(&mut self.cx, &mut self.spaces, direction, rate, times, device.as_deref())
+                self.limits.set(cx, spaces, direction, rate, times, device.as_deref())
             }
             Request::Resume { space } => self.pause(space.as_deref(), false),
             Request::Doctor { subject } => self.doctor(subject.as_deref()),
-            Request::Health => self.health.report(&self.cx, &self.spaces, &self.peers),
-            Request::HealthOfAll => {
-                self.together.health_of_all(&self.cx, &self.spaces, &self.peers, &self.health)
-            }
-            Request::Want { space, paths } => {
-                parts::choose_parts(&mut self.cx, &mut self.spaces, space.as_deref(), &paths, true)
-            }
+            Request::Health => self.health.report(cx, spaces, &self.peers),
+            Request::HealthOfAll => self.together.health_of_all(cx, spaces, &self.peers, &self.health),
+            Request::Want { space, paths } => parts::choose_parts(cx, spaces, space.as_deref(), &paths, true),
             Request::Skip { space, paths } => {
-                parts::choose_parts(&mut self.cx, &mut self.spaces, space.as_deref(), &paths, false)
+                parts::choose_parts(cx, spaces, space.as_deref(), &paths, false)
             }
-            Request::Delete { space, paths } => {
-                parts::delete(&mut self.cx, &mut self.spaces, space.as_deref(), &paths)
-            }
-            Request::Relocate { space, from, to } => {
-                absent::relocate(&mut self.cx, &mut self.spaces, space.as_deref(), from, to)
-            }
-            Request::Purge { space, path } => {
-                purging::purge(&mut self.cx, &mut self.spaces, space.as_deref(), path)
-            }
-            Request::Purges { space } => purging::purges(&self.cx, &self.spaces, space.as_deref()),
-            Request::Scan { space } => parts::scan(&mut self.cx, &self.spaces, space.as_deref()),
-            Request::ThisDevice => Ok(sharing::this_device(&self.cx, &self.discovery)),
+            Request::Delete { space, paths } => parts::delete(cx, spaces, space.as_deref(), &paths),
+            Request::Relocate { space, from, to } => absent::relocate(cx, spaces, space.as_deref(), from, to),
+            Request::Purge { space, path } => purging::purge(cx, spaces, space.as_deref(), path),
+            Request::Purges { space } => purging::purges(cx, spaces, space.as_deref()),
+            Request::Scan { space } => parts::scan(cx, spaces, space.as_deref()),
+            Request::ThisDevice => Ok(sharing::this_device(cx, &self.discovery)),
             Request::Net => Ok(Reply::Net(Box::new(self.net()))),
             Request::Stop => Ok(self.leave()),
-            Request::Share { .. }
-            | Request::Join { .. }
-            | Request::JoinWith { .. }
-            | Request::Keep { .. }
-            | Request::Recover { .. }
-            | Request::Settle { .. }
-            | Request::Content { .. }
-            | Request::Difference { .. }
-            | Request::Logs { .. }
-            | Request::Free { .. }
-            | Request::Leave { .. }
-            | Request::LeaveEmpty { .. }
-            | Request::Dht(_) => unreachable!("`command` takes these"),
             _ => unreachable!("`command` or `answer` takes these"),
         }
     }

@@ -77,7 +77,7 @@ static LIST: [Healing; 13] = [
         check: "it was scanned",
         limit: "every 5 s",
     },
-    // core/archive.rs
+    // archive.rs
     Healing {
         trouble: Trouble::Index,
         found: "The index of the store could not be used",
@@ -86,7 +86,7 @@ static LIST: [Healing; 13] = [
         check: "the store can be read",
         limit: "3 times until the next start",
     },
-    // core/full_disk.rs
+    // full_disk.rs
     Healing {
         trouble: Trouble::Disk,
         found: "cosync could not write to the state directory",
@@ -95,7 +95,7 @@ static LIST: [Healing; 13] = [
         check: "they are written",
         limit: "every second",
     },
-    // core/clocks.rs
+    // clocks.rs
     Healing {
         trouble: Trouble::Clock,
         found: "This device's clock was 12 hours or more ahead",
@@ -104,7 +104,7 @@ static LIST: [Healing; 13] = [
         check: "the clocks are compared again",
         limit: "every minute",
     },
-    // core/network/discovery.rs
+    // network/discovery.rs
     Healing {
         trouble: Trouble::Address,
         found: "The device was not at its known address",
@@ -158,7 +158,7 @@ static LIST: [Healing; 13] = [
         check: "a keeper has stored it",
         limit: "8 MB/s",
     },
-    // core/keepers/confirmed.rs, NODE-38
+    // keepers/confirmed.rs, NODE-38
     Healing {
         trouble: Trouble::Copies,
         found: "A keeper may have lost files",
@@ -167,7 +167,7 @@ static LIST: [Healing; 13] = [
         check: "they confirm every file",
         limit: "every minute",
     },
-    // core/health/upkeep.rs
+    // health/upkeep.rs
     Healing {
         trouble: Trouble::Garbage,
         found: "Most of the store was outdated",
