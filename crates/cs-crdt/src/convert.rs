@@ -6,7 +6,7 @@
 //! | type | an import | an export has |
 //! |---|---|---|
 //! | [`GCounter`], [`PNCounter`] | adds the total to a counter | the increments of each author |
-//! | [`LWWReg`] | sets the value | the value that wins; its marker is Unix milliseconds and [`Id`] |
+//! | [`LWWReg`] | sets the value | the winner; its marker is Unix milliseconds and [`Id`] |
 //! | [`MVReg`] | sets the value, if it has one | all concurrent values |
 //! | [`GSet`], [`Orswot`] | adds the members to a set | the members |
 
