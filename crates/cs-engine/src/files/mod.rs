@@ -109,6 +109,8 @@ pub(crate) struct Files {
     /// How many files of the space the folder lacks because of refused changes, or cannot read.
     altered: u64,
     opened_unix_ms: u64,
+    /// How many versions had left the history when the folder opened.
+    pruned_at_opening: usize,
     retry_at: Option<Duration>,
     /// When a folder that failed is opened again.
     reopen_at: Option<Duration>,
@@ -133,6 +135,7 @@ impl Files {
             noted_failure: None,
             altered: 0,
             opened_unix_ms: 0,
+            pruned_at_opening: 0,
             retry_at: None,
             reopen_at: None,
         }
@@ -203,7 +206,8 @@ impl Files {
         }
     }
 
-    pub(crate) fn opened(&mut self, cx: &Context, tree: &mut Tree) {
+    pub(crate) fn opened(&mut self, cx: &Context, tree: &mut Tree, replica: &Replica) {
+        self.pruned_at_opening = replica.fates.gone();
         self.begin_opening(tree);
         (self.state, self.opened_unix_ms) = (FolderState::Scanning, cx.unix_ms());
         self.paths.cancel_if(|_| true);

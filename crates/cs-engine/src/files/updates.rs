@@ -141,10 +141,11 @@ impl Files {
         replica: &mut Replica,
         kept: Vec<KeptVersion>,
     ) {
+        let has_pruned = replica.fates.gone() != self.pruned_at_opening;
         let identify = |mut kept: KeptVersion| {
             let (id, is_recent) = (kept.id(), |unix_ms| unix_ms >= self.opened_unix_ms);
-            if is_recent(kept.kept_unix_ms) && kept.versions.iter().all(|version| replica.knows(version)) {
-                // Pruning makes the folder report it again. That must not bring it back into the log.
+            if has_pruned && kept.versions.iter().all(|version| replica.knows(version)) {
+                // Pruning makes the folder report it again. That must not put it back in the log.
                 return (id, kept);
             }
             let equal = orphans::identify(cx, tree, replica, &kept);

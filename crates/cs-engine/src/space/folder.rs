@@ -106,7 +106,7 @@ impl Space {
         self.files.uploads.refuse_unread(&mut self.links);
         self.serve(cx);
         self.replica.forget_signed_drafts(cx);
-        self.files.opened(cx, &mut self.tree);
+        self.files.opened(cx, &mut self.tree, &self.replica);
         if !self.waits_to_look(cx) {
             self.begin_first_scan(cx);
         }
