@@ -146,8 +146,8 @@ fn a_new_file_does_not_bring_back_lines_that_were_removed() {
     world.partition(|node| node == 0);
     put(&mut world, 0, "plan.md", PLAN.as_bytes());
     world.run_for(5 * SECOND).unwrap();
-    write_apart(&mut world, "plan.md", &["# Plan\n", &PLAN.replace("call anna\n", "")]);
-    assert_eq!(conflicts(&mut world, 0).len(), 1);
+    write_apart(&mut world, "plan.md", &["# Plan\n", &PLAN.replace("anna", "berta")]);
+    assert_eq!(conflicts(&mut world, 0).len(), 1, "{:?}", log(&mut world, 0, "plan.md"));
 }
 
 #[test]

@@ -44,7 +44,7 @@ pub(super) fn yaml(text: &str) -> Option<Flaws> {
         if let Event::Scalar(_, _, 1.., _) | Event::MappingStart(1.., _) | Event::SequenceStart(1.., _) =
             event
         {
-            // The parser reports only the number of an anchor. Its name is at the start of the node.
+            // The parser reports only the number of an anchor. The node begins with its name.
             at += characters.by_ref().take(span.start.index().saturating_sub(at)).count();
             let (_, rest) = characters.as_str().split_once('&').unwrap_or_default();
             let name = rest.split([' ', '\t', '\r', '\n', ',', ']', '}']).next().unwrap_or(rest);
