@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::context::Context;
 use crate::documents::Documents;
-use crate::files::tree::{Head, Node, Tree};
+use crate::files::tree::{Head, PathNode, Tree};
 use crate::files::{Files, FolderState};
 use crate::projection::{Places, Projection};
 use crate::replica::Replica;
@@ -63,7 +63,7 @@ impl<'a> Absent<'a> {
         self.tree.conflicts().iter().chain(&self.documents.in_conflict).any(|path| dir.holds(path))
     }
 
-    fn file_entry(&self, node: &Node) -> Option<AbsentEntry> {
+    fn file_entry(&self, node: &PathNode) -> Option<AbsentEntry> {
         let winner = node.winner().filter(|_| node.on_disk.is_empty())?;
         let entry = build!(AbsentEntry { version: winner.id.to_string() });
         let mode = |mode: u32| self.tree.access(&winner.id).apply(mode, || mode);
@@ -89,7 +89,7 @@ impl<'a> Absent<'a> {
     /// Returns an entry for a directory that has no version of its own, if something below it is
     /// absent.
     fn implied(&self, dir: &RelPath) -> Option<AbsentEntry> {
-        let is_absent = |node: &Node| node.on_disk.is_empty() && !node.is_gone();
+        let is_absent = |node: &PathNode| node.on_disk.is_empty() && !node.is_gone();
         let has_any = self.tree.below(dir).any(|(path, node)| path != dir && is_absent(node));
         has_any.then(|| build!(AbsentEntry { kind: "directory".to_owned(), mode: 0o777 }))
     }

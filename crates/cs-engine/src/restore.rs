@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::documents::list::Entry;
 use crate::documents::{Documents, before_last_edit};
 use crate::fault::Fault;
-use crate::files::tree::{Node, Tree};
+use crate::files::tree::{PathNode, Tree};
 use crate::pruning;
 use crate::purging::Purging;
 use crate::replica::body::{KIND_FILE, KIND_JSON};
@@ -46,7 +46,7 @@ impl Past<'_> {
     pub(crate) fn paths_to_restore(&self, path: &RelPath, version: Option<&str>) -> Vec<RelPath> {
         let mut paths = if version.is_none() { self.deleted_below(path) } else { Vec::new() };
         // A directory that is still there has no earlier version to restore.
-        if paths.is_empty() || self.tree.node(path).is_none_or(Node::is_gone) {
+        if paths.is_empty() || self.tree.node(path).is_none_or(PathNode::is_gone) {
             paths.insert(0, path.clone());
         }
         paths
@@ -55,7 +55,7 @@ impl Past<'_> {
     /// Returns the files and documents that were deleted together with a directory. If it was not
     /// deleted itself, returns those of the last deletion below it.
     fn deleted_below(&self, dir: &RelPath) -> Vec<RelPath> {
-        let file = |(path, node): (&RelPath, &Node)| {
+        let file = |(path, node): (&RelPath, &PathNode)| {
             let winner = node.winner().filter(|winner| winner.content == Content::Deleted)?;
             Some((path.clone(), winner.author, winner.clock))
         };
@@ -98,7 +98,7 @@ impl Past<'_> {
         version: Option<&str>,
     ) -> Result<Option<(OpId, Restoration)>, Fault> {
         let node = self.tree.node(path);
-        let deps = node.map(Node::winning).unwrap_or_default();
+        let deps = node.map(PathNode::winning).unwrap_or_default();
         let shows = |content: &Content| node.is_some_and(|node| node.shows(content));
         let is_wanted = |id: &OpId, content: &Content| match version {
             Some(prefix) => id.to_string().starts_with(prefix),

@@ -13,7 +13,7 @@ use cs_identity::{NodeId, OpId};
 use cs_proto::api::Obstacle;
 
 use crate::context::Context;
-use crate::files::tree::{Head, Node, winner};
+use crate::files::tree::{Head, PathNode, winner};
 use crate::replica::Body;
 use crate::replica::body::KIND_FILE;
 use crate::replica::drafts::Edit;
@@ -136,11 +136,11 @@ impl Past<'_> {
     /// Whether a file, link or document is in the place of a parent directory.
     pub(crate) fn is_below_file(&self, path: &RelPath) -> bool {
         let mut parents = std::iter::successors(path.parent(), RelPath::parent);
-        parents.any(|parent| self.exists(&parent) && !self.tree.node(&parent).is_some_and(Node::is_dir))
+        parents.any(|parent| self.exists(&parent) && !self.tree.node(&parent).is_some_and(PathNode::is_dir))
     }
 
     fn heads(&self, path: &RelPath) -> &[Head] {
-        self.tree.node(path).map(Node::heads).unwrap_or_default()
+        self.tree.node(path).map(PathNode::heads).unwrap_or_default()
     }
 
     /// Returns the version of a file that won at a time. Reads the store only if it has changed since.

@@ -1,7 +1,7 @@
 //! The open folders of a node. Each has a thread, and a detector that watches for changes.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, TryRecvError, channel}
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use cs_identity::{NodeId, OpId, SpaceId};
+use cs_identity::{NodeId, SpaceId};
 
 use crate::driver::Answer;
 use crate::driver::clock::unix_ms;
@@ -20,8 +20,8 @@ use crate::driver::turns::{Turn, Turns};
 use crate::home::Home;
 use cs_engine::overlaps;
 use cs_folder::{
-    Access, ChangeDetector, ChunkKey, Command, DirVfs, Dirty, Due, Event, Folder, FolderError, IGNORE_FILE,
-    Index, IndexError, KeptLimit, Options, RESERVED, RelPath, Retention, SPACE_FILE, VfsError, Why, Worker,
+    ChangeDetector, ChunkKey, Command, DirVfs, Dirty, Due, Event, Folder, FolderError, IGNORE_FILE, Index,
+    IndexError, KeptLimit, Options, RESERVED, RelPath, Retention, SPACE_FILE, VfsError, Why, Worker,
     replace_index,
 };
 

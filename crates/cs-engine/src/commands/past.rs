@@ -13,7 +13,7 @@ use crate::commands::absent::layout_of;
 use crate::commands::{rel_path, show};
 use crate::context::Context;
 use crate::fault::Fault;
-use crate::files::tree::Node;
+use crate::files::tree::PathNode;
 use crate::json;
 use crate::projection::{Projection, text};
 use crate::restore::Past;
@@ -167,7 +167,7 @@ fn wanted(
     }
     let then = past.state_at(cx, path, until)?;
     past.obstacle(path, &then).map_or(Ok(()), Err)?;
-    let is_filled = past.tree.node(path).is_some_and(Node::is_dir) && past.has_children(path);
+    let is_filled = past.tree.node(path).is_some_and(PathNode::is_dir) && past.has_children(path);
     match then.kind() {
         None if is_filled => Ok(None),
         Some(_) if is_filled || past.is_below_file(path) => Err(Obstacle::Occupied),
@@ -176,7 +176,7 @@ fn wanted(
 }
 
 fn put_back(cx: &mut Context, space: &mut Space, path: &RelPath, then: State) -> Result<(), Fault> {
-    let deps = space.tree.node(path).map(Node::winning).unwrap_or_default();
+    let deps = space.tree.node(path).map(PathNode::winning).unwrap_or_default();
     space.files.paths.clear_failure(path);
     if !matches!(then, State::Document(..)) && !space.tree.has(path) {
         space.delete_document(cx, path)?;

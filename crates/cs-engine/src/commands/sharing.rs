@@ -159,10 +159,10 @@ impl Node {
     /// Makes the first invitation. If `history` is given, first sets whether newcomers may read
     /// older content.
     fn invite_by_policy(&mut self, id: SpaceId, terms: Terms) -> Answer {
-        if let (Some(given), Some(space)) = (terms.history, self.spaces.get_mut(&id)) {
-            if let Some(policy) = admission::history_policy(&space.replica, given) {
-                space.state(&mut self.cx, policy)?;
-            }
+        if let (Some(given), Some(space)) = (terms.history, self.spaces.get_mut(&id))
+            && let Some(policy) = admission::history_policy(&space.replica, given)
+        {
+            space.state(&mut self.cx, policy)?;
         }
         self.invite(id, Terms { history: None, ..terms })
     }
@@ -237,7 +237,6 @@ impl Node {
 }
 
 pub(crate) fn this_device(cx: &Context, discovery: &Discovery) -> Reply {
-    let discovery = discovery;
     let is_found_by_code = discovery.is_on_lan || discovery.serves || !discovery.bootstrap_nodes().is_empty();
     Reply::ThisDevice { name: cx.name_of(&cx.me), is_found_by_code }
 }

@@ -7,7 +7,7 @@ use cs_identity::{NodeId, OpId};
 
 use crate::context::Context;
 use crate::copies::View;
-use crate::files::tree::{Node, Totals};
+use crate::files::tree::{PathNode, Totals};
 use crate::replica::Replica;
 
 /// The newest content of a path.
@@ -34,7 +34,7 @@ pub(super) enum Kind {
 
 impl Item {
     /// Returns the item of a file or link.
-    pub(super) fn of(replica: &Replica, path: RelPath, node: &Node) -> Option<Self> {
+    pub(super) fn of(replica: &Replica, path: RelPath, node: &PathNode) -> Option<Self> {
         let winner = node.winner()?;
         let losers = node.losers().filter(|side| side.content.size() > 0);
         let losers: Vec<NodeId> = losers.map(|side| replica.members.device_of(&side.author)).collect();

@@ -5,7 +5,7 @@ use std::cell::Cell;
 use crate::context::Context;
 use crate::copies::View;
 use crate::copies::account::Account;
-use crate::files::tree::{Head, Node};
+use crate::files::tree::{Head, PathNode};
 use crate::replication::Summary;
 
 const HOUR_MS: u64 = 60 * 60 * 1000;
@@ -54,7 +54,7 @@ impl View<'_> {
 
     fn bytes_to_repair(&self, cx: &Context) -> u64 {
         let Some(others) = self.replica.members.all_keepers().len().checked_sub(1) else { return 0 };
-        let is_weak = |node: &Node| {
+        let is_weak = |node: &PathNode| {
             self.keepers.confirmation(node).is_none_or(|record| others > 0 && record.margin.spare == 0)
         };
         let weak = self.tree.iter().map(|(_, node)| node).filter(is_weak).filter(|node| node.is_settled());

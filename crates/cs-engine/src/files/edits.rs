@@ -5,7 +5,7 @@ use cs_identity::{OpId, Rights, Signed};
 use cs_store::Operation;
 
 use crate::context::Context;
-use crate::files::tree::{Head, Node};
+use crate::files::tree::{Head, PathNode};
 use crate::files::{Files, View};
 use crate::replica::Body;
 use crate::replica::body::KIND_FILE;
@@ -55,7 +55,7 @@ impl View<'_> {
         }
         // An edit that equals the newest version replaces that version. New content at a deleted
         // path replaces the deletion.
-        let is_seen = |node: &&Node| node.shows(&change.content) || (deps.is_empty() && node.is_gone());
+        let is_seen = |node: &&PathNode| node.shows(&change.content) || (deps.is_empty() && node.is_gone());
         if let Some(node) = self.tree.node(&change.path).filter(is_seen) {
             deps.extend(node.winning());
         }
@@ -92,7 +92,7 @@ impl View<'_> {
         content: &Content,
         base: &[OpId],
     ) -> bool {
-        let heads = self.tree.node(path).map(Node::heads).unwrap_or_default();
+        let heads = self.tree.node(path).map(PathNode::heads).unwrap_or_default();
         let is_old_and_equal = |id: &OpId| {
             heads.iter().all(|head| head.id != *id)
                 && self.replica.content_of(cx, id).is_some_and(|old| old.same_data(content))
@@ -110,7 +110,7 @@ impl View<'_> {
     /// modification time of the change. If the change counted as an edit, it would undo newer
     /// versions.
     fn placed_before_a_crash(&self, cx: &Context, change: &LocalChange, base: &[OpId]) -> Option<OpId> {
-        let heads = self.tree.node(&change.path).map(Node::heads).unwrap_or_default();
+        let heads = self.tree.node(&change.path).map(PathNode::heads).unwrap_or_default();
         let stands = |head: &Head| base.contains(&head.id) && head.content != Content::Deleted;
         if change.content == Content::Deleted && heads.iter().any(stands) {
             // An edit survives a concurrent deletion, so only the user can have removed this file.

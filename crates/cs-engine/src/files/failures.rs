@@ -9,7 +9,7 @@ use crate::context::{Context, at_the_latest};
 use crate::fault::Fault;
 use crate::files::paths::{Failure, PathState};
 use crate::files::plan::Wait;
-use crate::files::tree::{Node, Totals, Tree};
+use crate::files::tree::{PathNode, Totals, Tree};
 use crate::files::{Files, FolderState, TROUBLE_RETRY};
 
 impl Files {
@@ -47,7 +47,8 @@ impl Files {
         let paths: BTreeSet<&RelPath> =
             hidden.chain(self.paths.with(|state| state.refused.is_some())).collect();
         let settled = paths.into_iter().filter_map(|path| tree.node(path)).filter(|node| node.is_settled());
-        let altered = settled.filter_map(Node::winner).map(|winner| Totals::of(&winner.content).files).sum();
+        let altered =
+            settled.filter_map(PathNode::winner).map(|winner| Totals::of(&winner.content).files).sum();
         std::mem::replace(&mut self.altered, altered) != altered
     }
 
@@ -69,11 +70,12 @@ impl Files {
         }
         let applying = tree.node(path).filter(|_| self.paths.is_applying(path));
         self.take_back(path);
-        if applying.is_some_and(Node::has_nothing_left) {
+        if applying.is_some_and(PathNode::has_nothing_left) {
             // The path is deleted, and the folder has nothing there. So there is no problem.
             return self.paths.clear_failure(path);
         }
-        if let Some(winner) = applying.and_then(Node::winner).filter(|it| it.content != Content::Deleted) {
+        if let Some(winner) = applying.and_then(PathNode::winner).filter(|it| it.content != Content::Deleted)
+        {
             self.transfers.fetch.give_up(&winner.id);
             self.paths.edit(path, |state| state.has_partial_download = true);
         }

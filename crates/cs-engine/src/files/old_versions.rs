@@ -11,7 +11,7 @@ use cs_folder::{Command, KeptId, KeptVersion, RelPath, shows_document};
 use cs_identity::OpId;
 
 use crate::files::paths::Paths;
-use crate::files::tree::{Head, Node, Tree};
+use crate::files::tree::{Head, PathNode, Tree};
 
 /// The shortest time between two reviews. Each goes through all conflicts and retained versions.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
@@ -35,7 +35,7 @@ impl Proof<'_> {
         let node = self.tree.node(&kept.path).filter(|node| !node.is_elsewhere());
         // By bytes, since a draft or an endorsement gives one content several IDs.
         let is_head =
-            node.into_iter().flat_map(Node::heads).any(|head| head.content.same_bytes(&kept.content));
+            node.into_iter().flat_map(PathNode::heads).any(|head| head.content.same_bytes(&kept.content));
         // The values of a document are in its history.
         !is_head && (shows_document(&kept.versions) || kept.versions.iter().all(|id| self.is_decided(id)))
     }
@@ -78,7 +78,7 @@ impl OldVersions {
 
     /// Takes back the releases of content that may count again.
     pub(super) fn retract(&mut self, Proof { tree, paths, .. }: &Proof<'_>) -> Option<Command> {
-        let heads = |path: &RelPath| tree.node(path).map(Node::heads).unwrap_or_default();
+        let heads = |path: &RelPath| tree.node(path).map(PathNode::heads).unwrap_or_default();
         let is_open = |path: &RelPath| {
             tree.conflicts().contains(path) || tree.is_unsettled(path) || paths.is_applying(path)
         };

@@ -59,7 +59,7 @@ struct Healing {
 }
 
 static LIST: [Healing; 13] = [
-    // driver/lookout.rs
+    // cs-folder/src/detector.rs
     Healing {
         trouble: Trouble::Watcher,
         found: "The system did not report changes in the folder",

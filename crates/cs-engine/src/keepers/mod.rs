@@ -61,7 +61,7 @@ pub(crate) use terms::{KeeperTerms, OpenVault};
 pub(crate) use view::View;
 
 use crate::context::Context;
-use crate::files::tree::Node;
+use crate::files::tree::PathNode;
 use crate::replica::Replica;
 use crate::replication::Links;
 use clearing::Clearing;
@@ -126,7 +126,7 @@ impl Keepers {
     }
 
     /// Returns the record of a file's newest content. `None` if keepers may not have all of it.
-    pub(crate) fn confirmation(&self, node: &Node) -> Option<Record> {
+    pub(crate) fn confirmation(&self, node: &PathNode) -> Option<Record> {
         self.record(&node.winner()?.id)
     }
 

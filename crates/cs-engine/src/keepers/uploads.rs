@@ -18,7 +18,7 @@ use cs_keeper::{Query, Segment};
 use cs_proto::wire::{FoundChunk, MAX_NAMES};
 
 use crate::context::{Context, at_the_latest};
-use crate::files::tree::{Head, Node, Tree};
+use crate::files::tree::{Head, PathNode, Tree};
 use crate::health::healing::{Of, Trouble};
 use crate::keepers::answers::{Looked, Margin, is_sound, note_sound};
 use crate::keepers::client::{Client, Question, Task};
@@ -285,7 +285,7 @@ impl Uploads {
     }
 
     /// Returns the newest version of a file, if its content is here and keepers must be asked.
-    fn unconfirmed<'a>(&self, node: &'a Node) -> Option<&'a Head> {
+    fn unconfirmed<'a>(&self, node: &'a PathNode) -> Option<&'a Head> {
         let head = node.winner().filter(|head| matches!(head.content, Content::File { size: 1.., .. }))?;
         (self.confirmed.is_open(&head.id) && node.is_settled()).then_some(head)
     }

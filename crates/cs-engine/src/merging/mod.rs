@@ -53,7 +53,7 @@ use cs_identity::{OpId, Rights};
 use crate::context::Context;
 use crate::files::fetch::Fetch;
 use crate::files::made::ToPlace;
-use crate::files::tree::{Node, Tree};
+use crate::files::tree::{PathNode, Tree};
 use crate::merging::plan::Plan;
 use crate::merging::rules::Rules;
 use crate::replica::Replica;
@@ -239,7 +239,7 @@ impl Merging {
             return;
         }
         // A path that is not kept here is merged by devices that keep it.
-        let merges_here = |node: &&Node| node.in_conflict() && !view.tree.is_elsewhere(&path);
+        let merges_here = |node: &&PathNode| node.in_conflict() && !view.tree.is_elsewhere(&path);
         let Some(node) = view.tree.node(&path).filter(merges_here) else {
             self.cases.remove(&path);
             self.left.remove(&path);
@@ -386,7 +386,7 @@ impl Merging {
             Stage::Placing { content, deps, .. } if deps == versions => content,
             _ => return None,
         };
-        let heads = tree.node(path).map(Node::heads).unwrap_or_default();
+        let heads = tree.node(path).map(PathNode::heads).unwrap_or_default();
         if heads.iter().any(|head| versions.contains(&head.id)) {
             return Some(Action::write(path, content.clone(), versions.to_vec()));
         }

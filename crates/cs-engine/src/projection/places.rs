@@ -4,7 +4,7 @@
 //! above it. Documents below `.cosync` never have a file.
 
 use crate::documents::Documents;
-use crate::files::tree::{Node, Tree};
+use crate::files::tree::{PathNode, Tree};
 use crate::files::{Files, FolderState};
 use crate::projection::{Projection, View};
 use cs_folder::{RelPath, is_reserved, shows_document};
@@ -109,6 +109,6 @@ impl Projection {
     }
 }
 
-fn is_there(node: &Node) -> bool {
+fn is_there(node: &PathNode) -> bool {
     !node.is_gone() || !node.is_settled() && !shows_document(&node.on_disk)
 }

@@ -12,7 +12,7 @@ use cs_identity::{OpId, Signed};
 use cs_store::Operation;
 
 use crate::context::Context;
-use crate::files::tree::{Node, Tree};
+use crate::files::tree::{PathNode, Tree};
 use crate::pruning::{DAY, LEAST_DAYS, Pruning};
 use crate::replica::Replica;
 use crate::space::FolderState;
@@ -108,7 +108,7 @@ impl Pruning {
             return None;
         }
         if replaced.iter().any(|dep| fates.is_said_replaced(dep) && !replica.knows(dep)) {
-            let heads = tree.node(path).map(Node::heads).unwrap_or_default().iter();
+            let heads = tree.node(path).map(PathNode::heads).unwrap_or_default().iter();
             let earlier =
                 heads.filter(|head| head.clock < operation.clock && fates.is_said_replaced(&head.id));
             replaced.extend(earlier.map(|head| head.id));

@@ -7,7 +7,7 @@ use cs_proto::wire::Holding;
 use crate::context::Context;
 use crate::documents::Documents;
 use crate::files::Files;
-use crate::files::tree::Node;
+use crate::files::tree::PathNode;
 use crate::files::tree::Tree;
 use crate::replica::Replica;
 use crate::reports::{FOLDER_FAILED, FULL_DISK, NAMED, NO_FOLDER, ONLY_A_PART, SKIPS_PATHS, show, version};
@@ -59,7 +59,7 @@ impl Listing<'_> {
         entries
     }
 
-    fn entry(&self, path: &RelPath, node: &Node) -> Option<api::Entry> {
+    fn entry(&self, path: &RelPath, node: &PathNode) -> Option<api::Entry> {
         let winner = node.winner()?;
         let (kind, size) = match &winner.content {
             Content::File { size, .. } => ("file", *size),

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use crate::context::Context;
-use crate::files::tree::{Node, Tree};
+use crate::files::tree::{PathNode, Tree};
 use crate::selective_sync::{Moved, Parts};
 use cs_folder::{Content, LocalChange, RelPath};
 
@@ -23,7 +23,7 @@ impl Moved {
     pub(crate) fn note_deleted(&mut self, tree: &Tree, change: &LocalChange) {
         if change.content == Content::Deleted
             && *tree.parts() != Parts::default()
-            && let Some(before) = tree.node(&change.path).and_then(Node::winner)
+            && let Some(before) = tree.node(&change.path).and_then(PathNode::winner)
         {
             self.deleted.0.insert(change.path.clone(), before.content.clone());
         }
@@ -44,7 +44,7 @@ impl Deleted {
     pub(crate) fn new_name(&self, cx: &Context, tree: &Tree, dir: &RelPath) -> Option<RelPath> {
         let below = self.0.range(dir..).take_while(|(path, _)| dir.holds(path));
         let files: Vec<_> = below.filter(|(_, content)| **content != Content::Dir).collect();
-        let is_new = |node: &Node| {
+        let is_new = |node: &PathNode| {
             let head = node.winner().filter(|head| head.content == Content::Dir && head.author == cx.me);
             head.is_some_and(|head| head.unix_ms() + NEW_MS > cx.unix_ms())
         };

@@ -11,7 +11,7 @@ use cs_identity::{NodeId, Rights};
 
 use crate::context::Context;
 use crate::files::ignoring::is_ignore_file;
-use crate::files::tree::Node;
+use crate::files::tree::PathNode;
 use crate::ports::CommandId;
 use crate::replication::link::Link;
 use crate::reports::show;
@@ -135,7 +135,7 @@ impl Freeing {
                 }
             }
         }
-        paths.retain(|path| view.tree.node(path).is_some_and(Node::has_content_here));
+        paths.retain(|path| view.tree.node(path).is_some_and(PathNode::has_content_here));
         self.actions.push_back(Action::KeepParts(after.clone()));
         if self.is_leaving() {
             self.actions.push_back(Action::RemoveDocuments);

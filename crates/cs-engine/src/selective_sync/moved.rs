@@ -13,7 +13,7 @@ use cs_identity::OpId;
 use minicbor::bytes::ByteVec;
 
 use crate::context::Context;
-use crate::files::tree::{Head, Node, Tree};
+use crate::files::tree::{Head, PathNode, Tree};
 use crate::replica::Replica;
 use crate::selective_sync::Parts;
 use crate::selective_sync::following::Deleted;
@@ -101,7 +101,7 @@ impl Moved {
         let mut new: BTreeMap<ChunkId, Vec<(RelPath, Head)>> = BTreeMap::new();
         for (path, content, _) in &*batch {
             let node = tree.node(path).filter(|node| node.on_disk.is_empty());
-            let (Some(first), Some(head)) = (content.refs().first(), node.and_then(Node::winner)) else {
+            let (Some(first), Some(head)) = (content.refs().first(), node.and_then(PathNode::winner)) else {
                 continue;
             };
             if tree.parts().has_gaps_around(path) && !self.is_fetched(path) {
@@ -123,7 +123,7 @@ impl Moved {
     pub(crate) fn check(&mut self, cx: &Context, tree: &Tree) -> Option<Parts> {
         let mut parts = tree.parts().clone();
         for (path, (from, until)) in std::mem::take(&mut self.waiting) {
-            let is_gone = tree.node(&from).is_none_or(Node::is_gone);
+            let is_gone = tree.node(&from).is_none_or(PathNode::is_gone);
             if is_gone {
                 parts.set(&new_part(tree, &path, &from), false);
             } else if until <= cx.now {

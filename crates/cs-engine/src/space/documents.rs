@@ -12,7 +12,7 @@ use crate::commands::no_such_side;
 use crate::context::Context;
 use crate::documents::{Unsigned, hidden_edits, next_clock, sides};
 use crate::fault::Fault;
-use crate::files::tree::Node;
+use crate::files::tree::PathNode;
 use crate::merging::beside::beside;
 use crate::projection::{document, text};
 use crate::replica::Body;
@@ -262,12 +262,12 @@ impl Space {
         }
         for (path, head) in &moved {
             let new = renamed(path)?;
-            let former = self.tree.node(&new).map(Node::winning).unwrap_or_default();
+            let former = self.tree.node(&new).map(PathNode::winning).unwrap_or_default();
             let version = FileVersion::new(new, head.content.clone());
             self.write(cx, version.with_access(self.tree.access(&head.id)), former)?;
         }
         for (path, _) in moved.iter().rev() {
-            let heads = self.tree.node(path).map(Node::winning).unwrap_or_default();
+            let heads = self.tree.node(path).map(PathNode::winning).unwrap_or_default();
             self.write(cx, FileVersion::new(path.clone(), Content::Deleted), heads)?;
         }
         self.settle(cx);

@@ -8,7 +8,7 @@ use crate::context::Context;
 use crate::fault::Fault;
 use crate::files::comparison::Compared;
 use crate::files::deletions::guard::Amount;
-use crate::files::tree::Node;
+use crate::files::tree::PathNode;
 use crate::files::{FolderState, View};
 use crate::replica::Body;
 use crate::replica::body::KIND_FILE;
@@ -177,8 +177,8 @@ impl Space {
             reverted.iter().cloned().partition(is_document);
         let proper = |path: &RelPath| {
             let node = self.tree.node(path);
-            let content = node.and_then(Node::winner).map_or(Content::Deleted, |w| w.content.clone());
-            (path.clone(), content, node.map(Node::winning).unwrap_or_default())
+            let content = node.and_then(PathNode::winner).map_or(Content::Deleted, |w| w.content.clone());
+            (path.clone(), content, node.map(PathNode::winning).unwrap_or_default())
         };
         let versions: Vec<_> = files.iter().map(proper).collect();
         if !versions.is_empty() {

@@ -13,7 +13,7 @@ use cs_identity::{NodeId, OpId};
 
 use crate::files::deletions::guard::{Amount, Batch};
 use crate::files::deletions::together::{main_file, repository, whole};
-use crate::files::tree::{Head, Node, Tree};
+use crate::files::tree::{Head, PathNode, Tree};
 use cs_folder::{ChunkList, Content, RelPath};
 
 /// A repository counts as in use if the deleting device also wrote in it, at most this long before
@@ -163,7 +163,7 @@ impl<'a> Around<'a> {
     }
 }
 
-fn is_file(node: Option<&Node>) -> bool {
-    let winner = node.and_then(Node::winner);
+fn is_file(node: Option<&PathNode>) -> bool {
+    let winner = node.and_then(PathNode::winner);
     winner.is_some_and(|winner| matches!(winner.content, Content::File { .. }))
 }

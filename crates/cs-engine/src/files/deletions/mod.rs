@@ -251,7 +251,7 @@ impl Deletions {
     fn decide(&mut self, cx: &mut Context, View { tree, replica }: View<'_>) {
         let held_before = self.held.len();
         let now = Amount::of(tree);
-        let Deletions { doomed, guard, held, accepted, present, .. } = self;
+        let Self { doomed, guard, held, accepted, present, .. } = self;
         let present = present.unwrap_or(now).least(now);
         let decisions = Decisions::make(cx.now, Sorted::of(tree, doomed), guard, present);
         *held = decisions.hold.into_iter().cloned().collect();
@@ -297,7 +297,7 @@ impl Deletions {
     }
 
     pub(crate) fn accept_held(&mut self, chosen: &[RelPath], is_all: bool) {
-        let Deletions { doomed, guard, held, accepted, .. } = self;
+        let Self { doomed, guard, held, accepted, .. } = self;
         let mut agreed: BTreeMap<NodeId, u64> = BTreeMap::new();
         for path in chosen {
             held.remove(path);

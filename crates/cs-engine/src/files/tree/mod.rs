@@ -48,7 +48,7 @@ impl Head {
 
 /// The versions of one path.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Node {
+pub(crate) struct PathNode {
     heads: Vec<Head>,
     /// The versions whose content the folder holds, as far as is known. Empty if it holds nothing
     /// at this path.
@@ -71,7 +71,7 @@ impl Need {
     const ALL: [Self; 3] = [Self::Nothing, Self::Change, Self::Elsewhere];
 }
 
-impl Node {
+impl PathNode {
     /// Returns all heads, in no particular order.
     pub(crate) fn heads(&self) -> &[Head] {
         &self.heads
@@ -151,12 +151,12 @@ impl Node {
     }
 }
 
-/// See [`Node::winner`].
+/// See [`PathNode::winner`].
 pub(crate) fn winner(heads: &[Head]) -> Option<&Head> {
     heads.iter().max_by_key(|h| (h.content != Content::Deleted, h.clock, h.id))
 }
 
-/// See [`Node::winning`].
+/// See [`PathNode::winning`].
 pub(super) fn winning(heads: &[Head]) -> Vec<OpId> {
     if let [only] = heads {
         return vec![only.id];
@@ -168,7 +168,7 @@ pub(super) fn winning(heads: &[Head]) -> Vec<OpId> {
     ids
 }
 
-/// See [`Node::is_settled`].
+/// See [`PathNode::is_settled`].
 pub(super) fn is_settled(heads: &[Head], on_disk: &[OpId]) -> bool {
     match (heads, on_disk) {
         (_, []) => heads.iter().all(|head| head.content == Content::Deleted),
@@ -202,7 +202,7 @@ impl Totals {
 /// All paths of a space.
 #[derive(Debug, Default)]
 pub(crate) struct Tree {
-    nodes: Pages<Node>,
+    nodes: Pages<PathNode>,
     /// Maps each operation that does not count to the last ones before it that do.
     transparent: BTreeMap<OpId, Vec<OpId>>,
     /// The operations that do not count because a log forked. Another writer will endorse them, so
@@ -325,7 +325,7 @@ impl Tree {
 
     /// Changes a node. Every change must use this method, so that the sets and totals stay
     /// consistent with the nodes.
-    fn change(&mut self, path: &RelPath, edit: impl FnOnce(&mut Node)) {
+    fn change(&mut self, path: &RelPath, edit: impl FnOnce(&mut PathNode)) {
         self.nodes.edit(path, |node| {
             let (before, was_unsettled) = (weights(node), node.needs_change());
             edit(node);
@@ -365,7 +365,7 @@ impl Tree {
     }
 
     /// Returns the versions of a path.
-    pub(crate) fn node(&self, path: &RelPath) -> Option<&Node> {
+    pub(crate) fn node(&self, path: &RelPath) -> Option<&PathNode> {
         self.nodes.get(path)
     }
 
@@ -375,7 +375,7 @@ impl Tree {
     }
 
     /// Returns copies of all paths in path order, also deleted ones.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (RelPath, Node)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (RelPath, PathNode)> {
         self.after(None)
     }
 
@@ -385,22 +385,22 @@ impl Tree {
     }
 
     /// Returns a path and everything below it, also deleted paths.
-    pub(crate) fn below(&self, path: &RelPath) -> impl Iterator<Item = (&RelPath, &Node)> {
+    pub(crate) fn below(&self, path: &RelPath) -> impl Iterator<Item = (&RelPath, &PathNode)> {
         self.nodes.from(Bound::Included(path)).take_while(|(below, _)| path.holds(below))
     }
 
     /// Returns copies of the paths after this one in path order, or of all paths.
-    pub(crate) fn after(&self, path: Option<&RelPath>) -> impl Iterator<Item = (RelPath, Node)> {
+    pub(crate) fn after(&self, path: Option<&RelPath>) -> impl Iterator<Item = (RelPath, PathNode)> {
         self.nodes.copies(path.map_or(Bound::Unbounded, Bound::Excluded))
     }
 
     /// Returns the first path after this one, or the first of all.
-    pub(crate) fn next(&self, path: Option<&RelPath>) -> Option<(&RelPath, &Node)> {
+    pub(crate) fn next(&self, path: Option<&RelPath>) -> Option<(&RelPath, &PathNode)> {
         self.nodes.from(path.map_or(Bound::Unbounded, Bound::Excluded)).next()
     }
 
     /// Returns the first path after a directory and everything below it.
-    pub(crate) fn beyond(&self, dir: &RelPath) -> Option<(&RelPath, &Node)> {
+    pub(crate) fn beyond(&self, dir: &RelPath) -> Option<(&RelPath, &PathNode)> {
         // Paths are ordered as if the separator were the byte 0, and no name has that byte.
         match RelPath::new([dir.as_bytes(), b"\x01"].concat()) {
             Ok(next) => self.nodes.from(Bound::Included(&next)).next(),
@@ -423,11 +423,11 @@ impl Tree {
 
     /// Whether a path is in no part that this device keeps, and the folder has nothing of it.
     pub(crate) fn is_elsewhere(&self, path: &RelPath) -> bool {
-        self.node(path).is_some_and(Node::is_elsewhere)
+        self.node(path).is_some_and(PathNode::is_elsewhere)
     }
 
     /// Returns copies of the paths at which the folder must still change, in path order.
-    pub(crate) fn unsettled(&self) -> impl Iterator<Item = (RelPath, Node)> {
+    pub(crate) fn unsettled(&self) -> impl Iterator<Item = (RelPath, PathNode)> {
         self.nodes.marked(None)
     }
 
@@ -436,7 +436,7 @@ impl Tree {
     }
 
     pub(crate) fn is_unsettled(&self, path: &RelPath) -> bool {
-        self.node(path).is_some_and(Node::needs_change)
+        self.node(path).is_some_and(PathNode::needs_change)
     }
 
     /// Whether the folder must still change at a path, or below it.
@@ -446,7 +446,7 @@ impl Tree {
 
     /// Returns the versions that the folder must still get at a path.
     pub(crate) fn wanted(&self, path: &RelPath) -> Option<Vec<OpId>> {
-        self.node(path).filter(|node| node.needs_change()).map(Node::winning)
+        self.node(path).filter(|node| node.needs_change()).map(PathNode::winning)
     }
 
     /// Returns the paths that became settled since the last call: the folder need not change there
@@ -458,7 +458,7 @@ impl Tree {
 
     /// Whether all versions that the folder holds at a path were put in quarantine, and none of
     /// them because of a fork. Then nothing belongs there any more.
-    pub(crate) fn is_withdrawn(&self, node: &Node) -> bool {
+    pub(crate) fn is_withdrawn(&self, node: &PathNode) -> bool {
         node.heads.is_empty() && !node.on_disk.is_empty() && node.on_disk.iter().all(|id| self.is_void(id))
     }
 
@@ -470,7 +470,7 @@ impl Tree {
     /// Whether the folder holds a version that does not count because a log forked, and nothing
     /// newer counts. Another writer will endorse it, so the folder does not go back to the version
     /// before.
-    pub(crate) fn awaits_endorsement(&self, node: &Node) -> bool {
+    pub(crate) fn awaits_endorsement(&self, node: &PathNode) -> bool {
         let is_forked = |version: &OpId| self.forked.contains(version);
         let is_beaten =
             |id: &OpId| node.heads.iter().any(|it| it.id == *id && it.content == Content::Deleted);
@@ -528,7 +528,7 @@ pub(crate) fn resolve(transparent: &BTreeMap<OpId, Vec<OpId>>, deps: &[OpId]) ->
 }
 
 /// Returns what a node adds to the totals of all paths, of the lacking ones and of the absent ones.
-fn weights(node: &Node) -> [Totals; 3] {
+fn weights(node: &PathNode) -> [Totals; 3] {
     let weight = node.winner().map(|winner| Totals::of(&winner.content)).unwrap_or_default();
     [true, node.need != Need::Nothing, node.is_elsewhere()]
         .map(|counts| if counts { weight } else { Totals::default() })

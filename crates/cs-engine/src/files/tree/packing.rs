@@ -2,7 +2,7 @@
 
 use cs_identity::wire::take_array;
 
-use super::{Head, Need, Node};
+use super::{Head, Need, PathNode};
 use crate::pages::packing::{
     Authors, Packed, put_content, put_ids, take_content, take_id, take_ids, take_list,
 };
@@ -12,7 +12,7 @@ use cs_identity::wire::{put_varint, take_u8};
 const NOTHING_ON_DISK: u8 = 4;
 const HEAD_ON_DISK: u8 = 8;
 
-impl Packed for Node {
+impl Packed for PathNode {
     const OPEN_MAX: usize = 256;
 
     fn pack(&self, authors: &mut Authors, out: &mut Vec<u8>) {
@@ -72,6 +72,6 @@ mod tests {
         let head = (id(), author(), any::<u64>(), content());
         let head = head.prop_map(|(id, author, clock, content)| Head { id, author, clock, content });
         let node = (some(head, 0..3), some(id(), 0..3), 0usize..3);
-        check_map(node.prop_map(|(heads, on_disk, need)| Node { heads, on_disk, need: Need::ALL[need] }));
+        check_map(node.prop_map(|(heads, on_disk, need)| PathNode { heads, on_disk, need: Need::ALL[need] }));
     }
 }
