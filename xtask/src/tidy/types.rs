@@ -17,16 +17,19 @@ struct Size<'a> {
 }
 
 /// Measures the types of shipped code. Implementations of traits count too, so an extension trait
-/// hides nothing. Types of one crate that have the same name count as one.
+/// hides nothing. Namesakes in one crate are told apart by the top-level modules that define them.
 pub(crate) fn check(files: &[RustFile<'_>], findings: &mut Vec<Finding>) {
-    let mut sizes: BTreeMap<(&str, &str), Size<'_>> = BTreeMap::new();
+    let defined = definitions(files);
+    let mut sizes: BTreeMap<(&str, &str, Option<&str>), Size<'_>> = BTreeMap::new();
     for file in files {
-        let Some((home, _)) = crate_and_rest(file.path) else { continue };
+        let Some((home, module)) = crate_and_module(file.path) else { continue };
         let mut open = None;
         for line in file.lines.iter().filter(|line| !line.is_test) {
             open = implemented(&line.code).or(open);
             let Some(name) = open else { continue };
-            let size = sizes.entry((home, name)).or_default();
+            let is_namesake =
+                defined.get(&(home, name)).is_some_and(|all| all.len() > 1 && all.contains(module));
+            let size = sizes.entry((home, name, is_namesake.then_some(module))).or_default();
             size.files.insert(file.path);
             size.methods += usize::from(function(&line.code).is_some());
             // rustfmt indents everything inside the block.
@@ -35,13 +38,33 @@ pub(crate) fn check(files: &[RustFile<'_>], findings: &mut Vec<Finding>) {
             }
         }
     }
-    for ((home, name), Size { methods, files }) in sizes {
+    for ((home, name, _), Size { methods, files }) in sizes {
         let counts = [(methods, MAX_METHODS, "methods"), (files.len(), MAX_FILES, "files with an `impl`")];
         for (count, most, what) in counts.into_iter().filter(|(count, most, _)| count > most) {
             let what = format!("`{name}` has {count} {what}, more than {most}");
             findings.push(Finding::refused(&format!("crates/{home}"), 0, what));
         }
     }
+}
+
+/// Returns the top-level modules that define a struct, by its crate and name.
+fn definitions<'a>(files: &'a [RustFile<'_>]) -> BTreeMap<(&'a str, &'a str), BTreeSet<&'a str>> {
+    let mut defined = BTreeMap::<_, BTreeSet<_>>::new();
+    for file in files {
+        let Some((home, module)) = crate_and_module(file.path) else { continue };
+        let lines = file.lines.iter().filter(|line| !line.is_test);
+        for name in
+            lines.filter_map(|line| line.code.split_once("struct ")?.1.split([' ', '<', '(', ';']).next())
+        {
+            defined.entry((home, name)).or_default().insert(module);
+        }
+    }
+    defined
+}
+
+fn crate_and_module(path: &str) -> Option<(&str, &str)> {
+    let (home, rest) = crate_and_rest(path)?;
+    Some((home, rest.split('/').nth(1)?))
 }
 
 /// Returns the name of the type if a line begins an `impl` block.
@@ -74,6 +97,11 @@ mod tests {
         let block = |methods| format!("impl A {{\n{}}}\nfn free() {{}}\n", "    fn a() {}\n".repeat(methods));
         assert_eq!(said_of(2, &block(100)), [""; 0]);
         assert_eq!(said_of(3, &block(67)), ["`A` has 201 methods, more than 200"]);
+    }
+
+    #[test]
+    fn namesakes_in_different_modules_are_different_types() {
+        assert_eq!(said_of(16, "struct A;\nimpl A {}\n"), [""; 0]);
     }
 
     #[test]
