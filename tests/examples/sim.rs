@@ -6,12 +6,15 @@ use data_encoding::HEXLOWER;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+/// Makes a script from a seed and the numbers of nodes and steps.
+type Maker = fn(u64, usize, usize) -> Script;
+
 struct Args {
     seed: u64,
     nodes: usize,
     steps: usize,
     /// The maker of the script, and the option that chose it.
-    kind: (fn(u64, usize, usize) -> Script, &'static str),
+    kind: (Maker, &'static str),
     trace: bool,
     shrink: bool,
 }

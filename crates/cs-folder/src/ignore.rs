@@ -79,7 +79,7 @@ impl IgnoreRules {
         self.read_from = read_from;
     }
 
-    /// Reads rules from a text as in [`IgnoreRules::text`].
+    /// Reads rules from a text as in `text`.
     pub fn parse(text: &[u8]) -> Self {
         let parts: Vec<&[u8]> = text.split(|&byte| byte == 0).collect();
         let (own, outer) = parts.split_first().map_or((text, &[][..]), |(own, outer)| (*own, outer));
