@@ -78,7 +78,7 @@ impl Running {
         driver.set_external(node.external.clone());
         driver.serve_members(start::role(client, node)? == Role::Auto);
         tell_recovery(client, &recovery);
-        tracing::info!(node = %handle.id(), home = %client.home.path().display(), "started");
+        tracing::info!(target: trace::TARGET, node = %handle.id(), home = %client.home.path().display(), "started");
         let node = tokio::spawn(driver.run());
         // Notifies systemd that the node is ready. Does nothing elsewhere.
         let _ = sd_notify::notify(&[NotifyState::Ready]);
@@ -258,14 +258,14 @@ fn tell_recovery(client: &Client, recovery: &Recovery) {
         warn(client, &format!("The damaged part is kept as {kept}."));
     }
     if recovery.torn_bytes > 0 {
-        tracing::info!(bytes = recovery.torn_bytes, "removed the incomplete end of an interrupted write");
+        tracing::info!(target: trace::TARGET, bytes = recovery.torn_bytes, "removed the incomplete end of an interrupted write");
     }
 }
 
 /// Prints a warning for a person, or logs it if the output is JSON.
 pub(crate) fn warn(client: &Client, what: &str) {
     if client.out.is_json() {
-        tracing::warn!("{what}");
+        tracing::warn!(target: trace::TARGET, "{what}");
     } else {
         client.out.note(&format!("note: {what}"));
     }

@@ -17,6 +17,7 @@ pub(crate) async fn ask(command: String) -> Option<Offer> {
     let offer = run(&command).await;
     if let Err(why) = &offer {
         tracing::warn!(
+            target: crate::trace::TARGET,
             "The command of the setting `relay-command` gave no TURN servers: {why}. It runs again later. Try it in a shell."
         );
     }

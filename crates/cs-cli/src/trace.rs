@@ -12,6 +12,9 @@ use crate::words::{count, safe, short};
 
 const VARIABLE: &str = "COSYNC_LOG";
 
+/// The target of our lines. Filters name the program, not this crate.
+pub(crate) const TARGET: &str = "cosync";
+
 /// The most bytes in the log of a node in the background. One older log of this size is kept too.
 const LOG_LIMIT: u64 = 8 << 20;
 
@@ -52,9 +55,9 @@ fn rotate(file: &Path) {
 /// Logs an event of the node.
 pub(crate) fn event(event: &Event) {
     match event.severity() {
-        Severity::Info => tracing::info!("{event}"),
-        Severity::Warn => tracing::warn!("{event}"),
-        _ => tracing::error!("{event}"),
+        Severity::Info => tracing::info!(target: TARGET, "{event}"),
+        Severity::Warn => tracing::warn!(target: TARGET, "{event}"),
+        _ => tracing::error!(target: TARGET, "{event}"),
     }
 }
 
