@@ -76,12 +76,13 @@ fn the_long_help_lists_exit_codes_and_environment() {
 
 #[test]
 fn the_manual_lists_every_command_and_exit_code() {
-    let manual = include_str!("../../MANUAL.md");
+    let commands = include_str!("../../manual/commands.md");
+    let programs = include_str!("../../manual/programs.md");
     for command in COMMANDS.iter().filter(|c| **c != "help") {
-        assert!(manual.contains(&format!("`{command}")), "{command}");
+        assert!(commands.contains(&format!("`{command}")), "{command}");
     }
     for code in 0..=11 {
-        assert!(manual.contains(&format!("| {code} |")), "exit code {code}");
+        assert!(programs.contains(&format!("| {code} |")), "exit code {code}");
     }
 }
 
