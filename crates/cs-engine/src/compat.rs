@@ -24,6 +24,8 @@ impl<D: Disk> NodeCore<D> {
             Effect::Folder { space, command } => {
                 Some(Output::Folder { space, command: command.try_into().ok()? })
             }
+            // Such a driver makes no calls.
+            Effect::Response { .. } => None,
         })
     }
 

@@ -72,8 +72,6 @@ pub(crate) struct Context {
     pub(crate) changes: Changes,
     pub(crate) troubles: Troubles,
     pub(crate) improvements: Improvements,
-    /// The answers to calls, for which [`Output`] has no variant.
-    pub(crate) responses: VecDeque<(CommandId, Result<Response, Problem>)>,
     pub(crate) outbox: VecDeque<Effect>,
 }
 
@@ -108,7 +106,6 @@ impl Context {
             changes: Changes::default(),
             troubles: Troubles::default(),
             improvements: Improvements::new(),
-            responses: VecDeque::new(),
             outbox: VecDeque::new(),
         };
         cx.set_wall_clock(unix_ms);
@@ -199,6 +196,11 @@ impl Context {
 
     pub(crate) fn push(&mut self, output: Output) {
         self.outbox.push_back(Effect::Output(output));
+    }
+
+    /// Answers a call.
+    pub(crate) fn respond(&mut self, id: CommandId, result: Result<Response, Problem>) {
+        self.outbox.push_back(Effect::Response { id, result });
     }
 
     pub(crate) fn send(&mut self, session: SessionId, lane: Lane, message: &Message) {

@@ -7,8 +7,8 @@
 
 use crate::health::healing::{Of, Trouble};
 use crate::node::{COMMIT_RETRY, Node};
-use crate::ports::{CommandId, Effect, Event, Output};
-use cs_proto::api::{Call, DhtAsk, Problem, ProblemCode, Request, Response};
+use crate::ports::{Effect, Event, Output};
+use cs_proto::api::{Call, DhtAsk, Problem, ProblemCode, Request};
 
 /// Whether a request changes nothing in the store, so that its answer need not wait for a write.
 pub(crate) fn is_question(call: &Call) -> bool {
@@ -73,33 +73,27 @@ impl Node {
         }
     }
 
-    /// Returns the oldest answer to a call. If the call changed something that cannot be saved now,
-    /// the answer is an error.
-    pub(crate) fn poll_response(&mut self) -> Option<(CommandId, Result<Response, Problem>)> {
-        let (id, result) = self.cx.responses.pop_front()?;
-        if self.questions.remove(&id) || self.cx.store.commit().is_ok() {
-            return Some((id, result));
-        }
-        self.wait_for_disk();
-        Some((id, result.and(Err(not_saved()))))
-    }
-
     /// Returns the oldest output that needs no write. That is a log event, an answer to a read-only
     /// request, a refusal, or the end of a session or of the node. A command that changed something
     /// is answered with an error, since its change is not saved.
-    pub(crate) fn poll_without_disk(&mut self) -> Option<Output> {
-        let leaves = |effect: &Effect| {
-            let Effect::Output(output) = effect else { return false };
-            matches!(output, Output::Answer { .. } | Output::Event(_) | Output::Close { .. } | Output::Stop)
+    pub(crate) fn poll_without_disk(&mut self) -> Option<Effect> {
+        let leaves = |effect: &Effect| match effect {
+            Effect::Output(output) => {
+                matches!(output, Output::Answer { .. } | Output::Event(_) | Output::Close { .. } | Output::Stop)
+            }
+            Effect::Folder { .. } => false,
+            Effect::Response { .. } => true,
         };
         let at = self.cx.outbox.iter().position(leaves)?;
-        let Effect::Output(output) = self.cx.outbox.remove(at)? else { return None };
-        match output {
-            Output::Answer { id, result } if !self.questions.remove(&id) => {
-                Some(Output::Answer { id, result: result.and(Err(not_saved())) })
+        Some(match self.cx.outbox.remove(at)? {
+            Effect::Output(Output::Answer { id, result }) if !self.questions.remove(&id) => {
+                Effect::Output(Output::Answer { id, result: result.and(Err(not_saved())) })
             }
-            other => Some(other),
-        }
+            Effect::Response { id, result } if !self.questions.remove(&id) => {
+                Effect::Response { id, result: result.and(Err(not_saved())) }
+            }
+            other => other,
+        })
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use cs_dht::Contact;
 use cs_identity::{NodeId, SecretKey, SpaceId};
-use cs_proto::api::{Call, Problem, Response};
+use cs_proto::api::Call;
 use cs_store::vault::{Vault, VaultError};
 use cs_store::{Disk, IndexState, Store, StoreError};
 use cs_transport::net::{Rates, Relay};
@@ -91,16 +91,10 @@ impl<D: Disk> NodeCore<D> {
     }
 
     /// Handles a request on the local API. It gets one answer: an
-    /// [`Answer`](crate::Output::Answer), or one from [`Self::poll_response`]. A [`Call::Request`]
+    /// [`Answer`](crate::Output::Answer), or an [`Effect::Response`]. A [`Call::Request`]
     /// always gets the former.
     pub fn handle_call(&mut self, now: Duration, id: CommandId, call: Call) {
         self.node.handle_call(now, id, call);
-    }
-
-    /// Returns the next answer to a call. All changes that it depends on are durable.
-    #[must_use]
-    pub fn poll_response(&mut self) -> Option<(CommandId, Result<Response, Problem>)> {
-        self.node.poll_response()
     }
 
     /// Handles an event of the [`Worker`](cs_folder::Worker) of a folder.

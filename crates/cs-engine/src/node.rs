@@ -339,13 +339,13 @@ impl Node {
         }
         if self.commit_retry_at.is_some() || self.cx.store.commit().is_err() {
             self.wait_for_disk();
-            return self.poll_without_disk().map(Effect::Output);
+            return self.poll_without_disk();
         }
         if std::mem::take(&mut self.is_disk_full) {
             self.cx.healed(Trouble::Disk, Of::Me);
         }
         let output = self.cx.outbox.pop_front();
-        if let Some(Effect::Output(Output::Answer { id, .. })) = &output {
+        if let Some(Effect::Output(Output::Answer { id, .. }) | Effect::Response { id, .. }) = &output {
             self.questions.remove(id);
         }
         output

@@ -18,7 +18,7 @@ use cs_transport::wire::Lane;
 use crate::health::healing::span;
 use crate::network::Network;
 use cs_folder::{FolderCommand, FolderEvent};
-use cs_proto::api::{Problem, Reply, Request};
+use cs_proto::api::{Problem, Reply, Request, Response};
 
 /// The number of a transport session. The driver assigns it.
 pub type SessionId = u64;
@@ -234,6 +234,13 @@ pub enum Effect {
         space: SpaceId,
         /// What the folder must do.
         command: cs_folder::Command,
+    },
+    /// The answer to a call, if it is not an [`Output::Answer`].
+    Response {
+        /// The number of the call.
+        id: CommandId,
+        /// The answer, or why there is none.
+        result: Result<Response, Problem>,
     },
 }
 

@@ -38,6 +38,7 @@ pub struct World {
     pub(crate) machines: Vec<Machine>,
     pub(crate) addresses: BTreeMap<SocketAddr, usize>,
     answers: BTreeMap<(usize, CommandId), Result<Reply, Problem>>,
+    responses: BTreeMap<(usize, CommandId), Result<Response, Problem>>,
     /// Commands without an answer, with the run of the process that got them.
     unanswered: BTreeMap<(usize, CommandId), u32>,
     next_number: u64,
@@ -77,6 +78,7 @@ impl World {
             addresses: machines.iter().enumerate().map(|(place, machine)| (machine.addr, place)).collect(),
             machines,
             answers: BTreeMap::new(),
+            responses: BTreeMap::new(),
             unanswered: BTreeMap::new(),
             next_number: 0,
             ledger: Ledger::default(),
@@ -391,6 +393,7 @@ impl World {
             match effect {
                 Some(Effect::Output(output)) => self.carry_out_one(node, output),
                 Some(Effect::Folder { space, command }) => self.tell_folder(node, space, command),
+                Some(Effect::Response { id, result }) => _ = self.responses.insert((node, id), result),
                 Some(other) => unreachable!("the simulator does not know {other:?}"),
                 None => return,
             }
@@ -482,13 +485,34 @@ impl World {
 
     /// Makes a call that a node answers at once, and returns the answer.
     pub fn call_now(&mut self, node: usize, call: Call) -> Option<Result<Response, Problem>> {
+        let id = self.begin_call(node, call)?;
+        self.take_response(node, id)
+    }
+
+    /// Makes a call, and lets time pass until the answer.
+    ///
+    /// # Errors
+    /// The same as for [`World::ask`].
+    pub fn call(&mut self, node: usize, call: Call) -> Result<Result<Response, Problem>, Violation> {
+        let id = self.begin_call(node, call).ok_or(Violation::Down { node })?;
+        let (end, key) = (self.now + ANSWER_LIMIT, (node, id));
+        self.run_until(end, |world| world.responses.contains_key(&key) || world.answers.contains_key(&key))?;
+        self.take_response(node, id).ok_or(Violation::NoAnswer { node })
+    }
+
+    fn begin_call(&mut self, node: usize, call: Call) -> Option<CommandId> {
         let (id, now, is_awake) = (self.number(), self.now, self.machines[node].is_awake());
         let process = self.machines[node].process.as_mut().filter(|_| is_awake)?;
         let local = process.local(now);
         process.core.handle_call(local, id, call);
-        let answer = std::iter::from_fn(|| process.core.poll_response()).find(|(of, _)| *of == id);
+        self.carry_out(node);
         self.turn_at(node, now);
-        answer.map(|(_, result)| result)
+        Some(id)
+    }
+
+    fn take_response(&mut self, node: usize, id: CommandId) -> Option<Result<Response, Problem>> {
+        let response = self.responses.remove(&(node, id));
+        response.or_else(|| Some(self.take_answer(node, id)?.map(Response::from)))
     }
 
     /// Sends a command to a node, and lets time pass until the answer.

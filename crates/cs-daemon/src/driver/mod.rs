@@ -412,13 +412,11 @@ impl Driver {
     }
 
     fn carry_out(&mut self) {
-        while let Some((id, result)) = self.core.poll_response() {
-            self.answer(id, result);
-        }
         while let Some(effect) = self.core.poll_effect() {
             match effect {
                 Effect::Output(output) => self.carry_out_one(output),
                 Effect::Folder { space, command } => self.tell_folder(space, command),
+                Effect::Response { id, result } => self.answer(id, result),
                 _ => {}
             }
         }

@@ -71,7 +71,7 @@ impl Node {
                 "Update cosync.",
             )),
         };
-        self.cx.responses.push_back((id, result));
+        self.cx.respond(id, result);
     }
 
     fn command(&mut self, id: CommandId, request: Request) {
