@@ -38,6 +38,13 @@ impl Line {
             Self::Socket(path) => http::ask(path, &request).await,
         }
     }
+
+    pub(crate) async fn call(&self, call: Call) -> Result<Response, Problem> {
+        match self {
+            Self::Own(handle) => handle.call(call).await,
+            Self::Socket(path) => http::call(path, &call).await,
+        }
+    }
 }
 
 impl Client {
@@ -67,8 +74,7 @@ impl Client {
 
     /// Sends one call to the running node.
     pub(crate) async fn call(&self, call: Call) -> Result<Response, Problem> {
-        live::patiently(self.out, "waiting for cosync to answer", http::call(&self.home.socket(), &call))
-            .await
+        live::patiently(self.out, "waiting for cosync to answer", self.line().call(call)).await
     }
 }
 

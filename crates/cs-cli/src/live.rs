@@ -7,12 +7,13 @@ use std::io::{self, Write};
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use cs_proto::api::{Problem, Reply, Request, Space, SpaceState, Status};
+use cs_proto::api::{Call, Problem, Reply, Request, Space, SpaceState, Status};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::client::Line;
 use crate::show;
 use crate::text::Output;
+use crate::versions::other_version;
 use crate::words::{count, safe, size, span};
 
 /// After this time, a command that waits shows what it waits for.
@@ -49,23 +50,23 @@ pub(crate) async fn patiently<T>(out: Output, what: &str, work: impl Future<Outp
 }
 
 /// Waits for the answer to a `join`, and shows what the node waits for.
-pub(crate) async fn join(live: &mut Live, line: &Line, request: Request) -> Result<Reply, Problem> {
-    told(live, line, request, |status| status.joining.first().cloned()).await
+pub(crate) async fn join(live: &mut Live, line: &Line, call: impl Into<Call>) -> Result<Reply, Problem> {
+    told(live, line, call, |status| status.joining.first().cloned()).await
 }
 
 /// Waits for an answer. Meanwhile shows the text that `text` makes of the node's status.
 pub(crate) async fn told(
     live: &mut Live,
     line: &Line,
-    request: Request,
+    call: impl Into<Call>,
     mut text: impl FnMut(&Status) -> Option<String>,
 ) -> Result<Reply, Problem> {
-    let mut answer = pin!(line.ask(request));
+    let mut answer = pin!(line.call(call.into()));
     loop {
         tokio::select! {
             answer = &mut answer => {
                 live.clear();
-                return answer;
+                return answer?.into_reply().ok_or_else(other_version);
             }
             () = tokio::time::sleep(live.interval().min(PATIENCE / 2)) => {}
         }

@@ -3,49 +3,198 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
-use cs_proto::api::{Problem, ProblemCode, Recoverable, Reply, Request};
+use cs_proto::api::{
+    Call, Problem, ProblemCode, RecoverWith, Recoverable, Reply, Request, Space, SpaceState,
+};
+use cs_proto::build;
 use cs_proto::ticket::{RecoveryKey, TicketError};
 
 use crate::args::Recover;
 use crate::client::{Client, Line};
 use crate::input;
 use crate::live::{self, Live};
-use crate::{place, start, words};
+use crate::past::copy;
+use crate::versions::other_version;
+use crate::words::{count, safe};
+use crate::{place, start};
+
+/// A recovery counts as failed after this time without progress.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// The most missing files that are named.
+const NAMED: usize = 10;
 
 /// Restores all spaces of a key. A space that fails does not stop the others.
-pub(crate) async fn recover(client: &Client, Recover { key, dir, search }: Recover) -> Result<(), Problem> {
-    let key = read_key(key)?;
+pub(crate) async fn recover(client: &Client, asked: Recover) -> Result<(), Problem> {
+    let key = read_key(&asked.key)?;
     // Refuses a wrong directory before the search.
-    let first =
-        if let [(_, name), _, ..] = &key.spaces[..] { dir.join(folder_name(name)) } else { dir.clone() };
-    place::to_join(&client.home, &first)?;
-    let (key, limit_s) = (key.to_string(), search.limit_s());
-    let stays = !search.wait.no_wait && !client.is_running().await;
+    match &key.spaces[..] {
+        _ if asked.at.is_some() => copy::check_empty(&asked.dir)?,
+        [(_, name), _, ..] => _ = place::to_join(&client.home, &asked.dir.join(folder_name(name)))?,
+        _ => _ = place::to_join(&client.home, &asked.dir)?,
+    }
+    let (key, search) = (key.to_string(), &asked.search);
     start::with_node(client, &search.node, search.wait.no_wait, async |line: &Line, live: &mut Live| {
-        let reply = live::join(live, line, Request::Recoverable { key: key.clone(), limit_s }).await?;
-        let Reply::Recoverable { spaces } = &reply else { return client.out.reply(&reply) };
+        let request = Request::Recoverable { key: key.clone(), limit_s: search.limit_s() };
+        let Reply::Recoverable { mut spaces } = live::join(live, line, request).await? else {
+            return Err(other_version());
+        };
+        if asked.at.is_some() {
+            // A copy never goes into the folder that a space has here.
+            spaces.iter_mut().for_each(|space| space.folder = None);
+        }
+        let mut recovery = Recovery { client, line, live, asked: &asked, key: &key };
         let mut problems = Vec::new();
-        for (space, dir) in spaces.iter().zip(folders(&dir, spaces)) {
-            let restored = async {
-                space.found.then_some(()).ok_or_else(|| not_found(space))?;
-                let (key, folder) = (key.clone(), place::to_join(&client.home, &dir)?);
-                let request =
-                    Request::Recover { key, space: space.space.clone(), folder: folder.clone(), limit_s };
-                report(client, &live::join(live, line, request).await?, &folder)
-            };
-            problems.extend(restored.await.err());
+        for (space, dir) in spaces.iter().zip(folders(&asked.dir, &spaces)) {
+            problems.extend(recovery.restore(space, &dir).await.err());
         }
-        let has_any = problems.len() < spaces.len();
-        if has_any {
-            client.out.note("`cosync status` shows the progress. The key remains valid.");
+        // Not every space need have something at the paths of `--only`, or at the time of `--at`.
+        let is_empty = |problem: &Problem| problem.code == ProblemCode::NotFound;
+        if problems.iter().filter(|it| is_empty(it)).count() < spaces.len() {
+            let empty = problems.extract_if(.., |it| is_empty(it));
+            empty.for_each(|it| client.out.note(&format!("note: {}", safe(&it.message))));
         }
-        // An error would stop a node that runs in the foreground.
-        let last = problems.pop_if(|_| !(has_any && stays));
+        let last = problems.pop();
         problems.iter().for_each(|problem| client.out.problem(problem));
-        last.map_or(Ok(()), Err)
+        last.map_or(Ok(()), Err)?;
+        client.out.note(match (asked.at, search.wait.no_wait) {
+            (Some(_), _) => {
+                "The copy is not synced. To sync from that state on, run `cosync recover` into another \
+                 directory without `--at`, and then `cosync restore --at TIME`."
+            }
+            (None, true) => "`cosync status` shows the progress. The key remains valid.",
+            (None, false) => "The key remains valid.",
+        });
+        if asked.at.is_some() && matches!(line, Line::Own(_)) {
+            line.ask(Request::Stop).await?;
+        }
+        Ok(())
     })
     .await
+}
+
+/// A running `cosync recover`.
+struct Recovery<'a> {
+    client: &'a Client,
+    line: &'a Line,
+    live: &'a mut Live,
+    asked: &'a Recover,
+    key: &'a str,
+}
+
+impl Recovery<'_> {
+    async fn restore(&mut self, space: &Recoverable, dir: &Path) -> Result<(), Problem> {
+        let (client, asked) = (self.client, self.asked);
+        if !space.found {
+            return Err(not_found(space));
+        }
+        if let Some(at) = asked.at {
+            self.enter(space, None).await?;
+            let state = self.until_rest(&space.space).await?;
+            check_up_to_date(&state)?;
+            return copy::run(client, Some(state.id), &asked.only, at, dir).await;
+        }
+        let folder = place::to_join(&client.home, dir)?;
+        let name = self.enter(space, Some(folder.clone())).await?;
+        let object = serde_json::json!({ "space": space.space, "name": name, "folder": folder });
+        let text = format!("`{}` is being restored to {}.\n", safe(&name), safe(&folder));
+        client.out.own("joined", object, &text)?;
+        if !asked.search.wait.no_wait {
+            let state = self.until_rest(&space.space).await?;
+            self.check_files(&state).await?;
+            check_up_to_date(&state)?;
+            let files = count(state.files - state.files_elsewhere + state.documents, "file is", "files are");
+            client.out.note(&format!("`{}` is restored: {files} back.", safe(&name)));
+        }
+        Ok(())
+    }
+
+    /// Makes this device a member of a space. Returns the name that the space has here.
+    async fn enter(&mut self, space: &Recoverable, folder: Option<String>) -> Result<String, Problem> {
+        let asked = build!(RecoverWith {
+            key: self.key.to_owned(),
+            space: space.space.clone(),
+            folder,
+            only: self.asked.only.clone(),
+            limit_s: self.asked.search.limit_s(),
+        });
+        match live::join(self.live, self.line, Call::RecoverWith(asked)).await? {
+            Reply::Joined { name, .. } => Ok(name),
+            _ => Err(other_version()),
+        }
+    }
+
+    /// Shows the progress of a space until it is up to date, or makes no more progress.
+    async fn until_rest(&mut self, id: &str) -> Result<Space, Problem> {
+        let (mut before, mut moved_at) = (None, Instant::now());
+        loop {
+            let Reply::Status(mut status) = self.line.ask(Request::Status).await? else {
+                return Err(other_version());
+            };
+            status.spaces.retain(|space| space.id == id);
+            self.live.status(&status);
+            let space = status.spaces.pop().ok_or_else(|| {
+                Problem::new(
+                    ProblemCode::Failed,
+                    "This device has left the space.",
+                    "Run this command again.",
+                )
+            })?;
+            let progress = Some((space.operations, space.files_wanted, space.bytes_received));
+            if progress != before || space.state == SpaceState::Scanning {
+                (before, moved_at) = (progress, Instant::now());
+            }
+            if space.state == SpaceState::UpToDate || moved_at.elapsed() > PATIENCE {
+                self.live.clear();
+                for problem in &space.problems {
+                    let place = if problem.path.is_empty() { &space.name } else { &problem.path };
+                    self.client.out.note(&format!("note: {}: {}", safe(place), safe(&problem.why)));
+                }
+                return Ok(space);
+            }
+            tokio::time::sleep(self.live.interval()).await;
+        }
+    }
+
+    /// Fails if a file has not come back, or if the space has nothing at a path of `--only`.
+    async fn check_files(&self, space: &Space) -> Result<(), Problem> {
+        let list = async |prefix: &str| {
+            let request = Request::List { space: Some(space.id.clone()), prefix: prefix.to_owned() };
+            match self.line.ask(request).await? {
+                Reply::Entries { entries } => Ok(entries),
+                _ => Err(other_version()),
+            }
+        };
+        let entries = if space.state == SpaceState::UpToDate { Vec::new() } else { list("").await? };
+        let missing: Vec<String> = entries.into_iter().filter(|it| it.pending).map(|it| it.path).collect();
+        if !missing.is_empty() {
+            let (files, name) = (count(missing.len() as u64, "file", "files"), &space.name);
+            let named = missing[..missing.len().min(NAMED)].join(", ");
+            let what = format!("{files} of `{name}` did not come back, such as {named}.");
+            return Err(Problem::new(ProblemCode::Unreachable, what, CONTINUE));
+        }
+        for path in self.asked.only.iter().filter(|_| space.state == SpaceState::UpToDate) {
+            if list(path).await?.is_empty() {
+                let what = format!("`{}` has nothing at `{path}`.", space.name);
+                let hint = "`cosync ls` lists what there is, and `cosync fetch PATH` brings it here.";
+                return Err(Problem::new(ProblemCode::NotFound, what, hint));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Advice for a recovery that makes no progress.
+const CONTINUE: &str = "Start the other keepers, and run this command again. What came back stays.";
+
+fn check_up_to_date(space: &Space) -> Result<(), Problem> {
+    if space.state == SpaceState::UpToDate {
+        return Ok(());
+    }
+    let what = format!("The recovery of `{}` is not complete, and makes no progress.", space.name);
+    Err(Problem::new(ProblemCode::Unreachable, what, CONTINUE))
 }
 
 /// Turns `device recover KEY DIR` into `recover KEY DIR`. The other form of `device recover` begins
@@ -64,9 +213,12 @@ pub(crate) fn with_either_command(mut arguments: Vec<OsString>) -> Vec<OsString>
     arguments
 }
 
-fn read_key(typed: String) -> Result<RecoveryKey, Problem> {
-    let text =
-        if typed == "-" { std::io::read_to_string(std::io::stdin()).unwrap_or_default() } else { typed };
+fn read_key(typed: &str) -> Result<RecoveryKey, Problem> {
+    let text = if typed == "-" {
+        std::io::read_to_string(std::io::stdin()).unwrap_or_default()
+    } else {
+        typed.to_owned()
+    };
     let text = input::ticket::tidy_recovery_key(&text);
     let why = match text.parse::<RecoveryKey>() {
         Ok(key) => return Ok(key),
@@ -100,13 +252,6 @@ fn not_found(space: &Recoverable) -> Problem {
         format!("`{}` is not restored: no keeper of it was found that accepts the key.", space.name),
         "If it has keepers, start them, and run this command again.",
     )
-}
-
-fn report(client: &Client, reply: &Reply, folder: &str) -> Result<(), Problem> {
-    let Reply::Joined { space, name } = reply else { return client.out.reply(reply) };
-    let object = serde_json::json!({ "space": space, "name": name, "folder": folder });
-    let text = format!("`{}` is being restored to {}.\n", words::safe(name), words::safe(folder));
-    client.out.own("joined", object, &text)
 }
 
 /// Turns the name of a space into a directory name.

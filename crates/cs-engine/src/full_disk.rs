@@ -79,7 +79,10 @@ impl Node {
     pub(crate) fn poll_without_disk(&mut self) -> Option<Effect> {
         let leaves = |effect: &Effect| match effect {
             Effect::Output(output) => {
-                matches!(output, Output::Answer { .. } | Output::Event(_) | Output::Close { .. } | Output::Stop)
+                matches!(
+                    output,
+                    Output::Answer { .. } | Output::Event(_) | Output::Close { .. } | Output::Stop
+                )
             }
             Effect::Folder { .. } => false,
             Effect::Response { .. } => true,

@@ -10,6 +10,7 @@ use super::InSpace;
 use super::people::Invitation;
 use crate::comparison::Choice;
 use crate::config::{Bootstrap, Listen, RelayPlace, Role, Size};
+use crate::input::moment::moment;
 use crate::input::values::{path, time};
 
 #[derive(Debug, ClapArgs)]
@@ -107,6 +108,13 @@ pub(crate) struct Recover {
     /// Where the files go. If there are several spaces, each gets a subdirectory
     #[arg(value_parser = path())]
     pub(crate) dir: PathBuf,
+    /// Bring back only this file or directory; `cosync fetch` gets others later. May be repeated
+    #[arg(long, value_name = "PATH")]
+    pub(crate) only: Vec<String>,
+    /// Write a copy of the files as they were at this local time, such as "yesterday 18:00". The
+    /// copy is not synced
+    #[arg(long, value_name = "TIME", value_parser = moment)]
+    pub(crate) at: Option<u64>,
     #[command(flatten)]
     pub(crate) search: Search,
 }

@@ -1,5 +1,6 @@
 //! `cosync restore --at TIME --to DIR`: writes the files of an earlier time into a directory.
 
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, Write};
@@ -9,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use cs_folder::RelPath;
-use cs_proto::api::{Obstacle, PastEntry, Problem, ProblemCode};
+use cs_proto::api::{Obstacle, PastEntry, PastSelection, Problem, ProblemCode};
 use serde_json::json;
 
 use crate::client::Client;
@@ -20,14 +21,44 @@ use crate::past::{Pages, Skipped};
 use crate::versions::other_version;
 use crate::words::count;
 
-pub(super) async fn run(client: &Client, mut pages: Pages, dir: &Path) -> Result<(), Problem> {
+/// Fails unless a directory is missing or empty.
+pub(crate) fn check_empty(dir: &Path) -> Result<(), Problem> {
     if fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some()) {
         let what = format!("{} is not empty.", dir.display());
         return Err(Problem::new(ProblemCode::Usage, what, "Name a new or empty directory."));
     }
-    let (source, mut live) = (pages.source(client), Live::new(client.out));
+    Ok(())
+}
+
+/// Copies some paths as they were at a time, or the whole space if there are none.
+pub(crate) async fn run(
+    client: &Client,
+    space: Option<String>,
+    paths: &[String],
+    at: u64,
+    dir: &Path,
+) -> Result<(), Problem> {
+    check_empty(dir)?;
+    let is_inner = |path: &String| paths.iter().any(|it| it != path && Path::new(path).starts_with(it));
+    let tops: BTreeSet<_> = paths.iter().filter(|path| !is_inner(path)).cloned().map(Some).collect();
     let (mut copied, mut skipped) = (0, Skipped::default());
+    for top in tops.into_iter().chain(paths.is_empty().then_some(None)) {
+        let pages = Pages::new(space.clone(), top, at, PastSelection::Existing);
+        copied += copy(client, pages, dir, &mut skipped).await?;
+    }
+    let (paths, at) = (count(copied, "path", "paths"), local(at));
+    let text: String =
+        skipped.lines().chain([format!("Copied {paths} of {at} to {}.\n", dir.display())]).collect();
+    client.out.own("copied", json!({ "copied": copied, "skipped": skipped.to_json() }), &text)?;
+    skipped.check()
+}
+
+/// Returns how many paths were copied. Fails if there was nothing to copy.
+async fn copy(client: &Client, mut pages: Pages, dir: &Path, skipped: &mut Skipped) -> Result<u64, Problem> {
+    let (source, mut live) = (pages.source(client), Live::new(client.out));
+    let (mut copied, mut is_empty) = (0, true);
     while let Some(page) = pages.next(client).await? {
+        is_empty &= page.is_empty();
         let jobs = page.into_iter().map(|entry| {
             // Entries are created in order, so a directory gets its mode before it gets content.
             let (source, created) = (source.clone(), create(dir, &entry));
@@ -46,14 +77,7 @@ pub(super) async fn run(client: &Client, mut pages: Pages, dir: &Path) -> Result
         .await?;
     }
     live.clear();
-    if copied == 0 && skipped.0.is_empty() {
-        return Err(pages.nothing());
-    }
-    let (paths, at) = (count(copied, "path", "paths"), local(pages.query.at_unix_ms));
-    let text: String =
-        skipped.lines().chain([format!("Copied {paths} of {at} to {}.\n", dir.display())]).collect();
-    client.out.own("copied", json!({ "copied": copied, "skipped": skipped.to_json() }), &text)?;
-    skipped.check()
+    if is_empty { Err(pages.nothing()) } else { Ok(copied) }
 }
 
 enum Created {

@@ -1,7 +1,7 @@
 //! The commands about an earlier time: `restore --at`, `ls --at`, `ls --deleted` and `cat --at`.
 
 mod content;
-mod copy;
+pub(crate) mod copy;
 mod rewind;
 
 use cs_proto::api::{
@@ -26,12 +26,11 @@ pub(crate) async fn restore(client: &Client, mut asked: Restore, at: u64) -> Res
         let hint = "Name a directory, or run the command for each path. A time with a blank needs quotes.";
         return Err(Problem::new(ProblemCode::Usage, "`restore --at` takes one path at most.", hint));
     }
-    let select = if asked.to.is_some() { PastSelection::Existing } else { PastSelection::Changed };
-    let pages = Pages::new(asked.space.space.take(), asked.paths.pop(), at, select);
-    match &asked.to {
-        Some(dir) => copy::run(client, pages, dir).await,
-        None => rewind::run(client, pages, &asked).await,
+    let space = asked.space.space.take();
+    if let Some(dir) = &asked.to {
+        return copy::run(client, space, &asked.paths, at, dir).await;
     }
+    rewind::run(client, Pages::new(space, asked.paths.pop(), at, PastSelection::Changed), &asked).await
 }
 
 /// Lists the paths of a time, or the deleted ones if there is no time.

@@ -46,7 +46,7 @@ use crate::selective_sync::Parts;
 use crate::space::Space;
 use cs_folder::RelPath;
 use cs_proto::api::{
-    API_VERSION, Call, CopiesQuery, Ours, Problem, ProblemCode, Reply, Request, Response, Status,
+    API_VERSION, Call, CopiesQuery, Ours, Problem, ProblemCode, RecoverWith, Reply, Request, Response, Status,
 };
 use cs_proto::build;
 use cs_proto::ticket::{Ticket, TicketError};
@@ -65,6 +65,10 @@ impl Node {
             Call::Rewind(asked) => {
                 past::rewind(&mut self.cx, &mut self.spaces, &asked).map(Response::Rewound)
             }
+            Call::RecoverWith(asked) => match self.recover_space(id, asked) {
+                Ok(()) => return,
+                Err(problem) => Err(problem),
+            },
             _ => Err(Problem::new(
                 ProblemCode::Usage,
                 "This node does not know the request.",
@@ -94,7 +98,8 @@ impl Node {
                 self.keep(id, &ticket, KeeperTerms { room, dir, place }, limit_s)
             }
             Request::Recover { key, space, folder, limit_s } => {
-                self.recover_space(id, &key, &space, PathBuf::from(folder), limit_s).err().map(Err)
+                let asked = build!(RecoverWith { key, space, folder: Some(folder), limit_s });
+                self.recover_space(id, asked).err().map(Err)
             }
             Request::Recoverable { key, limit_s } => {
                 self.begin_recovery(id, &key, None, limit_s).err().map(Err)

@@ -18,6 +18,7 @@ use cs_identity::{BlindPath, NodeId, Rights, Signed, SpaceId, Unverified};
 use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
 
+use crate::commands::rel_path;
 use crate::context::Context;
 use crate::fault::Fault;
 use crate::guests;
@@ -28,7 +29,9 @@ use crate::keepers::is_keeper;
 use crate::node::Node;
 use crate::peers::Peer;
 use crate::ports::{CommandId, Output, SessionId};
-use cs_proto::api::{Ours, Problem, ProblemCode, Recoverable, Reply};
+use crate::selective_sync::Parts;
+use cs_folder::RelPath;
+use cs_proto::api::{Ours, Problem, ProblemCode, RecoverWith, Recoverable, Reply};
 use cs_proto::build;
 use cs_proto::ticket::{RecoveryKey, RecoveryProof};
 use cs_proto::wire::{ABILITY_KEEPING, ABILITY_RECOVERY, Message};
@@ -41,8 +44,8 @@ const QUIET: Duration = Duration::from_secs(5);
 pub(crate) struct Recovery {
     command: CommandId,
     key: RecoveryKey,
-    /// The space to restore, and its folder. `None` to list all spaces.
-    wanted: Option<(SpaceId, PathBuf)>,
+    /// The space to restore, and how. `None` to list all spaces.
+    wanted: Option<(SpaceId, Entry)>,
     /// The sessions in which the key was shown, with the bytes of statements received in each.
     asked: BTreeMap<SessionId, usize>,
     spaces: BTreeMap<SpaceId, Merged>,
@@ -178,25 +181,21 @@ impl Recovery {
 }
 
 impl Node {
-    /// Begins to restore a space into a folder.
-    pub(crate) fn recover_space(
-        &mut self,
-        command: CommandId,
-        key: &str,
-        space: &str,
-        folder: PathBuf,
-        limit_s: Option<u64>,
-    ) -> Result<(), Problem> {
-        let id: SpaceId = space.parse().map_err(|_| {
+    /// Begins to restore a space.
+    pub(crate) fn recover_space(&mut self, command: CommandId, asked: RecoverWith) -> Result<(), Problem> {
+        let id: SpaceId = asked.space.parse().map_err(|_| {
             let hint = "The request `recoverable` lists the spaces of a key.";
             Problem::new(ProblemCode::NotFound, "This is not the full ID of a space.", hint)
         })?;
-        match guests::overlap(&self.cx, &self.spaces, &folder)
-            .filter(|_| self.spaces.folder_of(&id) != Some(&folder))
-        {
-            Some(problem) => Err(problem),
-            None => self.begin_recovery(command, key, Some((id, folder)), limit_s),
+        let folder = asked.folder.map(PathBuf::from);
+        let new = folder.as_ref().filter(|dir| self.spaces.folder_of(&id) != Some(dir));
+        if let Some(problem) = new.and_then(|dir| guests::overlap(&self.cx, &self.spaces, dir)) {
+            return Err(problem);
         }
+        let only: Vec<RelPath> = asked.only.into_iter().map(rel_path).collect::<Result<_, _>>()?;
+        let parts = if only.is_empty() { Parts::default() } else { Parts::only(&only) };
+        let entry = Entry { folder: folder.map(|dir| (dir, Ours::default())), parts, ..Entry::default() };
+        self.begin_recovery(command, &asked.key, Some((id, entry)), asked.limit_s)
     }
 
     /// Begins to look for the keepers of a key.
@@ -204,7 +203,7 @@ impl Node {
         &mut self,
         command: CommandId,
         key: &str,
-        wanted: Option<(SpaceId, PathBuf)>,
+        wanted: Option<(SpaceId, Entry)>,
         limit_s: Option<u64>,
     ) -> Result<(), Problem> {
         let key: RecoveryKey = key.parse().map_err(|error| {
@@ -290,7 +289,7 @@ impl Node {
             let recovery = &mut self.recoveries[at];
             if recovery.deadline <= now || recovery.is_complete(&self.cx) {
                 let recovery = self.recoveries.remove(at);
-                self.end_recovery(&recovery);
+                self.end_recovery(recovery);
             } else {
                 recovery.quiet_at = now + QUIET;
                 self.dial_keepers();
@@ -299,17 +298,16 @@ impl Node {
         }
     }
 
-    fn end_recovery(&mut self, recovery: &Recovery) {
+    fn end_recovery(&mut self, mut recovery: Recovery) {
         let found = recovery.spaces.keys().filter(|id| recovery.has_found(&self.cx, id));
         let found: BTreeSet<SpaceId> = found.copied().collect();
-        let result = match &recovery.wanted {
+        let result = match recovery.wanted.take() {
             _ if found.is_empty() => Err(recovery.failure()),
-            Some((id, dir)) => {
-                let statements = recovery.spaces[id].graph.statements();
+            Some((id, entry)) => {
+                let statements = recovery.spaces[&id].graph.statements();
                 let statements: Vec<ByteVec> = statements.map(|it| it.bytes().to_vec().into()).collect();
-                let (folder, key) = (Some((dir.clone(), Ours::default())), Some(recovery.key.secret.clone()));
-                let entry = Entry { name: recovery.name_of(id), folder, key, ..Entry::default() };
-                return self.enter(recovery.command, *id, &statements, entry);
+                let entry = Entry { name: recovery.name_of(&id), key: Some(recovery.key.secret), ..entry };
+                return self.enter(recovery.command, id, &statements, entry);
             }
             None => {
                 let all: BTreeSet<SpaceId> = recovery.named_spaces().chain(found.clone()).collect();

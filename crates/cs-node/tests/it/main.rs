@@ -15,6 +15,7 @@ mod mistakes;
 mod mount;
 mod parts;
 mod past;
+mod recovery;
 mod session;
 mod settings;
 mod typed;

@@ -3,7 +3,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{CopiesQuery, LastCopies, LastCopiesQuery, PastPage, PastQuery, Reply, Request, Rewind, Rewound};
+use super::{
+    CopiesQuery, LastCopies, LastCopiesQuery, PastPage, PastQuery, RecoverWith, Reply, Request, Rewind,
+    Rewound,
+};
 
 /// Any request to a node. All of them use the same route, and name their kind in the field
 /// `request`. [`Call::to_json`] and [`Call::from_json`] write and read all variants.
@@ -22,6 +25,8 @@ pub enum Call {
     Past(PastQuery),
     /// Puts paths back as they were. A [`Response::Rewound`] answers it.
     Rewind(Rewind),
+    /// Does the same as [`Request::Recover`], with more options. A [`Reply::Joined`] answers it.
+    RecoverWith(RecoverWith),
 }
 
 /// The answer to a [`Call`]. [`Response::to_json`] and [`Response::from_json`] write and read all

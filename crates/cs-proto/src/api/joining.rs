@@ -1,6 +1,23 @@
-//! Joining a space with a folder that already has files.
+//! Joining a space with a folder that already has files, or by a recovery key.
 
 use serde::{Deserialize, Serialize};
+
+/// The options of [`Call::RecoverWith`](super::Call::RecoverWith).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct RecoverWith {
+    /// The recovery key.
+    pub key: String,
+    /// The full ID of the space.
+    pub space: String,
+    /// The absolute path of the folder. Without one, the device gets only the history.
+    pub folder: Option<String>,
+    /// The only paths whose content is fetched. Empty for all.
+    pub only: Vec<String>,
+    /// The time limit of the search for keepers, in seconds.
+    pub limit_s: Option<u64>,
+}
 
 /// The choice for files of a joining folder that differ from those of the space.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -34,7 +34,7 @@ pub use dht::{DhtAsk, DhtFound, DhtLookup, DhtRecord, DhtStep, DhtView};
 pub use events::Event;
 pub use finding::{Finding, Level};
 pub use health::{Health, HealthHour, Indicator, SpaceHealth};
-pub use joining::{Comparison, Ours};
+pub use joining::{Comparison, Ours, RecoverWith};
 pub use keepers::{CopiesQuery, FileSafety, Keeper, LastCopies, LastCopiesQuery, Safety};
 pub use limits::DAY;
 pub use limits::{Direction, Limit, NoTimes, Times};
