@@ -1,7 +1,8 @@
 //! Runs a random script in a simulated world, and repeats it exactly:
-//! `sim --seed N --nodes N --steps N [--restores | --rewinds] [--trace]`.
+//! `sim --seed N --nodes N --steps N [--restores | --rewinds | --backups] [--trace]`.
+//! `--seeds N` runs that many scripts, with one seed after the other.
 
-use cs_tests::sim::{Script, restores, rewinds, run, shrink, swarm};
+use cs_tests::sim::{Script, backups, restores, rewinds, run, shrink, swarm};
 use data_encoding::HEXLOWER;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -11,6 +12,7 @@ type Maker = fn(u64, usize, usize) -> Script;
 
 struct Args {
     seed: u64,
+    seeds: u64,
     nodes: usize,
     steps: usize,
     /// The maker of the script, and the option that chose it.
@@ -20,14 +22,17 @@ struct Args {
 }
 
 fn parse(mut args: impl Iterator<Item = String>) -> Option<Args> {
-    let mut parsed = Args { seed: 1, nodes: 30, steps: 200, kind: (swarm, ""), trace: false, shrink: false };
+    let mut parsed =
+        Args { seed: 1, seeds: 1, nodes: 30, steps: 200, kind: (swarm, ""), trace: false, shrink: false };
     while let Some(arg) = args.next() {
         match arg.as_str() {
             "--seed" => parsed.seed = args.next()?.parse().ok()?,
+            "--seeds" => parsed.seeds = args.next()?.parse().ok()?,
             "--nodes" => parsed.nodes = args.next()?.parse().ok()?,
             "--steps" => parsed.steps = args.next()?.parse().ok()?,
             "--restores" => parsed.kind = (restores, " --restores"),
             "--rewinds" => parsed.kind = (rewinds, " --rewinds"),
+            "--backups" => parsed.kind = (backups, " --backups"),
             "--trace" => parsed.trace = true,
             "--shrink" => parsed.shrink = true,
             _ => return None,
@@ -42,13 +47,20 @@ const LIMIT: Duration = Duration::from_secs(600);
 fn main() -> ExitCode {
     let Some(args) = parse(std::env::args().skip(1)) else {
         eprintln!(
-            "usage: sim [--seed N] [--nodes N] [--steps N] [--restores | --rewinds] [--trace] [--shrink]"
+            "usage: sim [--seed N] [--seeds N] [--nodes N] [--steps N] [--restores | --rewinds | --backups] \
+             [--trace] [--shrink]"
         );
         return ExitCode::from(2);
     };
+    let failed = (args.seed..args.seed + args.seeds).filter(|seed| !passes(&args, *seed)).count() as u64;
+    println!("{} passed, {failed} failed", args.seeds - failed);
+    if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+fn passes(args: &Args, seed: u64) -> bool {
     let (kind, option) = args.kind;
-    let script = kind(args.seed, args.nodes, args.steps);
-    println!("seed {} nodes {} steps {}", args.seed, args.nodes, args.steps);
+    let script = kind(seed, args.nodes, args.steps);
+    println!("seed {seed} nodes {} steps {}", args.nodes, args.steps);
     let begun = Instant::now();
     match run(&script, LIMIT, args.trace && !args.shrink) {
         Ok(outcome) => {
@@ -59,6 +71,12 @@ fn main() -> ExitCode {
                 script.steps.len(),
                 outcome.summary.happened
             );
+            if outcome.destroyed + outcome.returns > 0 {
+                println!(
+                    "{} safe devices destroyed, {} rewinds compared",
+                    outcome.destroyed, outcome.returns
+                );
+            }
             println!("converged {:.1} s after the last fault", outcome.converged_after.as_secs_f64());
             let ratio = virtually.as_secs_f64() / really.as_secs_f64();
             println!(
@@ -67,7 +85,7 @@ fn main() -> ExitCode {
                 really.as_secs_f64()
             );
             println!("trace {}", HEXLOWER.encode(&outcome.summary.trace));
-            ExitCode::SUCCESS
+            true
         }
         Err(violation) => {
             println!("FAILED: {violation}");
@@ -77,10 +95,10 @@ fn main() -> ExitCode {
                 report(&shrink(&script, 400, fails_alike), args.trace);
             }
             println!(
-                "replay: cargo xtask sim --seed {} --nodes {} --steps {}{option} --trace",
-                args.seed, args.nodes, args.steps
+                "replay: cargo xtask sim --seed {seed} --nodes {} --steps {}{option} --trace",
+                args.nodes, args.steps
             );
-            ExitCode::FAILURE
+            false
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Random worlds. A failure prints its seed, and `cargo xtask sim` repeats it.
 
 use cs_tests::sample_or_full;
-use cs_tests::sim::{Outcome, restores, rewinds, run, swarm};
+use cs_tests::sim::{Outcome, backups, restores, rewinds, run, swarm};
 use std::time::Duration;
 
 /// Time limit for all members to become equal after the last fault.
@@ -62,4 +62,16 @@ fn nodes_converge_after_rewinds_among_random_faults() {
             );
         }
     }
+}
+
+#[test]
+fn what_is_called_safe_comes_back_and_rewinds_give_their_moment_among_all_actions() {
+    let (seeds, mut destroyed, mut returns) = (sample_or_full(16, 200), 0, 0);
+    for seed in 1..=seeds {
+        let outcome = run(&backups(seed, 8, 80), LIMIT, false).unwrap_or_else(|violation| {
+            panic!("{violation}\nreplay: cargo xtask sim --seed {seed} --nodes 8 --steps 80 --backups --trace")
+        });
+        (destroyed, returns) = (destroyed + outcome.destroyed as u64, returns + outcome.returns as u64);
+    }
+    assert!(destroyed >= seeds / 3 && returns >= seeds / 3, "{destroyed} destroyed, {returns} rewinds");
 }

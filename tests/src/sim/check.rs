@@ -77,6 +77,22 @@ pub enum Violation {
         /// The number of the node that is down.
         node: usize,
     },
+    /// `safe` said yes, the device was destroyed, and something that it had did not come back.
+    #[error("n{node} was called safe, and {path} was lost with it")]
+    NotSafe {
+        /// The number of the destroyed node.
+        node: usize,
+        /// The file or document that is lost.
+        path: String,
+    },
+    /// A rewind did not give the folder of its moment.
+    #[error("the rewind on n{node} differs from its moment: {what}")]
+    NotRewound {
+        /// The number of the node that rewound.
+        node: usize,
+        /// The first difference.
+        what: String,
+    },
     /// Members of a space did not become equal.
     #[error("no convergence: {0}")]
     Diverged(String),
@@ -110,6 +126,12 @@ pub(crate) struct Ledger {
     forbidden: Vec<(usize, Vec<u8>)>,
     /// Members whose rights were revoked, by space.
     pub(crate) revoked: BTreeSet<(String, usize)>,
+    /// Devices that were invited without the history, by space.
+    pub(crate) late: BTreeSet<(String, usize)>,
+    /// Machines on which a user has asked to free content.
+    pub(crate) freeing: BTreeSet<usize>,
+    /// Paths that a user has put back as they were.
+    pub(crate) rewound: BTreeSet<String>,
     /// Machines that were restored to an older state. Other machines know what these had confirmed,
     /// and send it again.
     pub(crate) set_back: BTreeSet<usize>,
@@ -144,6 +166,7 @@ impl Ledger {
     /// Notes that a user put a path back as it was. A document loses its later keys by that.
     pub(crate) fn note_rewound(&mut self, path: &str) {
         self.puts.retain(|put| put.path != path);
+        self.rewound.insert(path.to_owned());
     }
 
     /// Notes the edits that a core confirms to a folder.
@@ -285,7 +308,7 @@ impl World {
         }
     }
 
-    fn document(&mut self, node: usize, space: &str, path: &str) -> Option<serde_json::Value> {
+    pub(crate) fn document(&mut self, node: usize, space: &str, path: &str) -> Option<serde_json::Value> {
         let request = Request::Get { space: Some(space.to_owned()), path: path.to_owned() };
         match self.ask_now(node, request)? {
             Ok(Reply::Document { value, .. }) => Some(value),
@@ -365,13 +388,19 @@ impl World {
     /// Returns the first difference between members of a space, if there is one.
     fn difference(&mut self) -> Option<String> {
         let is_leaving = |node: usize| self.machines[node].process.as_ref().is_some_and(|p| p.is_leaving);
-        if let Some(down) = (0..self.len()).find(|node| !self.is_up(*node) || is_leaving(*node)) {
+        let is_down =
+            |node: &usize| !self.machines[*node].is_destroyed && (!self.is_up(*node) || is_leaving(*node));
+        if let Some(down) = (0..self.len()).find(is_down) {
             return Some(format!("n{down} is down"));
         }
         for (id, members) in self.members() {
             let name = members[0].1.name.clone();
+            let lacks_nothing = |(node, it): &(usize, api::Space)| {
+                it.files_elsewhere == 0 && !self.ledger.late.contains(&(id.clone(), *node))
+            };
+            let is_whole = members.iter().all(lacks_nothing);
             for (node, space) in &members {
-                if let Some(what) = unrest(space, members.len()) {
+                if let Some(what) = unrest(space, &members, is_whole) {
                     let pending = self.pending(*node, &id);
                     return Some(format!(
                         "n{node}, {name}: {what}; {pending:?}; {}",
@@ -379,17 +408,23 @@ impl World {
                     ));
                 }
             }
-            let (first, theirs) = &members[0];
-            let reference = self.picture(*first, theirs);
-            for (node, space) in &members[1..] {
-                let picture = self.picture(*node, space);
-                if let Some(what) = reference.unlike(&picture) {
+            let readers = self.readers_of_all(&id, &members);
+            let Some(first) = readers.first() else { continue };
+            let reference = self.picture(*first, &id);
+            for (node, _) in members.iter().filter(|(node, _)| node != first) {
+                if let Some(what) = reference.unlike(&self.picture(*node, &id), readers.contains(node)) {
                     let findings = self.doctor(*node, &id);
                     return Some(format!("n{first} and n{node}, {name}: {what}; {findings}"));
                 }
             }
         }
         None
+    }
+
+    /// Returns the members that can read the whole history.
+    fn readers_of_all(&self, id: &str, members: &[(usize, api::Space)]) -> Vec<usize> {
+        let devices = members.iter().filter(|(_, space)| space.keeps.is_none()).map(|(node, _)| *node);
+        devices.filter(|node| !self.ledger.late.contains(&(id.to_owned(), *node))).collect()
     }
 
     pub(crate) fn entries(&mut self, node: usize, space: &str) -> Vec<api::Entry> {
@@ -414,25 +449,6 @@ impl World {
         }
     }
 
-    fn picture(&mut self, node: usize, space: &api::Space) -> Picture {
-        let entries = self.entries(node, &space.id);
-        let paths: Vec<String> =
-            entries.iter().filter(|e| e.kind == "document").map(|e| e.path.clone()).collect();
-        let vfs = space.folder.as_ref().and_then(|dir| self.directory(node, dir));
-        let files = vfs.map(|vfs| {
-            let contents = vfs.contents().into_iter().map(|(path, content)| {
-                // Each device keeps its own layout of a document.
-                let is_document = paths.iter().any(|document| document.as_bytes() == path.as_bytes());
-                let value = is_document.then(|| serde_json::from_slice::<serde_json::Value>(&content.2).ok());
-                (format!("{path:?}"), value.flatten().map_or_else(|| format!("{content:?}"), sorted))
-            });
-            contents.collect()
-        });
-        let documents =
-            paths.into_iter().map(|path| (path.clone(), self.document(node, &space.id, &path))).collect();
-        Picture { operations: space.operations, conflicts: space.conflicts, files, documents }
-    }
-
     /// Checks that no node has content that its author had no right to write.
     ///
     /// # Errors
@@ -454,11 +470,12 @@ impl World {
     fn check_nothing_lost(&mut self) -> Result<(), Violation> {
         let confirmed = self.ledger.confirmed.clone();
         for (id, members) in self.members() {
-            let logs: Vec<_> = members.iter().map(|(node, _)| self.logged(*node, &id)).collect();
+            let readers = self.readers_of_all(&id, &members);
+            let logs: Vec<_> = readers.iter().map(|node| self.logged(*node, &id)).collect();
             // After restores, the operation of a content may be lost everywhere. Then only the
             // devices that still have the content list it.
             let anywhere: BTreeSet<Said> = logs.iter().flatten().cloned().collect();
-            for ((node, _), logged) in members.iter().zip(&logs) {
+            for (node, logged) in readers.iter().zip(&logs) {
                 for ((author, space), said) in &confirmed {
                     if space.to_string() != id || self.ledger.revoked.contains(&(id.clone(), *author)) {
                         continue;
@@ -484,54 +501,18 @@ impl World {
     }
 }
 
-/// What one member has of a space, for comparison.
-struct Picture {
-    operations: u64,
-    conflicts: u64,
-    /// `None` for a member without a folder.
-    files: Option<BTreeMap<String, String>>,
-    documents: BTreeMap<String, Option<serde_json::Value>>,
-}
-
-impl Picture {
-    fn unlike(&self, other: &Self) -> Option<String> {
-        if self.operations != other.operations {
-            return Some(format!("{} and {} operations", self.operations, other.operations));
-        }
-        if self.conflicts != other.conflicts {
-            return Some(format!("{} and {} conflicts", self.conflicts, other.conflicts));
-        }
-        if let (Some(mine), Some(theirs)) = (&self.files, &other.files)
-            && let Some(path) = first_unlike(mine, theirs)
-        {
-            let brief = |text: Option<&String>| text.map(|t| t.chars().take(60).collect::<String>());
-            return Some(format!("{path}: {:?} and {:?}", brief(mine.get(&path)), brief(theirs.get(&path))));
-        }
-        let path = first_unlike(&self.documents, &other.documents)?;
-        Some(format!("document {path}: {:?} and {:?}", self.documents.get(&path), other.documents.get(&path)))
-    }
-}
-
-/// Returns a value as a text that does not depend on the order of keys.
-fn sorted(mut value: serde_json::Value) -> String {
-    value.sort_all_objects();
-    value.to_string()
-}
-
-fn first_unlike<V: PartialEq>(mine: &BTreeMap<String, V>, theirs: &BTreeMap<String, V>) -> Option<String> {
-    mine.keys().chain(theirs.keys()).find(|path| mine.get(*path) != theirs.get(*path)).cloned()
-}
-
-/// Returns why a space is not in sync with all of its members, if it is not.
-fn unrest(space: &api::Space, members: usize) -> Option<String> {
-    let others = members as u64 - 1;
-    let resting = if others > 0 { SpaceState::UpToDate } else { SpaceState::Alone };
+/// Returns why a space is not in sync with all of its members, if it is not. `is_whole` says
+/// whether all devices keep all files.
+fn unrest(space: &api::Space, members: &[(usize, api::Space)], is_whole: bool) -> Option<String> {
+    let resting = if members.len() > 1 { SpaceState::UpToDate } else { SpaceState::Alone };
     if space.state != resting {
         return Some(format!("{:?}, {} files wanted", space.state, space.files_wanted));
     }
+    let devices = members.iter().filter(|(_, it)| it.keeps.is_none()).count() as u64;
+    let others = devices - u64::from(space.keeps.is_none());
     // In a large space, a device lists only those that it is meant to be connected to (NODE-39).
     let others = if others < 16 { others } else { space.devices.len() as u64 };
-    if space.connected != others || space.in_sync_with != others {
+    if space.connected != others || is_whole && space.in_sync_with != others {
         return Some(format!(
             "of {others} others {} connected, {} in sync",
             space.connected, space.in_sync_with

@@ -93,6 +93,12 @@ impl World {
         self.reachability_changed();
     }
 
+    /// Kills the process. The machine never starts again.
+    pub fn destroy(&mut self, node: usize) {
+        self.kill(node);
+        self.machines[node].is_destroyed = true;
+    }
+
     /// Gives a machine that is down another disk, such as a backup or a copy.
     pub fn put_back(&mut self, node: usize, disk: MemDisk) {
         assert!(self.machines[node].process.is_none(), "the machine runs");
@@ -235,6 +241,14 @@ impl World {
     /// Sets the error of a machine's wall clock.
     pub fn skew_clock(&mut self, node: usize, skew_ms: i64) {
         self.machines[node].skew_ms = skew_ms;
+    }
+
+    /// Moves the wall clocks of all machines forward. No virtual time passes.
+    pub fn advance_clocks(&mut self, span: Duration) {
+        for node in 0..self.len() {
+            self.machines[node].skipped += span;
+            self.input(node, Input::WallClock { unix_ms: self.unix_ms(node) });
+        }
     }
 
     /// Fills the disk of a state directory, or makes room on it.

@@ -32,6 +32,10 @@ pub(crate) struct Machine {
     pub(crate) stamp: Option<u8>,
     /// Error of its wall clock in milliseconds.
     pub(crate) skew_ms: i64,
+    /// The time that [`World::advance_clocks`](crate::sim::World::advance_clocks) has skipped.
+    pub(crate) skipped: Duration,
+    /// Whether it is gone for ever.
+    pub(crate) is_destroyed: bool,
     /// Number of the present or last run of its process.
     pub(crate) life: u32,
     pub(crate) process: Option<Process>,
@@ -96,6 +100,8 @@ impl Machine {
             places: BTreeMap::new(),
             stamp: None,
             skew_ms: chance.below(4_001) as i64 - 2_000,
+            skipped: Duration::ZERO,
+            is_destroyed: false,
             life: 0,
             process: None,
             asleep_since: None,
@@ -113,7 +119,7 @@ impl Machine {
     }
 
     pub(crate) fn unix_ms(&self, now: Duration) -> u64 {
-        (START_MS as i64 + now.as_millis() as i64 + self.skew_ms).max(0) as u64
+        (START_MS as i64 + (now + self.skipped).as_millis() as i64 + self.skew_ms).max(0) as u64
     }
 
     /// Returns whether it runs and is awake.

@@ -1,7 +1,8 @@
 //! Random scripts with many machines, several spaces and all kinds of faults.
 
 use crate::sim::Chance;
-use crate::sim::script::{Action, FILES, LINES, Means, Script, Step};
+use crate::sim::script::{Action, Means, Script, Step};
+use crate::sim::stage::{FILES, LINES, OF_GUESTS};
 
 /// Maximum number of spaces in a script.
 const SPACES: usize = 3;
@@ -135,5 +136,72 @@ fn around_restores(chance: &mut Chance, nodes: usize) -> Action {
         88..89 => Action::FailFolders { node },
         89..93 => Action::Partition { sides: 1 << node },
         _ => Action::Heal,
+    }
+}
+
+/// The space that guests get in a script of [`backups`].
+const PART: usize = 1;
+
+/// Returns a random script with keepers, a guest and a device without the history. It mixes all
+/// actions of [`swarm`] with those that remove content, and checks the promises of a backup.
+///
+/// Machine 0 is only the bootstrap node. Machine 1 shares the space.
+#[must_use]
+pub fn backups(seed: u64, nodes: usize, actions: usize) -> Script {
+    let mut chance = Chance::new(seed, "backups");
+    let mut steps = vec![
+        Step { after_ms: 3_000, action: Action::Share { node: 1, space: 0 } },
+        Step { after_ms: 500, action: Action::Write { node: 1, space: 0, file: OF_GUESTS, len: 10 } },
+        Step { after_ms: 0, action: Action::Overwrite { node: 1, space: 0 } },
+    ];
+    steps.extend(
+        (2..nodes).filter(|_| !chance.one_in(4)).map(|node| Step { after_ms: 700, action: admit(1, node) }),
+    );
+    steps.push(Step { after_ms: 1_000, action: Action::MakePaperKey { node: 1 } });
+    steps.push(Step { after_ms: 0, action: Action::NoteMoment { node: 1, space: 0 } });
+    for _ in 0..actions {
+        let after_ms = if chance.one_in(4) { chance.below(6_000) } else { chance.below(250) };
+        let action = match chance.one_in(3) {
+            true => around_backups(&mut chance, nodes),
+            false => match action(&mut chance, nodes, 1) {
+                Action::Join { inviter, node, .. } if node > 1 => admit(inviter, node),
+                Action::Join { .. } => Action::Heal,
+                other => other,
+            },
+        };
+        steps.push(Step { after_ms, action });
+    }
+    Script { seed, nodes, steps }
+}
+
+/// Returns the action by which a machine enters the space. Its number decides as what.
+fn admit(inviter: usize, node: usize) -> Action {
+    let space = 0;
+    match node % 7 {
+        0 | 2 | 4 => Action::Keep { inviter, node, space },
+        5 => Action::JoinLate { inviter, node, space },
+        6 => Action::JoinAsGuest { inviter: 1, node, space, part: PART },
+        _ => Action::Join { inviter, node, space, means: Means::Invitation },
+    }
+}
+
+fn around_backups(chance: &mut Chance, nodes: usize) -> Action {
+    // Devices have odd numbers, and a machine that recovers gets the next free one.
+    let (node, space) = (if chance.one_in(5) { nodes } else { chance.index(nodes) | 1 }, 0);
+    let file = chance.index(FILES + 2);
+    match chance.below(100) {
+        0..22 => Action::Free { node, space, file },
+        22..30 => Action::Fetch { node, space, file },
+        30..36 => Action::Purge { node, space, file },
+        36..44 => Action::Overwrite { node, space },
+        44..52 => Action::Write { node, space, file: OF_GUESTS + chance.index(3), len: 100 },
+        52..58 => Action::Write { node: 6, space: PART, file: 1 + chance.index(2), len: 100 },
+        58..63 => Action::Revoke { node, space, who: chance.index(nodes) },
+        63..66 => Action::MakePaperKey { node },
+        66..69 => Action::Rewind { node, space, ago_ms: chance.below(30_000) },
+        69..71 => Action::Prune { node, space },
+        71..78 => Action::NoteMoment { node, space },
+        78..86 => Action::ReturnToMoment { node, space, moment: chance.index(8) },
+        _ => Action::Destroy { node, space },
     }
 }

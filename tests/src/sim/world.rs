@@ -99,7 +99,7 @@ impl World {
     /// Adds a machine and starts it.
     pub fn add_machine(&mut self) -> usize {
         let place = self.machines.len();
-        let machine = Machine::new(self.seed, place);
+        let machine = Machine { skipped: self.machines[0].skipped, ..Machine::new(self.seed, place) };
         self.addresses.insert(machine.addr, place);
         self.machines.push(machine);
         self.start_after(place, Duration::ZERO);
@@ -293,6 +293,9 @@ impl World {
         let bootstrap = vec![Contact { id: self.machines[0].id, addrs: vec![self.machines[0].addr] }];
         let machine = &mut self.machines[node];
         machine.boot_planned = false;
+        if machine.is_destroyed {
+            return;
+        }
         if let Some(process) = &machine.process {
             if process.is_leaving {
                 self.start_after(node, LOOK_AGAIN);
