@@ -220,7 +220,7 @@ impl<F: Vfs> Folder<F> {
         }
     }
 
-    fn note(&mut self, path: &RelPath, placed: Placed) {
+    pub(crate) fn note(&mut self, path: &RelPath, placed: Placed) {
         match placed {
             Placed::Done => self.note_placed(path),
             Placed::Edited => {
@@ -460,7 +460,12 @@ impl<F: Vfs> Folder<F> {
         Ok(false)
     }
 
-    fn place_staged(&mut self, path: &RelPath, staged: &Staged, unix_ms: u64) -> Result<Placed, FolderError> {
+    pub(crate) fn place_staged(
+        &mut self,
+        path: &RelPath,
+        staged: &Staged,
+        unix_ms: u64,
+    ) -> Result<Placed, FolderError> {
         let entry = self.index.entry(path)?;
         match self.look(path, entry.as_ref(), false, unix_ms)? {
             Found::AsKnown(_) => {}

@@ -158,6 +158,12 @@ impl Vfs for DirVfs {
         self.root.take();
     }
 
+    fn is_in_use(&self, path: &RelPath) -> bool {
+        // A lock also shows the programs of other users. It is checked again after the slow search.
+        let is_locked = || self.open(path).is_ok_and(|file| system::is_locked(file.file.as_fd()));
+        is_locked() || system::OpenFiles::below(&self.path).contains(path) || is_locked()
+    }
+
     fn has_other_names(&self, stat: &Stat) -> bool {
         let linked = self.linked.lock().unwrap_or_else(PoisonError::into_inner);
         stat.kind == Kind::File && linked.contains(&stat.inode)

@@ -2,7 +2,7 @@
 
 use cs_identity::{NodeId, OpId};
 
-use super::{Access, ChunkId, ChunkRef, Content, KeptId, KeptVersion, LocalChange, RelPath, Why};
+use super::{Access, ChunkId, ChunkRef, Content, KeptId, KeptVersion, LocalChange, RelPath, Terms, Why};
 
 /// A command of the core to a folder.
 #[derive(Debug, Clone)]
@@ -22,6 +22,31 @@ pub enum Command {
     Apply {
         /// The paths, in the order of the work.
         updates: Vec<Update>,
+    },
+    /// Scan some paths from the start, and then answer with `Surveyed`.
+    Survey {
+        /// The number of the request.
+        ticket: u64,
+        /// The paths; `None` for everything.
+        scopes: Vec<Option<RelPath>>,
+    },
+    /// Fetch the content for files that change together, and write none of them. `Staged` follows.
+    Stage {
+        /// The number of the request.
+        ticket: u64,
+        /// The path that names the group. An earlier request for it ends.
+        root: RelPath,
+        /// The changes, in the order in which `Place` makes them. If empty, nothing follows.
+        updates: Vec<Update>,
+    },
+    /// Make the changes of the last `Stage`, in one step. `Placed` or `InUse` follows.
+    Place {
+        /// The number of the request.
+        ticket: u64,
+        /// The path that names the group.
+        root: RelPath,
+        /// The conditions.
+        terms: Terms,
     },
     /// Remove a file from this device only. It does not go to the old versions.
     Free {
@@ -73,14 +98,12 @@ pub enum Command {
 impl Command {
     /// Returns an `Apply` for paths, each with its content and the versions of that content.
     pub fn apply(versions: Vec<(RelPath, Content, Vec<OpId>)>) -> Self {
-        let update = |(path, content, versions)| Update {
-            path,
-            content,
-            versions,
-            access: None,
-            replaces: Vec::new(),
-        };
-        Self::Apply { updates: versions.into_iter().map(update).collect() }
+        Self::Apply { updates: versions.into_iter().map(Update::plain).collect() }
+    }
+
+    /// Returns a `Stage` for paths, each with its content and the versions of that content.
+    pub fn stage(ticket: u64, root: RelPath, versions: Vec<(RelPath, Content, Vec<OpId>)>) -> Self {
+        Self::Stage { ticket, root, updates: versions.into_iter().map(Update::plain).collect() }
     }
 
     /// Returns a `ReadChunk` that names no version.
@@ -104,6 +127,12 @@ pub struct Update {
     /// The versions at the path that a user replaced. Only these may leave the path if the disk is
     /// too full to note them in the list of old versions.
     pub replaces: Vec<OpId>,
+}
+
+impl Update {
+    fn plain((path, content, versions): (RelPath, Content, Vec<OpId>)) -> Self {
+        Self { path, content, versions, access: None, replaces: Vec::new() }
+    }
 }
 
 /// A report of a folder to the core.
@@ -134,6 +163,38 @@ pub enum Event {
         changes: Vec<LocalChange>,
         /// Who may read the edited paths, where a user chose that.
         access: Vec<(RelPath, Access)>,
+    },
+    /// Edited files that are SQLite databases. Sent before their `Changed`.
+    Databases {
+        /// The database files.
+        paths: Vec<RelPath>,
+    },
+    /// Answers `Survey`. The edits that it found were reported before.
+    Surveyed {
+        /// The number of the request.
+        ticket: u64,
+    },
+    /// All content of one file of a `Stage` is here.
+    Fetched {
+        /// The path that it will have.
+        path: RelPath,
+    },
+    /// Answers `Stage`: all content is here.
+    Staged {
+        /// The number of the request.
+        ticket: u64,
+    },
+    /// Answers `Place`. The result for each path was reported before.
+    Placed {
+        /// The number of the request.
+        ticket: u64,
+        /// Whether all changes were made.
+        is_complete: bool,
+    },
+    /// Answers `Place`: a program uses the files, so nothing changed.
+    InUse {
+        /// The number of the request.
+        ticket: u64,
     },
     /// A scan has left changed files for later. Sent before `Scanned`, if the list has changed.
     PutOff {

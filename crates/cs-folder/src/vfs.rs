@@ -171,6 +171,12 @@ pub trait Vfs {
         false
     }
 
+    /// Returns whether a program has a file open or locked. `false` by default, for file systems
+    /// that cannot show that.
+    fn is_in_use(&self, _path: &RelPath) -> bool {
+        false
+    }
+
     /// Closes all open files, so that the disk can be unmounted. The next call opens the root
     /// again.
     fn release(&mut self) {}

@@ -8,6 +8,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use cs_identity::{NodeId, OpId};
 
+use super::together::{Together, is_database};
 use super::{
     Access, Applied, Budget, Command, Content, Event, Folder, FolderError, LocalChange, Materialised, Placed,
     RelPath, Scan, Scope, Step, Update, Vfs, VfsError, Why, Written,
@@ -29,6 +30,10 @@ pub struct Worker<F: Vfs> {
     scan: Option<Scan<F>>,
     /// The next scan.
     scope: Option<Scope>,
+    /// The surveys that begin with the next scan, and those that end with the present one.
+    surveys: Vec<(u64, Vec<Option<RelPath>>)>,
+    surveying: Vec<u64>,
+    together: Together,
     staged: usize,
     /// Number of changes from before a crash that the core has not answered. Until it has answered,
     /// a scan would use the wrong base.
@@ -71,6 +76,9 @@ impl<F: Vfs> Worker<F> {
             commands: VecDeque::new(),
             scan: None,
             scope: None,
+            surveys: Vec::new(),
+            surveying: Vec::new(),
+            together: Together::default(),
             staged: 0,
             unanswered: 0,
             troubled: BTreeSet::new(),
@@ -121,6 +129,11 @@ impl<F: Vfs> Worker<F> {
     /// Reports edits. They must be durable by now, or a power cut could remove content that other
     /// devices already know of.
     fn tell_changes(&mut self, changes: Vec<LocalChange>, tell: &mut dyn FnMut(Event)) {
+        let databases = changes.iter().filter(|it| is_database(&self.folder.vfs, &it.path, &it.content));
+        let paths: Vec<RelPath> = databases.map(|change| change.path.clone()).collect();
+        if !paths.is_empty() {
+            tell(Event::Databases { paths });
+        }
         if !changes.is_empty() {
             tell(Event::Changed { access: self.chosen_access(&changes), changes });
         }
@@ -224,6 +237,10 @@ impl<F: Vfs> Worker<F> {
             self.carry_out(command, unix_ms, tell)?;
             return Ok(true);
         }
+        if self.together.has_work() {
+            self.wake()?;
+            return self.together.step(&mut self.folder, tell).map(|()| true);
+        }
         if self.folder.needs_flush() {
             self.flush(unix_ms, tell)?;
             return Ok(true);
@@ -243,6 +260,12 @@ impl<F: Vfs> Worker<F> {
     fn scan_on(&mut self, unix_ms: u64, tell: &mut dyn FnMut(Event)) -> Result<bool, FolderError> {
         if self.unanswered > 0 {
             return Ok(false);
+        }
+        if self.scan.is_none() {
+            for (ticket, scopes) in std::mem::take(&mut self.surveys) {
+                scopes.into_iter().for_each(|scope| self.want_scan(scope));
+                self.surveying.push(ticket);
+            }
         }
         let mut scan = match (self.scan.take(), self.scope.take()) {
             (Some(mut scan), Some(Scope::Paths(paths))) => {
@@ -288,6 +311,7 @@ impl<F: Vfs> Worker<F> {
                     tell(Event::PutOff { paths });
                 }
                 tell(Event::Scanned);
+                self.surveying.drain(..).for_each(|ticket| tell(Event::Surveyed { ticket }));
             }
         }
         Ok(true)
@@ -339,6 +363,19 @@ impl<F: Vfs> Worker<F> {
             Command::Apply { updates } => {
                 updates.into_iter().try_for_each(|update| self.apply(update, unix_ms, tell))?;
             }
+            Command::Survey { ticket, scopes } => self.surveys.push((ticket, scopes)),
+            Command::Stage { ticket, root, updates } => {
+                self.together.stage(&mut self.folder, (ticket, root), updates)?;
+            }
+            Command::Place { ticket, root, terms } => {
+                self.folder.unsynced = true;
+                self.flush(unix_ms, tell)?;
+                let answer = self.together.place(&mut self.folder, (ticket, &root, &terms), unix_ms, tell)?;
+                tell(answer);
+                if self.folder.needs_scan() {
+                    self.scope.get_or_insert(Scope::Paths(BTreeSet::new()));
+                }
+            }
             Command::Free { path, versions, until_ms } => {
                 self.free(path, &versions, until_ms, unix_ms, tell)?
             }
@@ -364,6 +401,7 @@ impl<F: Vfs> Worker<F> {
         tell: &mut dyn FnMut(Event),
     ) -> Result<(), FolderError> {
         let Update { path, content, versions, access, replaces } = update;
+        self.together.release(&mut self.folder, &path);
         if let Some(access) = access {
             self.folder.expect_access(&path, access);
         }
@@ -421,7 +459,9 @@ impl<F: Vfs> Worker<F> {
             }
             other => other?,
         };
-        self.staged += written.staged.len();
+        for path in &written.staged {
+            self.staged += usize::from(!self.together.take(&mut self.folder, path, tell));
+        }
         for (path, chunks) in written.needs {
             tell(Event::Needs { path, chunks });
         }

@@ -14,11 +14,11 @@ use cs_identity::{NodeId, SpaceId};
 
 use crate::driver::Answer;
 use crate::driver::clock::unix_ms;
-use crate::driver::open_files::OpenFiles;
 use crate::driver::reports::{Received, Report, ReportSender, Reporter};
 use crate::driver::turns::{Turn, Turns};
 use crate::home::Home;
 use cs_engine::overlaps;
+use cs_folder::system::OpenFiles;
 use cs_folder::{
     ChangeDetector, ChunkKey, Command, DirVfs, Dirty, Due, Event, Folder, FolderError, IGNORE_FILE, Index,
     IndexError, KeptLimit, Options, RESERVED, RelPath, Retention, SPACE_FILE, VfsError, Why, Worker,

@@ -19,7 +19,6 @@ mod clock;
 mod folders;
 mod lan;
 mod metered;
-mod open_files;
 mod options;
 mod reports;
 mod requests;

@@ -8,6 +8,7 @@ compile_error!("cs-folder needs a Unix system");
 
 #[cfg(target_os = "linux")]
 mod linux;
+mod open_files;
 #[cfg(not(target_os = "linux"))]
 mod portable;
 
@@ -20,9 +21,11 @@ use std::path::Path;
 use rustix::fd::BorrowedFd;
 use rustix::fs;
 use rustix::io::{Errno, Result};
+use rustix::process::{Flock, FlockType, fcntl_getlk};
 
 #[cfg(target_os = "linux")]
 pub use linux::*;
+pub use open_files::OpenFiles;
 #[cfg(not(target_os = "linux"))]
 pub use portable::*;
 
@@ -65,6 +68,11 @@ pub(crate) fn sync(handle: BorrowedFd<'_>) -> Result<()> {
         done => return done,
     }
     fs::fsync(handle)
+}
+
+/// Returns whether another process has locked any bytes of a file (fcntl(2), `F_GETLK`).
+pub(crate) fn is_locked(file: BorrowedFd<'_>) -> bool {
+    fcntl_getlk(file, &Flock::from(FlockType::WriteLock)).is_ok_and(|lock| lock.is_some())
 }
 
 /// Creates a directory and its parents, for this user only.

@@ -1,5 +1,5 @@
-//! Finds the files of a folder that programs have open. If such a file were freed, later writes to
-//! it would be lost.
+//! Finds the files of a folder that programs have open. If such a file were freed or replaced, later
+//! writes to it would be lost.
 //!
 //! The source is `/proc` (proc_pid_fd(5), proc_pid_maps(5)). So this finds nothing on systems other
 //! than Linux, and only root sees the programs of other users.
@@ -11,25 +11,28 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use cs_folder::RelPath;
+use crate::RelPath;
 
 /// A list is used for this many times as long as it took to make. That bounds the cost of freeing
 /// many files.
 const REUSE_FACTOR: u32 = 4;
 
 /// The open files below a directory.
-pub(super) struct OpenFiles<'a> {
+#[derive(Debug)]
+pub struct OpenFiles<'a> {
     dir: &'a Path,
     paths: BTreeSet<PathBuf>,
     stale_at: Instant,
 }
 
 impl<'a> OpenFiles<'a> {
-    pub(super) fn below(dir: &'a Path) -> Self {
+    /// Creates the list. It is filled at the first question.
+    pub fn below(dir: &'a Path) -> Self {
         Self { dir, paths: BTreeSet::new(), stale_at: Instant::now() }
     }
 
-    pub(super) fn contains(&mut self, path: &RelPath) -> bool {
+    /// Returns whether a program has a file open.
+    pub fn contains(&mut self, path: &RelPath) -> bool {
         let began_at = Instant::now();
         if self.stale_at <= began_at {
             let dir = self.dir.canonicalize().unwrap_or_else(|_| self.dir.to_owned());
