@@ -51,3 +51,4 @@ mod shortening;
 mod snapshots;
 mod stories;
 mod swarms;
+mod verifying;

@@ -69,7 +69,9 @@ fn what_is_called_safe_comes_back_and_rewinds_give_their_moment_among_all_action
     let (seeds, mut destroyed, mut returns) = (sample_or_full(16, 200), 0, 0);
     for seed in 1..=seeds {
         let outcome = run(&backups(seed, 8, 80), LIMIT, false).unwrap_or_else(|violation| {
-            panic!("{violation}\nreplay: cargo xtask sim --seed {seed} --nodes 8 --steps 80 --backups --trace")
+            panic!(
+                "{violation}\nreplay: cargo xtask sim --seed {seed} --nodes 8 --steps 80 --backups --trace"
+            )
         });
         (destroyed, returns) = (destroyed + outcome.destroyed as u64, returns + outcome.returns as u64);
     }

@@ -11,9 +11,9 @@ use crate::client::Client;
 use crate::input::values::with_units;
 use crate::text::Output;
 use crate::{
-    background, complete, demo, each, habits, ignoring, invited, keeping, locate, moving, overview, parts,
-    past, pausing, purging, recovery, request, resolving, restore, service, settings, start, versions, watch,
-    web, words,
+    background, complete, copies, demo, each, habits, ignoring, invited, keeping, locate, moving, overview,
+    parts, past, pausing, purging, recovery, request, resolving, restore, service, settings, start, versions,
+    watch, web, words,
 };
 
 /// Runs the command that the arguments of this process name. Returns the exit code of
@@ -140,10 +140,8 @@ async fn dispatch(command: Command, client: &Client) -> Result<(), Problem> {
             "It needs Linux, and the feature `mount`, which is on by default.",
         )),
         Command::Fetch { space, paths } => parts::fetch(client, space.space, paths).await,
-        Command::Safe { space, path, each, within } => {
-            keeping::safe(client, space.space, path, each, within).await
-        }
-        Command::Revoke { space, node, yes } => keeping::revoke(client, space.space, node, yes).await,
+        Command::Safe(asked) => copies::safe(client, asked).await,
+        Command::Revoke { space, node, yes } => copies::revoke(client, space.space, node, yes).await,
         Command::Status { .. } => pausing::status(client).await,
         Command::Up(up) => start::up(client, up).await,
         Command::Down => background::down(client).await,

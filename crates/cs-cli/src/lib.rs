@@ -7,6 +7,7 @@ mod client;
 mod comparison;
 mod complete;
 mod config;
+mod copies;
 mod demo;
 mod dht;
 mod dispatch;

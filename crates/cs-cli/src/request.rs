@@ -57,7 +57,7 @@ pub(crate) fn of(command: Command) -> Result<Request, Problem> {
         Command::Share(_)
         | Command::Join(_)
         | Command::Keep(_)
-        | Command::Safe { .. }
+        | Command::Safe(_)
         | Command::Revoke { .. }
         | Command::Move { .. }
         | Command::Leave { .. }

@@ -8,7 +8,7 @@ use cs_proto::api::{
 };
 
 use crate::words::{brief, count, exact_span, number, safe, short, size, table, when};
-use crate::{comparison, dht, keeping, limits, net, parts, pausing, purging, versions, watch};
+use crate::{comparison, copies, dht, limits, net, parts, pausing, purging, versions, watch};
 
 /// Added to a remaining time, so that an invitation for one day does not show as 23 hours.
 pub(crate) const ROUNDING_MS: u64 = 30_000;
@@ -45,7 +45,7 @@ pub(crate) fn reply(reply: &Reply, now_ms: u64) -> String {
         Reply::Recoverable { spaces } => spaces.iter().map(|it| format!("{}\n", safe(&it.name))).collect(),
         Reply::Limits { limits, waits, .. } => limits::text(limits, *waits),
         Reply::Pauses { pauses } => pausing::pauses(pauses),
-        Reply::Safe(safety) => keeping::text(safety),
+        Reply::Safe(safety) => copies::text(safety),
         Reply::Health(health) => self::health(health),
         Reply::HealthOfAll { spaces } => spaces.iter().map(health_of_all).collect::<Vec<_>>().join("\n"),
         Reply::Logs(logs) => self::logs(logs, now_ms),

@@ -13,7 +13,10 @@ use cs_proto::api::{Call, DhtAsk, Problem, ProblemCode, Request};
 /// Whether a request changes nothing in the store, so that its answer need not wait for a write.
 pub(crate) fn is_question(call: &Call) -> bool {
     let Call::Request(request) = call else {
-        return matches!(call, Call::Copies(_) | Call::LastCopies(_) | Call::Past(_));
+        return matches!(
+            call,
+            Call::Copies(_) | Call::Check(_) | Call::ContinueCheck(_) | Call::LastCopies(_) | Call::Past(_)
+        );
     };
     match request {
         Request::Status

@@ -243,11 +243,24 @@ impl Audits {
 
     fn fail_audit(&mut self, cx: &mut Context, keeper: NodeId, segment: Segment, piece: Option<Piece>) {
         if self.doubts.contains_key(&keeper) {
-            self.at.insert(keeper, cx.now + SHORT_INTERVAL);
-            self.begin_probation(cx, keeper, segment, piece);
+            self.distrust(cx, keeper, segment, piece);
         } else {
             self.suspect(cx.now, keeper, segment, piece);
         }
+    }
+
+    /// Distrusts a connected keeper, and plans its next audit.
+    pub(crate) fn distrust(
+        &mut self,
+        cx: &mut Context,
+        keeper: NodeId,
+        segment: Segment,
+        piece: Option<Piece>,
+    ) {
+        if !self.is_audited(keeper) {
+            self.at.insert(keeper, cx.now + SHORT_INTERVAL);
+        }
+        self.begin_probation(cx, keeper, segment, piece);
     }
 
     fn begin_probation(&mut self, cx: &mut Context, keeper: NodeId, segment: Segment, piece: Option<Piece>) {

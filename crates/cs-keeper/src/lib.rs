@@ -4,11 +4,13 @@
 mod audits;
 mod census;
 mod context;
+mod inspection;
 mod inventory;
 mod machine;
 mod questions;
 mod reads;
 mod rebuild;
+mod refusal;
 mod repair;
 mod roster;
 mod scrub;
@@ -18,6 +20,7 @@ mod vault;
 
 pub use census::{Claims, union};
 pub use context::{Context, Links, Members, Output, Records};
+pub use inspection::{Findings, Inspection};
 pub use inventory::SEGMENTS_OF_CHUNK;
 pub use machine::{Counters, PeerFault, ShardStore};
 pub use questions::{Answer, Query};

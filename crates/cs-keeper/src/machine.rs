@@ -1,10 +1,11 @@
 //! Gives each input of a keeper to the part that handles it.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
 use cs_identity::{NodeId, Rights, SpaceId};
-use cs_proto::wire::{Keeping, MAX_NAMES, split_ids};
+use cs_proto::wire::{FoundChunk, Keeping, MAX_NAMES, split_ids};
 use cs_shard::Subnet;
 use cs_store::vault::VaultError;
 
@@ -12,7 +13,7 @@ use crate::reads::{Read, Reads};
 use crate::repair::{Repairs, Site};
 use crate::scrub::Scrubber;
 use crate::storage::Storage;
-use crate::{AnyVault, Context, Event, Roster, inventory};
+use crate::{AnyVault, Context, Event, Roster, Segment, inventory};
 
 /// The role of a keeper in one space. It does nothing until [`Self::open`] gives it a vault.
 #[derive(Default)]
@@ -90,15 +91,12 @@ impl ShardStore {
             }
             _ if !rights.contains(Rights::RELAY) => {}
             Keeping::Find { number, names, doubted } => {
-                let doubted = doubted.map(|segment| segment.0);
-                self.scrubber.check_own_some(cx, &mut self.storage, doubted.as_slice());
+                let chunks = self.find(cx, &names, doubted.map(|segment| segment.0));
                 // Sends a pending offer first. The member needs an offer that is newer than
-                // everything in this answer, to detect a restored backup later.
+                // everything in this answer, to learn of a loss, and to detect a restored backup later.
                 if self.storage.is_offer_due() {
                     self.offer_to(cx, from);
                 }
-                let chunks =
-                    split_ids(&names).flat_map(|name| inventory::find(cx, name)).take(MAX_NAMES).collect();
                 cx.send(from, Keeping::Found { number, chunks });
             }
             Keeping::Read { number, object, offset, length, has_others } => {
@@ -165,9 +163,7 @@ impl ShardStore {
         let (repairs, mut site) = self.repairs_with(roster);
         repairs.on_timeout(cx, &mut site);
         if self.scrubber.on_timeout(cx, &mut self.storage) {
-            // The keepers compare what they have, and rebuild what is missing here.
-            self.compare_soon(cx.now);
-            self.storage.report_loss(cx);
+            self.report_loss(cx);
         }
     }
 
@@ -188,9 +184,9 @@ impl ShardStore {
         self.storage.use_of_room()
     }
 
-    /// Returns why the disk refused the last object, if it did.
+    /// Returns why the disk has refused an object, until it takes one of that size again.
     pub fn failure(&self) -> Option<VaultError> {
-        self.storage.failure
+        self.storage.refusal.map(|refusal| refusal.why)
     }
 
     /// Returns how many shards were lost and rebuilt here.
@@ -201,6 +197,32 @@ impl ShardStore {
     /// Returns the key prefix of the list of a keeper's segments, for [`Roster::handle_timeout`].
     pub fn segment_list(space: &SpaceId) -> Vec<u8> {
         inventory::list(space)
+    }
+
+    /// Returns where these chunks or segments are. It names no shard whose file is gone (NODE-50).
+    fn find(&mut self, cx: &mut Context, names: &[u8], doubted: Option<Segment>) -> Vec<FoundChunk> {
+        let listed = |cx: &Context| -> Vec<FoundChunk> {
+            split_ids(names).flat_map(|name| inventory::find(cx, name)).take(MAX_NAMES).collect()
+        };
+        let found = listed(cx);
+        let claims: BTreeMap<Segment, u64> = found.iter().map(|it| (it.segment.0, it.shards)).collect();
+        let missing =
+            claims.into_iter().filter(|(segment, shards)| !self.storage.has_files(segment, *shards));
+        let suspects: Vec<Segment> = missing.map(|(segment, _)| segment).chain(doubted).collect();
+        if suspects.is_empty() {
+            return found;
+        }
+        self.scrubber.check_own_some(cx, &mut self.storage, &suspects);
+        if self.scrubber.take_first_loss() {
+            self.report_loss(cx);
+        }
+        listed(cx)
+    }
+
+    /// Informs the members of a loss. The keepers then compare what they have, and rebuild it.
+    fn report_loss(&mut self, cx: &mut Context) {
+        self.compare_soon(cx.now);
+        self.storage.report_loss(cx);
     }
 
     fn compare_soon(&mut self, now: Duration) {

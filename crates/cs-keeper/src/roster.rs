@@ -75,6 +75,17 @@ impl Roster {
         self.audits.suspect(now, keeper, segment, piece);
     }
 
+    /// Distrusts a keeper that has checked these bytes, still claims them, and cannot show them.
+    pub(crate) fn distrust(
+        &mut self,
+        cx: &mut Context,
+        keeper: NodeId,
+        segment: Segment,
+        piece: Option<Piece>,
+    ) {
+        self.audits.distrust(cx, keeper, segment, piece);
+    }
+
     /// Treats a keeper as full until its next offer.
     pub fn note_full(&mut self, keeper: NodeId) {
         self.offers.entry(keeper).and_modify(|offer| offer.free = 0);

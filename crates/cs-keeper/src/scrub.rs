@@ -35,7 +35,10 @@ pub(crate) struct Scrubber {
     walk: Walk,
     /// When the scrub reads its next segment.
     at: Option<Duration>,
+    /// Whether something was lost that the members do not know of yet.
     has_lost: bool,
+    /// Whether the running scrub has reported a loss already.
+    has_reported: bool,
     /// The number of shards that were found damaged or missing since the start.
     pub(crate) spoiled: u64,
     /// The last segment that the patrol has read. After a start, it begins at a random one.
@@ -65,6 +68,16 @@ impl Scrubber {
         if self.at.is_none() {
             (self.at, self.walk, storage.witness) = (Some(cx.now), Walk::default(), None);
         }
+    }
+
+    /// Returns whether a loss must be reported now. That holds once in a scrub, and its end reports
+    /// the rest. Each report makes the devices ask about all their files again.
+    pub(crate) fn take_first_loss(&mut self) -> bool {
+        let is_first = self.has_lost && !self.has_reported;
+        if is_first {
+            (self.has_lost, self.has_reported) = (false, true);
+        }
+        is_first
     }
 
     /// Notices a vault that was emptied or unmounted. Each check reads the same byte. The operating
@@ -100,6 +113,7 @@ impl Scrubber {
     /// Reads the objects of one segment. After the last segment, returns whether anything was lost.
     fn scrub_next(&mut self, cx: &mut Context, storage: &mut Storage) -> bool {
         let Some(segment) = inventory::next_segments(cx, &mut self.walk, 1).pop() else {
+            self.has_reported = false;
             return std::mem::take(&mut self.has_lost);
         };
         let bytes = self.check_own(cx, storage, &segment);

@@ -13,6 +13,7 @@ use cs_store::segment::{BLOCK, MAX_SEGMENT, SegmentInfo, object_name, parse_name
 use cs_store::vault::VaultError;
 
 use crate::inventory::{self, Row, Walk};
+use crate::refusal::Refusal;
 use crate::segments::{code_of, info_name, shard_name};
 use crate::{AnyVault, Context, Offer, PeerFault, Segment, shards_in};
 
@@ -33,9 +34,6 @@ const USED: &[u8] = b"shelf/used/";
 /// The time from a change of the vault to the message that reports its free room and its losses.
 const TELL_AFTER: Duration = Duration::from_millis(200);
 
-/// The time after which members may try again if the disk was full.
-const RETRY_AFTER: Duration = Duration::from_secs(120);
-
 fn today(cx: &Context) -> u32 {
     u32::try_from(cx.unix_ms / (24 * 60 * 60 * 1000)).unwrap_or(u32::MAX)
 }
@@ -52,10 +50,7 @@ pub(crate) struct Storage {
     arriving: BTreeMap<NodeId, Arriving>,
     /// When this keeper next reports its free room to members.
     offer_at: Option<Duration>,
-    /// When it does so after the disk was full. Members send nothing until then.
-    retry_at: Option<Duration>,
-    /// Why the disk refused the last object.
-    pub(crate) failure: Option<VaultError>,
+    pub(crate) refusal: Option<Refusal>,
     /// A segment whose info was here when it was last read or written. If that info disappears, the
     /// vault is probably gone.
     pub(crate) witness: Option<Segment>,
@@ -99,7 +94,8 @@ impl Storage {
 
     pub(crate) fn own_offer(&self) -> Option<Offer> {
         let (used, room) = self.use_of_room()?;
-        Some(Offer { room, free: room.saturating_sub(used), place: self.place, losses: self.losses })
+        let free = room.saturating_sub(used).min(self.refusal.map_or(u64::MAX, |refusal| refusal.free));
+        Some(Offer { room, free, place: self.place, losses: self.losses })
     }
 
     /// Whether the vault has changed since the last offer.
@@ -125,7 +121,7 @@ impl Storage {
     }
 
     pub(crate) fn timeout(&self) -> Option<Duration> {
-        self.offer_at.into_iter().chain(self.retry_at).min()
+        self.offer_at.into_iter().chain(self.refusal.map(|refusal| refusal.retry_at)).min()
     }
 
     /// Stores the size of the vault, so that the next start notices a change.
@@ -182,8 +178,11 @@ impl Storage {
     }
 
     pub(crate) fn on_timeout(&mut self, cx: &mut Context) {
-        let due = [&mut self.offer_at, &mut self.retry_at].map(|at| at.take_if(|at| *at <= cx.now));
-        if due.iter().any(Option::is_some) {
+        if let Some(refusal) = self.refusal.take_if(|refusal| refusal.retry_at <= cx.now) {
+            self.refusal = self.vault.as_mut().and_then(|vault| refusal.retry(cx.now, vault.as_mut()));
+            self.offer_at = Some(cx.now);
+        }
+        if self.offer_at.take_if(|at| *at <= cx.now).is_some() {
             self.offer(cx);
         }
     }
@@ -246,6 +245,13 @@ impl Storage {
         // A damaged object counts as missing. The device that asks then tries another keeper.
         let found = if length == 0 { vault.get(&object) } else { vault.read(&object, offset, length) };
         found.ok().flatten()
+    }
+
+    /// Whether the files of these shards and of their info exist. It does not read them.
+    pub(crate) fn has_files(&self, segment: &Segment, shards: u64) -> bool {
+        let exists = |name| self.vault.as_ref().is_some_and(|it| matches!(it.read(&name, 0, 0), Ok(Some(_))));
+        shards == 0
+            || exists(info_name(segment)) && shards_in(shards).all(|it| exists(shard_name(segment, it)))
     }
 
     /// Checks that an object matches its name, and stores it.
@@ -343,9 +349,10 @@ impl Storage {
     fn put_object(&mut self, cx: &Context, object: &[u8; 32], parts: &[&[u8]]) -> Result<(), Outcome> {
         let vault = self.vault.as_mut().ok_or(Outcome::Failed)?;
         let stored = vault.put(object, parts);
-        self.failure = stored.err().filter(|it| matches!(it, VaultError::DiskFull | VaultError::Failed(_)));
-        if stored == Err(VaultError::DiskFull) {
-            self.retry_at.get_or_insert(cx.now + RETRY_AFTER);
+        self.refusal =
+            Refusal::after(self.refusal, cx.now, parts.iter().map(|part| part.len()).sum(), stored);
+        if self.refusal.is_some() {
+            self.offer_at.get_or_insert(cx.now + TELL_AFTER);
         }
         stored.map_err(|error| match error {
             VaultError::Full { .. } | VaultError::DiskFull => Outcome::Full,

@@ -1,5 +1,6 @@
 //! The commands and options that a user can type.
 
+mod copies;
 mod decisions;
 mod limits;
 mod node;
@@ -19,6 +20,7 @@ use crate::input::values::{path, time};
 use crate::service::ServiceCommand;
 use crate::watch::Watch;
 
+pub(crate) use copies::Safe;
 pub(crate) use decisions::{ConflictsCommand, DeletionsCommand, PolicyCommand};
 pub(crate) use limits::{LimitCommand, LimitTo};
 pub(crate) use node::{ConfigCommand, Demo, DhtCommand, Web};
@@ -91,19 +93,7 @@ pub(crate) enum Command {
     /// List the files that would be lost with this device
     ///
     /// Ends with exit code 1 if there is any such file.
-    Safe {
-        #[command(flatten)]
-        space: InSpace,
-        /// Only this file or directory
-        #[arg(add = complete::paths())]
-        path: Option<String>,
-        /// List for each file which devices and how many keepers have it
-        #[arg(long)]
-        each: bool,
-        /// Count a device only if it was connected within this time: 1h, 30d [default: 7d]
-        #[arg(long, value_name = "TIME", value_parser = time)]
-        within: Option<Duration>,
-    },
+    Safe(Safe),
     /// Run cosync until Ctrl-C, or in the background
     #[command(alias = "start")]
     Up(Up),

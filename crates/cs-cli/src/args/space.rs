@@ -2,7 +2,7 @@
 
 use clap::Args as ClapArgs;
 
-use super::{Command, ConflictsCommand, DeletionsCommand, Invite, Mount, PolicyCommand, Restore};
+use super::{Command, ConflictsCommand, DeletionsCommand, Invite, Mount, PolicyCommand, Restore, Safe};
 use crate::complete;
 use crate::locate::Subject;
 
@@ -44,7 +44,7 @@ impl Command {
         );
         let (space, paths) = match self {
             Self::Ls { space, path, .. }
-            | Self::Safe { space, path, .. }
+            | Self::Safe(Safe { space, path, .. })
             | Self::Log { space, path, .. }
             | Self::Purge { space, path, .. } => (space, path.iter_mut().collect()),
             Self::Get { space, path }

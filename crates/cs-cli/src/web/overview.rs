@@ -74,6 +74,7 @@ fn headline(cards: &[Card<'_>], missed: u64) -> Markup {
     let stuck = cards.iter().flat_map(|card| &card.space.devices).find(|device| device.needs_help);
     let paused = sum(|card| u64::from(card.space.state == SpaceState::Paused));
     let only_here = sum(|card| card.safety.as_ref().map_or(0, |it| it.only_here + it.unaccounted));
+    let unchecked = sum(|card| card.safety.as_ref().is_some_and(|it| it.unchecked.is_some()).into());
     let wanted = sum(|card| card.space.files_wanted);
     html! {
         @if cards.is_empty() { "Nothing is shared yet" }
@@ -83,6 +84,7 @@ fn headline(cards: &[Card<'_>], missed: u64) -> Markup {
         }
         @else if paused > 0 { (count(paused, "folder is paused", "folders are paused")) }
         @else if only_here > 0 { (count(only_here, "file has", "files have")) " no other copy yet" }
+        @else if unchecked > 0 { (count(unchecked, "folder is", "folders are")) " not checked yet" }
         @else if wanted > 0 { (count(wanted, "file is on its way", "files are on their way")) }
         @else if missed > 0 {
             a href="#/health" { "Your files are safe, but " (count(missed, "target is", "targets are")) " missed" }
@@ -141,8 +143,9 @@ fn progress(space: &Space, rate: u64) -> Markup {
 
 fn safe_or_not(safety: &Safety) -> Markup {
     html! {
-        @if safety.files == 0 || safety.unchecked.is_some() {}
-        @else if safety.is_safe() { p.good { "Safe: everything is also on another device." } }
+        @if safety.unchecked.is_some() { p.bad { "The folder could not be checked for new files." } }
+        @else if safety.files == 0 {}
+        @else if safety.is_safe() { p.good { "Safe: everything is also on another device or on keepers." } }
         @else if safety.only_here == 0 {
             p.bad { "No device is known to have " (count(safety.unaccounted, "file", "files")) "." }
         }
@@ -150,6 +153,7 @@ fn safe_or_not(safety: &Safety) -> Markup {
             "A version of " (count(safety.only_here, "file", "files")) " may be only on this device"
             @if let Some(path) = safety.examples.first() { ", such as " code { (safe(path)) } } "."
         } }
+        @for why in safety.warning.iter().chain(&safety.no_room) { p.bad { (safe(why)) } }
     }
 }
 

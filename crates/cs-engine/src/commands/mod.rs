@@ -58,6 +58,10 @@ impl Node {
         let result = match call {
             Call::Request(request) => return self.command(id, request),
             Call::Copies(query) => copies::safe(&self.cx, &self.spaces, query).map(Response::from),
+            Call::Check(query) => copies::check(&mut self.cx, &mut self.spaces, query).map(Response::Check),
+            Call::ContinueCheck(ticket) => {
+                copies::continue_check(&mut self.cx, &mut self.spaces, &ticket).map(Response::Check)
+            }
             Call::LastCopies(query) => {
                 copies::last_copies(&self.cx, &self.spaces, &query).map(Response::LastCopies)
             }

@@ -49,6 +49,8 @@ pub(super) struct Copies {
     pub(super) devices: Vec<NodeId>,
     /// The devices that have it unless it is among the files that they lack.
     pub(super) perhaps: Vec<NodeId>,
+    /// The devices that have reported it, and could not prove it.
+    pub(super) disproved: Vec<NodeId>,
     pub(super) kept: Option<Kept>,
     /// The author of a losing version, if no other device is known to have that version.
     pub(super) lone_author: Option<NodeId>,
@@ -75,6 +77,7 @@ pub(super) struct Kept {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Doubt {
     TooFewPieces,
+    TooOld,
     NoOperation,
     NoReader,
 }
@@ -84,10 +87,11 @@ impl Account {
     pub(super) fn without(cx: &Context, view: &View<'_>, lost: Option<NodeId>) -> Self {
         let View { replica, links, .. } = view;
         let is_left = |id: &NodeId| Some(*id) != lost;
+        let has_answered = |id: &NodeId| is_left(id) && !view.check.is_some_and(|check| check.leaves_out(id));
         let in_sight = view.neighbours.devices_in_sight(replica, links);
-        let devices: Vec<NodeId> = in_sight.filter(|id| is_left(id) && view.is_recent(cx, id)).collect();
+        let devices: Vec<NodeId> = in_sight.filter(|id| has_answered(id) && view.is_recent(cx, id)).collect();
         let connected = view.keepers.connected(links);
-        let counts = |id: &NodeId| is_left(id) && connected.contains(id) && !view.keepers.distrusts(id);
+        let counts = |id: &NodeId| has_answered(id) && connected.contains(id) && !view.keepers.distrusts(id);
         let (keepers, unreachable): (Vec<_>, _) = replica.members.all_keepers().into_iter().partition(counts);
 
         let mut readers = [&devices[..], &[cx.me]].concat();
@@ -119,7 +123,7 @@ impl Account {
 
     pub(super) fn copies(&self, cx: &Context, view: &View<'_>, item: &Item) -> Copies {
         let epochs = if self.has_common_keys { Some(BTreeSet::new()) } else { item.epochs(cx, view.replica) };
-        let Some(epochs) = epochs.filter(|_| item.version.is_some()) else { return Copies::default() };
+        let Some((epochs, version)) = epochs.zip(item.version) else { return Copies::default() };
         let has_own =
             |author: &NodeId| self.devices.iter().any(|it| it.id == *author && it.has(item.clock, 1));
         let lone = item.losers.iter().copied().filter(|author| !has_own(author));
@@ -128,7 +132,11 @@ impl Account {
         }
         let mut copies = Copies { kept: self.kept(cx, view, item, &epochs), ..Copies::default() };
         for device in self.devices.iter().filter(|device| device.missing_epochs.is_disjoint(&epochs)) {
-            if device.has(item.clock, item.size) {
+            if view.checks.is_disproved(device.id, version) {
+                copies.disproved.push(device.id);
+            } else if device.has(item.clock, item.size)
+                || view.check.is_some_and(|it| it.has_proved(&device.id, &version))
+            {
                 copies.devices.push(device.id);
             } else if device.lacking.is_some() {
                 copies.perhaps.push(device.id);
@@ -137,7 +145,6 @@ impl Account {
         copies
     }
 
-    /// A connected keeper reports each loss, so its confirmations do not age.
     fn kept(&self, cx: &Context, view: &View<'_>, item: &Item, epochs: &BTreeSet<u64>) -> Option<Kept> {
         let with_operation = self.keepers.iter().filter(|keeper| keeper.has(item.clock, 0)).count() as u64;
         let unreadable = (!self.has_reader(view, item, epochs)).then_some(Doubt::NoReader);
@@ -150,6 +157,8 @@ impl Account {
         let away = self.unreachable.iter().filter(|keeper| record.holders.may_contain(keeper)).count() as u64;
         let doubt = if away > spare || self.keepers.len() as u64 + spare < keepers {
             Some(Doubt::TooFewPieces)
+        } else if !view.is_within(cx, record.unix_ms()) {
+            Some(Doubt::TooOld)
         } else {
             unreadable.or((with_operation == 0).then_some(Doubt::NoOperation))
         };
@@ -171,9 +180,12 @@ impl Account {
 impl View<'_> {
     /// Whether the last report of a member is new enough to count.
     pub(super) fn is_recent(&self, cx: &Context, member: &NodeId) -> bool {
-        self.seen.of(member).is_some_and(|seen| {
-            self.links.contains_key(member)
-                || Duration::from_millis(cx.unix_ms().abs_diff(seen.unix_ms)) < self.within
-        })
+        self.seen
+            .of(member)
+            .is_some_and(|seen| self.links.contains_key(member) || self.is_within(cx, seen.unix_ms))
+    }
+
+    pub(super) fn is_within(&self, cx: &Context, unix_ms: u64) -> bool {
+        Duration::from_millis(cx.unix_ms().abs_diff(unix_ms)) < self.within
     }
 }

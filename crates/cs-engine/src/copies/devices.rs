@@ -41,8 +41,10 @@ impl View<'_> {
             Holding { files: known.saturating_sub(theirs.pending), known, trouble: 0 }
         });
         let lacks_keys = self.lacks_keys(cx, node);
+        let disproved = self.checks.disproved_of(self.tree, *node).count() as u64;
+        let said = said.or(guess).map(|it| Holding { files: it.files.saturating_sub(disproved), ..it });
         // A device counts only the files that it lists and can read.
-        let holding = said.or(guess).map(|holding| match lacks_keys || holding.trouble == ONLY_A_PART {
+        let holding = said.map(|holding| match lacks_keys || holding.trouble == ONLY_A_PART {
             true => Holding { known: holding.known.max(self.tree.totals().files), ..holding },
             false => holding,
         });
@@ -59,6 +61,7 @@ impl View<'_> {
                 .then_some("syncs through other devices")
                 .or_else(|| trouble(holding?.trouble))
                 .or(lacks_keys.then_some("cannot read older content"))
+                .or((disproved > 0).then_some("failed `cosync safe --verify`"))
                 .map(str::to_owned),
             needs_help: holding.is_some_and(|holding| matches!(holding.trouble, FULL_DISK | FOLDER_FAILED)),
             seen_unix_ms: if link.is_some() { Some(cx.unix_ms()) } else { seen.map(|seen| seen.unix_ms) },
@@ -71,7 +74,8 @@ impl View<'_> {
     }
 
     fn reports_everything(&self, device: &NodeId) -> bool {
-        self.replica.drafts.len() == 0
+        self.has_shared_all()
+            && self.checks.disproved_of(self.tree, *device).next().is_none()
             && self.seen.of(device).is_some_and(|seen| seen.summary().is_complete(&self.summary))
     }
 
@@ -94,7 +98,12 @@ impl View<'_> {
 
     /// Whether a connected device has nothing more to get from this one.
     pub(crate) fn is_in_sync(&self, link: &Link, mine: &Summary) -> bool {
-        self.replica.drafts.len() == 0 && link.is_complete(mine)
+        self.has_shared_all() && link.is_complete(mine)
+    }
+
+    /// Whether no edit of this device waits to be read or signed.
+    fn has_shared_all(&self) -> bool {
+        self.replica.drafts.len() == 0 && self.files.put_off.is_empty()
     }
 
     /// Returns the members for `who`, also those whose access has just ended. The node adds names

@@ -3,9 +3,11 @@
 //! What is unknown is not a copy. These count:
 //!
 //! - **A device** that has the keys of the version, and that reported to have everything at some
-//!   time after the version was written. It must have been connected recently.
-//! - **Keepers** that have confirmed all chunks, while enough of them are connected to restore these.
-//!   One of them must have the operation. A recovery key or a recent device must have the keys.
+//!   time after the version was written. It must have been connected recently, and must not have
+//!   failed to prove the version.
+//! - **Keepers** that have recently confirmed all chunks, while enough of them are connected to
+//!   restore these. One of them must have the operation. A recovery key or a recent device must have
+//!   the keys.
 //!
 //! Keys are known from the control graph, so the rules also hold for peers of older versions.
 //! Before `free` removes a file, it also gets a proof and a lease for each copy (NODE-26).
@@ -16,16 +18,24 @@
 //! | `account` | has the rules for one item |
 //! | `safety` | adds up the items, for `safe`, `leave` and `revoke` |
 //! | `devices` | describes each device, for `status` and `who` |
+//! | `room` | finds the keepers that are full |
+//! | `checks` | checks the copies before `safe` reports them |
+//! | `proving` | has other devices prove their copies |
 //! | `risk` | caches the totals, for `health` |
 
 mod account;
+mod checks;
 mod devices;
 mod items;
+mod proving;
 mod risk;
+mod room;
 mod safety;
 
 use std::time::Duration;
 
+pub(crate) use checks::{Check, Checks};
+pub(crate) use proving::Channels;
 pub(crate) use risk::{Risk, RiskCache};
 
 use crate::documents::Documents;
@@ -39,7 +49,7 @@ use crate::replication::seen::Seen;
 use crate::replication::{Links, Summary};
 use crate::signer::Signer;
 
-/// How long the report of a device counts, unless the user chooses another time.
+/// How long the report of a device or keeper counts, unless the user chooses another time.
 pub(crate) const RECENT: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 /// What the rules about copies read of a space.
@@ -54,8 +64,11 @@ pub(crate) struct View<'a> {
     pub(crate) seen: &'a Seen,
     pub(crate) neighbours: &'a Neighbours,
     pub(crate) keepers: &'a Keepers,
+    pub(crate) checks: &'a Checks,
+    /// The check that has just ended, if the report is for it.
+    pub(crate) check: Option<&'a Check>,
     /// The summary of this device.
     pub(crate) summary: Summary,
-    /// A device that was not connected for this time does not count.
+    /// A confirmation that is older than this does not count. That of a connected device is new.
     pub(crate) within: Duration,
 }

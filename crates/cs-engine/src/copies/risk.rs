@@ -2,6 +2,8 @@
 
 use std::cell::Cell;
 
+use cs_identity::NodeId;
+
 use crate::context::Context;
 use crate::copies::View;
 use crate::copies::account::Account;
@@ -17,6 +19,7 @@ pub(crate) struct Risk {
     /// The bytes of the files that are older than an hour, and that keepers lack. With several
     /// keepers, this includes files that would not survive the loss of one keeper.
     pub(crate) bytes_to_repair: u64,
+    pub(crate) full_keepers: u64,
 }
 
 /// The last result of [`View::risk`].
@@ -30,6 +33,8 @@ struct State {
     account: Account,
     unshared: usize,
     answers: u64,
+    disproved: usize,
+    tight_keepers: Vec<(NodeId, u64)>,
     hour: u64,
 }
 
@@ -41,12 +46,18 @@ impl View<'_> {
             account: Account::without(cx, self, Some(cx.me)),
             unshared: self.unshared().len(),
             answers: self.keepers.confirmation_changes(),
+            disproved: self.checks.count_disproved(),
+            tight_keepers: self.tight_keepers(),
             hour: cx.unix_ms() / HOUR_MS,
         };
         let known = cache.0.take().filter(|(then, _)| *then == state).map(|(_, risk)| risk);
-        let risk = known.unwrap_or_else(|| Risk {
-            files_only_here: self.safety(cx, None).only_here,
-            bytes_to_repair: self.bytes_to_repair(cx),
+        let risk = known.unwrap_or_else(|| {
+            let safety = self.safety(cx, None);
+            Risk {
+                files_only_here: safety.only_here,
+                bytes_to_repair: self.bytes_to_repair(cx),
+                full_keepers: safety.keepers.iter().filter(|keeper| keeper.full).count() as u64,
+            }
         });
         cache.0.set(Some((state, risk)));
         risk

@@ -12,19 +12,21 @@ use crate::context::Context;
 use crate::copies::View;
 use crate::copies::account::{Account, Copies, Doubt};
 use crate::copies::items::{Item, Kind};
+use crate::copies::room::Room;
 use crate::joining::recovery_keys;
-use crate::reports::{NAMED, show};
+use crate::reports::{NAMED, named, show};
 
 impl View<'_> {
     /// Returns what would be lost with this device, at and below a path or in the whole space.
     pub(crate) fn safety(&self, cx: &Context, only: Option<&RelPath>) -> Safety {
         let account = Account::without(cx, self, Some(cx.me));
         let mut whole_on: Vec<NodeId> = account.devices.iter().map(|device| device.id).collect();
+        let room = self.room();
         let mut safety = build!(Safety {
             devices: whole_on.iter().filter(|device| self.has_everything(cx, device)).count() as u64,
             ignores: RelPath::new(IGNORE_FILE).is_ok_and(|path| self.tree.has(&path)),
-            keepers: self.replica.members.all_keepers().iter().map(|id| self.keeper(id)).collect(),
-            no_room: self.keepers.no_room_notice(self.tree),
+            keepers: self.replica.members.all_keepers().iter().map(|id| self.keeper(id, &room)).collect(),
+            no_room: room.notice(cx),
             unchecked: self.files.dir.as_ref().and(self.files.check_ready().err()).map(|it| it.message),
         });
         let (mut here, mut elsewhere, mut doubt) = (Loss::default(), Loss::default(), None);
@@ -47,7 +49,9 @@ impl View<'_> {
         safety.whole_on = whole_on.iter().map(NodeId::to_string).collect();
         safety.warning = recovery_keys::recovery_warning(cx, self.replica, self.keepers.is_keeper())
             .or_else(|| doubt.map(str::to_owned))
-            .or_else(|| self.stale_notice(cx).filter(|_| !safety.is_safe()));
+            .or_else(|| {
+                self.disproved_notice(cx).or_else(|| self.stale_notice(cx)).filter(|_| !safety.is_safe())
+            });
         safety
     }
 
@@ -138,22 +142,48 @@ impl View<'_> {
         })
     }
 
+    /// Names a device that could not prove some of its files.
+    pub(crate) fn disproved_notice(&self, cx: &Context) -> Option<String> {
+        self.replica.members.other_devices().find_map(|device| {
+            let paths: Vec<&RelPath> = self.checks.disproved_of(self.tree, device).collect();
+            paths.first()?;
+            Some(format!(
+                "{} could not prove that it has {}. Check its disk, and run `cosync safe --verify` again.",
+                cx.called(&device),
+                named(&paths)
+            ))
+        })
+    }
+
     /// Names a device whose report is too old to count.
     fn stale_notice(&self, cx: &Context) -> Option<String> {
         let mut devices = self.neighbours.devices_in_sight(self.replica, self.links);
         let stale = devices.find(|device| self.seen.of(device).is_some() && !self.is_recent(cx, device))?;
-        Some(format!(
-            "{} has been away for too long to count. Connect it, or allow more time: `cosync safe --within TIME`.",
-            cx.called(&stale)
-        ))
+        let name = cx.called(&stale);
+        Some(match self.check.is_some_and(|check| check.leaves_out(&stale)) {
+            true => format!("{name} is away, so it cannot prove what it has. Connect it."),
+            false => format!(
+                "{name} has been away for too long to count. Connect it, or allow more time: `cosync safe --within \
+                 TIME`."
+            ),
+        })
     }
 
-    fn keeper(&self, id: &NodeId) -> Keeper {
+    fn keeper(&self, id: &NodeId, of_all: &Room) -> Keeper {
         let (room, free) = self.keepers.offer_of(id).map(|offer| (offer.room, offer.free)).unzip();
         let (connected, seen_unix_ms) =
             (self.links.contains_key(id), self.seen.of(id).map(|seen| seen.unix_ms));
-        let distrusted = self.keepers.distrusts(id);
-        build!(Keeper { node: id.to_string(), name: None, connected, room, free, seen_unix_ms, distrusted })
+        let (distrusted, full) = (self.keepers.distrusts(id), of_all.full.contains(id));
+        build!(Keeper {
+            node: id.to_string(),
+            name: None,
+            connected,
+            room,
+            free,
+            seen_unix_ms,
+            distrusted,
+            full
+        })
     }
 }
 
@@ -193,6 +223,9 @@ fn explain(doubt: Doubt) -> Option<&'static str> {
     match doubt {
         Doubt::TooFewPieces => {
             Some("Too few keepers are connected to restore the files. Start those that are away.")
+        }
+        Doubt::TooOld => {
+            Some("The keepers have not confirmed the files lately. Settle what `cosync doctor` reports.")
         }
         Doubt::NoOperation => None,
         Doubt::NoReader => Some(

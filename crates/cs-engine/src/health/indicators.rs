@@ -41,7 +41,7 @@ pub(crate) enum Total {
 }
 
 /// Reports and stored hours name an indicator by its position. So new ones go to the end.
-pub(crate) const LIST: [Definition; 11] = [
+pub(crate) const LIST: [Definition; 12] = [
     Definition {
         name: "edit-p50-ms",
         text: "Half of the edits are on all connected devices within",
@@ -120,6 +120,13 @@ pub(crate) const LIST: [Definition; 11] = [
         target: 0,
         total: Total::Sum,
         measure: |device, _| Some(device.cx.errors),
+    },
+    Definition {
+        name: "keepers-full",
+        text: "Keepers that are full or too small",
+        target: 0,
+        total: Total::Mean,
+        measure: |device, spaces| sum(spaces, |space| space.risk(device.cx).full_keepers),
     },
 ];
 

@@ -6,12 +6,10 @@ use std::io::ErrorKind;
 use cs_erasure::AnyCode;
 use cs_store::vault::VaultError;
 
-use crate::files::tree::Tree;
 use crate::keepers::Keepers;
 use crate::keepers::sender::code_of_policy;
 use crate::members::Members;
 use crate::replication::Links;
-use crate::reports::show;
 
 impl Keepers {
     /// Returns a notice if a policy needs more keepers than the space has.
@@ -29,7 +27,7 @@ impl Keepers {
         })
     }
 
-    /// Says why this keeper could not store the last object that it was sent.
+    /// Says why this keeper cannot store what it is sent.
     pub(crate) fn failure_notice(&self) -> Option<String> {
         let why = match self.store.failure()? {
             VaultError::Failed(ErrorKind::NotFound) => "the directory is gone".to_owned(),
@@ -38,15 +36,6 @@ impl Keepers {
         };
         let dir = self.terms.as_ref()?.path().map(|dir| format!(" in {}", dir.display()));
         Some(format!("It cannot store what it is sent{}: {why}.", dir.unwrap_or_default()))
-    }
-
-    /// Returns a notice if the keepers are too full for a file.
-    pub(crate) fn no_room_notice(&self, tree: &Tree) -> Option<String> {
-        Some(format!(
-            "No connected keeper has room for `{}`. Add a keeper, or run `cosync keep` on one again with a \
-             larger `--room`. Both begin with `cosync invite --keeper`.",
-            show(self.uploads.too_large(tree)?)
-        ))
     }
 
     /// Returns a notice if one place has more shards than may be lost. The places are known only

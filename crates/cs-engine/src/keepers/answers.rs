@@ -83,6 +83,12 @@ pub(super) fn note_sound(cx: &mut Context, space: &SpaceId, segment: &Segment) {
     cx.store.put_local(&sound_key(space, segment), &[]);
 }
 
+/// Returns the segments that this device relies on.
+pub(super) fn sound_segments(cx: &Context, space: &SpaceId) -> Vec<Segment> {
+    let rows = cx.store.local_prefix(&sound_key(space, &[]));
+    rows.iter().filter_map(|(key, _)| key.last_chunk().copied()).collect()
+}
+
 /// Removes the notes about segments that are no longer in use.
 pub(super) fn retain_sound(cx: &mut Context, space: &SpaceId, in_use: &[Segment]) {
     let in_use: BTreeSet<&Segment> = in_use.iter().collect();

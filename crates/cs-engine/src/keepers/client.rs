@@ -46,6 +46,8 @@ pub(super) enum Task {
     Event(Event),
     /// Read this chunk of a version back from a segment.
     Sample(Segment, (OpId, ChunkId)),
+    /// Fetch this chunk of a version, which is part of its chunk list.
+    Fetch(OpId, ChunkId),
     /// Continue the upload that waited for this sample.
     Sampled { segment: Segment, is_sound: bool },
     /// Go through all files for a purge.

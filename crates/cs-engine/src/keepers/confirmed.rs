@@ -5,8 +5,9 @@
 //!
 //! - All records are **forgotten** when a keeper may have lost something: it reports a loss, was
 //!   restored from a backup, fails audits, was revoked, or stays away.
-//! - Records are **doubted** when keepers may have more shards than before, and for the weekly
-//!   `renewal`. The keepers are then asked again. A doubted record counts until they have answered.
+//! - Records are **doubted** when keepers may have more shards than before, for the weekly
+//!   `renewal`, and before they are too old to count. The keepers are then asked again. A doubted
+//!   record counts until they have answered.
 //!
 //! A keeper *stays away* if it is absent for twice its usual absence, while this device reaches
 //! other keepers. That time is at least an hour, and at most a week.
@@ -19,9 +20,11 @@ use cs_identity::{NodeId, OpId, SpaceId};
 use cs_proto::wire::Listed;
 
 use crate::context::{Context, at_the_latest};
+use crate::copies::RECENT;
 use crate::keepers::View;
 use crate::keepers::answers::Margin;
 use crate::keepers::client::Client;
+use crate::replica::Replica;
 
 /// The key prefix of records, followed by the space's ID and the first 8 bytes of the version's ID.
 const RECORD: &[u8] = b"kept/";
@@ -42,6 +45,13 @@ const QUIET_FOR_RECORD: Duration = Duration::from_millis(2);
 /// the keepers again.
 const DOUBTS: u32 = 8;
 
+/// Records are doubted at this age, a day before they stop counting.
+const OLD_MS: u64 = RECENT.as_millis() as u64 - 24 * 60 * 60 * 1000;
+
+/// Their age is checked this long after a keeper connected, and then at this interval.
+const AGE_AFTER: Duration = Duration::from_secs(30);
+const AGE_INTERVAL: Duration = Duration::from_secs(6 * 60 * 60);
+
 /// The records of a space.
 #[derive(Default)]
 pub(super) struct Confirmed {
@@ -55,6 +65,8 @@ pub(super) struct Confirmed {
     doubts: u32,
     /// When such records are doubted because keepers have stored something, and are quiet again.
     quiet_at: Option<Duration>,
+    /// When old records are doubted.
+    age_at: Option<Duration>,
 }
 
 /// The answer of the keepers about one version.
@@ -94,7 +106,7 @@ impl KeeperFilter {
 
 impl Confirmed {
     pub(super) fn timeout(&self) -> Option<Duration> {
-        self.doubt_at.into_iter().chain(self.quiet_at).min()
+        self.doubt_at.into_iter().chain(self.quiet_at).chain(self.age_at).min()
     }
 
     pub(super) fn record(&self, version: &OpId) -> Option<Record> {
@@ -118,6 +130,7 @@ impl Confirmed {
     pub(super) fn doubt_soon(&mut self, now: Duration) {
         let at = now + DOUBT_AFTER;
         at_the_latest(&mut self.doubt_at, at);
+        at_the_latest(&mut self.age_at, now + AGE_AFTER);
         self.doubts = 0;
     }
 
@@ -179,17 +192,31 @@ impl Confirmed {
         doubted.into_keys().for_each(|version| cx.store.remove_local(&record_key(space, version)));
     }
 
+    /// Doubts the records that are due. Returns whether a search is needed.
+    pub(super) fn on_timeout(&mut self, cx: &Context, view: &View<'_>, client: &Client) -> bool {
+        self.doubt_old(cx) | self.doubt_weak(cx, view, client)
+    }
+
+    fn doubt_old(&mut self, cx: &Context) -> bool {
+        if self.age_at.is_none_or(|at| at > cx.now) {
+            return false;
+        }
+        self.age_at = Some(cx.now + AGE_INTERVAL);
+        let old = self.records.values_mut().filter(|it| cx.unix_ms().abs_diff(it.unix_ms()) >= OLD_MS);
+        old.map(|record| record.is_doubted = true).count() > 0
+    }
+
     /// Asks the keepers again about versions that have less redundancy than these keepers allow.
     /// That is done after keepers have stored something, and at growing intervals while there are
     /// such versions. Returns whether a search is needed.
-    pub(super) fn on_timeout(&mut self, cx: &Context, view: &View<'_>, client: &Client) -> bool {
+    fn doubt_weak(&mut self, cx: &Context, view: &View<'_>, client: &Client) -> bool {
         let Self { doubt_at, quiet_at, .. } = self;
         let [is_due, is_quiet] = [doubt_at, quiet_at].map(|at| at.take_if(|at| *at <= cx.now).is_some());
         if !is_due && !is_quiet {
             return false;
         }
         let (possible, are_all_here) =
-            (possible_spare(view), client.roster.expected_back(view, cx.unix_ms()).is_empty());
+            (possible_spare(view.replica), client.roster.expected_back(view, cx.unix_ms()).is_empty());
         let Self { records, doubt_at, doubts, .. } = self;
         *doubts += u32::from(is_due);
         let mut has_weak = false;
@@ -232,8 +259,8 @@ pub(super) fn rely_only_on(cx: &mut Context, space: &SpaceId, keepers: &[NodeId]
 }
 
 /// Returns how many keepers may fail without a loss, with the default code.
-fn possible_spare(view: &View<'_>) -> usize {
-    let keepers = view.replica.members.all_keepers().len();
+pub(crate) fn possible_spare(replica: &Replica) -> usize {
+    let keepers = replica.members.all_keepers().len();
     AnyCode::for_nodes(keepers).losses_survived().min(keepers.saturating_sub(1))
 }
 

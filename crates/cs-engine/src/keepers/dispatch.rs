@@ -13,6 +13,7 @@ use crate::holders::Holders;
 use crate::keepers::answers::sound_key;
 use crate::keepers::client::{Question, Task};
 use crate::keepers::downloads::Route;
+use crate::keepers::lookup::{Origin, ReadChunk};
 use crate::keepers::sweep::Sweep;
 use crate::keepers::{Action, Keepers, View, confirmed, renewal};
 
@@ -103,7 +104,13 @@ impl Keepers {
         data: Option<Vec<u8>>,
     ) {
         self.clearing.take_purged_list(cx, view, &id, data.as_deref());
+        self.take_list_part(cx.now, &ReadChunk { origin: Origin::Folder, id, data: data.as_deref() });
         self.uploads.take_own_chunk(cx, view, &mut self.client, id, data);
+    }
+
+    /// Gives a chunk to the jobs that read chunk lists.
+    fn take_list_part(&mut self, now: Duration, read: &ReadChunk<'_>) {
+        self.checks.take_chunk(now, &mut self.client, read);
     }
 
     /// Fetches chunks. Each comes with a version that needs it.
@@ -133,8 +140,20 @@ impl Keepers {
 
     /// Ends an input: does the tasks that it has left, and returns what the space must do.
     pub(crate) fn finish(&mut self, cx: &mut Context, view: &View<'_>, holders: &mut Holders) -> Vec<Action> {
-        self.run_tasks(cx, view, holders);
-        std::mem::take(&mut self.client.actions)
+        let mut actions = Vec::new();
+        while !self.client.tasks.is_empty() || !self.client.actions.is_empty() {
+            self.run_tasks(cx, view, holders);
+            for action in std::mem::take(&mut self.client.actions) {
+                if let Action::Deliver { chunk: id, data } = &action {
+                    self.take_list_part(
+                        cx.now,
+                        &ReadChunk { origin: Origin::Keepers, id: *id, data: data.as_deref() },
+                    );
+                }
+                actions.push(action);
+            }
+        }
+        actions
     }
 
     fn run_tasks(&mut self, cx: &mut Context, view: &View<'_>, holders: &mut Holders) {
@@ -144,6 +163,9 @@ impl Keepers {
                 Task::Event(event) => self.on_event(cx, view, holders, event),
                 Task::Sample(segment, pair) => {
                     downloads.read_sample(cx, &mut Route { view, client, holders }, segment, pair);
+                }
+                Task::Fetch(version, chunk) => {
+                    downloads.fetch(cx, &mut Route { view, client, holders }, &[(version, chunk)]);
                 }
                 Task::Sampled { segment, is_sound } => uploads.sampled(cx, view, client, segment, is_sound),
                 Task::Sweep(sweep) => uploads.begin_sweep(cx, client, *sweep),
@@ -182,6 +204,7 @@ impl Keepers {
     }
 
     fn on_answer(&mut self, cx: &mut Context, view: &View<'_>, holders: &mut Holders, answer: Answer) {
+        self.checks.take_answer(cx, view, &mut self.client, &answer);
         let Answer { from, number, found, data, is_busy, .. } = answer;
         let Self { client, uploads, downloads, clearing, .. } = self;
         let Some(question) = client.take(from, number) else { return };

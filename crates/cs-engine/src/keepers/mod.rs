@@ -26,6 +26,8 @@
 //! | `sweep` | finds what is in use, and packs half-empty segments again |
 //! | `renewal` | reports weekly what is in use, so that keepers can remove the rest |
 //! | `clearing` | removes the chunks of a purged path from keepers |
+//! | `checks` | checks what keepers store now, for `cosync safe` |
+//! | `lookup` | finds the chunks of versions, and their segments |
 //! | `downloads` | fetches chunks from keepers |
 //! | `sources` | chooses the shards to read, and computes missing bytes from others |
 //! | `flow` | measures how fast a keeper sends |
@@ -33,12 +35,14 @@
 
 mod advice;
 mod answers;
+mod checks;
 mod clearing;
 mod client;
 mod confirmed;
 mod dispatch;
 mod downloads;
 mod flow;
+mod lookup;
 mod renewal;
 mod sender;
 mod sources;
@@ -53,8 +57,9 @@ use cs_folder::ChunkId;
 use cs_identity::{NodeId, OpId, SpaceId};
 use cs_keeper::{Offer, ShardStore};
 
+pub(crate) use checks::CheckPlan;
 pub(crate) use clearing::{Chunks, chunks_to_purge, clearing_state};
-pub(crate) use confirmed::Record;
+pub(crate) use confirmed::{Record, possible_spare};
 pub(crate) use cs_keeper::is_keeper;
 pub(crate) use downloads::KEEPERS;
 pub(crate) use terms::{KeeperTerms, OpenVault};
@@ -64,6 +69,7 @@ use crate::context::Context;
 use crate::files::tree::PathNode;
 use crate::replica::Replica;
 use crate::replication::Links;
+use checks::Checks;
 use clearing::Clearing;
 use client::Client;
 use downloads::Downloads;
@@ -79,6 +85,7 @@ pub(crate) struct Keepers {
     downloads: Downloads,
     renewal: Renewal,
     clearing: Clearing,
+    checks: Checks,
     /// What this machine offers if it stores the space for others.
     terms: Option<KeeperTerms>,
     store: ShardStore,

@@ -18,7 +18,7 @@ use cs_keeper::{Query, Segment};
 use cs_proto::wire::{FoundChunk, MAX_NAMES};
 
 use crate::context::{Context, at_the_latest};
-use crate::files::tree::{Head, PathNode, Tree};
+use crate::files::tree::{Head, PathNode};
 use crate::health::healing::{Of, Trouble};
 use crate::keepers::answers::{Looked, Margin, is_sound, note_sound};
 use crate::keepers::client::{Client, Question, Task};
@@ -55,8 +55,6 @@ pub(super) struct Uploads {
     pub(super) unsound: BTreeSet<Segment>,
     /// Set while this device searches the keepers for all files, to find the segments in use.
     pub(super) sweep: Option<Sweep>,
-    /// The last file for which no keeper had room.
-    too_large: Option<RelPath>,
 }
 
 #[derive(Default, PartialEq, Eq)]
@@ -478,13 +476,7 @@ impl Uploads {
     }
 
     /// Stops sending the files whose missing chunks do not fit. Smaller files may still fit.
-    fn leave_out_too_large(
-        &mut self,
-        view: &View<'_>,
-        client: &Client,
-        files: &mut [File],
-        missing: &[Looked],
-    ) {
+    fn leave_out_too_large(&self, view: &View<'_>, client: &Client, files: &mut [File], missing: &[Looked]) {
         let mut needs = vec![0; files.len()];
         for Looked { chunk, files, .. } in missing {
             // A file may have the same chunk several times.
@@ -497,16 +489,8 @@ impl Uploads {
             file.is_sent = self.sender.keepers_have_room(view, client, taken + need);
             if file.is_sent {
                 taken += need;
-            } else {
-                self.too_large = Some(file.path.clone());
             }
         }
-    }
-
-    /// Returns a file that keepers lack because none of them has room for it.
-    pub(super) fn too_large(&self, tree: &Tree) -> Option<&RelPath> {
-        let lacks = |path: &&RelPath| tree.node(path).and_then(|node| self.unconfirmed(node)).is_some();
-        self.too_large.as_ref().filter(lacks)
     }
 
     /// Takes a chunk that the folder has read for this device.

@@ -86,10 +86,10 @@ impl cs_keeper::Links for Links {
     }
 }
 
-/// Shards, and everything that is read, go in the bulk lane. So they do not delay questions.
+/// Shards, and everything that is read, go in the bulk lane. So they do not delay questions. An
+/// offer goes in the lane of the answers, so that it arrives before those that follow it.
 fn lane_of(what: &Keeping) -> Lane {
     match what {
-        Keeping::Offer { .. } => Lane::Control,
         Keeping::Part { is_busy: None, .. } => Lane::Bulk,
         Keeping::Store { object, .. } if matches!(parse_name(&object.0), Some((_, Some(_)))) => Lane::Bulk,
         _ => Lane::Normal,

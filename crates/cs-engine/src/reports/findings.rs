@@ -154,7 +154,6 @@ impl Report<'_> {
         let of_keepers = [
             self.keepers.too_few_keepers_notice(&self.replica.members),
             self.keepers.crowded_place_notice(&self.replica.members, self.links),
-            self.keepers.no_room_notice(self.tree),
         ];
         for notice in notices.into_iter().chain(of_keepers).chain([self.pruning.notice(cx)]).flatten() {
             findings.say(Level::Waiting, notice, None);
@@ -223,6 +222,9 @@ impl Report<'_> {
             let advice = "Check its disk. If this lasts, `cosync revoke` it, and add another keeper: \
                           `cosync invite --keeper`.";
             findings.say(Level::Problem, finding, Some(advice));
+        }
+        for notice in self.copies.room().notice(cx).into_iter().chain(self.copies.disproved_notice(cx)) {
+            findings.say(Level::Problem, notice, None);
         }
         let summary = self.copies.summary;
         for (peer, link) in self.links.iter() {

@@ -24,7 +24,7 @@ pub(crate) mod interest;
 pub(crate) mod jobs;
 pub(crate) mod leases;
 mod moved;
-mod pass;
+pub(crate) mod pass;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

@@ -9,6 +9,7 @@ use cs_proto::wire::Message;
 use cs_transport::wire::Lane;
 
 use crate::context::Context;
+use crate::copies::Channels;
 use crate::fault::Fault;
 use crate::files::fetch::Asks;
 use crate::files::made::ToPlace;
@@ -115,6 +116,8 @@ impl Space {
     fn chunk_read(&mut self, cx: &mut Context, peer: NodeId, id: [u8; 32], data: Option<Vec<u8>>) {
         if peer == cx.me {
             self.take_read_chunk(cx, &id, data.as_deref());
+            let to = Channels { replica: &self.replica, links: &self.links, files: &self.files };
+            self.checks.take_own_chunk(cx, &to, &id, data.as_deref());
             self.take_own_chunk(cx, id, data);
         } else {
             self.files.uploads.send_chunk(cx, &mut self.links, self.id, peer, id, data);

@@ -20,7 +20,7 @@ const VAULT_MISSING: &str = "The directory of this keeper is missing or empty, s
 
 impl Space {
     /// Calls the keepers, and carries out their actions.
-    fn with_keepers<T>(
+    pub(crate) fn with_keepers<T>(
         &mut self,
         cx: &mut Context,
         call: impl FnOnce(&mut Keepers, &mut Context, &View<'_>, &mut Holders) -> T,

@@ -10,6 +10,7 @@ use cs_proto::wire::{ABILITY_INTEREST, ABILITY_SHORTENING, Message, Set};
 use minicbor::bytes::ByteVec;
 
 use crate::context::Context;
+use crate::copies::Channels;
 use crate::fault::Fault;
 use crate::people::trust::hear_names;
 use crate::replica::operations::Taken;
@@ -25,6 +26,8 @@ impl Space {
         peer: NodeId,
         message: Message,
     ) -> Result<(), Fault> {
+        let to = Channels { replica: &self.replica, links: &self.links, files: &self.files };
+        self.checks.take_message(cx, &to, peer, &message);
         match message {
             Message::Open { credentials, interest, .. } => {
                 let interest =

@@ -38,7 +38,7 @@ pub(crate) use crate::files::{Files, FolderState};
 pub(crate) use crate::space::settings::settings_key;
 
 use crate::context::Context;
-use crate::copies::RiskCache;
+use crate::copies::{Checks, RiskCache};
 use crate::documents::Documents;
 use crate::files::tree::Tree;
 use crate::health::Delays;
@@ -85,6 +85,7 @@ pub(crate) struct Space {
     pub(crate) files: Files,
     pub(crate) keepers: Keepers,
     risk: RiskCache,
+    pub(crate) checks: Checks,
     pub(crate) delays: Delays,
     pub(crate) merging: Merging,
     pub(crate) questions: Questions,
@@ -130,6 +131,7 @@ impl Space {
             files: Files::new(id, dir),
             keepers: Keepers::default(),
             risk: RiskCache::default(),
+            checks: Checks::default(),
             delays: Delays::default(),
             merging: Merging::default(),
             questions: Questions::default(),
@@ -187,6 +189,8 @@ impl Space {
         // Payloads that a timer delivers were checked when they came. A fault in one was made by
         // its author, who is not known here.
         let _ = self.drain_gossip(cx);
+        self.checks.handle_timeout(cx.now);
+        self.keepers.retain_checks(|number| self.checks.is_running(number));
         self.on_keepers_timeout(cx);
         self.on_moved_timeout(cx);
         self.on_purging_timeout(cx);
@@ -210,6 +214,7 @@ impl Space {
             self.ends_at,
             self.rebuild_at,
             self.keepers.timeout(),
+            self.checks.timeout(),
             self.merging.timeout(),
             self.questions.timeout(),
             self.freeing.timeout(),

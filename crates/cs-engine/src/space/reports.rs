@@ -35,6 +35,8 @@ impl Space {
             seen,
             neighbours,
             keepers,
+            checks: &self.checks,
+            check: None,
             summary: self.summary(),
             within: copies::RECENT,
         }

@@ -87,6 +87,7 @@ pub(crate) fn load_spaces(cx: &mut Context, spaces: &mut Spaces) {
         space.files.deletions.load(cx, &space.id);
         space.keepers.load(cx, &space.replica);
         space.leases.load(cx, &space.replica);
+        space.checks.load(cx, &space.id);
         space.purging.load(cx, &space.id);
         space.seen.load(&id, cx);
         space.files.open(cx, &space.replica, false);

@@ -4,8 +4,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    CopiesQuery, LastCopies, LastCopiesQuery, PastPage, PastQuery, RecoverWith, Reply, Request, Rewind,
-    Rewound,
+    CheckProgress, CheckQuery, CheckTicket, CopiesQuery, LastCopies, LastCopiesQuery, PastPage, PastQuery,
+    RecoverWith, Reply, Request, Rewind, Rewound,
 };
 
 /// Any request to a node. All of them use the same route, and name their kind in the field
@@ -19,6 +19,11 @@ pub enum Call {
     Request(Request),
     /// Does the same as [`Request::Safe`], with more options. A [`Reply::Safe`] answers it.
     Copies(CopiesQuery),
+    /// Begins to check the copies, and then does the same as [`Call::Copies`]. A [`Response::Check`]
+    /// answers it.
+    Check(CheckQuery),
+    /// Asks how far a check is. A [`Response::Check`] answers it.
+    ContinueCheck(CheckTicket),
     /// Asks what the space may lose with a member. A [`Response::LastCopies`] answers it.
     LastCopies(LastCopiesQuery),
     /// Lists paths as they were at an earlier time. A [`Response::Past`] answers it.
@@ -38,6 +43,8 @@ pub enum Response {
     /// A reply of the frozen set.
     #[serde(skip)]
     Reply(Box<Reply>),
+    /// How far a check is, and its report at the end.
+    Check(CheckProgress),
     /// What the space may lose with a member.
     LastCopies(LastCopies),
     /// Some paths of an earlier time.

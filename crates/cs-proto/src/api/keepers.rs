@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::api::DeviceHolding;
+use crate::api::{Checked, DeviceHolding};
 
 /// The options of [`Call::Copies`](crate::api::Call::Copies).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,7 +16,7 @@ pub struct CopiesQuery {
     /// Whether to fill [`Safety::each`].
     #[serde(default)]
     pub each: bool,
-    /// A device counts if it was connected within this many seconds. The default is 7 days.
+    /// A confirmation counts if it is at most this many seconds old. The default is 7 days.
     pub within_s: Option<u64>,
 }
 
@@ -85,13 +85,16 @@ pub struct Safety {
     /// Why the content on keepers or on another device does not count, and what to do.
     #[serde(default)]
     pub warning: Option<String>,
-    /// Names a file for which the keepers have no room, and says what to do.
+    /// Names the keepers that are full or too small, and says what to do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_room: Option<String>,
     /// Each file and document, by path. Empty unless the request was
     /// [`SafeEach`](crate::api::Request::SafeEach).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub each: Vec<FileSafety>,
+    /// What a [`Check`](crate::api::Call::Check) has found on each device and keeper.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub checked: Vec<Checked>,
 }
 
 /// Where the newest content of one file or document is, as far as this device knows.
@@ -152,4 +155,7 @@ pub struct Keeper {
     /// Whether it could not show content that it claims to have. Its content then does not count.
     #[serde(default)]
     pub distrusted: bool,
+    /// Whether it is connected, and has too little room for what it should store.
+    #[serde(default)]
+    pub full: bool,
 }

@@ -6,6 +6,7 @@
 mod absent;
 mod build;
 mod call;
+mod checks;
 mod content;
 mod dht;
 mod events;
@@ -29,6 +30,7 @@ mod versions;
 
 pub use absent::{Absent, AbsentEntry, Layout};
 pub use call::{Call, Response};
+pub use checks::{CheckProgress, CheckQuery, CheckTicket, Checked};
 pub use content::{Conflict, Entry, HeldDeletion, LogEntry, Version};
 pub use dht::{DhtAsk, DhtFound, DhtLookup, DhtRecord, DhtStep, DhtView};
 pub use events::Event;
