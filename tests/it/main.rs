@@ -13,6 +13,7 @@ mod drivers;
 mod epochs;
 mod forked_keys;
 mod freeing;
+mod groups;
 mod guests;
 mod healing;
 mod health;

@@ -245,7 +245,11 @@ impl Node {
                 self.discovery.network_changed(&mut self.cx, addrs);
                 self.mind_role();
             }
-            Input::Folder { space, event } => self.on_folder(space, event.into()),
+            Input::Folder { space, event } => {
+                // The frozen messages cannot change files together.
+                self.spaces.get_mut(&space).into_iter().for_each(|space| space.files.groups.turn_off());
+                self.on_folder(space, event.into());
+            }
             Input::Command { id, request } => self.take_call(id, request.into()),
             Input::WallClock { unix_ms } => {
                 self.set_wall_clock(unix_ms);

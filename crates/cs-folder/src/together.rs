@@ -176,8 +176,9 @@ impl Together {
         let Some(group) = self.groups.remove(root) else {
             return Ok(Event::Placed { ticket, is_complete: false });
         };
-        let is_in_use = terms.unless_present.iter().any(|path| folder.vfs.stat(path).is_ok())
-            || terms.unless_open.iter().any(|path| folder.vfs.is_in_use(path));
+        let is_in_use = changes_data(folder, &group.updates)?
+            && (terms.unless_present.iter().any(|path| folder.vfs.stat(path).is_ok())
+                || terms.unless_open.iter().any(|path| folder.vfs.is_in_use(path)));
         let is_complete = !is_in_use
             && self.may_place(folder, &group.updates, unix_ms, tell)?
             && self.rescue(folder, (root, terms), &group.updates, tell)
@@ -270,6 +271,17 @@ impl Together {
 
 fn is_file(update: &Update) -> bool {
     matches!(update.content, Content::File { .. })
+}
+
+/// Whether a program would notice these updates. Otherwise they only name other versions.
+fn changes_data<F: Vfs>(folder: &mut Folder<F>, updates: &[Update]) -> Result<bool, FolderError> {
+    for update in updates {
+        let present = folder.index.entry(&update.path)?.map_or(Content::Deleted, |entry| entry.content);
+        if !present.same_data(&update.content) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Puts a staged file in place without a flush. A flush would take so long that a program could

@@ -8,6 +8,7 @@ use crate::context::Context;
 use crate::files::tree::Head;
 use crate::merging::{Question, Rule, View, compared, single_version};
 use crate::ports::CommandId;
+use crate::space::groups;
 use crate::spaces::Spaces;
 use cs_folder::{Content, FileVersion, RelPath};
 use cs_proto::api::{Difference, FileContent, Problem, ProblemCode, Reply};
@@ -59,6 +60,9 @@ pub(crate) fn difference(
             )?;
             return Ok(Some(compared(Difference::new(show(path), from, to), Rule::Json, &old, &new)));
         }
+        if space.files.groups.conflicts().any(|root| root == path) {
+            return Err(is_group(path));
+        }
         let view = View { replica: &space.replica, tree: &space.tree };
         let question = Question::difference(cx, &view, command, path, space.merging.rule(path), (from, to))?;
         space.ask_question(cx, question);
@@ -86,6 +90,9 @@ pub(crate) fn settle_conflict(
         if space.documents.in_conflict.contains(&path) {
             space.settle_document(cx, &path, &bytes, seen)?;
             return written(&show(&path), true).map(Some);
+        }
+        if let Some(root) = space.files.groups.conflict_at(&path) {
+            return Err(is_group(root));
         }
         let node = space.tree.node(&path).filter(|node| node.in_conflict());
         let Some((node, winner)) = node.and_then(|node| Some((node, node.winner()?))) else {
@@ -159,6 +166,9 @@ pub(crate) fn resolve(
             kept.get(..12).unwrap_or(&kept)
         ));
     }
+    if let Some(root) = space.files.groups.conflict_at(&path).cloned() {
+        return groups::decide(space, cx, &root, (keep, seen)).and_then(done);
+    }
     let in_conflict = space.tree.node(&path).filter(|node| node.in_conflict());
     let node = in_conflict.ok_or_else(|| not_in_conflict(&path))?;
     let chosen = match keep {
@@ -229,6 +239,17 @@ pub(crate) fn revert(cx: &mut Context, spaces: &mut Spaces, named: Option<&str>,
         1 => done(format!("The change of `{}` is dropped.", show(&path))),
         count => done(format!("{count} changes below `{}` are dropped.", show(&path))),
     }
+}
+
+fn is_group(root: &RelPath) -> Problem {
+    Problem::new(
+        ProblemCode::Usage,
+        format!(
+            "The sides of `{}` are whole databases or repositories, which cannot be compared or edited.",
+            show(root)
+        ),
+        "Choose one with `cosync conflicts resolve PATH --keep mine` or `--keep theirs`. The other one stays available.",
+    )
 }
 
 fn not_in_conflict(path: &RelPath) -> Problem {

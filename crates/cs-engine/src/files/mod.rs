@@ -4,6 +4,7 @@
 //!   local state. `failures` handles paths that fail.
 //! - **Versions of others**: `plan` decides about one path, and `updates` runs it for all. The
 //!   folder names the chunks that it lacks, and `transfers` and `fetch` ask peers for them.
+//! - **Files that belong together**: `groups` changes the files of a database or repository at once.
 //! - **Local edits**: `edits` finds whether a change needs an operation, and `rollbacks` whether it
 //!   comes from a backup. `comparison` and `ignoring` handle a folder that joins with files.
 //! - **Against loss**: `deletions` holds back mass deletions. `old_versions` releases only replaced
@@ -16,6 +17,7 @@ pub(crate) mod deletions;
 mod edits;
 mod failures;
 pub(crate) mod fetch;
+pub(crate) mod groups;
 pub(crate) mod ignoring;
 pub(crate) mod made;
 mod old_versions;
@@ -39,6 +41,7 @@ use cs_identity::{OpId, SpaceId};
 use crate::context::Context;
 use crate::files::comparison::Joining;
 use crate::files::deletions::Deletions;
+use crate::files::groups::Groups;
 use crate::files::ignoring::IgnoreFile;
 use crate::files::old_versions::OldVersions;
 use crate::files::paths::Paths;
@@ -97,6 +100,7 @@ pub(crate) struct Files {
     pub(crate) transfers: Transfers,
     pub(crate) uploads: Uploads,
     pub(crate) deletions: Deletions,
+    pub(crate) groups: Groups,
     pub(crate) joining: Joining,
     pub(crate) old_versions: OldVersions,
     /// The changed files that the last scan has not read.
@@ -128,6 +132,7 @@ impl Files {
             transfers: Transfers::default(),
             uploads: Uploads::default(),
             deletions: Deletions::default(),
+            groups: Groups::default(),
             joining: Joining::default(),
             old_versions: OldVersions::default(),
             put_off: Vec::new(),
@@ -159,7 +164,7 @@ impl Files {
         let joining = [self.joining.decide_at, self.joining.ignore_file.until];
         let others =
             [self.deletions.decide_at, self.retry_at, self.reopen_at, self.transfers.fetch.timeout()];
-        joining.into_iter().chain(others).flatten().min()
+        joining.into_iter().chain(others).chain([self.groups.timeout()]).flatten().min()
     }
 
     /// Forgets what is being applied to a path, and that its deletion was held back.

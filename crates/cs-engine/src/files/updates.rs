@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_folder::{Command, Content, KeptVersion, RelPath};
-use cs_identity::OpId;
+use cs_identity::{NodeId, OpId};
 
 use crate::context::Context;
+use crate::files::groups::Hold;
 use crate::files::old_versions::{OldVersions, Proof};
 use crate::files::plan::{Base, Claim, Local, Plan, Standing, Wait, plan};
-use crate::files::tree::{Head, Tree};
+use crate::files::tree::{Head, PathNode, Tree};
 use crate::files::{Batch, Files, FolderState, View, orphans};
 use crate::replica::Replica;
 
@@ -36,20 +37,24 @@ impl Files {
         claim: impl Fn(&RelPath) -> Option<Claim>,
     ) -> Batch {
         let (mut batch, mut waits) = (self.cancel_settled(tree), BTreeMap::new());
-        for (path, node) in tree.unsettled() {
+        let mut unsettled = tree.unsettled_from(None);
+        while let Some((path, node)) = unsettled.next() {
             if self.paths.under_way() + batch.len() >= MAX_APPLYING || batch.len() >= APPLY_BATCH {
                 break;
             }
-            let standing = if may_be_endorsed && tree.awaits_endorsement(&node) {
-                Standing::Forked
-            } else if tree.is_withdrawn(&node) {
-                Standing::Void
-            } else {
-                Standing::Sound
-            };
-            let (state, consent) = (self.paths.get(&path), self.deletions.consent(&path));
-            let local = Local { me: cx.me, state, claim: claim(&path), consent };
-            match plan(node.heads(), Base { versions: &node.on_disk, standing }, local) {
+            if let Some(top) = self.groups.withholds(tree, &path) {
+                self.groups.notice(cx.now, &path);
+                let Some(top) = top else { break };
+                // A group may have very many paths, so they are skipped at once. No name has the
+                // byte 0, which stands for the separator in the order of paths.
+                if let Ok(next) = RelPath::new([top.as_bytes(), b"\x01"].concat()) {
+                    unsettled = tree.unsettled_from(Some(next));
+                }
+                continue;
+            }
+            let local = self.local(cx.me, &path, claim(&path));
+            let state = local.state;
+            match plan(node.heads(), base(tree, &node, may_be_endorsed), local) {
                 Plan::Apply(content, versions) => batch.push((path, content.clone(), versions)),
                 Plan::Wait(Wait::Guard | Wait::Person) => {
                     self.deletions.submit(cx.now, &path);
@@ -73,13 +78,22 @@ impl Files {
         batch
     }
 
-    /// Returns the paths that have waited unusually long, with their reasons.
-    pub(crate) fn long_waits(&self, now: Duration) -> impl Iterator<Item = (&RelPath, Wait)> {
+    pub(super) fn local(&self, me: NodeId, path: &RelPath, claim: Option<Claim>) -> Local<'_> {
+        Local { me, state: self.paths.get(path), claim, consent: self.deletions.consent(path) }
+    }
+
+    /// Returns the paths and groups that have waited unusually long, with their reasons. A group
+    /// that waits for a program is returned at once, since only the user can end that.
+    pub(crate) fn long_waits(&self, now: Duration) -> impl Iterator<Item = (&RelPath, String)> {
         let is_long = move |since: Duration| self.state == FolderState::Ready && since + USUAL_WAIT <= now;
-        self.waits
-            .iter()
-            .filter(move |(_, (_, since))| is_long(*since))
-            .map(|(path, (wait, _))| (path, *wait))
+        let paths = self.waits.iter().filter(move |(_, (_, since))| is_long(*since));
+        let groups = self.groups.holds().filter(move |(_, hold, since)| match hold {
+            Hold::Program(_) => true,
+            Hold::Decision => false,
+            _ => is_long(*since),
+        });
+        let groups = groups.take(WAITS_MAX).map(|(root, hold, _)| (root, hold.to_string()));
+        paths.map(|(path, (wait, _))| (path, wait.to_string())).chain(groups)
     }
 
     /// Notes that the folder is asked to apply a batch, and returns the command.
@@ -189,7 +203,20 @@ impl Files {
     pub(crate) fn doubt_versions(&mut self) {
         self.paths.cancel_if(|transfer| transfer.is_stranded);
         self.old_versions.doubt();
+        self.groups.forget_versions();
     }
+}
+
+/// Returns the last synced versions of a path.
+pub(super) fn base<'a>(tree: &Tree, node: &'a PathNode, may_be_endorsed: bool) -> Base<'a> {
+    let standing = if may_be_endorsed && tree.awaits_endorsement(node) {
+        Standing::Forked
+    } else if tree.is_withdrawn(node) {
+        Standing::Void
+    } else {
+        Standing::Sound
+    };
+    Base { versions: &node.on_disk, standing }
 }
 
 /// Returns [`Proof::resolve`] for a replica.

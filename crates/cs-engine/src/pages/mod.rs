@@ -87,12 +87,13 @@ impl<V: Packed> Pages<V> {
     }
 
     /// Returns copies of the marked values from a path on. Reads only pages that have some.
-    pub(crate) fn marked(&self, from: Option<&RelPath>) -> impl Iterator<Item = Entry<V>> {
-        let after = from.map_or(Bound::Unbounded, Bound::Excluded);
+    pub(crate) fn marked(&self, from: Option<RelPath>) -> impl Iterator<Item = Entry<V>> {
+        let after = from.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
         let later = self.marked.range::<RelPath, _>((after, Bound::Unbounded)).map(|(_, page)| *page);
-        let first = once(from.map_or(0, |from| self.page_of(from))).filter(|at| self.pages[*at].marked > 0);
+        let first =
+            once(from.as_ref().map_or(0, |from| self.page_of(from))).filter(|at| self.pages[*at].marked > 0);
         let entries = first.chain(later).flat_map(|page| self.copy(page));
-        entries.filter(move |(path, value)| value.is_marked() && Some(path) >= from)
+        entries.filter(move |(path, value)| value.is_marked() && Some(path) >= from.as_ref())
     }
 
     /// Lets `edit` change the value of a path. A new value has the default.
@@ -266,7 +267,7 @@ pub(crate) mod tests {
                 }
                 for from in [Some(&probe), None] {
                     let wanted = map.iter().filter(|(path, value)| Some(*path) >= from && value.is_marked());
-                    prop_assert!(pages.marked(from).eq(wanted.map(|(path, value)| (path.clone(), value.clone()))));
+                    prop_assert!(pages.marked(from.cloned()).eq(wanted.map(|(path, value)| (path.clone(), value.clone()))));
                 }
             }
         });

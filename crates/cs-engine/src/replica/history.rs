@@ -7,6 +7,7 @@ use cs_store::Operation;
 
 use crate::commands::show;
 use crate::context::Context;
+use crate::files::groups::is_seal;
 use crate::files::tree::Head;
 use crate::replica::body::{Span, deletes};
 use crate::replica::drafts::{Draft, Edit};
@@ -75,14 +76,14 @@ impl Replica {
     }
 
     /// Returns the log entry of an operation, without its time, and its position within an edit of
-    /// a document. `None` if this device cannot decrypt it.
+    /// a document. `None` if this device cannot decrypt it, or if it is the seal of a group.
     pub(crate) fn operation_entry(
         &self,
         operation: &Signed<Operation>,
         body: Option<&Body>,
     ) -> Option<(api::LogEntry, Option<Span>)> {
         let opened = if body.is_none() { self.open_body(operation) } else { None };
-        let body = body.or(opened.as_ref())?;
+        let body = body.or(opened.as_ref()).filter(|body| !matches!(body, Body::File(it) if is_seal(it)))?;
         let author = self.members.device_of(&operation.author);
         Some((entry(&operation.id(), &author, body, &operation.deps), body.span()))
     }

@@ -6,9 +6,9 @@ use cs_proto::wire::Holding;
 
 use crate::context::Context;
 use crate::documents::Documents;
-use crate::files::Files;
 use crate::files::tree::PathNode;
 use crate::files::tree::Tree;
+use crate::files::{Files, View};
 use crate::replica::Replica;
 use crate::reports::{FOLDER_FAILED, FULL_DISK, NAMED, NO_FOLDER, ONLY_A_PART, SKIPS_PATHS, show, version};
 use crate::selective_sync::Parts;
@@ -74,7 +74,8 @@ impl Listing<'_> {
             changed_unix_ms: winner.unix_ms(),
             author: winner.author.to_string(),
             by: None,
-            conflict: node.in_conflict(),
+            conflict: node.in_conflict() && !self.files.groups.hides_conflict(path)
+                || self.files.groups.conflict_at(path) == Some(path),
             pending: self.files.state != FolderState::None && node.needs_change(),
             elsewhere: node.is_elsewhere(),
         })
@@ -98,12 +99,27 @@ impl Listing<'_> {
                 .map(|side| side.version)
                 .collect(),
         });
-        self.tree.conflicts().iter().filter(wanted).filter_map(conflict).chain(documents).collect()
+        let (groups, view) = (&self.files.groups, View::new(self.tree, self.replica));
+        let roots =
+            groups.conflicts().filter(|root| only.is_none_or(|it| groups.conflict_at(it) == Some(root)));
+        let of_groups = roots.filter_map(|root| groups.conflict(cx, view, root));
+        self.files_in_conflict()
+            .filter(wanted)
+            .filter_map(conflict)
+            .chain(of_groups)
+            .chain(documents)
+            .collect()
     }
 
-    /// Returns how many files and documents are in conflict.
+    fn files_in_conflict(&self) -> impl Iterator<Item = &RelPath> {
+        self.tree.conflicts().iter().filter(|path| !self.files.groups.hides_conflict(path))
+    }
+
+    /// Returns how many files, groups and documents are in conflict.
     pub(crate) fn count_conflicts(&self) -> u64 {
-        (self.tree.conflicts().len() + self.documents.in_conflict.len()) as u64
+        (self.files_in_conflict().count()
+            + self.files.groups.conflicts().count()
+            + self.documents.in_conflict.len()) as u64
     }
 
     /// Returns how many files are known here whose content has not arrived yet.

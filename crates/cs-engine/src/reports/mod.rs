@@ -141,7 +141,8 @@ impl Report<'_> {
     /// Whether changes are still to be written to the folder.
     fn is_unsettled(&self) -> bool {
         let is_changing = || {
-            self.tree.count_unsettled() > self.files.deletions.held(self.tree).count()
+            let undecided = self.files.groups.count_undecided(files::View::new(self.tree, self.replica));
+            self.tree.count_unsettled() > self.files.deletions.held(self.tree).count() + undecided
                 || self.projection.is_busy(self.files)
         };
         self.files.state != FolderState::None && is_changing()
@@ -208,7 +209,7 @@ impl Report<'_> {
             .take(100);
         let paths = paths.map(|(path, why)| api::PathProblem { path: show(path), why: why.to_owned() });
         let waits = self.files.long_waits(cx.now).filter(|_| !self.paused);
-        let waits = waits.map(|(path, wait)| api::PathProblem { path: show(path), why: wait.to_string() });
+        let waits = waits.map(|(path, why)| api::PathProblem { path: show(path), why });
         notices.chain(paths).chain(waits).collect()
     }
 

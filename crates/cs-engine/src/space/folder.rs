@@ -18,9 +18,12 @@ use crate::files::serving::{self, Action};
 use crate::files::{FolderState, View, orphans};
 use crate::holders::Need;
 use crate::keepers::KEEPERS;
+use crate::merging::Merging;
+use crate::projection::Projection;
 use crate::pruning;
 use crate::replication::summaries;
-use crate::space::Space;
+use crate::selective_sync::Moved;
+use crate::space::{Space, groups};
 
 /// After this many applied paths, the core looks for more paths to apply. The search goes through
 /// all paths that are being applied, so it is too slow to repeat after every path.
@@ -32,6 +35,7 @@ impl Space {
         if let Event::Changed { access, .. } = &event {
             access.iter().for_each(|(path, access)| self.files.paths.set_access(path, Some(*access)));
         }
+        self.files.on_group_event(cx, View::new(&self.tree, &self.replica), &event);
         let Some(event) = self.take_document_news(cx, event) else { return Ok(()) };
         match event {
             Event::Holds { paths } => {
@@ -83,6 +87,7 @@ impl Space {
                 }
                 self.files.ignore_file_answered(cx, &path);
             }
+            Event::Fetched { .. } | Event::Databases { .. } => return Ok(()),
             Event::TroubleOver { path } => self.files.paths.clear_failure(&path),
             Event::Wrote { bytes } => {
                 self.files.transfers.fetch.written(bytes);
@@ -159,7 +164,7 @@ impl Space {
 
     /// Sends a command to the folder. Adds to each update who may read it, and what it replaces.
     pub(crate) fn tell_folder(&self, cx: &mut Context, mut command: Command) {
-        if let Command::Apply { updates } = &mut command {
+        if let Command::Apply { updates } | Command::Stage { updates, .. } = &mut command {
             let replaced = self.files.replaced_versions(View::new(&self.tree, &self.replica));
             for update in updates {
                 (update.access, update.replaces) = (self.access_of(&update.path), replaced(&update.path));
@@ -216,6 +221,11 @@ impl Space {
     /// Asks the folder to apply the versions that it lacks, and asks peers for missing chunks.
     pub(crate) fn settle(&mut self, cx: &mut Context) {
         self.files.review_releases(cx, View::new(&self.tree, &self.replica));
+        let may_change =
+            !self.paused && self.files.state == FolderState::Ready && !self.files.joining.is_asking();
+        if may_change {
+            groups::review(self, cx);
+        }
         self.merge_conflicts(cx);
         self.render_documents(cx);
         if !self.files.paths.has_downloads() {
@@ -225,7 +235,7 @@ impl Space {
         if self.paused {
             return;
         }
-        if self.files.state == FolderState::Ready && !self.files.joining.is_asking() {
+        if may_change {
             self.apply_unsettled(cx);
         }
         self.ask_for_chunks(cx);
@@ -233,14 +243,7 @@ impl Space {
 
     fn apply_unsettled(&mut self, cx: &mut Context) {
         let may_be_endorsed = self.signer.may_be_endorsed(cx, &self.links);
-        let claim = |path: &RelPath| {
-            let claims = [
-                (self.merging.holds(path), Claim::Merge),
-                (self.moved.holds(path), Claim::Rename),
-                (self.projection.holds(path), Claim::Write),
-            ];
-            claims.into_iter().find_map(|(holds, claim)| holds.then_some(claim))
-        };
+        let claim = |path: &RelPath| claim((&self.merging, &self.moved, &self.projection), path);
         let mut batch = self.files.next_batch(cx, &mut self.tree, may_be_endorsed, claim);
         self.hold_moved(cx, &mut batch);
         if !batch.is_empty() {
@@ -269,6 +272,7 @@ impl Space {
             self.files.write_again(cx);
         }
         self.files.transfers.fetch.expire(cx.now);
+        self.files.groups.handle_timeout(cx.now);
         self.settle(cx);
     }
 
@@ -386,4 +390,17 @@ impl Space {
         let message = Message::Chunk { space: self.id.into(), id: id.into(), data: None, is_busy };
         self.links.send(cx, to, Lane::Control, &message);
     }
+}
+
+/// Returns the work of another feature that needs a path as it is.
+pub(super) fn claim(
+    (merging, moved, projection): (&Merging, &Moved, &Projection),
+    path: &RelPath,
+) -> Option<Claim> {
+    let claims = [
+        (merging.holds(path), Claim::Merge),
+        (moved.holds(path), Claim::Rename),
+        (projection.holds(path), Claim::Write),
+    ];
+    claims.into_iter().find_map(|(holds, claim)| holds.then_some(claim))
 }

@@ -36,6 +36,7 @@ impl Space {
         if let Some(ours) = self.files.joining.ours() {
             return self.take_found(cx, ours, changes);
         }
+        self.files.groups.note_edits(cx, View::new(&self.tree, &self.replica), &changes);
         let mut confirmed = Vec::with_capacity(changes.len());
         for change in changes {
             self.moved.note_deleted(&self.tree, &change);
@@ -70,7 +71,7 @@ impl Space {
         let base = self.merging.named_by_folder(&change.path, &change.base);
         let (version, deps) =
             self.file_view().version_of(cx, change, &base, self.files.paths.access(&change.path));
-        self.write(cx, version, deps)
+        self.write(cx, self.files.groups.marked(version), deps)
     }
 
     /// Takes the changes that the first scan found.
@@ -80,6 +81,7 @@ impl Space {
             self.files.joining.defer(changes);
             return Ok(());
         }
+        self.files.groups.note_edits(cx, View::new(&self.tree, &self.replica), &changes);
         let mut confirmed = Vec::with_capacity(changes.len());
         for change in changes {
             let versions = match self.file_view().compared(cx, &change) {
@@ -112,6 +114,7 @@ impl Space {
         let Some(node) = self.tree.node(&change.path) else { return Ok(Vec::new()) };
         let (winning, winner) = (node.winning(), node.winner().cloned());
         let file = FileVersion::new(change.path.clone(), change.content.clone());
+        let file = if ours == Ours::Keep { self.files.groups.marked(file) } else { file };
         match ours {
             // The folder moves its file to the old versions when the space's file arrives. A
             // directory stays next to that file, since it may have files of its own.

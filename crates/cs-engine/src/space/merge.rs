@@ -26,8 +26,8 @@ impl Space {
             return self.merging.suspend(&mut self.tree);
         }
         for path in self.tree.take_disputed() {
-            if self.files.is_stuck(&path) {
-                // The folder is about to report an edit of this path.
+            if self.files.is_stuck(&path) || self.files.groups.defers_merge(&self.tree, &path) {
+                // The folder is about to report an edit of this path, or its group to change it.
                 self.tree.dispute(path);
             } else {
                 self.merging.examine(cx, &View { replica: &self.replica, tree: &self.tree }, path);

@@ -16,6 +16,7 @@
 
 mod documents;
 mod folder;
+pub(crate) mod groups;
 mod keepers;
 mod local_edits;
 mod merge;

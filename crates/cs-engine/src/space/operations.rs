@@ -207,9 +207,10 @@ impl Space {
                 };
                 self.tree.set_access(operation.id(), &operation.deps, version.access());
                 self.tree.set_rollback(&version.path, version.is_rollback().then(|| operation.id()));
+                let author = self.replica.members.device_of(&operation.author);
+                self.files.groups.note(&version, (operation.id(), author, operation.clock));
                 let FileVersion { path, content, .. } = version;
                 self.projection.make_room_for_file(&self.documents, &self.files, &path);
-                let author = self.replica.members.device_of(&operation.author);
                 let head = Head { id: operation.id(), author, clock: operation.clock, content };
                 self.tree.add(&path, &replaced, head);
             }

@@ -431,6 +431,11 @@ impl Tree {
         self.nodes.marked(None)
     }
 
+    /// The same as [`Tree::unsettled`], without the paths before `from`.
+    pub(crate) fn unsettled_from(&self, from: Option<RelPath>) -> impl Iterator<Item = (RelPath, PathNode)> {
+        self.nodes.marked(from)
+    }
+
     pub(crate) fn count_unsettled(&self) -> usize {
         self.unsettled
     }
@@ -441,7 +446,7 @@ impl Tree {
 
     /// Whether the folder must still change at a path, or below it.
     pub(crate) fn has_unsettled_in(&self, path: &RelPath) -> bool {
-        self.nodes.marked(Some(path)).next().is_some_and(|(next, _)| path.holds(&next))
+        self.nodes.marked(Some(path.clone())).next().is_some_and(|(next, _)| path.holds(&next))
     }
 
     /// Returns the versions that the folder must still get at a path.

@@ -1,0 +1,255 @@
+//! The kinds of groups, as data: which paths belong to a group, what each one is for, and in which
+//! order they change.
+//!
+//! The sources are gitrepository-layout(5), and "How To Corrupt An SQLite Database File".
+
+use cs_folder::{Content, RelPath, is_within};
+use minicbor::{Decode, Encode};
+
+use Role::{Note, Object, Setting, State};
+
+/// A kind of group. The *root* of a group is the path that names it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub(crate) enum Kind {
+    /// The root is the git directory. If its name is `.git`, the files around it are the working
+    /// tree.
+    #[n(0)]
+    Git,
+    /// The root is the database file.
+    #[n(1)]
+    Sqlite,
+}
+
+/// What a path is for in its group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    /// Two devices that change such paths are in conflict.
+    State,
+    /// State refers to it. One more never harms, so a decision keeps those of all sides.
+    Object,
+    /// It describes the state, and is never a conflict of its own.
+    Note,
+    /// A person writes it. It can be a conflict of its own, like any file.
+    Setting,
+    /// It syncs and merges like any file, except while the state changes.
+    Working,
+}
+
+/// When a path is written. Each step refers only to earlier ones. Deletions follow in reverse.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Step {
+    Data,
+    /// Git uses a pack as soon as its index is there.
+    PackIndex,
+    Lookup,
+    WorkingTree,
+    Refs,
+    Head,
+    Notes,
+    /// A journal fits only one state of its database. So it leaves before the database changes.
+    Journal,
+}
+
+/// The role of a path, and its place in the order.
+pub(super) type Part = (Role, Step);
+
+const WORKING: Part = (Role::Working, Step::WorkingTree);
+
+/// The paths of a git directory. The first row that holds a path counts. A `*` stands for any
+/// bytes. All other paths, such as the index and the reflogs, are notes.
+const GIT: [(&str, Part); 27] = [
+    ("objects/info", (Note, Step::Lookup)),
+    ("objects/pack/multi-pack-index*", (Note, Step::Lookup)),
+    ("objects/pack/*.idx", (Object, Step::PackIndex)),
+    ("objects", (Object, Step::Data)),
+    ("lfs", (Object, Step::Data)),
+    ("sharedindex.*", (Object, Step::Data)),
+    // The branches that lost a conflict.
+    ("refs/cosync", (Object, Step::Refs)),
+    ("logs/refs/cosync", (Object, Step::Notes)),
+    // Editors fetch in the background, and the next fetch restores these.
+    ("refs/remotes", (Note, Step::Refs)),
+    ("refs/prefetch", (Note, Step::Refs)),
+    ("refs", (State, Step::Refs)),
+    ("packed-refs", (State, Step::Refs)),
+    ("reftable/tables.list", (State, Step::Head)),
+    ("reftable", (State, Step::Refs)),
+    ("shallow", (State, Step::Lookup)),
+    ("HEAD", (State, Step::Head)),
+    ("MERGE_HEAD", (State, Step::Head)),
+    ("CHERRY_PICK_HEAD", (State, Step::Head)),
+    ("REVERT_HEAD", (State, Step::Head)),
+    ("rebase-*", (State, Step::Head)),
+    ("sequencer", (State, Step::Head)),
+    ("config", (Setting, Step::Lookup)),
+    ("description", (Setting, Step::Lookup)),
+    ("hooks", (Setting, Step::Lookup)),
+    ("info/refs", (Note, Step::Notes)),
+    ("info", (Setting, Step::Lookup)),
+    ("logs", (Note, Step::Notes)),
+];
+
+/// Directories whose entries are git directories of their own, with the same layout.
+const NESTED: [&[u8]; 2] = [b"modules", b"worktrees"];
+
+/// The files that git creates while it changes a repository.
+const GIT_LOCKS: [&str; 3] = ["index.lock", "HEAD.lock", "packed-refs.lock"];
+
+/// The endings that SQLite adds to the name of a database. The `-shm` file is no member: the first
+/// program that opens the database makes it again.
+const JOURNALS: [&[u8]; 2] = [b"-wal", b"-journal"];
+
+/// The size of a database is a multiple of its page size, which is a multiple of this.
+const PAGE_MIN: u64 = 512;
+
+const DOT_GIT: &[u8] = b".git";
+
+impl Kind {
+    /// Returns the part that a path has in the group at `root`. `None` if it is no member.
+    pub(super) fn part(self, root: &RelPath, path: &RelPath) -> Option<Part> {
+        if cs_folder::is_reserved(path) {
+            return None;
+        }
+        let rest = path.as_bytes().strip_prefix(root.as_bytes());
+        match (self, rest) {
+            (Self::Sqlite, Some([])) => Some((State, Step::Data)),
+            (Self::Sqlite, rest) => JOURNALS.contains(&rest?).then_some((State, Step::Journal)),
+            (Self::Git, Some([])) => Some((Object, Step::Data)),
+            (Self::Git, Some([b'/', inner @ ..])) => (!inner.ends_with(b".lock")).then(|| git_part(inner)),
+            (Self::Git, _) => {
+                let is_around = root.parent().is_none_or(|top| top != *path && top.holds(path));
+                (root.name() == DOT_GIT && is_around).then_some(WORKING)
+            }
+        }
+    }
+
+    /// Returns the file without which there is no group.
+    pub(super) fn anchor(self, root: &RelPath) -> Option<RelPath> {
+        match self {
+            Self::Git => RelPath::under(Some(root), b"HEAD").ok(),
+            Self::Sqlite => Some(root.clone()),
+        }
+    }
+
+    /// Returns the paths at and below which the members are, without the working tree.
+    pub(super) fn inner(self, root: &RelPath) -> Vec<Option<RelPath>> {
+        let journals = JOURNALS.iter().filter(|_| self == Self::Sqlite);
+        let journals = journals.filter_map(|ending| RelPath::new([root.as_bytes(), ending].concat()).ok());
+        std::iter::once(root.clone()).chain(journals).map(Some).collect()
+    }
+
+    /// Returns the paths at and below which all members are. `None` is the whole folder.
+    pub(super) fn whole(self, root: &RelPath) -> Vec<Option<RelPath>> {
+        if self == Self::Git && root.name() == DOT_GIT { vec![root.parent()] } else { self.inner(root) }
+    }
+
+    /// Returns the files that show that a program uses the group: by being open, and by existing.
+    pub(super) fn signs_of_use(self, root: &RelPath) -> (Vec<RelPath>, Vec<RelPath>) {
+        let lock = |name: &&str| RelPath::under(Some(root), name.as_bytes()).ok();
+        match self {
+            Self::Git => (Vec::new(), GIT_LOCKS.iter().filter_map(lock).collect()),
+            Self::Sqlite => (vec![root.clone()], Vec::new()),
+        }
+    }
+
+    pub(super) fn noun(self) -> &'static str {
+        match self {
+            Self::Git => "git repository",
+            Self::Sqlite => "SQLite database",
+        }
+    }
+}
+
+/// Returns the git directory whose `HEAD` a path is.
+pub(super) fn repository_of_head(path: &RelPath) -> Option<RelPath> {
+    if path.name() != b"HEAD" {
+        return None;
+    }
+    let root = path.parent().filter(|root| root.name().ends_with(DOT_GIT))?;
+    // A submodule or a remote may have a name that ends in `.git`, and so may a working tree.
+    let is_outer = |name: &[u8]| name == DOT_GIT || name.ends_with(DOT_GIT) && root.name() != DOT_GIT;
+    let is_inside = root.components().rev().skip(1).any(is_outer);
+    (!is_inside).then_some(root)
+}
+
+/// Returns the database whose journal a path would be, by its name.
+pub(super) fn database_of_journal(path: &RelPath) -> Option<RelPath> {
+    RelPath::new(JOURNALS.iter().find_map(|ending| path.as_bytes().strip_suffix(*ending))?).ok()
+}
+
+/// Whether a file consists of whole pages. An encrypted database has no other sign.
+pub(super) fn has_pages(content: &Content) -> bool {
+    content.size() > 0 && content.size().is_multiple_of(PAGE_MIN)
+}
+
+/// Returns the roots of the groups that may have a path as a member, the innermost first.
+pub(super) fn possible_roots(path: &RelPath) -> impl Iterator<Item = RelPath> {
+    let above = std::iter::successors(Some(path.parent()), |dir| Some(dir.as_ref()?.parent()));
+    let above = above.flat_map(|dir| [dir.clone(), RelPath::under(dir.as_ref(), DOT_GIT).ok()]);
+    [Some(path.clone()), database_of_journal(path)].into_iter().chain(above).flatten()
+}
+
+/// Returns the part of a path inside a git directory.
+fn git_part(inner: &[u8]) -> Part {
+    let row = |inner: &[u8]| GIT.iter().find(|(pattern, _)| fits(pattern, inner)).map(|(_, part)| *part);
+    let found = if NESTED.iter().any(|dir| is_within(inner, dir)) {
+        // The name of a submodule has one or more components.
+        let starts = (1..).zip(inner).filter(|(_, byte)| **byte == b'/').skip(1);
+        starts.filter_map(|(at, _)| inner.get(at..)).find_map(row)
+    } else {
+        row(inner)
+    };
+    found.unwrap_or((Note, Step::Notes))
+}
+
+fn fits(pattern: &str, inner: &[u8]) -> bool {
+    match pattern.split_once('*') {
+        Some((start, end)) => inner.starts_with(start.as_bytes()) && inner.ends_with(end.as_bytes()),
+        None => is_within(inner, pattern.as_bytes()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn path(text: &str) -> RelPath {
+        RelPath::new(text).unwrap()
+    }
+
+    #[test]
+    fn each_path_of_a_repository_has_its_role() {
+        let cases = [
+            ("p/.git/HEAD", Some(State)),
+            ("p/.git/refs/heads/objects", Some(State)),
+            ("p/.git/refs/remotes/origin/HEAD", Some(Note)),
+            ("p/.git/logs/HEAD", Some(Note)),
+            ("p/.git/index", Some(Note)),
+            ("p/.git/objects/ab/cdef", Some(Object)),
+            ("p/.git/modules/lib/x/refs/heads/main", Some(State)),
+            ("p/.git/modules/config/logs/HEAD", Some(Note)),
+            ("p/.git/worktrees/fix/HEAD", Some(State)),
+            ("p/.git/hooks/pre-commit", Some(Setting)),
+            ("p/.gitignore", Some(Role::Working)),
+            ("p/Cargo.lock", Some(Role::Working)),
+            ("p/.git/refs/heads/main.lock", None),
+            ("p/.git/.cosync", None),
+            ("p", None),
+            ("q/file", None),
+        ];
+        for (member, role) in cases {
+            let part = Kind::Git.part(&path("p/.git"), &path(member));
+            assert_eq!(part.map(|(role, _)| role), role, "{member}");
+        }
+        assert_eq!(Kind::Git.part(&path("bare.git"), &path("next-to-it")), None);
+    }
+
+    #[test]
+    fn only_the_outermost_git_directory_is_a_group() {
+        let root = |head| repository_of_head(&path(head));
+        assert_eq!(root("name.git/.git/HEAD"), Some(path("name.git/.git")));
+        assert_eq!(root("bare.git/HEAD"), Some(path("bare.git")));
+        assert_eq!([root(".git/modules/x.git/HEAD"), root(".git/logs/HEAD")], [None, None]);
+    }
+}

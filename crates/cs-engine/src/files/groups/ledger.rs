@@ -1,0 +1,140 @@
+//! What the marks and seals of one group show: which changes are complete, and which states no
+//! other one follows. The result does not depend on the order in which they are noted.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cs_identity::{NodeId, OpId};
+
+use crate::files::groups::marks::{Seal, State, Vector, Weight, device};
+
+/// Git changes the working tree before it moves `HEAD`. An edit up to 10 s before a major change
+/// counts as a part of it. The unit is that of the hybrid clock.
+const LEAD: u64 = 10_000 << 16;
+
+/// A seal with its operation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Sealed {
+    pub(super) id: OpId,
+    pub(super) author: NodeId,
+    pub(super) clock: u64,
+    pub(super) seal: Seal,
+}
+
+impl Sealed {
+    pub(super) fn state(&self) -> &State {
+        &self.seal.state
+    }
+
+    /// Whether the state of this seal had a version.
+    pub(super) fn covers(&self, author: &NodeId, clock: u64) -> bool {
+        clock <= self.state().versions.of(device(author))
+    }
+}
+
+/// What one device wrote in a group, by hybrid times.
+#[derive(Clone, Debug, Default)]
+struct Writer {
+    marked: BTreeSet<u64>,
+    major: BTreeSet<u64>,
+    /// The last version that a seal must follow.
+    opened: u64,
+    last_seal: Option<Sealed>,
+}
+
+impl Writer {
+    /// Returns the weight of the change that has no seal yet.
+    fn open(&self) -> Option<Weight> {
+        let sealed = self.last_seal.as_ref().map_or(0, |sealed| sealed.clock);
+        let is_major = self.major.last().is_some_and(|last| *last > sealed);
+        (self.opened > sealed).then_some(if is_major { Weight::Major } else { Weight::Minor })
+    }
+}
+
+/// The marks and seals of a group.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Ledger(BTreeMap<NodeId, Writer>);
+
+/// The ledger of a group that only released nodes have written.
+pub(super) static EMPTY: Ledger = Ledger(BTreeMap::new());
+
+impl Ledger {
+    pub(super) fn note_mark(&mut self, author: NodeId, clock: u64, weight: Weight) {
+        let writer = self.0.entry(author).or_default();
+        writer.marked.insert(clock);
+        if weight != Weight::Alone {
+            writer.opened = writer.opened.max(clock);
+        }
+        if weight == Weight::Major {
+            writer.major.insert(clock);
+        }
+    }
+
+    pub(super) fn note_seal(&mut self, sealed: Sealed) {
+        let last = &mut self.0.entry(sealed.author).or_default().last_seal;
+        if last.as_ref().is_none_or(|last| (last.clock, last.id) < (sealed.clock, sealed.id)) {
+            *last = Some(sealed);
+        }
+    }
+
+    pub(super) fn last_seal(&self, author: &NodeId) -> Option<&Sealed> {
+        self.0.get(author)?.last_seal.as_ref()
+    }
+
+    /// Returns the time of an author's last version that needs a seal.
+    pub(super) fn opened(&self, author: &NodeId) -> u64 {
+        self.0.get(author).map_or(0, |writer| writer.opened)
+    }
+
+    /// Returns the changes that have no seal yet.
+    pub(super) fn open(&self) -> impl Iterator<Item = (&NodeId, Weight)> {
+        self.0.iter().filter_map(|(author, writer)| Some((author, writer.open()?)))
+    }
+
+    pub(super) fn open_by(&self, author: &NodeId) -> Option<Weight> {
+        self.0.get(author)?.open()
+    }
+
+    /// Returns how many marked versions of each device are here.
+    pub(super) fn counts(&self) -> Vector {
+        let mut counts = Vector::default();
+        self.0.iter().for_each(|(author, writer)| counts.raise(device(author), writer.marked.len() as u64));
+        counts
+    }
+
+    /// Returns the authors of seals that count versions which have not arrived.
+    pub(super) fn incomplete(&self) -> impl Iterator<Item = &NodeId> {
+        let counts = self.counts();
+        self.seals().filter(move |sealed| !counts.includes(&sealed.seal.counts)).map(|sealed| &sealed.author)
+    }
+
+    /// Returns the newest seal of each state that no other state follows.
+    pub(super) fn tips(&self) -> Vec<&Sealed> {
+        let follows = |one: &Sealed, other: &Sealed| {
+            let (ours, theirs) = (&one.state().changes, &other.state().changes);
+            ours.includes(theirs) && (ours != theirs || (one.clock, one.id) > (other.clock, other.id))
+        };
+        self.seals().filter(|sealed| !self.seals().any(|other| follows(other, sealed))).collect()
+    }
+
+    pub(super) fn is_marked(&self, author: &NodeId, clock: u64) -> bool {
+        self.0.get(author).is_some_and(|writer| writer.marked.contains(&clock))
+    }
+
+    pub(super) fn is_major(&self, author: &NodeId, clock: u64) -> bool {
+        self.0.get(author).is_some_and(|writer| writer.major.contains(&clock))
+    }
+
+    pub(super) fn has_major_after(&self, author: &NodeId, clock: u64) -> bool {
+        self.0.get(author).and_then(|writer| writer.major.last()).is_some_and(|last| *last > clock)
+    }
+
+    /// Whether a version came with a change of the state, as the files of a checkout do.
+    pub(super) fn came_with_major(&self, author: &NodeId, clock: u64) -> bool {
+        let near = clock..=clock.saturating_add(LEAD);
+        self.0.get(author).is_some_and(|writer| writer.major.range(near).next().is_some())
+    }
+
+    fn seals(&self) -> impl Iterator<Item = &Sealed> {
+        self.0.values().filter_map(|writer| writer.last_seal.as_ref())
+    }
+}

@@ -1,0 +1,283 @@
+//! Files that belong together: a SQLite database with its journals, and a git repository with its
+//! working tree (NODE-58 to NODE-60).
+//!
+//! Each member of such a *group* has versions like any file. But operations on different paths
+//! arrive in any order, and do not name each other. So a device ends each change of a group with a
+//! *seal*, once a second scan has found nothing new. The seal counts the versions before it, and
+//! names the changes of others that the folder had.
+//!
+//! Other devices wait for the seal and for all content. Then they change all members at once. If
+//! two seals do not follow each other, the group is in conflict, and no folder changes.
+//!
+//! | Module | What it does |
+//! |---|---|
+//! | `kinds` | lists the members of each kind, with their roles |
+//! | `marks` | encodes what operations state about groups |
+//! | `ledger` | collects the marks and seals of one group |
+//! | `plan` | decides whether a group changes, and in which order |
+//! | `review` | seals local changes, and leads the folder through those of others |
+//! | `sides` | finds what the sides of a conflict hold |
+//! | `conflicts` | lists the conflicts of groups, and takes decisions |
+
+mod conflicts;
+mod kinds;
+mod ledger;
+mod marks;
+mod plan;
+mod review;
+mod sides;
+
+pub(crate) use marks::is_seal;
+pub(crate) use plan::Hold;
+pub(crate) use review::{Action, Around};
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use cs_folder::{Content, FileVersion, LocalChange, RelPath};
+use cs_identity::{NodeId, OpId};
+
+use crate::context::Context;
+use crate::files::View;
+use crate::files::groups::kinds::{Kind, Part, Role};
+use crate::files::groups::ledger::{Ledger, Sealed};
+use crate::files::groups::marks::{Mark, Seal, Weight};
+use crate::files::groups::review::Progress;
+use crate::files::tree::{Head, PathNode, Tree};
+
+/// The groups of a space.
+#[derive(Debug, Default)]
+pub(crate) struct Groups {
+    /// The kind of each group, by its root.
+    roots: Roots,
+    ledgers: BTreeMap<RelPath, Ledger>,
+    progress: BTreeMap<RelPath, Progress>,
+    /// The groups that are not at rest.
+    active: BTreeSet<RelPath>,
+    /// The groups whose state this device has changed since its last seal.
+    changing: BTreeSet<RelPath>,
+    /// Whether operations are known to be on their way. Any of them may change a state.
+    is_behind: bool,
+    /// Whether the driver of the folder cannot change files together. Groups are then ignored.
+    is_off: bool,
+    /// The number of the last request to the folder.
+    ticket: u64,
+    review_at: Option<Duration>,
+}
+
+#[derive(Debug, Default)]
+struct Roots(BTreeMap<RelPath, Kind>);
+
+impl Roots {
+    /// Returns the innermost group that has a path as a member.
+    fn find(&self, path: &RelPath) -> Option<(&RelPath, Kind, Part)> {
+        if self.0.is_empty() {
+            return None;
+        }
+        let groups = kinds::possible_roots(path).filter_map(|root| self.0.get_key_value(&root));
+        // A lock file in a git directory is not a working file of an outer repository.
+        let mut near = groups.map(|(root, kind)| (root, *kind, kind.part(root, path)));
+        let (root, kind, part) =
+            near.find(|(root, kind, part)| part.is_some() || *kind == Kind::Git && root.holds(path))?;
+        Some((root, kind, part?))
+    }
+}
+
+impl Groups {
+    /// Ignores groups from now on, as a released node does.
+    pub(crate) fn turn_off(&mut self) {
+        *self = Self { is_off: true, ..Self::default() };
+    }
+
+    fn add(&mut self, root: RelPath, kind: Kind) {
+        if !self.is_off && Seal::path(&root).is_some() {
+            self.roots.0.insert(root, kind);
+        }
+    }
+
+    /// Notes files that the folder has recognised as databases.
+    pub(crate) fn add_databases(&mut self, paths: Vec<RelPath>) {
+        paths.into_iter().for_each(|path| self.add(path, Kind::Sqlite));
+    }
+
+    /// Notes a version that counts. Noting it again changes nothing.
+    pub(crate) fn note(&mut self, version: &FileVersion, (id, author, clock): (OpId, NodeId, u64)) {
+        if self.is_off {
+            return;
+        }
+        if let Some((root, seal)) = Seal::of(version) {
+            self.add(root.clone(), seal.kind);
+            self.ledgers.entry(root.clone()).or_default().note_seal(Sealed { id, author, clock, seal });
+            return self.wake(root);
+        }
+        let path = &version.path;
+        let marked = Mark::of(version).and_then(|mark| {
+            let root = kinds::possible_roots(path).nth(mark.root.into())?;
+            mark.kind.part(&root, path).map(|_| (root, mark))
+        });
+        if let Some((root, mark)) = marked {
+            self.add(root.clone(), mark.kind);
+            self.ledgers.entry(root.clone()).or_default().note_mark(author, clock, mark.weight);
+            if mark.weight != Weight::Alone || self.active.contains(&root) {
+                self.wake(root);
+            }
+            return;
+        }
+        kinds::repository_of_head(path).into_iter().for_each(|root| self.add(root, Kind::Git));
+        let Some((root, _, (role, _))) = self.roots.find(path) else { return };
+        let root = root.clone();
+        if role != Role::Working {
+            self.progress.entry(root.clone()).or_default().has_unmarked |= !version.is_merge();
+        }
+        if role != Role::Working || self.active.contains(&root) {
+            self.wake(root);
+        }
+    }
+
+    /// Forgets all marks and seals, which are about to be noted again.
+    pub(crate) fn forget_versions(&mut self) {
+        self.ledgers.clear();
+        self.restart();
+    }
+
+    /// Plans to look at a group again.
+    fn wake(&mut self, root: RelPath) {
+        self.progress.entry(root.clone()).or_default().has_news = true;
+        self.active.insert(root);
+    }
+
+    /// Finds the groups of local edits, and notes those whose state the edits change. Call this
+    /// before [`Groups::marked`].
+    pub(crate) fn note_edits(&mut self, cx: &Context, view: View<'_>, changes: &[LocalChange]) {
+        for LocalChange { path, .. } in changes {
+            kinds::repository_of_head(path).into_iter().for_each(|root| self.add(root, Kind::Git));
+            let has_pages = |root: &RelPath| {
+                view.tree
+                    .node(root)
+                    .and_then(PathNode::winner)
+                    .is_some_and(|it| kinds::has_pages(&it.content))
+            };
+            self.add_databases(kinds::database_of_journal(path).filter(has_pages).into_iter().collect());
+        }
+        for change in changes {
+            let Some((root, _, (Role::State, _))) = self.roots.find(&change.path) else { continue };
+            let base = view.replica.drafts.resolve(&change.base);
+            let bases = base.iter().filter_map(|id| view.replica.content_of(cx, id));
+            let is_known = view.tree.node(&change.path).is_some_and(|node| node.shows(&change.content));
+            if !is_known && !sides::has_same_data(bases.max().as_ref(), Some(&change.content)) {
+                self.changing.insert(root.clone());
+            }
+        }
+    }
+
+    /// Adds the mark of its group to the version for a local edit.
+    pub(crate) fn marked(&self, version: FileVersion) -> FileVersion {
+        let Some((root, kind, (role, _))) = self.roots.find(&version.path) else { return version };
+        let weight = match role {
+            _ if self.changing.contains(root) => Weight::Major,
+            Role::Working => Weight::Alone,
+            _ => Weight::Minor,
+        };
+        with_mark(version, root, kind, weight)
+    }
+
+    /// Returns the directory in which no path changes by itself now, if this path is in one. The
+    /// inner `None` is the whole folder. A group changes these paths together, or waits.
+    pub(super) fn withholds(&self, tree: &Tree, path: &RelPath) -> Option<Option<RelPath>> {
+        match self.roots.find(path)? {
+            (root, Kind::Git, (Role::Working, _)) => self.holds_working(tree, root).then(|| root.parent()),
+            (root, Kind::Git, _) => Some(Some(root.clone())),
+            (_, Kind::Sqlite, _) => Some(Some(path.clone())),
+        }
+    }
+
+    /// Whether the versions of a path must not be merged now.
+    pub(crate) fn defers_merge(&self, tree: &Tree, path: &RelPath) -> bool {
+        self.roots.find(path).is_some_and(|(root, _, (role, _))| match role {
+            Role::Working => self.holds_working(tree, root),
+            _ => self.active.contains(root),
+        })
+    }
+
+    /// Whether a path is a member of a group, and not just a working file.
+    pub(crate) fn is_inner(&self, path: &RelPath) -> bool {
+        self.roots.find(path).is_some_and(|(.., (role, _))| role != Role::Working)
+    }
+
+    fn holds_working(&self, tree: &Tree, root: &RelPath) -> bool {
+        let progress = self.progress.get(root);
+        progress.is_some_and(Progress::is_in_conflict)
+            || (self.is_behind || progress.is_some_and(|it| it.holds_working))
+                && is_here(tree, root, Kind::Git)
+    }
+
+    fn members<'a>(&'a self, view: View<'a>, root: &RelPath) -> Option<Members<'a>> {
+        let (root, kind) = self.roots.0.get_key_value(root)?;
+        let ledger = self.ledgers.get(root).unwrap_or(&ledger::EMPTY);
+        Some(Members { view, roots: &self.roots, root, kind: *kind, ledger })
+    }
+}
+
+/// Whether the folder has a group, and no device has deleted it.
+fn is_here(tree: &Tree, root: &RelPath, kind: Kind) -> bool {
+    let anchor = kind.anchor(root).and_then(|anchor| tree.node(&anchor));
+    anchor.is_some_and(|node| !node.on_disk.is_empty() && !node.is_gone())
+}
+
+fn with_mark(version: FileVersion, root: &RelPath, kind: Kind, weight: Weight) -> FileVersion {
+    let at = kinds::possible_roots(&version.path).position(|one| one == *root);
+    match at.and_then(|at| u16::try_from(at).ok()) {
+        Some(root) => Mark { kind, weight, root }.put_on(version),
+        None => version,
+    }
+}
+
+/// One group with the versions of its members.
+#[derive(Clone, Copy)]
+struct Members<'a> {
+    view: View<'a>,
+    roots: &'a Roots,
+    root: &'a RelPath,
+    kind: Kind,
+    ledger: &'a Ledger,
+}
+
+impl Members<'_> {
+    fn part(&self, path: &RelPath) -> Option<Part> {
+        self.roots.find(path).filter(|(root, ..)| *root == self.root).map(|(.., part)| part)
+    }
+
+    /// Calls `visit` with each member at and below some paths, also with deleted ones.
+    fn visit(&self, tops: Vec<Option<RelPath>>, mut visit: impl FnMut(RelPath, &PathNode, Role)) {
+        for top in tops {
+            let own = top.as_ref().and_then(|top| Some((top.clone(), self.view.tree.node(top)?.clone())));
+            let below = self.view.tree.after(top.as_ref()).take_while(within(top.clone()));
+            for (path, node) in own.into_iter().chain(below) {
+                if let Some((role, _)) = self.part(&path) {
+                    visit(path, &node, role);
+                }
+            }
+        }
+    }
+
+    /// Returns the members at which the folder must still change.
+    fn unsettled(&self) -> impl Iterator<Item = (RelPath, PathNode, Part)> {
+        let below = |top: Option<RelPath>| self.view.tree.unsettled_from(top.clone()).take_while(within(top));
+        let all = self.kind.whole(self.root).into_iter().flat_map(below);
+        all.filter_map(|(path, node)| self.part(&path).map(|part| (path, node, part)))
+    }
+
+    fn marked(&self, version: FileVersion, weight: Weight) -> FileVersion {
+        with_mark(version, self.root, self.kind, weight)
+    }
+
+    /// Whether a deletion is the work of the group's own program, as in a checkout. The deletion
+    /// guard does not count those.
+    fn is_upkeep(&self, head: &Head) -> bool {
+        head.content == Content::Deleted && self.ledger.came_with_major(&head.author, head.clock)
+    }
+}
+
+fn within(top: Option<RelPath>) -> impl Fn(&(RelPath, PathNode)) -> bool {
+    move |(path, _)| top.as_ref().is_none_or(|top| top.holds(path))
+}

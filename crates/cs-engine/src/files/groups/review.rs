@@ -1,0 +1,648 @@
+//! Seals the changes that this device makes in a group, and leads the folder through the changes of
+//! others.
+//!
+//! A change of others takes three requests to the folder. `Stage` fetches all content. `Survey`
+//! shows that no local program has changed the group meanwhile. `Place` writes the members, unless
+//! a program uses them.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cs_folder::{Command, Content, Event, FileVersion, RelPath, Terms, Why};
+use cs_identity::{NodeId, OpId, Rights, SpaceId};
+
+use crate::context::{Context, at_the_latest};
+use crate::files::groups::kinds::{Kind, Role, Step};
+use crate::files::groups::ledger::Sealed;
+use crate::files::groups::marks::{Seal, State, Weight, device};
+use crate::files::groups::plan::{Change, Facts, Hold, Plan, holds_working_files, order, plan, unfinished};
+use crate::files::groups::sides::{Write, joined};
+use crate::files::groups::{Groups, Members, is_here};
+use crate::files::plan::{self as path_plan, Claim, Wait};
+use crate::files::tree::{Head, PathNode};
+use crate::files::{Batch, Files, TROUBLE_RETRY, View, updates};
+
+/// The key prefix in the store for the state that the folder holds. The ID of the space and a hash
+/// of the root follow.
+const HERE: &[u8] = b"group/";
+
+/// The shortest time between two looks at a group, and what each unsettled member adds to it.
+const PACE: Duration = Duration::from_millis(20);
+const PACE_PER_MEMBER: Duration = Duration::from_micros(50);
+
+/// The time until the next survey, if a group was still changing.
+const SURVEY_RETRY: Duration = Duration::from_millis(500);
+
+/// The time until the next attempt, if a program used the group.
+const PROGRAM_RETRY: Duration = Duration::from_secs(2);
+
+/// Released nodes write no seal. Their change counts as complete after this time without news.
+const UNMARKED_QUIET: Duration = Duration::from_secs(1);
+
+/// What a review reads beside the folder's own state.
+pub(crate) struct Around<'a> {
+    pub(crate) view: View<'a>,
+    pub(crate) may_sign: bool,
+    pub(crate) may_be_endorsed: bool,
+    /// Whether no more of the operations that a device had will come.
+    pub(crate) has_all_from: &'a dyn Fn(&NodeId) -> bool,
+    pub(crate) claim: &'a dyn Fn(&RelPath) -> Option<Claim>,
+}
+
+/// The work that a review leaves to the space.
+pub(crate) enum Action {
+    Folder(Command),
+    Write(Write),
+    /// Write the version that [`Groups::seal`] returns.
+    Seal(Sealing),
+    /// Stop the merges in progress, since working files must stay as they are.
+    StopMerges,
+}
+
+/// A seal that is due.
+pub(crate) struct Sealing {
+    pub(super) root: RelPath,
+    pub(super) state: State,
+    /// Whether the state is a new one of this device.
+    pub(super) is_major: bool,
+    /// Whether the folder holds the state.
+    pub(super) is_here: bool,
+}
+
+/// How far the folder is with one group.
+#[derive(Debug, Default)]
+pub(super) struct Progress {
+    /// The state that the folder holds. `None` until it was read from the store.
+    here: Option<State>,
+    is_unsaved: bool,
+    pub(super) has_news: bool,
+    pub(super) has_unmarked: bool,
+    pub(super) holds_working: bool,
+    /// Why the group waits, and since when.
+    hold: Option<(Hold, Duration)>,
+    /// Whether the states have diverged, and differ.
+    is_contested: bool,
+    looked_at: Duration,
+    look_at: Duration,
+    /// The changes whose content the folder has, or fetches.
+    staged: Batch,
+    phase: Phase,
+}
+
+/// The last request to the folder, or its answer.
+#[derive(Debug, Default)]
+enum Phase {
+    #[default]
+    Idle,
+    Staging(u64),
+    Staged,
+    /// `opened` is the time of this device's last edit before the survey.
+    Surveying {
+        ticket: u64,
+        opened: u64,
+        is_staged: bool,
+    },
+    /// The survey found no edit. This holds only until the next review.
+    Calm {
+        is_staged: bool,
+    },
+    Placing(u64, Option<State>),
+}
+
+impl Progress {
+    pub(super) fn is_in_conflict(&self) -> bool {
+        self.is_contested
+    }
+
+    pub(super) fn here(&self) -> Option<&State> {
+        self.here.as_ref()
+    }
+
+    fn load(&mut self, cx: &Context, space: &SpaceId, root: &RelPath) -> &mut State {
+        let stored = || minicbor::decode(&cx.store.local(&key(space, root))?).ok();
+        self.here.get_or_insert_with(|| stored().unwrap_or_default())
+    }
+
+    fn reach(&mut self, state: &State) {
+        if let Some(here) = &mut self.here {
+            let before = here.clone();
+            here.join(state);
+            self.is_unsaved |= *here != before;
+        }
+    }
+
+    fn save(&mut self, cx: &mut Context, space: &SpaceId, root: &RelPath) {
+        if std::mem::take(&mut self.is_unsaved)
+            && let Some(bytes) = self.here.as_ref().and_then(|here| minicbor::to_vec(here).ok())
+        {
+            cx.store.put_local(&key(space, root), &bytes);
+        }
+    }
+
+    fn wait(&mut self, now: Duration, hold: Hold) {
+        self.hold = self.hold.filter(|(before, _)| *before == hold).or(Some((hold, now)));
+    }
+
+    fn ticket(&self) -> Option<u64> {
+        match self.phase {
+            Phase::Staging(ticket) | Phase::Surveying { ticket, .. } | Phase::Placing(ticket, _) => {
+                Some(ticket)
+            }
+            _ => None,
+        }
+    }
+}
+
+fn key(space: &SpaceId, root: &RelPath) -> Vec<u8> {
+    [HERE, space.as_bytes(), blake3::hash(root.as_bytes()).as_bytes()].concat()
+}
+
+impl Groups {
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        self.review_at
+    }
+
+    /// Ends a timer that is due. The review follows, if the folder is ready for it.
+    pub(crate) fn handle_timeout(&mut self, now: Duration) {
+        self.review_at.take_if(|at| *at <= now);
+    }
+
+    /// Begins a review. Returns whether any group is not at rest.
+    pub(crate) fn begin_review(&mut self, me: &NodeId, is_behind: bool, has_drafts: bool) -> bool {
+        // An edit of a state may have got no version.
+        let is_open = |root: &RelPath| self.ledgers.get(root).and_then(|it| it.open_by(me)).is_some();
+        self.changing.retain(|root| has_drafts || is_open(root));
+        self.is_behind = is_behind;
+        !self.active.is_empty()
+    }
+
+    /// Forgets all requests to the folder, which will not answer them or must begin again.
+    pub(crate) fn restart(&mut self) {
+        for (root, progress) in &mut self.progress {
+            (progress.phase, progress.has_news) = (Phase::Idle, true);
+            self.active.insert(root.clone());
+        }
+    }
+
+    /// Plans a look at the group of a path that must change, unless that is planned.
+    pub(in crate::files) fn notice(&mut self, now: Duration, path: &RelPath) {
+        let Some((root, ..)) = self.roots.find(path).filter(|(root, ..)| !self.active.contains(root)) else {
+            return;
+        };
+        if self.is_inner(path) {
+            self.wake(root.clone());
+            at_the_latest(&mut self.review_at, now + PACE);
+        }
+    }
+
+    /// Returns the groups that wait, each with the reason and the time since when.
+    pub(in crate::files) fn holds(&self) -> impl Iterator<Item = (&RelPath, Hold, Duration)> {
+        let hold = |root| self.progress.get(root)?.hold.map(|(hold, since)| (root, hold, since));
+        self.active.iter().filter_map(hold)
+    }
+
+    /// Returns the version for a seal. Call [`Groups::sealed`] after writing it.
+    pub(crate) fn seal(&self, cx: &mut Context, sealing: &mut Sealing) -> Option<(FileVersion, Vec<OpId>)> {
+        let (kind, ledger) = (*self.roots.0.get(&sealing.root)?, self.ledgers.get(&sealing.root)?);
+        cx.tick_past(ledger.opened(&cx.me));
+        if sealing.is_major {
+            let clock = cx.tick();
+            sealing.state.changes.raise(device(&cx.me), clock);
+            sealing.state.versions.raise(device(&cx.me), clock);
+        }
+        let seal = Seal { kind, state: sealing.state.clone(), counts: ledger.counts() };
+        // It names only its own kind, so that pruning leaves the last seal of each device.
+        let deps = ledger.last_seal(&cx.me).map(|last| last.id).into_iter().collect();
+        Some((seal.into_version(Seal::path(&sealing.root)?), deps))
+    }
+
+    /// Notes whether a seal could be written.
+    pub(crate) fn sealed(&mut self, cx: &mut Context, space: &SpaceId, sealing: Sealing, is_written: bool) {
+        let progress = self.progress.entry(sealing.root.clone()).or_default();
+        if is_written && sealing.is_here {
+            progress.reach(&sealing.state);
+            progress.save(cx, space, &sealing.root);
+        }
+        self.changing.remove(&sealing.root);
+        self.look_after(cx.now, &sealing.root, if is_written { PACE } else { TROUBLE_RETRY });
+    }
+
+    /// Notes whether the version for a member could be written.
+    pub(crate) fn wrote(&mut self, now: Duration, path: &RelPath, is_written: bool) {
+        if let Some(root) = self.roots.find(path).map(|(root, ..)| root.clone()) {
+            self.look_after(now, &root, if is_written { PACE } else { TROUBLE_RETRY });
+        }
+    }
+
+    fn look_after(&mut self, now: Duration, root: &RelPath, wait: Duration) {
+        self.wake(root.clone());
+        self.progress.entry(root.clone()).or_default().look_at = now + wait;
+        at_the_latest(&mut self.review_at, now + wait);
+    }
+}
+
+impl Files {
+    /// Takes an event of the folder that may concern a group.
+    pub(crate) fn on_group_event(&mut self, cx: &Context, view: View<'_>, event: &Event) {
+        match event {
+            Event::Databases { paths } => self.groups.add_databases(paths.clone()),
+            Event::Opened | Event::WrongChunk { .. } => self.groups.restart(),
+            Event::Fetched { path } => self.paths.cancel(path),
+            Event::Needs { path, .. } | Event::Trouble { path, .. } | Event::Edited { path } => {
+                self.on_member_news(view, path, matches!(event, Event::Needs { .. }));
+            }
+            Event::Applied { path, versions } => self.on_member_applied(cx, view, path, versions),
+            Event::Staged { ticket }
+            | Event::Surveyed { ticket }
+            | Event::Placed { ticket, .. }
+            | Event::InUse { ticket } => self.on_answer(cx, *ticket, event),
+            _ => {}
+        }
+    }
+
+    /// Notes that the folder fetches a member, or has failed to.
+    fn on_member_news(&mut self, view: View<'_>, path: &RelPath, is_fetching: bool) {
+        let Some((root, ..)) = self.groups.roots.find(path) else { return };
+        let Some(progress) = self.groups.progress.get_mut(root).filter(|it| !it.staged.is_empty()) else {
+            return;
+        };
+        if !is_fetching {
+            progress.has_news = true;
+        } else if let Some(node) = view.tree.node(path) {
+            self.paths.begin(path, node.winning());
+        }
+    }
+
+    /// Notes an applied deletion, since the folder keeps no list of those.
+    fn on_member_applied(&mut self, cx: &Context, view: View<'_>, path: &RelPath, versions: &[OpId]) {
+        let head = view.tree.node(path).and_then(PathNode::winner);
+        let Some(head) = head.filter(|it| it.content == Content::Deleted && versions.contains(&it.id)) else {
+            return;
+        };
+        let Some((root, _, (Role::Working, _))) = self.groups.roots.find(path) else { return };
+        if view.tree.node(path).is_some_and(|node| !node.on_disk.is_empty()) {
+            let progress = self.groups.progress.entry(root.clone()).or_default();
+            progress.load(cx, &self.space, root).versions.raise(device(&head.author), head.clock);
+            progress.is_unsaved = true;
+            self.groups.wake(root.clone());
+        }
+    }
+
+    fn on_answer(&mut self, cx: &Context, ticket: u64, event: &Event) {
+        let Groups { roots, ledgers, progress, active, .. } = &mut self.groups;
+        let asks = |root: &&RelPath| progress.get(*root).is_some_and(|it| it.ticket() == Some(ticket));
+        let Some(root) = active.iter().find(asks).cloned() else { return };
+        let (Some(progress), Some(kind)) = (progress.get_mut(&root), roots.0.get(&root)) else { return };
+        let mut wait = Duration::ZERO;
+        progress.phase = match (std::mem::take(&mut progress.phase), event) {
+            (Phase::Staging(_), _) => Phase::Staged,
+            (Phase::Surveying { opened, is_staged, .. }, _) => {
+                let is_inner = |path: &RelPath| {
+                    roots.find(path).is_some_and(|(of, _, (role, _))| *of == root && role != Role::Working)
+                };
+                let mut unread = self.put_off.iter().chain(self.paths.with(|state| state.is_unwritten));
+                if ledgers.get(&root).map_or(0, |it| it.opened(&cx.me)) == opened && !unread.any(is_inner) {
+                    Phase::Calm { is_staged }
+                } else {
+                    wait = SURVEY_RETRY;
+                    progress.wait(cx.now, Hold::OwnChange);
+                    if is_staged { Phase::Staged } else { Phase::Idle }
+                }
+            }
+            (_, Event::InUse { .. }) => {
+                wait = PROGRAM_RETRY;
+                progress.wait(cx.now, Hold::Program(*kind));
+                Phase::Staged
+            }
+            (Phase::Placing(_, state), Event::Placed { is_complete: true, .. }) => {
+                state.iter().for_each(|state| progress.reach(state));
+                (progress.staged, progress.hold) = (Vec::new(), None);
+                Phase::Idle
+            }
+            _ => {
+                wait = SURVEY_RETRY;
+                Phase::Idle
+            }
+        };
+        (progress.has_news, progress.look_at) = (true, cx.now + wait);
+    }
+
+    /// Looks at the groups that are not at rest. The folder must be ready.
+    pub(crate) fn review_groups(&mut self, cx: &mut Context, around: &Around<'_>) -> Vec<Action> {
+        let mut actions = Vec::new();
+        for root in self.groups.active.clone() {
+            let mut progress = self.groups.progress.remove(&root).unwrap_or_default();
+            progress.load(cx, &self.space, &root);
+            let Some(members) = self.groups.members(around.view, &root) else {
+                self.groups.active.remove(&root);
+                continue;
+            };
+            let ticket = self.groups.ticket + 1;
+            let mut review = Review {
+                files: self,
+                around,
+                members,
+                progress: &mut progress,
+                ticket,
+                actions: &mut actions,
+                effects: Effects::default(),
+            };
+            let is_at_rest = review.run(cx);
+            let effects = review.effects;
+            self.groups.ticket = ticket;
+            effects.accepted.iter().for_each(|path| self.deletions.accept(path));
+            effects.submitted.iter().for_each(|path| self.deletions.submit(cx.now, path));
+            for path in effects.dropped {
+                self.transfers.give_up(&self.paths, &path);
+                self.paths.cancel(&path);
+            }
+            if is_at_rest {
+                self.groups.active.remove(&root);
+            } else if progress.has_news && progress.look_at > cx.now {
+                at_the_latest(&mut self.groups.review_at, progress.look_at);
+            }
+            progress.save(cx, &self.space, &root);
+            self.groups.progress.insert(root, progress);
+        }
+        actions
+    }
+}
+
+/// What a review changes in the state of paths.
+#[derive(Default)]
+struct Effects {
+    /// Deletions that need no decision of the guard, and those that do.
+    accepted: Vec<RelPath>,
+    submitted: Vec<RelPath>,
+    /// Paths whose content is not fetched any more.
+    dropped: Vec<RelPath>,
+}
+
+/// One look at one group.
+struct Review<'a> {
+    files: &'a Files,
+    around: &'a Around<'a>,
+    members: Members<'a>,
+    progress: &'a mut Progress,
+    /// The number for a request to the folder.
+    ticket: u64,
+    actions: &'a mut Vec<Action>,
+    effects: Effects,
+}
+
+impl Review<'_> {
+    /// Does what is due. Returns whether the group is at rest.
+    fn run(&mut self, cx: &Context) -> bool {
+        let (ledger, replica) = (self.members.ledger, self.around.view.replica);
+        let may_write = |device: &NodeId| replica.members.rights_of(cx, device).contains(Rights::WRITE);
+        let is_behind = self.files.groups.is_behind;
+        let facts =
+            Facts { me: cx.me, is_behind, may_write: &may_write, has_all_from: self.around.has_all_from };
+        let holds_working = self.progress.here().is_some_and(|here| holds_working_files(ledger, here, facts));
+        if holds_working && !self.progress.holds_working {
+            self.actions.push(Action::StopMerges);
+        }
+        self.progress.holds_working = holds_working;
+        if std::mem::take(&mut self.progress.has_unmarked) {
+            self.progress.look_at = self.progress.look_at.max(cx.now + UNMARKED_QUIET);
+        }
+        // No event shows the end of most waits. So each later input is a reason to look again.
+        let waits = self.progress.hold.is_some_and(|(hold, _)| hold != Hold::Decision);
+        self.progress.has_news |= waits && self.progress.looked_at < cx.now;
+        let is_asking = matches!(self.progress.phase, Phase::Surveying { .. } | Phase::Placing(..));
+        let calm = match self.progress.phase {
+            Phase::Calm { is_staged } => Some(if is_staged { Phase::Staged } else { Phase::Idle }),
+            _ => None,
+        };
+        let is_calm = calm.map(|phase| self.progress.phase = phase).is_some();
+        if is_asking || !self.progress.has_news || self.progress.look_at > cx.now {
+            return false;
+        }
+        (self.progress.has_news, self.progress.looked_at, self.progress.look_at) =
+            (false, cx.now, cx.now + PACE);
+        let is_sealable = self.around.may_sign && replica.drafts.len() == 0 && may_write(&cx.me);
+        if let Some(weight) = ledger.open_by(&cx.me).filter(|_| is_sealable) {
+            self.seal(cx, weight, is_calm);
+            return false;
+        }
+        match plan(ledger, facts) {
+            Plan::Wait(hold) => self.wait(cx, hold),
+            Plan::Diverged(sides) => self.diverge(cx, &sides, unfinished(ledger, facts), is_sealable),
+            Plan::Apply(tip) => {
+                self.progress.is_contested = false;
+                return self.apply(cx, tip, is_calm, is_sealable);
+            }
+        }
+        false
+    }
+
+    fn wait(&mut self, cx: &Context, hold: Hold) {
+        self.progress.wait(cx.now, hold);
+        if let Hold::Member(_) = hold {
+            // The folder keeps what it has fetched, but needs a new request after a failure.
+            self.progress.phase = Phase::Idle;
+        }
+    }
+
+    /// Ends a local change, once a survey has shown that its members were read together.
+    fn seal(&mut self, cx: &Context, weight: Weight, is_calm: bool) {
+        let Members { root, kind, ledger, .. } = self.members;
+        let is_major = weight == Weight::Major;
+        if !is_calm {
+            return self.survey(cx, if is_major { kind.whole(root) } else { kind.inner(root) });
+        }
+        let mut state = self.progress.here().cloned().unwrap_or_default();
+        let last = ledger.last_seal(&cx.me).map(Sealed::state);
+        let decided = last.filter(|last| !is_major && last.changes.includes(&state.changes));
+        if is_major {
+            let versions = self.members.versions_here(cx, &state);
+            state.versions.join(&versions);
+            self.actions.extend(self.members.corrections(cx, &state.versions).into_iter().map(Action::Write));
+        }
+        // A minor change must not take back a decision that the folder has not applied yet.
+        let state = decided.cloned().unwrap_or(state);
+        self.actions.push(Action::Seal(Sealing { root: root.clone(), state, is_major, is_here: is_major }));
+    }
+
+    fn survey(&mut self, cx: &Context, scopes: Vec<Option<RelPath>>) {
+        let (ticket, opened) = (self.ticket, self.members.ledger.opened(&cx.me));
+        let is_staged = matches!(self.progress.phase, Phase::Staged);
+        self.progress.phase = Phase::Surveying { ticket, opened, is_staged };
+        self.actions.push(Action::Folder(Command::Survey { ticket, scopes }));
+    }
+
+    fn diverge(&mut self, cx: &Context, sides: &[&Sealed], unfinished: Option<Hold>, is_sealable: bool) {
+        self.progress.is_contested = !self.members.are_equal(cx, sides);
+        if !self.progress.is_contested {
+            self.wait(cx, unfinished.unwrap_or(Hold::Rest));
+            if unfinished.is_none() && is_sealable {
+                let (root, state) = (self.members.root.clone(), joined(sides));
+                self.actions.push(Action::Seal(Sealing { root, state, is_major: false, is_here: false }));
+            }
+            return;
+        }
+        self.progress.wait(cx.now, Hold::Decision);
+        // Every decision keeps the objects of all sides. Their device may be gone by then.
+        let object = |(path, node, (role, _)): (RelPath, PathNode, _)| {
+            let head = node.winner().filter(|head| role == Role::Object && head.content.size() > 0)?;
+            Some((path, head.content.clone(), node.winning()))
+        };
+        let objects: Batch = self.members.unsettled().filter_map(object).collect();
+        if objects != self.progress.staged {
+            self.stage(cx, objects);
+        }
+    }
+
+    /// Takes the next step towards the newest versions. Returns whether the folder has them.
+    fn apply(&mut self, cx: &Context, tip: Option<&Sealed>, is_calm: bool, may_write: bool) -> bool {
+        if may_write && self.choose(cx, tip) {
+            self.progress.has_news = true;
+            return false;
+        }
+        let batch = match self.gather(cx, tip) {
+            Ok(changes) => order(changes),
+            Err(hold) => {
+                self.wait(cx, hold);
+                return false;
+            }
+        };
+        if batch.is_empty() {
+            if !self.progress.staged.is_empty() {
+                self.stage(cx, batch);
+            }
+            tip.iter().for_each(|tip| self.progress.reach(tip.state()));
+            (self.progress.phase, self.progress.hold, self.progress.holds_working) =
+                (Phase::Idle, None, false);
+            return true;
+        }
+        let Members { root, kind, .. } = self.members;
+        match self.progress.phase {
+            _ if batch != self.progress.staged => self.stage(cx, batch),
+            Phase::Idle => self.stage(cx, batch),
+            Phase::Staged if is_calm => {
+                let (unless_open, unless_present) = kind.signs_of_use(root);
+                let terms = Terms::new(unless_open, unless_present, self.rescue_label(cx, tip));
+                self.progress.phase = Phase::Placing(self.ticket, tip.map(|tip| tip.state().clone()));
+                self.actions.push(Action::Folder(Command::Place {
+                    ticket: self.ticket,
+                    root: root.clone(),
+                    terms,
+                }));
+            }
+            Phase::Staged => self.survey(cx, kind.inner(root)),
+            _ => {}
+        }
+        false
+    }
+
+    fn stage(&mut self, cx: &Context, batch: Batch) {
+        let kept: BTreeSet<&RelPath> = batch.iter().map(|(path, ..)| path).collect();
+        let before = std::mem::replace(&mut self.progress.staged, batch.clone());
+        self.effects
+            .dropped
+            .extend(before.into_iter().map(|(path, ..)| path).filter(|it| !kept.contains(it)));
+        if !self.progress.is_contested {
+            self.progress.hold = None;
+        }
+        self.progress.phase = Phase::Staging(self.ticket);
+        self.progress.look_at = self.progress.look_at.max(cx.now + PACE);
+        self.actions.push(Action::Folder(Command::stage(self.ticket, self.members.root.clone(), batch)));
+    }
+
+    /// Ends the conflicts of single members that need no person. Returns whether there were any.
+    fn choose(&mut self, cx: &Context, tip: Option<&Sealed>) -> bool {
+        let (members, tree) = (self.members, self.around.view.tree);
+        let settled = tree.conflicts().iter().filter(|path| !tree.is_unsettled(path)).filter_map(|path| {
+            let part = members.part(path)?;
+            Some((path.clone(), tree.node(path)?.clone(), part))
+        });
+        let choices = members.unsettled().chain(settled);
+        let choices =
+            choices.filter_map(|(path, node, (role, _))| members.choice(cx, tip, (&path, &node, role)));
+        let before = self.actions.len();
+        self.actions.extend(choices.map(Action::Write));
+        self.actions.len() > before
+    }
+
+    /// Returns the members that change together, or why they cannot.
+    fn gather(&mut self, cx: &Context, tip: Option<&Sealed>) -> Result<Vec<Change>, Hold> {
+        let Self { members, files, around, .. } = *self;
+        let Members { root, kind, .. } = members;
+        let is_here = is_here(around.view.tree, root, kind);
+        let (mut changes, mut hold, mut has_inner) = (Vec::new(), None, false);
+        for (path, node, (role, step)) in members.unsettled() {
+            self.progress.look_at += PACE_PER_MEMBER;
+            let deleted =
+                Head { id: OpId::from_bytes([0; 32]), author: cx.me, clock: 0, content: Content::Deleted };
+            let head = node.winner().unwrap_or(&deleted);
+            let mut local = files.local(cx.me, &path, (around.claim)(&path));
+            if is_here && members.is_upkeep(head) {
+                local.consent = path_plan::Consent::Given;
+                self.effects.accepted.push(path.clone());
+            }
+            let base = updates::base(around.view.tree, &node, around.may_be_endorsed);
+            let wait = match path_plan::plan(node.heads(), base, local) {
+                path_plan::Plan::Wait(Wait::Transfer | Wait::Source) => None,
+                path_plan::Plan::Wait(wait) => Some(wait),
+                _ => None,
+            };
+            if role == Role::Working {
+                let is_of_state = tip.is_some_and(|tip| tip.covers(&head.author, head.clock));
+                if wait.is_some()
+                    || !is_of_state
+                    || !is_here
+                    || !self.progress.holds_working
+                    || node.in_conflict()
+                {
+                    continue;
+                }
+            } else if let Some(wait) = wait {
+                self.effects.submitted.extend((wait == Wait::Guard).then(|| path.clone()));
+                // The group is whole without a path that is ignored here, and with a spare directory.
+                let is_spare = local.state.fails_by(|why| matches!(why, Why::Ignored | Why::NotEmpty));
+                hold = hold.or((!is_spare).then_some(Hold::Member(wait)));
+                continue;
+            } else if head.author != cx.me && around.view.replica.drafts.len() > 0 {
+                hold = Some(Hold::OwnChange);
+            }
+            has_inner |= role != Role::Working;
+            changes.push(self.change(cx, path, &node, step));
+        }
+        if has_inner {
+            changes.extend(self.refused(cx));
+        }
+        hold.map_or(Ok(if has_inner { changes } else { Vec::new() }), Err)
+    }
+
+    /// Returns the changes that undo what a program did here without the right to share it. Its
+    /// journal or branch would not fit the new state.
+    fn refused(&self, cx: &Context) -> Vec<Change> {
+        let tree = self.around.view.tree;
+        let undo = |(path, _): (&RelPath, _)| {
+            let (_, step) = self.members.part(path).filter(|(role, _)| *role == Role::State)?;
+            let node = tree.node(path).cloned().unwrap_or_default();
+            let change = self.change(cx, path.clone(), &node, step);
+            (!node.needs_change()).then_some(Change { replaces_journal: false, ..change })
+        };
+        self.files.paths.refused().filter_map(undo).collect()
+    }
+
+    fn change(&self, cx: &Context, path: RelPath, node: &PathNode, step: Step) -> Change {
+        let content = node.winner().map_or(Content::Deleted, |head| head.content.clone());
+        let differs = |old: Content| old != Content::Deleted && !old.same_bytes(&content);
+        let replaces_journal =
+            step == Step::Journal && self.around.view.content_on_disk(cx, &path).is_some_and(differs);
+        Change { path, step, content, versions: node.winning(), replaces_journal }
+    }
+
+    /// Returns the name for the branches of this folder, if they have lost a conflict.
+    fn rescue_label(&self, cx: &Context, tip: Option<&Sealed>) -> Option<String> {
+        let here = self.progress.here().filter(|_| self.members.kind == Kind::Git)?;
+        // An own change that lost may be a decision, which came after the commits in this folder.
+        let is_lost = |(by, clock): &(_, u64)| {
+            *clock > here.overruled.of(*by) && (*clock <= here.changes.of(*by) || *by == device(&cx.me))
+        };
+        let (_, clock) = tip?.state().overruled.iter().filter(is_lost).max_by_key(|(_, clock)| *clock)?;
+        Some(format!("{}-{}", cx.me.short(), (clock >> 16) / 1000))
+    }
+}

@@ -1,0 +1,83 @@
+//! Connects [`groups`](crate::files::groups) with the folder, the peers and the history of a space.
+
+use std::cell::LazyCell;
+
+use cs_folder::RelPath;
+use cs_identity::NodeId;
+use cs_proto::api::{Problem, ProblemCode};
+
+use crate::context::Context;
+use crate::fault::Fault;
+use crate::files::View;
+use crate::files::groups::{Action, Around};
+use crate::space::Space;
+
+/// Seals this device's changes of groups, and applies those of others. The folder must be ready.
+pub(super) fn review(space: &mut Space, cx: &mut Context) {
+    let is_owed = space.links.values().any(|link| link.is_owed());
+    if !space.files.groups.begin_review(&cx.me, is_owed, space.replica.drafts.len() > 0) {
+        return;
+    }
+    let (may_sign, may_be_endorsed) = (space.may_sign(cx), space.signer.may_be_endorsed(cx, &space.links));
+    let mine = space.summary();
+    let Space { files, tree, replica, links, merging, moved, projection, .. } = space;
+    // If versions were pruned or are left out here, their count can never be reached.
+    let cannot_count = LazyCell::new(|| replica.fates.gone() > 0 || !replica.has_opened_all());
+    let has_all_from = |author: &NodeId| {
+        let mut in_sync = links.iter().filter(|(_, link)| link.is_in_sync(&mine));
+        *author == replica.members.me || in_sync.any(|(peer, _)| peer == author || *cannot_count)
+    };
+    let claim = |path: &RelPath| super::folder::claim((merging, moved, projection), path);
+    let view = View::new(tree, replica);
+    let around = Around { view, may_sign, may_be_endorsed, has_all_from: &has_all_from, claim: &claim };
+    let actions = files.review_groups(cx, &around);
+    // A group whose version cannot be written is tried again later.
+    let _ = act(space, cx, actions);
+}
+
+/// Carries out a person's decision about the conflict of a group, and returns a text for that
+/// person.
+pub(crate) fn decide(
+    space: &mut Space,
+    cx: &mut Context,
+    root: &RelPath,
+    choice: (&str, Option<&[String]>),
+) -> Result<String, Problem> {
+    if !space.may_sign(cx) || space.replica.drafts.len() > 0 {
+        return Err(Problem::new(
+            ProblemCode::Failed,
+            "This device has not synced with another one since it started.",
+            "Connect another device of the space, and decide again.",
+        ));
+    }
+    let (actions, text) = space.files.groups.decide(cx, space.file_view(), root, choice)?;
+    act(space, cx, actions)?;
+    space.settle(cx);
+    Ok(text)
+}
+
+/// Carries out actions. No seal follows a version that could not be written.
+fn act(space: &mut Space, cx: &mut Context, actions: Vec<Action>) -> Result<(), Fault> {
+    let mut written = Ok(());
+    for action in actions {
+        match action {
+            Action::Folder(command) => {
+                space.files.retract_releases(cx, View::new(&space.tree, &space.replica));
+                space.tell_folder(cx, command);
+            }
+            Action::StopMerges => space.merging.suspend(&mut space.tree),
+            Action::Write((version, deps)) => {
+                let path = version.path.clone();
+                written = written.and_then(|()| space.write(cx, version, deps).map(drop));
+                space.files.groups.wrote(cx.now, &path, written.is_ok());
+            }
+            Action::Seal(mut sealing) => {
+                if let Some((version, deps)) = space.files.groups.seal(cx, &mut sealing) {
+                    written = written.and_then(|()| space.write(cx, version, deps).map(drop));
+                }
+                space.files.groups.sealed(cx, &space.id, sealing, written.is_ok());
+            }
+        }
+    }
+    written
+}

@@ -1,0 +1,325 @@
+//! Databases and repositories stay whole (NODE-58 to NODE-60). The programs are models here:
+//! `net/applications.rs` runs the real ones.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cs_folder::{Kind, Vfs};
+use cs_proto::api::{Access, Reply, Request, SpaceState};
+use cs_proto::wire::Message;
+use cs_tests::sim::{Chance, World};
+
+use crate::stories::{conflicts, file, path, put, world_of};
+
+const SECOND: Duration = Duration::from_secs(1);
+const LIMIT: Duration = Duration::from_secs(300);
+
+const MAIN: &str = "p/.git/refs/heads/main";
+const INDEX: &str = "p/.git/index";
+
+/// One device's view of a repository and a database.
+struct Device<'a>(&'a mut World, usize);
+
+impl Device<'_> {
+    fn text(&self, name: &str) -> Option<String> {
+        file(self.0, self.1, name).map(|bytes| String::from_utf8_lossy(&bytes).trim_end().to_owned())
+    }
+
+    fn put(&mut self, name: &str, text: &str) {
+        put(self.0, self.1, name, text.as_bytes());
+    }
+
+    fn remove(&mut self, name: &str) {
+        self.0.edit(self.1, "/d", &[name], |vfs| vfs.remove_all(&path(name)));
+    }
+
+    /// Commits a new file. The object of a commit names its parent.
+    fn commit(&mut self, number: u64) {
+        let (id, parent) = (format!("{number:040}"), self.text(MAIN).unwrap_or_default());
+        self.put(&format!("p/file{number}"), &format!("of commit {number}"));
+        self.put(&format!("p/.git/objects/{id}"), &format!("{parent} {number}"));
+        self.put(INDEX, &format!("{id} fresh"));
+        self.put(MAIN, &format!("{id}\n"));
+    }
+
+    fn refresh_index(&mut self, number: u64) {
+        let staged = self.text(INDEX).unwrap();
+        self.put(INDEX, &format!("{}{number:05}", &staged[..staged.len() - 5]));
+    }
+
+    /// Returns the commits that the refs below a directory reach. Panics if an object is missing.
+    fn reachable(&self, dir: &str) -> BTreeSet<u64> {
+        let mut commits = BTreeSet::new();
+        for (name, stat) in self.0.directory(self.1, "/d").unwrap().list(Some(&path(dir))).unwrap() {
+            let name = format!("{dir}/{}", String::from_utf8(name).unwrap());
+            if stat.kind == Kind::Dir {
+                commits.extend(self.reachable(&name));
+                continue;
+            }
+            let mut id = self.text(&name).unwrap();
+            while !id.is_empty() {
+                commits.insert(id.parse().unwrap());
+                let object = self.text(&format!("p/.git/objects/{id}"));
+                let object = object.unwrap_or_else(|| panic!("n{} lacks {id} of {name}", self.1));
+                id = object.split(' ').next().unwrap().to_owned();
+            }
+        }
+        commits
+    }
+
+    /// Writes the log into the database.
+    fn checkpoint(&mut self, number: u64) {
+        self.put("db", &format!("SQLite format 3\0{number:<496}"));
+        self.remove("db-wal");
+    }
+
+    /// Adds to the log, which fits only the present database.
+    fn log(&mut self, number: u64) {
+        let fits = self.text("db").unwrap()[16..].to_owned();
+        self.put("db-wal", &format!("{fits} {number}"));
+    }
+
+    /// Returns the numbers of the last checkpoint and log entry. Panics if they do not fit.
+    fn database(&self, name: &str) -> (u64, Option<u64>) {
+        let pages = self.text(name).unwrap()[16..].parse().unwrap();
+        let log = self.text(&format!("{name}-wal")).filter(|log| !log.is_empty());
+        let entry = log.as_ref().map(|log| log.split_once(' ').unwrap()).map(|(fits, entry)| {
+            assert_eq!(fits.parse(), Ok(pages), "n{} has the log of another database", self.1);
+            entry.parse().unwrap()
+        });
+        (pages, entry)
+    }
+
+    fn conflicts(&mut self) -> Vec<String> {
+        conflicts(self.0, self.1).into_iter().map(|conflict| conflict.path).collect()
+    }
+
+    fn resolve(&mut self, path: &str, keep: &str) -> Option<String> {
+        let request = Request::Resolve { space: None, path: path.into(), keep: keep.into() };
+        match self.0.ask_now(self.1, request) {
+            Some(Ok(Reply::Done { message })) => Some(message),
+            _ => None,
+        }
+    }
+}
+
+/// Returns devices that have a repository with commit 1, and a database.
+fn devices(seed: u64, others: &[Access]) -> World {
+    let (mut world, _) = world_of(seed, others);
+    let mut first = Device(&mut world, 0);
+    first.put("p/.git/HEAD", "ref: refs/heads/main\n");
+    first.put("p/text", "one\n\ntwo\n\nthree\n");
+    first.commit(1);
+    first.checkpoint(1);
+    converge(&mut world);
+    world
+}
+
+fn converge(world: &mut World) {
+    world.run_for(5 * SECOND).unwrap();
+    world.converge(LIMIT).unwrap();
+}
+
+/// Lets two devices work without a connection, and then meet.
+fn apart(world: &mut World, first: impl FnOnce(&mut Device<'_>), second: impl FnOnce(&mut Device<'_>)) {
+    world.partition(|node| node == 0);
+    first(&mut Device(world, 0));
+    world.run_for(20 * SECOND).unwrap();
+    second(&mut Device(world, 1));
+    world.run_for(20 * SECOND).unwrap();
+    world.heal();
+    world.run_for(90 * SECOND).unwrap();
+}
+
+#[test]
+fn commits_on_two_devices_are_one_conflict_and_both_stay_reachable() {
+    for (seed, keep, kept) in [(1, "mine", 2), (2, "theirs", 3)] {
+        let mut world = devices(seed, &[Access::Write]);
+        let work = |number, text: &'static str| {
+            move |device: &mut Device<'_>| {
+                device.put("p/text", text);
+                device.commit(number);
+            }
+        };
+        let texts = ["ONE\n\ntwo\n\nthree", "one\n\ntwo\n\nTHREE"];
+        apart(&mut world, work(2, texts[0]), work(3, texts[1]));
+        for (node, own) in [(0, 2), (1, 3)] {
+            assert_eq!(world.spaces(node)[0].state, SpaceState::UpToDate);
+            let mut device = Device(&mut world, node);
+            assert_eq!(device.conflicts(), ["p/.git"]);
+            assert_eq!(device.reachable("p/.git/refs"), [1, own].into());
+            assert_eq!(device.text("p/text").as_deref(), Some(texts[node]), "nothing is merged");
+            assert_eq!(device.text(&format!("p/file{}", 5 - own)), None);
+        }
+        Device(&mut world, 1).put("p/later", "written during the conflict");
+        world.run_for(5 * SECOND).unwrap();
+        Device(&mut world, 0).resolve("p/.git", keep).unwrap();
+        converge(&mut world);
+        let mut device = Device(&mut world, 0);
+        assert_eq!(device.conflicts(), [""; 0]);
+        assert_eq!(device.reachable("p/.git/refs/heads"), [1, kept].into());
+        assert_eq!(device.reachable("p/.git/refs"), [1, 2, 3].into());
+        assert_eq!(device.text("p/text").as_deref(), Some(texts[kept as usize - 2]));
+        assert_eq!(device.text(&format!("p/file{}", 5 - kept)), None);
+        assert!(device.text("p/later").is_some());
+    }
+}
+
+#[test]
+fn a_database_is_not_paired_with_the_log_of_another_device() {
+    let mut world = devices(3, &[Access::Write]);
+    apart(&mut world, |device| device.checkpoint(2), |device| device.log(3));
+    assert_eq!([0, 1].map(|node| Device(&mut world, node).database("db")), [(2, None), (1, Some(3))]);
+    assert_eq!(Device(&mut world, 1).conflicts(), ["db"]);
+    let answer = Device(&mut world, 1).resolve("db", "theirs").unwrap();
+    converge(&mut world);
+    let (device, copy) = (Device(&mut world, 0), answer.rsplit('`').nth(1).unwrap());
+    assert_eq!([device.database("db"), device.database(copy)], [(2, None), (1, Some(3))]);
+}
+
+#[test]
+fn work_that_leaves_the_state_alone_is_no_conflict() {
+    let mut world = devices(4, &[Access::Write]);
+    let change = |device: &mut Device<'_>| {
+        device.put("p/text", "ONE\n\ntwo\n\nthree\n");
+        device.commit(2);
+        device.log(2);
+    };
+    let look = |device: &mut Device<'_>| {
+        device.put("p/text", "one\n\ntwo\n\nTHREE\n");
+        device.refresh_index(7);
+        device.put("db-wal", "");
+    };
+    apart(&mut world, change, look);
+    converge(&mut world);
+    let mut device = Device(&mut world, 1);
+    assert_eq!(device.conflicts(), [""; 0]);
+    assert_eq!(device.text("p/text").unwrap(), "ONE\n\ntwo\n\nTHREE");
+    assert_eq!((device.text(INDEX), device.database("db")), (Some(format!("{:040} fresh", 2)), (1, Some(2))));
+
+    apart(&mut world, |device| device.put(INDEX, "one more file, fresh"), |device| device.refresh_index(8));
+    converge(&mut world);
+    assert_eq!(Device(&mut world, 1).text(INDEX).unwrap(), "one more file, fresh");
+}
+
+#[test]
+fn the_same_checkout_on_two_devices_is_no_conflict() {
+    let mut world = devices(5, &[Access::Write]);
+    let checkout = |device: &mut Device<'_>| device.put("p/.git/HEAD", "ref: refs/heads/other\n");
+    apart(&mut world, checkout, checkout);
+    Device(&mut world, 1).commit(2);
+    converge(&mut world);
+    assert_eq!(Device(&mut world, 0).reachable("p/.git/refs"), [1, 2].into());
+}
+
+#[test]
+fn a_checkout_is_no_large_deletion_but_a_removal_is() {
+    for (seed, is_checkout) in [(6, true), (7, false)] {
+        let mut world = devices(seed, &[Access::Write]);
+        (0..40)
+            .for_each(|page| Device(&mut world, 0).put(&format!("p/docs/{page}"), &format!("page {page}")));
+        converge(&mut world);
+        let mut device = Device(&mut world, 0);
+        device.remove("p/docs");
+        device.refresh_index(1);
+        if is_checkout {
+            device.put("p/.git/HEAD", "ref: refs/heads/other\n");
+        }
+        world.run_for(60 * SECOND).unwrap();
+        Device(&mut world, 0).commit(2);
+        world.run_for(30 * SECOND).unwrap();
+        assert_eq!(world.spaces(1)[0].held_deletions == 0, is_checkout);
+        let device = Device(&mut world, 1);
+        assert_eq!(device.text("p/docs/7").is_none(), is_checkout);
+        assert_eq!(device.reachable("p/.git/refs"), [1, 2].into());
+    }
+}
+
+#[test]
+fn nothing_of_a_commit_is_applied_until_all_its_content_is_here() {
+    let mut world = devices(8, &[Access::Write]);
+    world.tamper(0, |message| match &message {
+        Message::Chunk { data: Some(data), .. } if data.ends_with(b"1 2") => None,
+        _ => Some(message),
+    });
+    Device(&mut world, 0).commit(2);
+    world.run_for(30 * SECOND).unwrap();
+    let device = Device(&mut world, 1);
+    assert_eq!((device.reachable("p/.git/refs"), device.text("p/file2")), ([1].into(), None));
+    world.tamper(0, Some);
+    converge(&mut world);
+    assert_eq!(Device(&mut world, 1).reachable("p/.git/refs"), [1, 2].into());
+}
+
+#[test]
+fn a_repository_does_not_change_while_git_works_in_it() {
+    let mut world = devices(9, &[Access::Write]);
+    Device(&mut world, 1).put("p/.git/index.lock", "");
+    Device(&mut world, 0).commit(2);
+    world.run_for(10 * SECOND).unwrap();
+    assert_eq!(Device(&mut world, 1).reachable("p/.git/refs"), [1].into());
+    let problems = world.spaces(1).remove(0).problems;
+    assert!(problems.iter().any(|it| it.path == "p/.git" && it.why.contains("git to end")), "{problems:?}");
+    Device(&mut world, 1).remove("p/.git/index.lock");
+    converge(&mut world);
+    assert_eq!(Device(&mut world, 1).reachable("p/.git/refs"), [1, 2].into());
+}
+
+#[test]
+fn the_log_of_a_device_that_may_only_read_leaves_with_its_database() {
+    let mut world = devices(10, &[Access::Read]);
+    Device(&mut world, 1).log(2);
+    world.run_for(5 * SECOND).unwrap();
+    Device(&mut world, 0).checkpoint(3);
+    world.run_for(10 * SECOND).unwrap();
+    assert_eq!(Device(&mut world, 1).database("db"), (3, None));
+}
+
+#[test]
+fn three_devices_stay_whole_through_random_work_and_faults() {
+    for seed in 0..cs_tests::sample_or_full(6, 300) {
+        let (mut world, mut chance) = (devices(seed, &[Access::Write; 2]), Chance::new(seed, "groups"));
+        let mut commits = BTreeSet::from([1]);
+        for number in 2..50 {
+            let node = chance.index(3);
+            let mut device = Device(&mut world, node);
+            match chance.below(12) {
+                0 | 1 => {
+                    device.commit(number);
+                    commits.insert(number);
+                }
+                2 => device.checkpoint(number),
+                3 => device.log(number),
+                4 => device.refresh_index(number),
+                5 if device.0.is_up(node) => {
+                    world.kill(node);
+                    world.start_after(node, chance.span(3 * SECOND));
+                }
+                6 => world.partition(|other| other == node),
+                7 | 8 => world.heal(),
+                _ => {
+                    let (path, keep) =
+                        (["db", "p/.git"][chance.index(2)], ["mine", "theirs"][chance.index(2)]);
+                    device.resolve(path, keep);
+                }
+            }
+            let pause = if chance.one_in(2) { SECOND / 20 } else { 3 * SECOND };
+            for _ in 0..5 {
+                world.run_for(chance.span(pause)).unwrap();
+                for node in 0..3 {
+                    let device = Device(&mut world, node);
+                    let _whole = (device.reachable("p/.git/refs"), device.database("db"));
+                }
+            }
+        }
+        world.heal();
+        world.run_for(120 * SECOND).unwrap();
+        let mut device = Device(&mut world, 0);
+        for path in device.conflicts() {
+            assert!(device.resolve(&path, "newest").is_some(), "seed {seed}: {path}");
+        }
+        world.run_for(5 * SECOND).unwrap();
+        world.converge(LIMIT).unwrap_or_else(|violation| panic!("seed {seed}: {violation:?}"));
+        assert_eq!(Device(&mut world, 2).reachable("p/.git/refs"), commits, "seed {seed}");
+    }
+}
