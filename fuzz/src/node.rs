@@ -7,7 +7,7 @@ use cs_folder::{ChunkList, ChunkRef, Content, FileVersion, RelPath};
 use cs_identity::{OpId, Signed, SpaceId};
 use cs_proto::ticket::{RecoveryKey, RecoveryProof, Ticket};
 use cs_proto::wire::{
-    DeviceName, Fate, Frame, Freeing, Keeping, Key32, Listed, Message, PurgeNote, PurgeSays, Set,
+    DeviceName, Fate, Frame, Freeing, Keeping, Key32, Listed, Message, PurgeNote, PurgeSays, Set, Storing,
 };
 use data_encoding::BASE32_NOPAD;
 
@@ -174,7 +174,8 @@ pub fn message_seeds() -> Vec<Vec<u8>> {
         },
         Message::Freeing { space, what: Freeing::Proof { version: space, number: 12, proof: Some(space) } },
     ];
-    messages.iter().map(Message::to_bytes).collect()
+    let what = Storing::Reserve { number: 13, round: 14, names: vec![15; 32].into() };
+    messages.iter().map(Message::to_bytes).chain([Frame::Storing { space, what }.to_bytes()]).collect()
 }
 
 /// A file, a directory, a link and a removal.

@@ -28,7 +28,7 @@ pub(crate) async fn free(
         let elsewhere: u64 = status.spaces.iter().map(|space| space.files_elsewhere).sum();
         let done = elsewhere.saturating_sub(*before.get_or_insert(elsewhere));
         let done = count(done, "file is", "files are");
-        Some(format!("{done} freed; waiting for other devices to prove that they have the next one"))
+        Some(format!("{done} freed; waiting for others to prove that they have the next one"))
     };
     let reply = live::told(&mut Live::new(client.out), &client.line(), request, text).await?;
     let Reply::Freed(freed) = &reply else { return client.out.reply(&reply) };
@@ -36,7 +36,8 @@ pub(crate) async fn free(
     if client.out.is_json() || all != 1 || freed.stays.is_empty() {
         client.out.reply(&reply)?;
     }
-    let hint = "`cosync who` lists the other devices. What they have can be freed while they are connected.";
+    let hint =
+        "`cosync who` lists the devices and keepers. What they have can be freed while they are connected.";
     match freed.stays.as_slice() {
         [] => Ok(()),
         [one] => Err(Problem::new(ProblemCode::Failed, format!("{} stays: {}.", one.path, one.why), hint)),

@@ -74,6 +74,12 @@ pub(crate) fn to_begin(home: &Home, dir: &Path) -> Result<String, Problem> {
     Err(unusable(dir, "there are files in it already", "Name a directory that is empty or does not exist."))
 }
 
+/// Returns the absolute path of a directory that is only read.
+pub(crate) fn to_read(dir: &Path) -> Result<String, Problem> {
+    let hint = "Check the name, and that its disk is mounted.";
+    text(&dir.canonicalize().map_err(|error| unusable(dir, &plain(&error), hint))?)
+}
+
 /// Returns whether a directory is empty or missing.
 pub(crate) fn is_free(dir: &Path) -> bool {
     !dir.exists() || std::fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_none())

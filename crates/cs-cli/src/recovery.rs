@@ -23,6 +23,9 @@ use crate::{place, start};
 /// A recovery counts as failed after this time without progress.
 const PATIENCE: Duration = Duration::from_secs(30);
 
+/// With `--from`, running keepers are looked for only this many seconds.
+const SEARCH_WITH_DISKS_S: u64 = 3;
+
 /// The most missing files that are named.
 const NAMED: usize = 10;
 
@@ -35,9 +38,15 @@ pub(crate) async fn recover(client: &Client, asked: Recover) -> Result<(), Probl
         [(_, name), _, ..] => _ = place::to_join(&client.home, &asked.dir.join(folder_name(name)))?,
         _ => _ = place::to_join(&client.home, &asked.dir)?,
     }
-    let (key, search) = (key.to_string(), &asked.search);
+    let search = &asked.search;
+    let from: Vec<String> = asked.from.iter().map(|dir| place::to_read(dir)).collect::<Result<_, _>>()?;
+    let limit_s = search.limit_s().or((!from.is_empty()).then_some(SEARCH_WITH_DISKS_S));
+    let with = build!(RecoverWith { key: key.to_string(), only: asked.only.clone(), from, limit_s });
     start::with_node(client, &search.node, search.wait.no_wait, async |line: &Line, live: &mut Live| {
-        let request = Request::Recoverable { key: key.clone(), limit_s: search.limit_s() };
+        let request = match with.from.is_empty() {
+            true => Request::Recoverable { key: with.key.clone(), limit_s }.into(),
+            false => Call::RecoverWith(with.clone()),
+        };
         let Reply::Recoverable { mut spaces } = live::join(live, line, request).await? else {
             return Err(other_version());
         };
@@ -45,7 +54,7 @@ pub(crate) async fn recover(client: &Client, asked: Recover) -> Result<(), Probl
             // A copy never goes into the folder that a space has here.
             spaces.iter_mut().for_each(|space| space.folder = None);
         }
-        let mut recovery = Recovery { client, line, live, asked: &asked, key: &key };
+        let mut recovery = Recovery { client, line, live, asked: &asked, with: &with };
         let mut problems = Vec::new();
         for (space, dir) in spaces.iter().zip(folders(&asked.dir, &spaces)) {
             problems.extend(recovery.restore(space, &dir).await.err());
@@ -81,7 +90,8 @@ struct Recovery<'a> {
     line: &'a Line,
     live: &'a mut Live,
     asked: &'a Recover,
-    key: &'a str,
+    /// What the requests for all spaces have in common.
+    with: &'a RecoverWith,
 }
 
 impl Recovery<'_> {
@@ -113,13 +123,8 @@ impl Recovery<'_> {
 
     /// Makes this device a member of a space. Returns the name that the space has here.
     async fn enter(&mut self, space: &Recoverable, folder: Option<String>) -> Result<String, Problem> {
-        let asked = build!(RecoverWith {
-            key: self.key.to_owned(),
-            space: space.space.clone(),
-            folder,
-            only: self.asked.only.clone(),
-            limit_s: self.asked.search.limit_s(),
-        });
+        let mut asked = self.with.clone();
+        (asked.space, asked.folder) = (space.space.clone(), folder);
         match live::join(self.live, self.line, Call::RecoverWith(asked)).await? {
             Reply::Joined { name, .. } => Ok(name),
             _ => Err(other_version()),
@@ -187,7 +192,8 @@ impl Recovery<'_> {
 }
 
 /// Advice for a recovery that makes no progress.
-const CONTINUE: &str = "Start the other keepers, and run this command again. What came back stays.";
+const CONTINUE: &str = "Start the other keepers or name their directories with `--from`, and run this command again. \
+                        What came back stays.";
 
 fn check_up_to_date(space: &Space) -> Result<(), Problem> {
     if space.state == SpaceState::UpToDate {

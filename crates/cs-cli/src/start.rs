@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use cs_daemon::{Named, NamedKind, Options, StartError};
-use cs_proto::api::{Ours, Problem, ProblemCode, Reply, Request};
+use cs_proto::api::{Ours, Problem, ProblemCode, Reply, Request, SpaceState};
 use cs_store::StoreError;
 use cs_transport::net::{Relay, RelayCredentials, RelayTransport, TurnServer};
 use serde_json::json;
@@ -162,7 +162,8 @@ pub(crate) async fn up(client: &Client, up: Up) -> Result<(), Problem> {
     if up.detach {
         let started = background::start(client, &up.node).await?;
         let log = client.home.log();
-        let listen = listening(&client.line()).await?;
+        let (listen, stops) = state(&client.line()).await?;
+        stops.iter().for_each(|why| foreground::warn(client, &words::safe(why)));
         let text = format!(
             "cosync runs in the background; `cosync down` stops it.\n\n{}log        {}\n",
             about(&started.node, &listen),
@@ -173,7 +174,7 @@ pub(crate) async fn up(client: &Client, up: Up) -> Result<(), Problem> {
     }
     let running = Running::start(client, &up.node, Way::Foreground).await?;
     let node = running.id();
-    let listen = listening(&running.line()).await?;
+    let (listen, _) = state(&running.line()).await?;
     let object = json!({ "node": node, "listen": listen, "pid": std::process::id() });
     client.out.own("started", object, &about(&node, &listen))?;
     if client.out.is_live() {
@@ -182,12 +183,13 @@ pub(crate) async fn up(client: &Client, up: Up) -> Result<(), Problem> {
     running.until_stopped(client).await
 }
 
-/// Returns the addresses that a node listens on.
-async fn listening(line: &Line) -> Result<Vec<String>, Problem> {
-    match line.ask(Request::Status).await? {
-        Reply::Status(status) => Ok(status.listen),
-        _ => Ok(Vec::new()),
-    }
+/// Returns the addresses that a node listens on, and why spaces have stopped.
+async fn state(line: &Line) -> Result<(Vec<String>, Vec<String>), Problem> {
+    let Reply::Status(status) = line.ask(Request::Status).await? else { return Ok(Default::default()) };
+    let stopped = status.spaces.into_iter().filter(|space| space.state == SpaceState::Stopped);
+    let stops =
+        stopped.filter_map(|space| Some(format!("`{}`: {}", space.name, space.problems.first()?.why)));
+    Ok((status.listen, stops.collect()))
 }
 
 fn about(node: &str, listen: &[String]) -> String {

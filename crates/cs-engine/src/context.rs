@@ -15,7 +15,7 @@ use crate::archive::Archive;
 use crate::changes::Changes;
 use crate::health::healing::Troubles;
 use crate::health::upkeep::Improvements;
-use crate::keepers::OpenVault;
+use crate::keepers::{OpenVault, ReadVault};
 use crate::logs::Journal;
 use crate::ports::{CommandId, Effect, Event, Output, SessionId, Severity};
 use cs_proto::api::{Problem, Response};
@@ -51,6 +51,7 @@ pub(crate) struct Context {
     pub(crate) receiving: Rates,
     /// Opens a keeper's vault. `None` until the driver has set it.
     pub(crate) open_vault: Option<OpenVault>,
+    pub(crate) read_vault: Option<ReadVault>,
     pub(crate) entropy: Entropy,
     /// Unix time in nanoseconds when `now` was zero. Milliseconds would be too coarse: the rounding
     /// error would depend on the epoch of `now`.
@@ -94,6 +95,7 @@ impl Context {
             sending: Rates::default(),
             receiving: Rates::default(),
             open_vault: None,
+            read_vault: None,
             entropy,
             epoch_unix_ns: 0,
             clock: 0,

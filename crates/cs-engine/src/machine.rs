@@ -187,6 +187,16 @@ impl<D: Disk> NodeCore<D> {
         self.node.set_vaults(Box::new(move |space, dir, room| Ok(Box::new(open(space, dir, room)?))));
     }
 
+    /// Sets how to open the vault in a directory only for reading. `read` must be quick, and fail
+    /// with `NotFound` if no vault is there. With it, a keeper notices a missing disk, and a recovery
+    /// can read the disks of keepers. Call it before [`Self::set_vaults`].
+    pub fn set_vault_reader(
+        &mut self,
+        mut read: impl FnMut(&Path) -> Result<Vault<D>, VaultError> + Send + 'static,
+    ) {
+        self.node.cx.read_vault = Some(Box::new(move |dir| Ok(Box::new(read(dir)?))));
+    }
+
     /// Sets how the index of the store was opened, so that `doctor` reports a rebuilt one.
     pub fn set_index_state(&mut self, state: IndexState) {
         if state == IndexState::Rebuilt {

@@ -29,8 +29,8 @@ use crate::ports::{Event, Output, SessionId};
 use crate::replication::credentials;
 use cs_proto::wire::{
     ABILITY_FREEING, ABILITY_HEALTH, ABILITY_INTEREST, ABILITY_KEEPING, ABILITY_LOGS, ABILITY_PURGING,
-    ABILITY_RECOVERY, ABILITY_SHORTENING, ABILITY_SPARE_KEYS, Frame, Key32, MAX_ADDRS, Message, Purpose,
-    Refusal, VERSION,
+    ABILITY_RECOVERY, ABILITY_SHORTENING, ABILITY_SPARE_KEYS, ABILITY_STORING_ONCE, Frame, Key32, MAX_ADDRS,
+    Message, Purpose, Refusal, VERSION,
 };
 
 /// A connected peer.
@@ -147,7 +147,8 @@ impl Node {
                 | ABILITY_HEALTH
                 | ABILITY_INTEREST
                 | ABILITY_SHORTENING
-                | ABILITY_RECOVERY,
+                | ABILITY_RECOVERY
+                | ABILITY_STORING_ONCE,
         );
         let name = self.cx.name.clone().filter(|_| is_member);
         let serves = (is_member && self.serving.serves(&self.discovery, &peer)).then_some(true);
@@ -208,7 +209,7 @@ impl Node {
         }
         let taken = Frame::from_bytes(bytes).map(|frame| match frame {
             Frame::Message(message) => self.take_message(peer, message),
-            _ => Err(Fault::Malformed),
+            later => self.take_space_frame(peer, later),
         });
         let mistake = match taken {
             Ok(Ok(())) => None,
@@ -294,16 +295,24 @@ impl Node {
             Message::Refused { why, has_other_purpose } => {
                 self.on_refused(peer, why, has_other_purpose == Some(true))
             }
-            other => return self.take_space_message(peer, other),
+            other => return self.take_space_frame(peer, Frame::Message(other)),
         }
         Ok(())
     }
 
-    fn take_space_message(&mut self, peer: NodeId, message: Message) -> Result<(), Fault> {
-        match message.space().and_then(|id| self.spaces.get_mut(&space_of(id))) {
-            Some(space) if space.links.contains_key(&peer) => space.take_message(&mut self.cx, peer, message),
-            _ => Ok(()),
+    fn take_space_frame(&mut self, peer: NodeId, frame: Frame) -> Result<(), Fault> {
+        let space = frame.space().and_then(|id| self.spaces.get_mut(&space_of(id)));
+        let Some(space) = space.filter(|space| space.links.contains_key(&peer)) else { return Ok(()) };
+        match frame {
+            Frame::Message(message) => space.take_message(&mut self.cx, peer, message)?,
+            Frame::Storing { what, .. } => {
+                space.with_keepers(&mut self.cx, |keepers, cx, view, _| {
+                    keepers.on_storing(cx, view, peer, what)
+                });
+            }
+            _ => return Err(Fault::Malformed),
         }
+        Ok(())
     }
 
     fn on_hello(&mut self, peer: NodeId, version: u16, addrs: &[SocketAddr], tags: &[u8]) {

@@ -342,6 +342,13 @@ pub enum Event {
         /// The reason, for a person.
         why: String,
     },
+    /// This machine has stopped to store a space for others, for example because its disk is missing.
+    KeeperStopped {
+        /// The space.
+        space: SpaceId,
+        /// The reason and what to do, for a person.
+        why: String,
+    },
     /// An indicator of `health` has been above its target for a minute.
     TargetMissed {
         /// The name of the indicator.
@@ -372,9 +379,10 @@ impl Event {
             | Self::GossipIgnored { .. }
             | Self::MemberJoined { .. }
             | Self::Healed { .. } => Severity::Info,
-            Self::StoreBroken(_) | Self::SpaceUnreadable { .. } | Self::FolderFailed { .. } => {
-                Severity::Error
-            }
+            Self::StoreBroken(_)
+            | Self::SpaceUnreadable { .. }
+            | Self::FolderFailed { .. }
+            | Self::KeeperStopped { .. } => Severity::Error,
             _ => Severity::Warn,
         }
     }
@@ -386,6 +394,7 @@ impl Event {
             Self::MemberJoined { space, .. }
             | Self::SpaceUnreadable { space }
             | Self::DeletionsHeld { space, .. }
+            | Self::KeeperStopped { space, .. }
             | Self::FolderFailed { space, .. } => Some(*space),
             Self::Healed { space, .. } => *space,
             _ => None,
@@ -421,6 +430,7 @@ impl fmt::Display for Event {
             Self::StoreFull => f.write_str("cannot write to the state directory: make room on its disk"),
             Self::DeletionsHeld { count, .. } => write!(f, "{count} deletions by others are held back"),
             Self::FolderFailed { why, .. } => write!(f, "the folder cannot be used: {why}"),
+            Self::KeeperStopped { why, .. } => f.write_str(why),
             Self::TargetMissed { name, value, target } => {
                 write!(f, "`{name}` is {value}, above its target of {target}: see `cosync health`")
             }

@@ -58,6 +58,14 @@ impl ShardStore {
     /// Releases the vault, so that it can be opened again with other settings.
     pub fn close(&mut self) {
         self.storage.close();
+        // Without a vault, their work would find all shards lost.
+        (self.reads, self.scrubber, self.repairs) = Default::default();
+    }
+
+    /// Returns the vault, so that the caller can store objects of its own. Their names must not be
+    /// those of shards or infos.
+    pub fn vault(&mut self) -> Option<&mut dyn AnyVault> {
+        Some(self.storage.vault.as_mut()?.as_mut())
     }
 
     /// Takes the public network of this machine as its place.
@@ -121,6 +129,18 @@ impl ShardStore {
             _ => {}
         }
         Ok(())
+    }
+
+    /// Removes a segment of which a manager has found all chunks in `better` ones. It stays if this
+    /// keeper finds its own shards of those damaged.
+    pub fn discard(&mut self, cx: &mut Context, segment: &Segment, better: &[Segment]) {
+        let spoiled = self.scrubber.spoiled;
+        if self.is_open() && inventory::shards_here(cx, segment).is_some() {
+            self.scrubber.check_own_some(cx, &mut self.storage, better);
+        }
+        if self.is_open() && self.scrubber.spoiled == spoiled {
+            self.storage.discard(cx, segment, better);
+        }
     }
 
     /// Takes what the roster has learned about another keeper.

@@ -42,7 +42,7 @@ fn today(cx: &Context) -> u32 {
 #[derive(Default)]
 pub(crate) struct Storage {
     /// `None` while the vault is closed.
-    vault: Option<Box<dyn AnyVault>>,
+    pub(crate) vault: Option<Box<dyn AnyVault>>,
     place: u64,
     /// How often shards were lost here, or could not be rebuilt.
     losses: u64,
@@ -65,16 +65,35 @@ struct Arriving {
 
 impl Storage {
     /// Takes a vault. Returns whether its size shows that it has changed while it was closed.
-    pub(crate) fn open(&mut self, cx: &Context, vault: Box<dyn AnyVault>, place: &str) -> bool {
+    pub(crate) fn open(&mut self, cx: &mut Context, vault: Box<dyn AnyVault>, place: &str) -> bool {
         // Without a name, a keeper is a place of its own until it knows its network.
         let place = Some(place.trim().to_lowercase()).filter(|place| !place.is_empty());
         Zone(self.place) = Zone::named(&place.unwrap_or_else(|| cx.me.to_string()));
         self.losses = cx.count(&[LOSSES, cx.space.as_bytes()].concat());
         let (used, before) = (vault.used(), cx.count(&[USED, cx.space.as_bytes()].concat()));
         self.vault = Some(vault);
+        let has_adopted = used > before && self.adopt(cx);
         // With less, the vault is an older copy, or somebody removed files. With more, a disk that
         // was missing may be back.
-        used < before || used > before && self.losses > 0
+        used < before || used > before && self.losses > 0 || has_adopted
+    }
+
+    /// Lists the segments that the vault has and the records lack, as after the disk has moved to
+    /// another machine. Returns whether there were any.
+    fn adopt(&self, cx: &mut Context) -> bool {
+        let Some(vault) = &self.vault else { return false };
+        let mut has_any = false;
+        for name in vault.names(None).filter(|name| matches!(parse_name(name), Some((_, None)))) {
+            let segment = shard_name(&name, 0);
+            if inventory::shards_here(cx, &segment).is_none()
+                && let Some(info) = self.read_object(name, 0, 0).and_then(|it| accepted_info(cx, &name, &it))
+            {
+                let held = (0..info.coding.total()).filter(|shard| self.has_files(&segment, 1 << shard));
+                list_segment(cx, segment, &info, held.fold(0, |shards, shard| shards | 1 << shard));
+                has_any = true;
+            }
+        }
+        has_any
     }
 
     pub(crate) fn close(&mut self) {
@@ -225,6 +244,18 @@ impl Storage {
         self.offer(cx);
     }
 
+    /// Removes a segment at once, since better ones have all its chunks. They count as in use.
+    pub(crate) fn discard(&mut self, cx: &mut Context, segment: &Segment, better: &[Segment]) {
+        if better.is_empty() || better.iter().any(|it| it[..31] == segment[..31] || is_purged(cx, it)) {
+            return;
+        }
+        self.renew(cx, better.as_flattened(), false);
+        if inventory::shards_here(cx, segment).is_some() {
+            self.remove_segment(cx, segment);
+            self.offer_at.get_or_insert(cx.now + TELL_AFTER);
+        }
+    }
+
     fn remove_segment(&mut self, cx: &mut Context, segment: &Segment) {
         let row = inventory::shards_here(cx, segment).unwrap_or_default();
         if let Some(info) = self.info_here(segment) {
@@ -271,26 +302,11 @@ impl Storage {
     }
 
     fn keep_info(&mut self, cx: &mut Context, object: [u8; 32], bytes: &[u8]) -> Result<(), Outcome> {
-        let info = Signed::<SegmentInfo>::from_bytes(bytes).map_err(|_| Outcome::Refused)?;
-
-        let is_purged = cx.records.get(&[PURGED, cx.space.as_bytes(), &object[..31]].concat()).is_some();
-        // The segments of a revoked member stay in use, and must be repaired like all others.
-        if object_name(&info.id(), None) != object
-            || info.space != cx.space
-            || !cx.members.was_ever_writer(&info.maker)
-            || is_purged
-        {
-            return Err(Outcome::Refused);
-        }
+        let info = accepted_info(cx, &object, bytes).ok_or(Outcome::Refused)?;
         self.put_object(cx, &object, &[bytes])?;
-        let segment = object_name(&info.id(), Some(0));
+        let segment = shard_name(&object, 0);
         self.witness = Some(segment);
-        if inventory::shards_here(cx, &segment).is_none() {
-            let total = info.coding.total() as u8;
-            let enough = total - code_of(info.coding).map_or(0, |code| code.losses_survived() as u8);
-            inventory::note_shards(cx, &segment, Row { enough, total, day: today(cx), ..Row::default() });
-        }
-        inventory::list_chunks(cx, segment, &info);
+        list_segment(cx, segment, &info, 0);
         Ok(())
     }
 
@@ -359,4 +375,28 @@ impl Storage {
             _ => Outcome::Failed,
         })
     }
+}
+
+/// Returns the info in an object, if this keeper may store it.
+fn accepted_info(cx: &Context, object: &[u8; 32], bytes: &[u8]) -> Option<Signed<SegmentInfo>> {
+    let info = Signed::<SegmentInfo>::from_bytes(bytes).ok()?;
+    // The segments of a revoked member stay in use, and must be repaired like all others.
+    let is_valid = object_name(&info.id(), None) == *object
+        && info.space == cx.space
+        && cx.members.was_ever_writer(&info.maker);
+    (is_valid && !is_purged(cx, object)).then_some(info)
+}
+
+fn is_purged(cx: &Context, object: &[u8; 32]) -> bool {
+    cx.records.get(&[PURGED, cx.space.as_bytes(), &object[..31]].concat()).is_some()
+}
+
+/// Lists a segment and its chunks. If it is new, it has these shards here.
+fn list_segment(cx: &mut Context, segment: Segment, info: &SegmentInfo, shards: u64) {
+    if inventory::shards_here(cx, &segment).is_none() {
+        let total = info.coding.total() as u8;
+        let enough = total - code_of(info.coding).map_or(0, |code| code.losses_survived() as u8);
+        inventory::note_shards(cx, &segment, Row { shards, enough, total, day: today(cx), ..Row::default() });
+    }
+    inventory::list_chunks(cx, segment, info);
 }

@@ -7,6 +7,10 @@ use cs_store::vault::{Vault, VaultError};
 pub trait AnyVault: Send {
     /// See [`Vault::put_parts`].
     fn put(&mut self, name: &[u8; 32], parts: &[&[u8]]) -> Result<(), VaultError>;
+    /// See [`Vault::put_beyond_room`].
+    fn put_beyond_room(&mut self, name: &[u8; 32], bytes: &[u8]) -> Result<(), VaultError>;
+    /// Returns the names of [`Vault::inventory`], without those that cannot be listed.
+    fn names(&self, after: Option<[u8; 32]>) -> Box<dyn Iterator<Item = [u8; 32]> + '_>;
     /// See [`Vault::get`].
     fn get(&self, name: &[u8; 32]) -> Result<Option<Vec<u8>>, VaultError>;
     /// See [`Vault::read`].
@@ -22,6 +26,14 @@ pub trait AnyVault: Send {
 impl<D: Disk> AnyVault for Vault<D> {
     fn put(&mut self, name: &[u8; 32], parts: &[&[u8]]) -> Result<(), VaultError> {
         Self::put_parts(self, name, parts)
+    }
+
+    fn put_beyond_room(&mut self, name: &[u8; 32], bytes: &[u8]) -> Result<(), VaultError> {
+        Self::put_beyond_room(self, name, bytes)
+    }
+
+    fn names(&self, after: Option<[u8; 32]>) -> Box<dyn Iterator<Item = [u8; 32]> + '_> {
+        Box::new(self.inventory(after).flatten().map(|(name, _)| name))
     }
 
     fn get(&self, name: &[u8; 32]) -> Result<Option<Vec<u8>>, VaultError> {

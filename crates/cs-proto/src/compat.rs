@@ -6,7 +6,7 @@ use serde::de::value::MapDeserializer;
 use serde::de::{self, DeserializeOwned};
 
 use crate::api::{Call, Reply, Request, Response};
-use crate::wire::{DecodeError, Frame, Message};
+use crate::wire::{Frame, Message};
 
 impl From<Request> for Call {
     fn from(request: Request) -> Self {
@@ -72,24 +72,6 @@ impl Response {
 impl From<Message> for Frame {
     fn from(message: Message) -> Self {
         Self::Message(message)
-    }
-}
-
-impl Frame {
-    /// Returns the frame as one CBOR item.
-    #[must_use]
-    pub fn to_bytes(&self) -> Vec<u8> {
-        match self {
-            Self::Message(message) => message.to_bytes(),
-        }
-    }
-
-    /// Decodes one frame.
-    ///
-    /// # Errors
-    /// [`DecodeError`]; nothing of the frame is kept.
-    pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
-        Message::from_bytes(bytes).map(Self::Message)
     }
 }
 

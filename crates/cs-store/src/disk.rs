@@ -66,6 +66,7 @@ pub trait DiskFile: Debug + Send + Sync + 'static {
 #[derive(Debug, Clone)]
 pub struct DirDisk {
     path: PathBuf,
+    is_read_only: bool,
 }
 
 /// The name of the file whose lock shows that the directory is in use.
@@ -76,7 +77,12 @@ impl DirDisk {
     pub fn new(path: impl Into<PathBuf>) -> io::Result<Self> {
         let path = path.into();
         create_private_dir(&path)?;
-        Ok(Self { path })
+        Ok(Self { path, is_read_only: false })
+    }
+
+    /// Returns a disk that opens its files only for reading, and creates nothing.
+    pub(crate) fn read_only(path: PathBuf) -> Self {
+        Self { path, is_read_only: true }
     }
 
     /// Returns the directory that holds the files.
@@ -100,7 +106,8 @@ impl Disk for DirDisk {
     }
 
     fn open(&self, name: &str) -> io::Result<DirFile> {
-        Ok(DirFile { file: open_private(&self.path.join(name))? })
+        let path = self.path.join(name);
+        Ok(DirFile { file: if self.is_read_only { File::open(path)? } else { open_private(&path)? } })
     }
 
     fn names(&self) -> io::Result<Vec<String>> {

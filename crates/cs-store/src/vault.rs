@@ -35,7 +35,7 @@ use data_encoding::HEXLOWER;
 use crate::disk::{DirDisk, Disk, DiskFile};
 use crate::segment::MAX_SEGMENT;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use thiserror::Error;
 
 /// Maximum bytes of an object, enough for a whole segment.
@@ -59,7 +59,8 @@ const UNFINISHED: &str = "unfinished";
 pub struct Vault<D: Disk = DirDisk> {
     /// The directories. Each holds one range of names, and the ranges ascend.
     shelves: Vec<D>,
-    _lock: D::Lock,
+    /// `None` if the vault is only read.
+    lock: Option<D::Lock>,
     room: u64,
     used: u64,
 }
@@ -105,10 +106,24 @@ impl Vault {
     pub fn open(dir: impl AsRef<Path>, room: u64) -> Result<Self, VaultError> {
         let dir = dir.as_ref();
         let top = DirDisk::new(dir)?;
-        let shelves = (0..SHELVES).map(|shelf| DirDisk::new(dir.join(format!("{shelf:02x}"))));
-        let shelves = shelves.collect::<io::Result<Vec<_>>>()?;
+        let shelves = shelves_in(dir).map(DirDisk::new).collect::<io::Result<Vec<_>>>()?;
         top.sync_names()?;
         Self::on_disks(shelves, room)
+    }
+
+    /// Opens a vault only for reading. It is not locked, and may be on a disk that cannot be
+    /// written. This reads no object, so [`Vault::used`] returns 0. Changes fail.
+    ///
+    /// # Errors
+    /// [`VaultError::Failed`], with `NotFound` if the directory is missing or is not a vault.
+    pub fn open_read_only(dir: impl AsRef<Path>) -> Result<Self, VaultError> {
+        // Some programs do not copy empty directories.
+        let mut found = shelves_in(dir.as_ref()).map(|shelf| shelf.try_exists());
+        found
+            .find(|exists| !matches!(exists, Ok(false)))
+            .ok_or(VaultError::Failed(io::ErrorKind::NotFound))??;
+        let shelves = shelves_in(dir.as_ref()).map(DirDisk::read_only).collect();
+        Ok(Self { shelves, lock: None, room: 0, used: 0 })
     }
 }
 
@@ -121,7 +136,7 @@ impl<D: Disk> Vault<D> {
     pub fn on_disks(shelves: Vec<D>, room: u64) -> Result<Self, VaultError> {
         let first = shelves.first().ok_or(VaultError::Failed(io::ErrorKind::InvalidInput))?;
         let lock = first.lock()?.ok_or(VaultError::Locked)?;
-        let mut vault = Self { shelves, _lock: lock, room, used: 0 };
+        let mut vault = Self { shelves, lock: Some(lock), room, used: 0 };
         for shelf in &vault.shelves {
             if shelf.length(UNFINISHED)?.is_some() {
                 shelf.remove(UNFINISHED)?;
@@ -168,6 +183,20 @@ impl<D: Disk> Vault<D> {
     /// # Errors
     /// The same as [`Vault::put`].
     pub fn put_parts(&mut self, name: &[u8; 32], parts: &[&[u8]]) -> Result<(), VaultError> {
+        self.put_within(name, parts, true)
+    }
+
+    /// Does the same as [`Vault::put`], but also if no room is left. The object counts as used room.
+    /// This is for the few objects without which the others are useless.
+    ///
+    /// # Errors
+    /// [`VaultError::TooLong`], [`VaultError::DiskFull`] or [`VaultError::Failed`].
+    pub fn put_beyond_room(&mut self, name: &[u8; 32], bytes: &[u8]) -> Result<(), VaultError> {
+        self.put_within(name, &[bytes], false)
+    }
+
+    fn put_within(&mut self, name: &[u8; 32], parts: &[&[u8]], is_limited: bool) -> Result<(), VaultError> {
+        self.check_writable()?;
         let length: usize = parts.iter().map(|part| part.len()).sum();
         if length > MAX_OBJECT {
             return Err(VaultError::TooLong);
@@ -176,12 +205,12 @@ impl<D: Disk> Vault<D> {
         let before = shelf.length(&file)?.map_or(0, |length| charge(length.saturating_sub(CHECK_LENGTH)));
         let after = charge(length as u64);
         let others = self.used.saturating_sub(before);
-        if after > before && others + after > self.room {
+        let needs_room = is_limited && after > before;
+        if needs_room && others + after > self.room {
             let free = self.room.saturating_sub(self.used);
             return Err(VaultError::Full { needed: after - before, free });
         }
-        if after > before && shelf.free_and_total().is_some_and(|(free, total)| free < after + reserve(total))
-        {
+        if needs_room && shelf.free_and_total().is_some_and(|(free, total)| free < after + reserve(total)) {
             return Err(VaultError::DiskFull);
         }
         if let Err(error) = write(shelf, &[parts, &[&check(name, parts)]].concat()) {
@@ -232,6 +261,7 @@ impl<D: Disk> Vault<D> {
     /// # Errors
     /// [`VaultError::Failed`].
     pub fn remove(&mut self, name: &[u8; 32]) -> Result<bool, VaultError> {
+        self.check_writable()?;
         let (shelf, file) = (self.shelf(name), hex(name));
         let Some(length) = shelf.length(&file)? else { return Ok(false) };
         shelf.remove(&file)?;
@@ -256,6 +286,10 @@ impl<D: Disk> Vault<D> {
             let objects = names.into_iter().filter(move |name| after.is_none_or(|after| *name > after));
             failed.into_iter().chain(objects.filter_map(|name| self.entry(name).transpose()))
         })
+    }
+
+    fn check_writable(&self) -> Result<(), VaultError> {
+        self.lock.as_ref().map(drop).ok_or(VaultError::Failed(io::ErrorKind::ReadOnlyFilesystem))
     }
 
     fn entry(&self, name: [u8; 32]) -> Result<Option<([u8; 32], u64)>, VaultError> {
@@ -293,6 +327,10 @@ impl<D: Disk> Vault<D> {
         let [first, ..] = name;
         usize::from(*first) * self.shelves.len() / SHELVES
     }
+}
+
+fn shelves_in(dir: &Path) -> impl Iterator<Item = PathBuf> {
+    (0..SHELVES).map(|shelf| dir.join(format!("{shelf:02x}")))
 }
 
 /// Writes a durable file, which does not have its final name yet.

@@ -6,7 +6,7 @@ use crate::sim::network::{DIAL_TIMEOUT, IDLE_TIMEOUT, RPC_TIMEOUT};
 use crate::sim::world::World;
 use cs_engine::{Input, Network};
 use cs_identity::NodeId;
-use cs_proto::wire::Message;
+use cs_proto::wire::{Frame, Message};
 use cs_transport::net::{How, PathKind, PathReport};
 use cs_transport::wire::Lane;
 use std::net::SocketAddr;
@@ -308,5 +308,5 @@ fn is_new(bytes: &[u8]) -> bool {
             | Message::Purging { .. }
             | Message::AskLogs { .. }
             | Message::Logs { .. })
-    )
+    ) || Frame::from_bytes(bytes).is_ok_and(|frame| !matches!(frame, Frame::Message(_)))
 }

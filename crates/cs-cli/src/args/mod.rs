@@ -260,22 +260,22 @@ pub(crate) enum Command {
         #[arg(required = true, add = complete::paths())]
         paths: Vec<String>,
     },
-    /// Free disk space: remove local copies of files that other devices have; they stay listed
+    /// Free disk space: remove local copies of files that others have; they stay listed
     ///
-    /// cosync removes a file only after other devices have proved that they have it. For each file
-    /// that stays, it prints the reason. New files in a freed directory are listed and not fetched.
-    /// `cosync fetch` brings everything back.
+    /// cosync removes a file only after other devices or the keepers have proved that they have it.
+    /// For each file that stays, it prints the reason. New files in a freed directory are listed and
+    /// not fetched. `cosync fetch` brings everything back.
     Free {
         #[command(flatten)]
         space: InSpace,
-        /// How many other devices must have each file
+        /// How many other copies each file must have. All keepers together are one copy
         #[arg(long, value_name = "N", default_value_t = 1)]
         copies: u32,
         /// Paths as `cosync ls` prints them
         #[arg(required = true, add = complete::paths())]
         paths: Vec<String>,
     },
-    /// Bring back content that is on other devices, and wait for it
+    /// Bring back content that is on other devices or keepers, and wait for it
     Fetch {
         #[command(flatten)]
         space: InSpace,

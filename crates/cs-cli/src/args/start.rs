@@ -90,7 +90,8 @@ pub(crate) struct Keep {
     /// How much of this disk the space may use, such as 200GB
     #[arg(long, value_name = "SIZE")]
     pub(crate) room: Size,
-    /// Where to store the space [default: in the state directory]
+    /// Where to store the space. With a recovery key, this directory is a whole backup: see
+    /// `cosync recover --from` [default: in the state directory]
     #[arg(long, value_name = "DIR", value_parser = path())]
     pub(crate) dir: Option<PathBuf>,
     /// Location of this machine, such as `office`. Data is spread over keepers in different places
@@ -108,6 +109,10 @@ pub(crate) struct Recover {
     /// Where the files go. If there are several spaces, each gets a subdirectory
     #[arg(value_parser = path())]
     pub(crate) dir: PathBuf,
+    /// Read the `--dir` of a keeper that no longer runs, such as its disk in this machine. May be
+    /// repeated
+    #[arg(long, value_name = "KEEPER_DIR", value_parser = path())]
+    pub(crate) from: Vec<PathBuf>,
     /// Bring back only this file or directory; `cosync fetch` gets others later. May be repeated
     #[arg(long, value_name = "PATH")]
     pub(crate) only: Vec<String>,

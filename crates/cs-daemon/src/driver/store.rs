@@ -1,16 +1,24 @@
 //! Opens the store in the state directory, and connects a core to that directory.
 
-use std::io::ErrorKind;
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
-use cs_store::vault::{Vault, VaultError};
+use cs_store::vault::Vault;
 use cs_store::{DirDisk, OnDamage, OpenOptions, Recovery, Store};
 
 use super::{StartError, random, utc_offset_s};
 use crate::home::Home;
 use cs_engine::NodeCore;
+
+/// For a person who finds the disk of a keeper years later.
+const README: &str = "\
+This directory is an encrypted backup, written by `cosync keep`. Do not change its files.
+
+To get the files back, you need the recovery key that `cosync device recovery-key` printed:
+
+    cosync recover KEY NEW_FOLDER --from THIS_DIRECTORY
+
+If the backup was spread over several keepers, name each of their directories with a `--from`.
+";
 
 pub(crate) fn open_store(home: &Home, is_salvaged: bool) -> Result<(Store<DirDisk>, Recovery), StartError> {
     let shown = || home.path().display().to_string();
@@ -34,18 +42,15 @@ pub(crate) fn settle_in(core: &mut NodeCore<DirDisk>, home: &Home) -> Result<(),
     core.set_name(&rustix::system::uname().nodename().to_string_lossy());
     core.set_utc_offset(utc_offset_s());
     let own = home.clone();
-    let has_started = Arc::new(AtomicBool::new(false));
-    let may_create = Arc::clone(&has_started);
+    core.set_vault_reader(|dir| Vault::open_read_only(dir));
     core.set_vaults(move |space, dir, room| {
-        // Only `keep` creates a vault in a chosen directory. At a start, its disk may not be mounted.
-        let is_missing =
-            |dir: &Path| dir.read_dir().map_or_else(|_| !dir.exists(), |mut it| it.next().is_none());
-        if !may_create.load(Ordering::Relaxed) && dir.is_some_and(is_missing) {
-            return Err(VaultError::Failed(ErrorKind::NotFound));
+        let vault = Vault::open(dir.map_or_else(|| own.vault(&space.to_string()), Path::to_owned), room)?;
+        if let Some(note) = dir.map(|dir| dir.join("README.txt")).filter(|note| !note.exists()) {
+            // The keeper works without it.
+            let _ = std::fs::write(note, README);
         }
-        Vault::open(dir.map_or_else(|| own.vault(&space.to_string()), Path::to_owned), room)
+        Ok(vault)
     });
-    has_started.store(true, Ordering::Relaxed);
     if let Some(error) = core.broken() {
         return Err(StartError::Broken(error));
     }

@@ -106,7 +106,7 @@ impl Node {
                 self.recover_space(id, asked).err().map(Err)
             }
             Request::Recoverable { key, limit_s } => {
-                self.begin_recovery(id, &key, None, limit_s).err().map(Err)
+                self.begin_recovery(id, &key, None, Vec::new(), limit_s).err().map(Err)
             }
             Request::Dht(ask) => self.discovery.ask_dht(cx, spaces, id, &ask),
             Request::Logs { all, device, since_s, level } => {

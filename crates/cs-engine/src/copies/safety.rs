@@ -109,6 +109,26 @@ impl View<'_> {
         })
     }
 
+    /// Whether the keepers' copy of a file would outlive this device.
+    pub(crate) fn is_kept(&self, cx: &Context, path: &RelPath) -> bool {
+        self.why_not_kept(cx, path).is_none()
+    }
+
+    /// Returns why the keepers' copy of a file does not count, as a part of a sentence.
+    pub(crate) fn why_not_kept(&self, cx: &Context, path: &RelPath) -> Option<&'static str> {
+        let item = self.tree.node(path).and_then(|node| Item::of(self.replica, path.clone(), node));
+        let kept = item.and_then(|item| Account::without(cx, self, Some(cx.me)).copies(cx, self, &item).kept);
+        Some(match kept.map_or(Some(Doubt::NoOperation), |kept| kept.doubt)? {
+            Doubt::NoOperation | Doubt::TooOld => {
+                "keepers have not confirmed it yet: `cosync safe` shows when they have"
+            }
+            Doubt::TooFewPieces => "too few keepers are connected to restore it",
+            Doubt::NoReader => {
+                "only this device could read it from the keepers: run `cosync device recovery-key`"
+            }
+        })
+    }
+
     /// Whether the content at and below a path would still be stored after a rename. A device that
     /// keeps only some paths removes a file that leaves them, even if it has the last copy.
     pub(crate) fn survives_rename(&self, cx: &Context, path: &RelPath) -> bool {

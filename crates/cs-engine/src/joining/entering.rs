@@ -7,7 +7,7 @@ use minicbor::bytes::ByteVec;
 
 use crate::commands::folder_problem;
 use crate::joining::FOR_A_DEVICE;
-use crate::keepers::{KeeperTerms, is_keeper};
+use crate::keepers::{KeeperDisk, KeeperTerms, is_keeper};
 use crate::members::admission;
 use crate::node::Node;
 use crate::ports::{CommandId, Output};
@@ -33,6 +33,8 @@ pub(crate) struct Entry {
     pub(crate) only: Vec<RelPath>,
     /// The recovery key with which this device admits itself.
     pub(crate) key: Option<SecretKey>,
+    /// The directories of keepers from which it recovers the space.
+    pub(crate) disks: Vec<KeeperDisk>,
 }
 
 impl Node {
@@ -52,7 +54,7 @@ impl Node {
     /// Creates the space, or updates it if it is here. Returns `true` if its folder is being
     /// opened.
     fn add_space(&mut self, id: SpaceId, statements: &[ByteVec], entry: Entry) -> Result<bool, Problem> {
-        let Entry { name, folder, keeps, parts, only, key } = entry;
+        let Entry { name, folder, keeps, parts, only, key, disks } = entry;
         if self.spaces.get(&id).is_some_and(|space| space.ends_at.is_some()) {
             self.end_space(id);
         }
@@ -76,6 +78,9 @@ impl Node {
             keeps.filter(|_| is_keeper).map_or(Ok(()), |keeps| space.become_keeper(&mut self.cx, keeps));
         if is_new {
             space.replica.begin_scope(&mut self.cx, &only);
+        }
+        if !disks.is_empty() {
+            space.recover_from(&mut self.cx, disks, is_new);
         }
         if folder.is_some() && space.files.has_failed() {
             space.change_folder(&mut self.cx, None);

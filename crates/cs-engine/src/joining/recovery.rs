@@ -5,11 +5,13 @@
 //!    they send. These name further keepers, which it dials too.
 //! 3. When nothing new arrives any more, it admits itself with the key.
 //!
+//! The directories of keepers that no longer run may stand in for them (NODE-49).
+//!
 //! No single answer decides. A keeper may have other spaces, lie, or lack the latest epochs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cs_dht::Contact;
@@ -25,7 +27,7 @@ use crate::guests;
 use crate::joining::entering::Entry;
 use crate::joining::recovery_keys::meeting_point;
 use crate::joining::{MAX_WELCOME, time_limit};
-use crate::keepers::is_keeper;
+use crate::keepers::{KeeperDisk, is_keeper};
 use crate::node::Node;
 use crate::peers::Peer;
 use crate::ports::{CommandId, Output, SessionId};
@@ -49,7 +51,7 @@ pub(crate) struct Recovery {
     /// The sessions in which the key was shown, with the bytes of statements received in each.
     asked: BTreeMap<SessionId, usize>,
     spaces: BTreeMap<SpaceId, Merged>,
-    /// Whether a keeper that the key names has refused it.
+    /// Whether a keeper that the key names has refused it, or a disk does not know it.
     is_refused: bool,
     quiet_at: Duration,
     deadline: Duration,
@@ -59,6 +61,8 @@ pub(crate) struct Recovery {
 struct Merged {
     graph: ControlGraph,
     senders: BTreeSet<NodeId>,
+    /// Whether the user has named a directory that holds the space.
+    is_on_disk: bool,
 }
 
 impl Recovery {
@@ -114,10 +118,10 @@ impl Recovery {
         }
     }
 
-    /// Merges the statements that a peer has sent. Returns whether any of them was new.
-    fn merge(&mut self, from: NodeId, id: SpaceId, statements: &[ByteVec]) -> bool {
-        let empty = || Merged { graph: ControlGraph::new(id), senders: BTreeSet::new() };
-        let Merged { mut graph, mut senders } = self.spaces.remove(&id).unwrap_or_else(empty);
+    /// Merges the statements of a peer, or else of a disk. Returns whether any of them was new.
+    fn merge(&mut self, from: Option<NodeId>, id: SpaceId, statements: &[ByteVec]) -> bool {
+        let empty = || Merged { graph: ControlGraph::new(id), senders: BTreeSet::new(), is_on_disk: false };
+        let Merged { mut graph, mut senders, is_on_disk } = self.spaces.remove(&id).unwrap_or_else(empty);
         let before = graph.len();
         for statement in statements.iter().filter_map(|bytes| Unverified::<Statement>::from_bytes(bytes).ok())
         {
@@ -135,9 +139,22 @@ impl Recovery {
             return false;
         }
         let is_new = graph.len() > before;
-        senders.insert(from);
-        self.spaces.insert(id, Merged { graph, senders });
+        senders.extend(from);
+        self.spaces.insert(id, Merged { graph, senders, is_on_disk: is_on_disk || from.is_none() });
         is_new
+    }
+
+    fn take_disk(&mut self, cx: &Context, disk: KeeperDisk) {
+        if self.wanted.as_ref().is_some_and(|(id, _)| *id != disk.space) {
+            return;
+        }
+        self.merge(None, disk.space, &disk.history.statements);
+        self.is_refused |= !self.has_found(cx, &disk.space);
+        if let Some((_, entry)) = &mut self.wanted {
+            entry.disks.push(disk);
+            // A keeper that still runs may know more.
+            self.quiet_at = cx.now + QUIET;
+        }
     }
 
     /// Returns the keepers that the key or the statements name.
@@ -147,13 +164,13 @@ impl Recovery {
         found.chain(self.key.keepers.iter().map(|(keeper, _)| *keeper)).collect()
     }
 
-    /// Whether the key manages a space, and one of its present members has answered.
+    /// Whether the key manages a space, and a disk has it or one of its present members has answered.
     fn has_found(&self, cx: &Context, id: &SpaceId) -> bool {
-        self.spaces.get(id).is_some_and(|Merged { graph, senders }| {
+        self.spaces.get(id).is_some_and(|Merged { graph, senders, is_on_disk }| {
             let has =
                 |who: &NodeId, right| graph.rights(who, &BlindPath::root(), cx.unix_ms()).contains(right);
             has(&self.key.secret.node_id(), Rights::MANAGE)
-                && senders.iter().any(|who| has(who, Rights::RELAY))
+                && (*is_on_disk || senders.iter().any(|who| has(who, Rights::RELAY)))
         })
     }
 
@@ -175,14 +192,20 @@ impl Recovery {
         Problem::new(
             ProblemCode::Unreachable,
             "None of the machines that keep the space can be reached.",
-            "Start one of them, or name it with `--bootstrap ID@HOST:PORT`, and try again: the key remains valid.",
+            "Start one of them, or name it with `--bootstrap ID@HOST:PORT`, or its disk with `--from DIR`. Then try \
+             again: the key remains valid.",
         )
     }
 }
 
 impl Node {
-    /// Begins to restore a space.
+    /// Begins to restore a space, or to list the spaces of a key.
     pub(crate) fn recover_space(&mut self, command: CommandId, asked: RecoverWith) -> Result<(), Problem> {
+        let disks = asked.from.iter().map(|dir| KeeperDisk::open(&mut self.cx, Path::new(dir)));
+        let disks: Vec<KeeperDisk> = disks.collect::<Result<_, _>>()?;
+        if asked.space.is_empty() && !disks.is_empty() {
+            return self.begin_recovery(command, &asked.key, None, disks, asked.limit_s);
+        }
         let id: SpaceId = asked.space.parse().map_err(|_| {
             let hint = "The request `recoverable` lists the spaces of a key.";
             Problem::new(ProblemCode::NotFound, "This is not the full ID of a space.", hint)
@@ -195,7 +218,7 @@ impl Node {
         let only: Vec<RelPath> = asked.only.into_iter().map(rel_path).collect::<Result<_, _>>()?;
         let parts = if only.is_empty() { Parts::default() } else { Parts::only(&only) };
         let entry = Entry { folder: folder.map(|dir| (dir, Ours::default())), parts, ..Entry::default() };
-        self.begin_recovery(command, &asked.key, Some((id, entry)), asked.limit_s)
+        self.begin_recovery(command, &asked.key, Some((id, entry)), disks, asked.limit_s)
     }
 
     /// Begins to look for the keepers of a key.
@@ -204,6 +227,7 @@ impl Node {
         command: CommandId,
         key: &str,
         wanted: Option<(SpaceId, Entry)>,
+        disks: Vec<KeeperDisk>,
         limit_s: Option<u64>,
     ) -> Result<(), Problem> {
         let key: RecoveryKey = key.parse().map_err(|error| {
@@ -215,7 +239,7 @@ impl Node {
             .bootstrap_from(&mut self.cx, key.keepers.iter().chain(&key.bootstrap).map(node).collect());
         key.keepers.iter().for_each(|(keeper, addr)| self.discovery.learn(&mut self.cx, *keeper, &[*addr]));
         self.discovery.codes_changed(self.cx.now);
-        self.recoveries.push(Recovery {
+        let mut recovery = Recovery {
             command,
             key,
             wanted,
@@ -224,7 +248,11 @@ impl Node {
             is_refused: false,
             quiet_at: self.cx.now,
             deadline: self.cx.now + time_limit(limit_s),
-        });
+        };
+        disks.into_iter().for_each(|disk| recovery.take_disk(&self.cx, disk));
+        self.recoveries.push(recovery);
+        self.dial_keepers();
+        self.show_recovery_keys();
         Ok(())
     }
 
@@ -269,7 +297,7 @@ impl Node {
                 return Err(Fault::Flood);
             }
             let is_wanted = recovery.wanted.as_ref().is_none_or(|(wanted, _)| *wanted == id);
-            if is_wanted && recovery.merge(from, id, statements) {
+            if is_wanted && recovery.merge(Some(from), id, statements) {
                 (recovery.quiet_at, has_news) = (self.cx.now + QUIET, true);
             }
         }

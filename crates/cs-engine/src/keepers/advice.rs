@@ -29,7 +29,7 @@ impl Keepers {
 
     /// Says why this keeper cannot store what it is sent.
     pub(crate) fn failure_notice(&self) -> Option<String> {
-        let why = match self.store.failure()? {
+        let why = match self.store.failure().or(self.history_failure())? {
             VaultError::Failed(ErrorKind::NotFound) => "the directory is gone".to_owned(),
             VaultError::Failed(kind) => kind.to_string(),
             _ => "the disk is full".to_owned(),

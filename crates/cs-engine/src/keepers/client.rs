@@ -38,6 +38,8 @@ pub(super) enum Question {
     ToPurge,
     /// The info of a segment, to compare its size with what is in use.
     Weigh(Segment),
+    /// The info of this segment, or where else the chunks of a segment are.
+    Duplicate(Option<Segment>),
 }
 
 /// Work that is done before the present input ends.
@@ -50,6 +52,10 @@ pub(super) enum Task {
     Fetch(OpId, ChunkId),
     /// Continue the upload that waited for this sample.
     Sampled { segment: Segment, is_sound: bool },
+    /// Read these chunks of versions from the keepers, and not for the folder.
+    ReadBack(Vec<(OpId, ChunkId)>),
+    /// Pass such a chunk on. `None` means that the keepers do not have it.
+    WasRead { chunk: ChunkId, data: Option<Vec<u8>> },
     /// Go through all files for a purge.
     Sweep(Box<Sweep>),
     /// Report that these segments are in use.

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use cs_folder::ChunkId;
-use cs_identity::{NodeId, OpId};
-use cs_keeper::{Answer, Event, Offer, ShardStore};
-use cs_proto::wire::Keeping;
+use cs_identity::{NodeId, OpId, Rights};
+use cs_keeper::{Answer, Event, Links, Offer, ShardStore};
+use cs_proto::wire::{Keeping, Storing, split_ids};
 
 use crate::context::Context;
 use crate::fault::Fault;
@@ -26,17 +26,23 @@ impl Keepers {
         let of_device =
             [self.uploads.timeout(), self.downloads.timeout(), self.renewal.timeout(), self.clearing.at];
         let of_machines = [self.client.roster.poll_timeout(), self.store.poll_timeout()];
-        of_device.into_iter().chain(of_machines).flatten().min()
+        let of_disks = [self.vault.timeout(), self.disks.timeout()];
+        of_device.into_iter().chain(of_machines).chain(of_disks).flatten().min()
     }
 
     /// Runs the due timers of both roles: a device that uses keepers, and a keeper.
     pub(crate) fn on_timeout(&mut self, cx: &mut Context, view: &View<'_>, holders: &mut Holders) {
+        self.tend_vault(cx, view);
+        let lacking = self.disks.take_lacking(cx.now).into_iter();
+        self.client.actions.extend(lacking.map(|chunk| Action::Deliver { chunk, data: None }));
         if self.uploads.confirmed.on_timeout(cx, view, &self.client) {
             self.store_soon(cx.now);
         }
-        if self.renewal.take_check(cx.now) {
+        self.reservations.forget_ended(cx.now);
+        if self.renewal.take_check(cx.now, view.has_all_keepers(&self.client.roster)) {
             self.heed_lost(cx, view);
-            if self.uploads.sweep.is_none() && renewal::is_due(cx, view, &self.client) {
+            let is_idle = self.uploads.sweep.is_none() && self.is_search_over();
+            if self.renewal.begins(cx, view, &self.client, is_idle) {
                 self.uploads.begin_sweep(cx, &mut self.client, Sweep::default());
             }
         }
@@ -77,6 +83,7 @@ impl Keepers {
                 }
             }
             _ => {
+                self.stop_if_missing(cx, view);
                 let served =
                     self.client.run(cx, view, |cx, roster| self.store.handle_input(cx, roster, from, what));
                 served.map_err(|_| Fault::Flood)?;
@@ -85,12 +92,36 @@ impl Keepers {
         Ok(())
     }
 
+    pub(crate) fn on_storing(&mut self, cx: &mut Context, view: &View<'_>, from: NodeId, what: Storing) {
+        let rights = view.links.rights_of(&from);
+        match what {
+            Storing::Reserve { number, round, names }
+                if self.is_keeper() && rights.contains(Rights::WRITE) =>
+            {
+                let taken = self.reservations.reserve(cx.now, from, round, split_ids(&names));
+                if !names.is_empty() {
+                    view.send_storing(cx, from, Storing::Reserved { number, taken: taken.concat().into() });
+                }
+            }
+            Storing::Reserved { number, taken } => {
+                self.uploads.on_reserved(cx, view, &mut self.client, from, Some((number, &taken)));
+            }
+            Storing::Discard { segment, better } if rights.contains(Rights::MANAGE) => {
+                self.stop_if_missing(cx, view);
+                let better: Vec<_> = split_ids(&better).collect();
+                self.client.run(cx, view, |cx, _| self.store.discard(cx, &segment.0, &better));
+            }
+            _ => {}
+        }
+    }
+
     /// Handles the end of a connection with a member, which may be a keeper.
     pub(crate) fn peer_gone(&mut self, cx: &mut Context, view: &View<'_>, peer: NodeId) {
         self.store.peer_gone(&peer);
         if self.client.run(cx, view, |cx, roster| roster.peer_gone(cx, peer)) {
             // Without this keeper, a sweep would miss segments.
             self.uploads.sweep = None;
+            self.uploads.duplicates.interrupt(&mut self.client);
             self.downloads.forget_holder(&peer);
         }
     }
@@ -121,7 +152,22 @@ impl Keepers {
         holders: &mut Holders,
         pairs: &[(OpId, ChunkId)],
     ) {
-        self.downloads.fetch(cx, &mut Route { view, client: &mut self.client, holders }, pairs);
+        let mut rest = pairs.to_vec();
+        rest.retain(|(version, chunk)| {
+            let Some(data) = self.disks.read(cx, view.replica, version, chunk) else { return true };
+            self.client.actions.push(Action::Deliver { chunk: *chunk, data: Some(data) });
+            false
+        });
+        if self.connected(view.links).is_empty() {
+            self.disks.note_lacking(cx.now, rest.into_iter().map(|(_, chunk)| chunk));
+        } else {
+            self.downloads.fetch(cx, &mut Route { view, client: &mut self.client, holders }, &rest);
+        }
+    }
+
+    /// Reads chunks from the connected keepers, and not for the folder.
+    pub(crate) fn read_back(&mut self, pairs: Vec<(OpId, ChunkId)>) {
+        self.client.tasks.push_back(Task::ReadBack(pairs));
     }
 
     /// Asks a further keeper for one source of a piece.
@@ -168,11 +214,19 @@ impl Keepers {
                     downloads.fetch(cx, &mut Route { view, client, holders }, &[(version, chunk)]);
                 }
                 Task::Sampled { segment, is_sound } => uploads.sampled(cx, view, client, segment, is_sound),
+                Task::ReadBack(pairs) => {
+                    downloads.read_back(cx, &mut Route { view, client, holders }, &pairs)
+                }
+                Task::WasRead { chunk, data } => {
+                    uploads.take_own_chunk(cx, view, client, chunk, data.clone());
+                    client.actions.push(Action::WasRead { chunk, data });
+                }
                 Task::Sweep(sweep) => uploads.begin_sweep(cx, client, *sweep),
                 Task::Renew(in_use) => {
                     // Records that are still doubted belong to versions that were replaced.
                     uploads.confirmed.forget_doubted(cx, &view.id);
                     renewal::renew(cx, view, client, &in_use);
+                    uploads.store_more(cx, view, client);
                 }
                 Task::Purge(order, sweep) => clearing.remove_emptied(cx, view, client, &order, &sweep),
             }
@@ -188,6 +242,7 @@ impl Keepers {
             }
             Event::Gone(keeper) => {
                 self.downloads.read_more(cx, &mut Route { view, client: &mut self.client, holders });
+                self.uploads.on_reserved(cx, view, &mut self.client, keeper, None);
                 if self.uploads.sender.stop_sending_to(&keeper) {
                     self.uploads.store_more(cx, view, &mut self.client);
                 }
@@ -212,6 +267,13 @@ impl Keepers {
         match question {
             Question::ToStore => uploads.found_to_store(cx, view, client, from, &found),
             Question::Weigh(segment) => uploads.weighed(cx, view, client, segment, data),
+            Question::Duplicate(of) => {
+                match of {
+                    Some(segment) => uploads.duplicates.take_info(cx, view, client, segment, data),
+                    None => uploads.duplicates.take_found(from, &found),
+                }
+                uploads.store_more(cx, view, client);
+            }
             Question::ToPurge => clearing.found_to_purge(cx, view, client, from, &found),
             Question::ToRead(chunks) => downloads.found_to_read(cx, route, from, chunks, &found),
             Question::Info(segment) => downloads.take_info(cx, route, from, segment, data),
@@ -238,13 +300,15 @@ impl Keepers {
         if before.is_some_and(|before| offer.free < before.free) {
             uploads.confirmed.keeper_has_more(cx.now);
         }
+        if before.is_some_and(|before| offer.free > before.free && before.free > 0) {
+            uploads.keeper_has_less(cx.now);
+        }
         if before.is_none() {
             // A sample may have failed only because this keeper was away.
             uploads.unsound.clear();
-            let are_all_here = client.roster.offers().len() >= view.replica.members.all_keepers().len();
-            uploads.rest(if are_all_here { cx.now } else { cx.now + OTHERS_LIMIT });
+            uploads.rest(if view.has_all_keepers(&client.roster) { cx.now } else { cx.now + OTHERS_LIMIT });
             uploads.confirmed.doubt_soon(cx.now);
-            self.renewal.renew_later(cx.now, client);
+            self.renewal.keeper_connected(cx.now, client);
         }
         if confirmed::note_offer(cx, &view.id, &from, offer.losses, number) {
             uploads.forget_confirmed(cx, view.replica, client);

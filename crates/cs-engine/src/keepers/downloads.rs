@@ -87,6 +87,8 @@ struct Sought {
     sample_of: Option<Segment>,
     /// Whether the folder waits for the chunk.
     is_fetched: bool,
+    /// Whether an upload or a proof waits for it.
+    is_read_back: bool,
 }
 
 /// The sealed name of a chunk, and the segment that it is read from.
@@ -163,6 +165,18 @@ impl Downloads {
 
     /// Fetches chunks. Each comes with a version that needs it.
     pub(super) fn fetch(&mut self, cx: &mut Context, route: &mut Route<'_>, pairs: &[(OpId, ChunkId)]) {
+        pairs.iter().for_each(|(_, chunk)| self.chunks.entry(*chunk).or_default().is_fetched = true);
+        self.seek(cx, route, pairs);
+    }
+
+    /// Reads chunks for an upload or a proof.
+    pub(super) fn read_back(&mut self, cx: &mut Context, route: &mut Route<'_>, pairs: &[(OpId, ChunkId)]) {
+        pairs.iter().for_each(|(_, chunk)| self.chunks.entry(*chunk).or_default().is_read_back = true);
+        self.seek(cx, route, pairs);
+    }
+
+    /// Asks the keepers where chunks are.
+    fn seek(&mut self, cx: &mut Context, route: &mut Route<'_>, pairs: &[(OpId, ChunkId)]) {
         self.pass_over_silent(cx, route);
         self.ask_all_for_infos(cx, route, pairs);
         let mut wanted = Vec::new();
@@ -172,7 +186,6 @@ impl Downloads {
             // A late chunk is requested again. The reads that are under way for it still count.
             let sought = self.chunks.entry(*chunk).or_default();
             sought.secrets.extend(secrets.into_iter().map(|secret| (secret.name(chunk), secret)));
-            sought.is_fetched = true;
             self.names.extend(sought.secrets.keys().map(|name| (*name, *chunk)));
             wanted.extend(sought.secrets.keys().map(|name| (*name, *chunk)));
         }
@@ -242,11 +255,10 @@ impl Downloads {
         segment: Segment,
         pair: (OpId, ChunkId),
     ) {
-        let is_fetched = self.forget(&pair.1).is_fetched;
-        self.fetch(cx, route, &[pair]);
-        if let Some(sought) = self.chunks.get_mut(&pair.1) {
-            (sought.sample_of, sought.is_fetched) = (Some(segment), is_fetched);
-        }
+        let Sought { is_fetched, is_read_back, .. } = self.forget(&pair.1);
+        let sought = Sought { sample_of: Some(segment), is_fetched, is_read_back, ..Sought::default() };
+        self.chunks.insert(pair.1, sought);
+        self.seek(cx, route, &[pair]);
     }
 
     /// Takes a keeper's answer about which chunks it has.
@@ -501,9 +513,12 @@ impl Downloads {
         if data.is_none() {
             route.holders.drop_sources(&chunk);
         }
-        let Sought { sample_of, is_fetched, .. } = self.forget(&chunk);
+        let Sought { sample_of, is_fetched, is_read_back, .. } = self.forget(&chunk);
         if let Some(segment) = sample_of {
             route.client.tasks.push_back(Task::Sampled { segment, is_sound: data.is_some() });
+        }
+        if is_read_back {
+            route.client.tasks.push_back(Task::WasRead { chunk, data: data.clone() });
         }
         if is_fetched {
             route.client.actions.push(Action::Deliver { chunk, data });

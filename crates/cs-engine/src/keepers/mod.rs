@@ -19,7 +19,14 @@
 //! | `client` | sends the questions of all jobs, and passes results between them |
 //! | `view` | has what the jobs read of the space |
 //! | `terms` | makes this machine a keeper |
+//! | `vault` | opens its vault, and stops while the disk is missing |
+//! | `history` | copies statements and operations into the vault |
+//! | `disks` | reads such vaults for a recovery |
+//! | `search` | chooses the files about which keepers are asked next |
+//! | `batch` | has these files, and their chunks page by page |
 //! | `uploads` | finds the contents that keepers lack |
+//! | `reservations` | lets only one device send a chunk |
+//! | `duplicates` | frees segments whose chunks are all in better ones |
 //! | `answers` | chooses the segment that this device relies on for a chunk |
 //! | `sender` | packs chunks into segments, and sends their shards |
 //! | `confirmed` | knows which versions the keepers have confirmed |
@@ -35,20 +42,27 @@
 
 mod advice;
 mod answers;
+mod batch;
 mod checks;
 mod clearing;
 mod client;
 mod confirmed;
+mod disks;
 mod dispatch;
 mod downloads;
+mod duplicates;
 mod flow;
+mod history;
 mod lookup;
 mod renewal;
+mod reservations;
+mod search;
 mod sender;
 mod sources;
 mod sweep;
 mod terms;
 mod uploads;
+mod vault;
 mod view;
 
 use std::time::Duration;
@@ -61,8 +75,11 @@ pub(crate) use checks::CheckPlan;
 pub(crate) use clearing::{Chunks, chunks_to_purge, clearing_state};
 pub(crate) use confirmed::{Record, possible_spare};
 pub(crate) use cs_keeper::is_keeper;
+pub(crate) use disks::KeeperDisk;
 pub(crate) use downloads::KEEPERS;
-pub(crate) use terms::{KeeperTerms, OpenVault};
+pub(crate) use history::Items;
+pub(crate) use terms::KeeperTerms;
+pub(crate) use vault::{OpenVault, ReadVault};
 pub(crate) use view::View;
 
 use crate::context::Context;
@@ -72,9 +89,12 @@ use crate::replication::Links;
 use checks::Checks;
 use clearing::Clearing;
 use client::Client;
+use disks::Disks;
 use downloads::Downloads;
 use renewal::Renewal;
+use reservations::Reservations;
 use uploads::Uploads;
+use vault::VaultState;
 
 /// A member's knowledge of the keepers of a space, and its work with them. After each call that
 /// takes a [`View`], the caller must call [`Keepers::finish`].
@@ -83,12 +103,15 @@ pub(crate) struct Keepers {
     client: Client,
     uploads: Uploads,
     downloads: Downloads,
+    pub(crate) disks: Disks,
     renewal: Renewal,
     clearing: Clearing,
     checks: Checks,
     /// What this machine offers if it stores the space for others.
     terms: Option<KeeperTerms>,
     store: ShardStore,
+    vault: VaultState,
+    reservations: Reservations,
 }
 
 /// What the space must do for the work with keepers.
@@ -99,6 +122,12 @@ pub(crate) enum Action {
     Deliver { chunk: ChunkId, data: Option<Vec<u8>> },
     /// Ask again for chunks that nobody had. A keeper may have them now.
     FetchAgain,
+    /// Take a chunk that was read back from keepers. `None` means that they do not have it.
+    WasRead { chunk: ChunkId, data: Option<Vec<u8>> },
+    /// Take statements and operations that the directory of this keeper has, and its store lacks.
+    TakeHistory(Items),
+    /// Send a new summary.
+    Summarize,
 }
 
 impl Keepers {
@@ -113,9 +142,10 @@ impl Keepers {
         self.client.roster.connected(links)
     }
 
-    /// Returns [`KEEPERS`] if a keeper is connected.
+    /// Returns [`KEEPERS`] if a keeper is connected, or its disk is being read.
     pub(crate) fn as_peer(&self, replica: &Replica, links: &Links) -> Option<NodeId> {
-        (!self.connected(links).is_empty() && replica.keys.storage().is_some()).then_some(*KEEPERS)
+        let has_any = !self.connected(links).is_empty() || !self.disks.is_empty();
+        (has_any && replica.keys.storage().is_some()).then_some(*KEEPERS)
     }
 
     /// Whether a keeper has failed audits, so that its shards do not count.

@@ -90,10 +90,13 @@ impl Sender {
         self.filling.entry(wanted).or_default().1.files.push((path, version));
     }
 
-    /// Queues the segments that are being filled for sending, even if they are small.
-    pub(super) fn flush(&mut self) {
+    /// Queues the segments that are being filled for sending, even if they are small. Returns whether
+    /// there was one.
+    pub(super) fn flush(&mut self) -> bool {
         let filling = std::mem::take(&mut self.filling).into_iter();
+        let has_any = filling.len() > 0;
         self.full.extend(filling.map(|(wanted, (mut packer, load))| (wanted, packer.finish(), load)));
+        has_any
     }
 
     /// Whether a segment waits to be sent. No more chunks should be read then.
@@ -248,12 +251,12 @@ fn code_for(view: &View<'_>, client: &Client, wanted: Wanted, bytes: u64) -> Any
     }
 }
 
-/// Returns how many lost shards a segment must survive under a policy. 0 if too few connected
-/// keepers have room for that.
-pub(super) fn survival_by_policy(view: &View<'_>, client: &Client, wanted: Wanted) -> u8 {
-    let able = keepers_with_room(view, client, MAX_SEGMENT as u64);
-    let possible = wanted.filter(|(data, parity)| usize::from(*data) + usize::from(*parity) <= able);
-    possible.map_or(0, |(_, parity)| parity as u8)
+/// Returns how many lost shards a new segment would survive. 0 if too few connected keepers have
+/// room for all its shards.
+pub(super) fn possible_survival(view: &View<'_>, client: &Client, wanted: Wanted) -> u8 {
+    let code = code_of_policy(&view.replica.members, wanted);
+    let able = keepers_with_room(view, client, (MAX_SEGMENT / code.data_shards()) as u64);
+    if able >= code.total_shards() { code.losses_survived() as u8 } else { 0 }
 }
 
 fn keepers_with_room(view: &View<'_>, client: &Client, bytes: u64) -> usize {

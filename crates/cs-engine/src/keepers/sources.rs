@@ -96,7 +96,7 @@ impl Source {
 }
 
 /// Returns the smallest range of whole blocks that holds a piece.
-fn whole_blocks(info: &SegmentInfo, piece: &Piece) -> Piece {
+pub(super) fn whole_blocks(info: &SegmentInfo, piece: &Piece) -> Piece {
     let offset = piece.offset - piece.offset % BLOCK as u32;
     let end = (piece.offset + piece.length).next_multiple_of(BLOCK as u32).min(info.shard_length());
     Piece { offset, length: end - offset, ..*piece }

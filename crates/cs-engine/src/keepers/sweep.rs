@@ -1,9 +1,9 @@
 //! Goes through all files, to find the segments in use and to repack some of them. This is called a
 //! *sweep*.
 //!
-//! The weekly `renewal` repacks segments of which less than half is in use, and those with less
-//! redundancy than a policy asks for. A purge repacks all segments that have chunks of the purged
-//! path. To repack a segment, this module marks its chunks as missing. So `uploads` sends the
+//! The weekly `renewal` repacks segments of which less than half is in use. A purge repacks all
+//! segments that have chunks of the purged path.
+//! To repack a segment, this module marks its chunks as missing. So `uploads` sends the
 //! chunks in use in new segments, and the old segment is not renewed.
 //!
 //! A chunk may also be in another old segment, which is then used instead. That one may be half
@@ -32,8 +32,6 @@ pub(super) struct Sweep {
     holders: BTreeMap<Segment, NodeId>,
     /// The segments whose chunks count as missing.
     pub(super) emptied: BTreeSet<Segment>,
-    /// Segments in use whose code survives fewer losses than the policy of a file asks for.
-    pub(super) weak: BTreeSet<Segment>,
     /// The segments whose sizes were asked for.
     asked: BTreeSet<Segment>,
     /// The number of unanswered questions about the sizes of segments.
@@ -82,10 +80,6 @@ impl Sweep {
     /// Ends a search. Returns the segments whose sizes are needed, each with a keeper to ask.
     fn begin_weighing(&mut self) -> Vec<(Segment, NodeId)> {
         self.step = Step::Weighing { emptied: self.emptied.len() };
-        if self.repeats == 0 {
-            // Only once, since a new segment may be weak too.
-            self.emptied.append(&mut self.weak);
-        }
         // A segment with more bytes than this cannot be half empty.
         let small = self.in_use.iter().filter(|(_, bytes)| **bytes < MAX_SEGMENT as u64 / 2);
         let held = small.filter_map(|(segment, _)| Some((*segment, *self.holders.get(segment)?)));
@@ -106,7 +100,7 @@ impl Uploads {
     pub(super) fn continue_sweep(&mut self, cx: &mut Context, view: &View<'_>, client: &mut Client) {
         let is_over = self.is_search_over();
         let Some(mut sweep) = self.sweep.take_if(|sweep| is_over && sweep.unweighed == 0) else { return };
-        if !view.has_everything(&client.roster) {
+        if !view.knows_everything(&client.roster) {
             // Something changed in the meantime. The sweep is dropped, and the next one starts from
             // the beginning.
             return;

@@ -1,12 +1,10 @@
 //! Makes this machine a keeper, on the terms that the user has chosen.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
-use cs_identity::{NodeId, SpaceId};
-use cs_keeper::AnyVault;
+use cs_identity::NodeId;
 use cs_shard::Subnet;
-use cs_store::vault::VaultError;
 use minicbor::{Decode, Encode};
 
 use crate::context::Context;
@@ -34,11 +32,6 @@ impl KeeperTerms {
     }
 }
 
-/// Opens the vault of a space with this many bytes of room. A path of `None` means the default
-/// directory of the space.
-pub(crate) type OpenVault =
-    Box<dyn FnMut(&SpaceId, Option<&Path>, u64) -> Result<Box<dyn AnyVault>, VaultError> + Send>;
-
 impl Keepers {
     /// Whether this machine stores the space for others.
     pub(crate) fn is_keeper(&self) -> bool {
@@ -57,14 +50,7 @@ impl Keepers {
             terms.place = if terms.place.is_empty() { former.place } else { terms.place };
         }
         self.terms = Some(terms);
-        self.store.close();
-    }
-
-    /// Opens the vault. Returns `None` if there is nothing to open, or no way to open it yet.
-    pub(crate) fn open_vault(&mut self, cx: &mut Context, view: &View<'_>) -> Option<Result<(), VaultError>> {
-        let terms = self.terms.as_ref().filter(|_| !self.store.is_open())?;
-        let opened = cx.open_vault.as_mut()?(&view.id, terms.path().as_deref(), terms.room);
-        Some(opened.map(|vault| self.client.run(cx, view, |cx, _| self.store.open(cx, vault, &terms.place))))
+        self.close_vault();
     }
 
     /// Takes the public network of this machine as its place, unless the user has named one.

@@ -1,42 +1,37 @@
 //! Finds the file contents that keepers lack, and reads them for `sender`.
 //!
-//! 1. A *search* goes through the files that keepers have not confirmed. It includes this device's
-//!    files at once. Other files wait a minute if their author is connected, since it sends them.
-//! 2. It asks all connected keepers which chunks they have. Every member computes the same names
-//!    for the same chunks, so nothing is stored twice.
-//! 3. If they have all chunks of a file, it is confirmed (NODE-38). Otherwise the missing chunks
-//!    are read from the folder, sealed and sent.
+//! 1. `search` fills a batch with files that keepers have not confirmed.
+//! 2. All connected keepers are asked which chunks they have. Every member computes the same names
+//!    for the same chunks.
+//! 3. If they have all chunks of a file, it is confirmed (NODE-38). Chunks that are missing, or have
+//!    less redundancy than these keepers allow, are reserved, read, sealed and sent.
 //! 4. When the last chunk of a file was sent, the keepers are asked about the file again.
+//!
+//! The folder need not have the file. Its chunks are then read from the keepers, if they have to be
+//! packed again.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use cs_folder::wire::decode_list;
-use cs_folder::{ChunkId, ChunkList, ChunkRef, Content, RelPath};
+use cs_folder::{ChunkId, RelPath};
 use cs_identity::{NodeId, OpId, Rights};
 use cs_keeper::{Query, Segment};
-use cs_proto::wire::{FoundChunk, MAX_NAMES};
+use cs_proto::wire::{FoundChunk, split_ids};
 
-use crate::context::{Context, at_the_latest};
-use crate::files::tree::{Head, PathNode};
+use crate::context::Context;
+use crate::files::tree::PathNode;
 use crate::health::healing::{Of, Trouble};
 use crate::keepers::answers::{Looked, Margin, is_sound, note_sound};
+use crate::keepers::batch::{Batch, File, Kind};
 use crate::keepers::client::{Client, Question, Task};
-use crate::keepers::confirmed::{Confirmed, KeeperFilter};
-use crate::keepers::sender::{CHUNK_OVERHEAD, Sender, Wanted, survival_by_policy};
+use crate::keepers::confirmed::Confirmed;
+use crate::keepers::duplicates::Duplicates;
+use crate::keepers::reservations::{REPEAT_EVERY, Reserver};
+use crate::keepers::search::{self, SEARCH_AFTER, Search};
+use crate::keepers::sender::{Sender, possible_survival};
 use crate::keepers::sweep::Sweep;
 use crate::keepers::{Action, View};
 use crate::replica::Replica;
-
-/// The most chunks that are looked for and read at once, and the most bytes in them.
-const PAGE: usize = 512;
-const PAGE_BYTES: u64 = 8 << 20;
-
-/// The time that the author of a version has to send its content to keepers.
-const OTHERS_AFTER: Duration = Duration::from_secs(60);
-
-/// The time from a change to the search for contents that no keeper has.
-const SEARCH_AFTER: Duration = Duration::from_millis(200);
 
 /// The longest wait for the folder, and the pause after keepers failed to store chunks that were
 /// sent.
@@ -46,70 +41,31 @@ const PATIENCE: Duration = Duration::from_secs(60);
 #[derive(Default)]
 pub(super) struct Uploads {
     search: Search,
-    /// When the next search begins, if the last one is over by then.
-    search_at: Option<Duration>,
     pub(super) sender: Sender,
     pub(super) confirmed: Confirmed,
+    pub(super) duplicates: Duplicates,
+    reserver: Reserver,
     batch: Option<Batch>,
+    /// A batch of the search that waits between two pages, while more urgent ones go first.
+    parked: Option<Batch>,
     /// Segments of which a sample could not be read back.
     pub(super) unsound: BTreeSet<Segment>,
     /// Set while this device searches the keepers for all files, to find the segments in use.
     pub(super) sweep: Option<Sweep>,
-}
-
-#[derive(Default, PartialEq, Eq)]
-enum Search {
-    #[default]
-    Over,
-    /// The search continues after this path. `None` means that it begins with the first path.
-    After(Option<RelPath>),
-    /// The search has reached the last path, and waits until everything is sent and confirmed.
-    Ending,
-}
-
-/// One large file, or several small ones, whose chunks are being looked for.
-#[derive(Default)]
-struct Batch {
-    files: Vec<File>,
-    wanted: Wanted,
-    /// Whether the files were just sent, so that the keepers are only asked.
-    is_check: bool,
-    /// Chunks that were not looked for yet, each with the position of its file.
-    rest: VecDeque<(usize, ChunkRef)>,
-    /// The size of a large file, and the parts of its list of chunks that were read.
-    list: Option<(u64, BTreeMap<ChunkId, Vec<u8>>)>,
-    /// The chunks that keepers are asked for now, by their sealed names.
-    names: BTreeMap<[u8; 32], ChunkId>,
-    page: BTreeMap<ChunkId, Looked>,
-    /// How many keepers have not answered.
-    unanswered: usize,
-    /// The segments of which a sample is being read back.
-    samples: BTreeSet<Segment>,
-    /// The chunks that the folder is reading for this batch.
-    reading: BTreeSet<ChunkId>,
-    until: Duration,
-}
-
-struct File {
-    path: RelPath,
-    version: OpId,
-    epoch: u64,
-    /// `None` if the keepers lack a chunk.
-    margin: Option<Margin>,
-    holders: KeeperFilter,
-    /// Whether all missing chunks are being sent.
-    is_sent: bool,
+    /// When all records are doubted, since a keeper has removed segments.
+    doubt_at: Option<Duration>,
 }
 
 impl Uploads {
     pub(super) fn timeout(&self) -> Option<Duration> {
-        let search = self.search_at.filter(|_| self.search == Search::Over);
-        let own = self.batch.as_ref().map(|batch| batch.until).or(search);
-        [own, self.sender.timeout(), self.confirmed.timeout()].into_iter().flatten().min()
+        let own = self.batch.as_ref().map(|batch| batch.until).or(self.search.timeout());
+        let doubt_at = self.doubt_at.filter(|_| self.is_search_over());
+        let others = [self.sender.timeout(), self.confirmed.timeout(), self.reserver.timeout()];
+        [own, doubt_at].into_iter().chain(others).flatten().min()
     }
 
     pub(super) fn is_search_over(&self) -> bool {
-        self.search == Search::Over
+        self.search.is_over()
     }
 
     /// Sends no further chunks before this time.
@@ -117,28 +73,33 @@ impl Uploads {
         self.sender.rests_until = until;
     }
 
-    /// Returns the segment to rely on for a chunk, and how many of its shards may be lost.
-    fn choose(&self, looked: &Looked) -> Option<(Margin, Segment)> {
-        let is_emptied =
-            |segment: &Segment| self.sweep.as_ref().is_some_and(|it| it.emptied.contains(segment));
-        looked.readable(|segment| !self.unsound.contains(segment) && !is_emptied(segment))
+    /// Notes that a keeper has removed something. Other keepers may have these chunks now.
+    pub(super) fn keeper_has_less(&mut self, now: Duration) {
+        self.doubt_at = Some(now + PATIENCE);
     }
 
-    fn search_by(&mut self, at: Duration) {
-        at_the_latest(&mut self.search_at, at);
+    /// Whether this device may rely on a segment.
+    fn counts(&self, segment: &Segment) -> bool {
+        !self.unsound.contains(segment) && self.sweep.as_ref().is_none_or(|it| !it.emptied.contains(segment))
+    }
+
+    /// Returns the segment to rely on for a chunk, and how many of its shards may be lost.
+    fn choose(&self, looked: &Looked) -> Option<(Margin, Segment)> {
+        looked.readable(|segment| self.counts(segment))
     }
 
     /// Plans a search after a change. There may be contents that keepers lack.
     pub(super) fn store_soon(&mut self, now: Duration, client: &Client) {
         if !client.roster.offers().is_empty() {
-            self.search_by(now + SEARCH_AFTER);
+            self.search.plan(now + SEARCH_AFTER);
         }
     }
 
     /// Asks the keepers about all files again, from the first one on.
     pub(super) fn look_for_all(&mut self, now: Duration, client: &mut Client) {
         self.confirmed.doubt_all();
-        self.end_search(client);
+        self.search.abort();
+        self.drop_batches(client);
         self.store_soon(now, client);
     }
 
@@ -147,7 +108,7 @@ impl Uploads {
     pub(super) fn confirm_again(&mut self, cx: &mut Context, view: &View<'_>, client: &mut Client) {
         self.look_for_all(cx.now, client);
         self.sweep = None;
-        self.search_by(cx.now);
+        self.search.plan(cx.now);
         self.store_more(cx, view, client);
     }
 
@@ -162,9 +123,10 @@ impl Uploads {
         self.confirmed.doubt_soon(cx.now);
     }
 
-    fn end_search(&mut self, client: &mut Client) {
-        self.search = Search::Over;
+    fn drop_batches(&mut self, client: &mut Client) {
+        self.parked = None;
         self.drop_batch(client);
+        self.duplicates.interrupt(client);
     }
 
     fn drop_batch(&mut self, client: &mut Client) {
@@ -178,182 +140,106 @@ impl Uploads {
     fn skip_batch(&mut self, now: Duration, client: &mut Client) {
         self.drop_batch(client);
         self.sweep = None;
-        self.search_by(now + PATIENCE);
+        self.search.plan(now + PATIENCE);
     }
 
     /// Does the next steps, until an answer must be awaited.
     pub(super) fn store_more(&mut self, cx: &mut Context, view: &View<'_>, client: &mut Client) {
         self.sender.send_segments(cx, view, client);
-        let may_store = view.may_upload && cx.sending.all != Some(0);
-        if !may_store
+        if self.is_search_over() && self.doubt_at.take_if(|at| *at <= cx.now).is_some() {
+            self.look_for_all(cx.now, client);
+        }
+        if !view.may_upload
+            || cx.sending.all == Some(0)
             || client.roster.trusted_offers(view.links).next().is_none()
             || view.replica.keys.storage().is_none()
         {
             // The search begins again when a keeper connects, or when sending is allowed again.
-            (self.search_at, self.sweep) = (None, None);
-            return self.end_search(client);
+            (self.sweep, self.doubt_at) = (None, None);
+            self.search.stop();
+            self.drop_batches(client);
+            return self.reserver.keep_up(cx, view, client, false);
         }
-        if self.is_search_over() && self.search_at.take_if(|at| *at <= cx.now).is_some() {
-            self.search = Search::After(None);
-        }
+        self.search.begin_if_due(cx, view);
         while self.storing_step(cx, view, client) {
             self.sender.send_segments(cx, view, client);
+        }
+        self.reserver.keep_up(cx, view, client, !self.is_search_over() || !self.sender.is_idle());
+        if self.is_search_over() && self.sweep.is_none() {
+            self.duplicates.examine_more(cx, view, client);
         }
     }
 
     /// Does one step. Returns `false` if the next one must wait.
     fn storing_step(&mut self, cx: &mut Context, view: &View<'_>, client: &mut Client) -> bool {
-        match (&mut self.batch, &self.search) {
-            (Some(batch), _) if batch.unanswered + batch.samples.len() + batch.reading.len() > 0 => {
+        if self.is_search_over() {
+            return false;
+        }
+        let has_newcomers = !self.search.newcomers(cx, view, &self.confirmed).is_empty();
+        let has_urgent = has_newcomers || !self.sender.sent.is_empty();
+        match &mut self.batch {
+            Some(batch) if batch.is_waiting() => {
                 if batch.until > cx.now {
                     return false;
                 }
                 self.skip_batch(cx.now, client);
             }
-            (Some(batch), _) if batch.rest.is_empty() => self.end_batch(cx, view),
-            (Some(batch), _) if self.sender.is_full() => {
+            Some(batch) if batch.rest.is_empty() => self.end_batch(cx, view),
+            Some(batch) if batch.kind == Kind::Search && has_urgent => self.parked = self.batch.take(),
+            Some(batch) if batch.kind != Kind::Check && self.sender.is_full() => {
                 batch.until = cx.now + PATIENCE;
                 return false;
             }
-            (Some(_), _) => self.look_for_page(cx, view, client),
-            (None, Search::Over) => return false,
-            (None, _) if !self.sender.sent.is_empty() => self.take_sent_files(cx, view, client),
-            (None, Search::After(last)) => {
-                let last = last.clone();
-                self.take_files_after(cx, view, client, last);
+            Some(_) => self.look_for_page(cx, view, client),
+            None if !self.sender.sent.is_empty() => {
+                let batch = batch_of(cx, view, Kind::Check, &mut self.sender.sent);
+                self.begin_batch(cx, client, batch);
             }
-            (None, Search::Ending) if self.sender.is_idle() => {
-                self.search = Search::Over;
-                self.search_at = self.search_at.map(|at| at.max(cx.now + SEARCH_AFTER));
-                let of = Of::Space(view.id);
-                if cx.is_troubled(Trouble::Copies, of)
-                    && view.tree.iter().all(|(_, it)| self.unconfirmed(&it).is_none())
-                {
-                    cx.healed(Trouble::Copies, of);
-                }
-                self.continue_sweep(cx, view, client);
+            None if has_newcomers => {
+                let newcomers = self.search.newcomers(cx, view, &self.confirmed);
+                let batch = batch_of(cx, view, Kind::Newcomers, newcomers);
+                self.begin_batch(cx, client, batch);
             }
-            (None, Search::Ending) => return false,
+            None if self.parked.is_some() => self.batch = self.parked.take(),
+            None if !self.search.is_ending() => {
+                let batch = self.search.next_batch(cx, view, &self.confirmed, self.sweep.is_some());
+                self.begin_batch(cx, client, batch);
+            }
+            None if self.sender.is_idle() => self.end_search(cx, view, client),
+            None => return self.sender.flush(),
         }
         true
     }
 
-    /// Makes a batch of files that were just sent.
-    fn take_sent_files(&mut self, cx: &mut Context, view: &View<'_>, client: &mut Client) {
-        let mut batch = Batch { is_check: true, ..Batch::default() };
-        while let Some((path, version)) = self.sender.sent.pop_front() {
-            let head = view.tree.node(&path).and_then(|node| self.unconfirmed(node));
-            if head.is_some_and(|head| {
-                head.id == version && !self.add_to_batch(cx, view, &mut batch, &path, head)
-            }) {
-                self.sender.sent.push_front((path, version));
-                break;
-            }
+    fn end_search(&mut self, cx: &mut Context, view: &View<'_>, client: &mut Client) {
+        self.search.end(cx.now);
+        let of = Of::Space(view.id);
+        if cx.is_troubled(Trouble::Copies, of) && view.tree.iter().all(|(_, it)| !self.is_unconfirmed(&it)) {
+            cx.healed(Trouble::Copies, of);
         }
-        self.begin_batch(cx, client, batch);
+        self.continue_sweep(cx, view, client);
     }
 
-    /// Makes a batch of the next files of the search.
-    fn take_files_after(
-        &mut self,
-        cx: &mut Context,
-        view: &View<'_>,
-        client: &mut Client,
-        last: Option<RelPath>,
-    ) {
-        let (mut batch, mut later) = (Batch::default(), None);
-        let needs_all = self.sweep.is_some() || view.is_leaving;
-        for (path, node) in view.tree.after(last.as_ref()) {
-            let Some(head) = self.unconfirmed(&node) else { continue };
-            let age = Duration::from_millis(cx.unix_ms().abs_diff(head.unix_ms()));
-            let may_send = view.links.contains_key(&head.author) || view.distant.contains(&head.author);
-            if head.author != cx.me && may_send && age < OTHERS_AFTER && !needs_all {
-                later = Some(later.unwrap_or(OTHERS_AFTER).min(OTHERS_AFTER - age));
-            } else if !self.add_to_batch(cx, view, &mut batch, &path, head) {
-                break;
-            }
-        }
-        later.into_iter().for_each(|wait| self.search_by(cx.now + wait));
-        let Some(file) = batch.files.last() else {
-            self.search = Search::Ending;
-            return self.sender.flush();
-        };
-        self.search = Search::After(Some(file.path.clone()));
-        self.begin_batch(cx, client, batch);
-    }
-
-    /// Returns the newest version of a file, if its content is here and keepers must be asked.
-    fn unconfirmed<'a>(&self, node: &'a PathNode) -> Option<&'a Head> {
-        let head = node.winner().filter(|head| matches!(head.content, Content::File { size: 1.., .. }))?;
-        (self.confirmed.is_open(&head.id) && node.is_settled()).then_some(head)
-    }
-
-    /// Adds a file to a batch. Returns `false` if it needs another batch.
-    fn add_to_batch(
-        &self,
-        cx: &Context,
-        view: &View<'_>,
-        batch: &mut Batch,
-        path: &RelPath,
-        head: &Head,
-    ) -> bool {
-        let Content::File { size, chunks, .. } = &head.content else { return true };
-        let (wanted, is_large) = (redundancy(view.replica, path), matches!(chunks, ChunkList::Indirect(_)));
-        if batch.files.is_empty() {
-            (batch.wanted, batch.list) = (wanted, is_large.then(|| (*size, BTreeMap::new())));
-        } else if is_large || batch.list.is_some() || batch.wanted != wanted || batch.rest.len() >= PAGE {
-            return false;
-        }
-        batch.rest.extend(chunks.refs().iter().map(|chunk| (batch.files.len(), *chunk)));
-        // The epoch matters only after a revocation, and finding it costs a read of the store.
-        let operation =
-            view.replica.keys.has_former_storage().then(|| view.replica.stored_operation(cx, &head.id));
-        let epoch = operation.flatten().map_or(u64::MAX, |operation| operation.epoch);
-        let is_sent = !batch.is_check;
-        batch.files.push(File {
-            path: path.clone(),
-            version: head.id,
-            epoch,
-            margin: Some(Margin::MAX),
-            holders: KeeperFilter::default(),
-            is_sent,
-        });
-        true
+    /// Whether the folder has a file about which keepers must be asked.
+    fn is_unconfirmed(&self, node: &PathNode) -> bool {
+        node.is_settled() && node.winner().is_some_and(|head| search::is_open(&self.confirmed, head))
     }
 
     /// Begins the work on a batch. For a large file, the list of its chunks is read first.
-    fn begin_batch(&mut self, cx: &mut Context, client: &mut Client, mut batch: Batch) {
-        if batch.list.is_some() {
-            batch.reading = batch.rest.iter().map(|(_, chunk)| chunk.id).collect();
-        }
-        self.read_for(cx, client, batch);
-    }
-
-    /// Asks the folder to read the chunks that a batch waits for.
-    fn read_for(&mut self, cx: &mut Context, client: &mut Client, batch: Batch) {
-        client.actions.extend(batch.reading.iter().copied().map(Action::ReadChunk));
-        self.batch = Some(Batch { until: cx.now + PATIENCE, ..batch });
+    fn begin_batch(&mut self, cx: &Context, client: &mut Client, mut batch: Batch) {
+        let list = batch.rest.iter().filter(|_| batch.list.is_some());
+        let list = list.map(|(_, chunk)| Looked { chunk: *chunk, files: vec![0], segments: BTreeMap::new() });
+        let list = list.collect();
+        read(cx, client, &mut batch, list);
+        self.batch = Some(batch);
     }
 
     /// Asks the keepers which of the next chunks they have.
     fn look_for_page(&mut self, cx: &mut Context, view: &View<'_>, client: &mut Client) {
         let keepers = client.roster.trusted(view.links);
         let Some(batch) = &mut self.batch else { return };
-        let (mut bytes, mut secrets) = (0, BTreeMap::new());
-        while batch.names.len() < PAGE
-            && (bytes < PAGE_BYTES || batch.is_check)
-            && let Some((file, chunk)) = batch.rest.pop_front()
-        {
-            bytes += u64::from(chunk.len);
-            let epoch = batch.files[file].epoch;
-            let secrets =
-                secrets.entry(epoch).or_insert_with(|| view.replica.keys.storage_secrets_since(epoch));
-            batch.names.extend(secrets.iter().map(|secret| (secret.name(&chunk.id), chunk.id)));
-            let new = Looked { chunk, files: Vec::new(), segments: BTreeMap::new() };
-            batch.page.entry(chunk.id).or_insert(new).files.push(file);
-        }
+        let names = batch.next_page(view.replica);
         (batch.unanswered, batch.until) = (keepers.len(), cx.now + PATIENCE);
-        let names: Vec<u8> = batch.names.keys().take(MAX_NAMES).flatten().copied().collect();
         for keeper in keepers {
             client.ask(cx, view, keeper, Query::Find(&names), Question::ToStore);
         }
@@ -394,14 +280,16 @@ impl Uploads {
     fn read_samples(&mut self, cx: &mut Context, view: &View<'_>, client: &mut Client) {
         let Some(batch) = &self.batch else { return };
         let start = cx.random();
-        let page = batch.page.range(start..).chain(batch.page.range(..start));
-        let sample = |(chunk, looked): (&ChunkId, &Looked)| {
-            Some((self.choose(looked)?.1, (batch.files[*looked.files.first()?].version, *chunk)))
+        let page = batch.page.range(start..).chain(batch.page.range(..start)).map(|(_, looked)| looked);
+        let mut unread: BTreeSet<&Segment> = batch.page.values().flat_map(|it| it.segments.keys()).collect();
+        unread.retain(|segment| self.counts(segment) && !is_sound(cx, &view.id, segment));
+        let sample = |looked: &Looked| {
+            let (_, segment) = looked.readable(|segment| unread.contains(segment))?;
+            Some((segment, batch.with_version(looked)?))
         };
-        let mut samples: BTreeMap<_, _> = page.filter_map(sample).collect();
-        samples.retain(|segment, _| !is_sound(cx, &view.id, segment));
+        let samples: BTreeMap<_, _> = page.filter_map(sample).collect();
         if samples.is_empty() {
-            return self.read_missing(cx, view, client);
+            return self.judge_page(cx, view, client);
         }
         if let Some(batch) = &mut self.batch {
             batch.samples = samples.keys().copied().collect();
@@ -426,74 +314,123 @@ impl Uploads {
         }
         let Some(batch) = &mut self.batch else { return };
         if batch.samples.remove(&segment) && batch.samples.is_empty() {
-            // Chunks of a segment that failed may be in another one too.
+            // The chunks may be in further segments.
             self.read_samples(cx, view, client);
             self.store_more(cx, view, client);
         }
     }
 
-    /// Notes which chunks of a page the keepers have. Reads the missing chunks from the folder, if
-    /// they can be sent.
-    fn read_missing(&mut self, cx: &mut Context, view: &View<'_>, client: &mut Client) {
-        let may_write = view.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE);
+    /// Notes which chunks of a page the keepers have, and begins to send those that they need.
+    fn judge_page(&mut self, cx: &mut Context, view: &View<'_>, client: &mut Client) {
         let Some(mut batch) = self.batch.take() else { return };
-        let least = survival_by_policy(view, client, batch.wanted);
+        let least = possible_survival(view, client, batch.wanted);
+        let may_read_back = cx.receiving.all != Some(0) && !view.has_full_writer();
         batch.names.clear();
-        let mut missing = Vec::new();
+        let mut needed = Vec::new();
         for looked in std::mem::take(&mut batch.page).into_values() {
             let (margin, segment) = self.choose(&looked).unzip();
-            let weak = segment.filter(|it| looked.segments[it].survives.is_some_and(|losses| losses < least));
-            self.sweep.iter_mut().for_each(|sweep| sweep.weak.extend(weak));
             looked.files.iter().for_each(|at| batch.files[*at].margin = batch.files[*at].margin.min(margin));
             self.sweep.iter_mut().for_each(|sweep| sweep.note(&looked.chunk, segment));
-            missing.extend(margin.is_none().then_some(looked));
-        }
-        if batch.is_check && !missing.is_empty() {
-            self.rest(cx.now + PATIENCE);
-        }
-        let is_resting = cx.now < self.sender.rests_until;
-        if is_resting && !missing.is_empty() {
-            self.search_by(self.sender.rests_until);
-        }
-        let may_send = may_write && !is_resting;
-        if may_send {
-            self.leave_out_too_large(view, client, &mut batch.files, &missing);
-        }
-        for Looked { chunk, files, segments } in missing {
-            // Sends a chunk only if its whole file is being sent: a part of a file is useless at a
-            // keeper.
-            if may_send && files.iter().any(|at| batch.files[*at].is_sent) {
-                batch.reading.insert(chunk.id);
+            self.duplicates.note(cx, view, &looked);
+            let is_strong = |it: &Segment| looked.segments[it].survives.is_none_or(|losses| losses >= least);
+            if looked.readable(|segment| self.counts(segment) && is_strong(segment)).is_some() {
                 continue;
             }
-            files.iter().for_each(|at| batch.files[*at].is_sent = false);
-            if let Some(sweep) = &mut self.sweep {
-                // Nothing replaces these segments, so they stay in use.
-                segments.into_keys().for_each(|segment| sweep.note(&chunk, Some(segment)));
+            let is_here = batch.is_here(&looked);
+            if batch.kind == Kind::Check && margin.is_none() && is_here {
+                self.rest(cx.now + PATIENCE);
+            }
+            if is_here || may_read_back && looked.readable(|it| !self.unsound.contains(it)).is_some() {
+                needed.push(looked);
+            } else {
+                self.leave_as_it_is(&looked);
             }
         }
-        self.read_for(cx, client, batch);
+        let to_send = self.choose_to_send(cx, view, client, &mut batch, needed);
+        self.batch = Some(batch);
+        self.reserve(cx, view, client, to_send);
     }
 
-    /// Stops sending the files whose missing chunks do not fit. Smaller files may still fit.
-    fn leave_out_too_large(&self, view: &View<'_>, client: &Client, files: &mut [File], missing: &[Looked]) {
-        let mut needs = vec![0; files.len()];
-        for Looked { chunk, files, .. } in missing {
-            // A file may have the same chunk several times.
-            for same in files.chunk_by(PartialEq::eq) {
-                needs[same[0]] += u64::from(chunk.len) + CHUNK_OVERHEAD;
-            }
-        }
-        let mut taken = 0;
-        for (file, need) in files.iter_mut().zip(needs).filter(|(file, need)| file.is_sent && *need > 0) {
-            file.is_sent = self.sender.keepers_have_room(view, client, taken + need);
-            if file.is_sent {
-                taken += need;
-            }
+    /// Notes a chunk that is not sent. If a sweep has no other segment for it, the old ones stay.
+    fn leave_as_it_is(&mut self, looked: &Looked) {
+        let is_lacking = self.choose(looked).is_none();
+        if let Some(sweep) = self.sweep.as_mut().filter(|_| is_lacking) {
+            looked.segments.keys().for_each(|segment| sweep.note(&looked.chunk, Some(*segment)));
         }
     }
 
-    /// Takes a chunk that the folder has read for this device.
+    /// Returns the needed chunks that can be sent now.
+    fn choose_to_send(
+        &mut self,
+        cx: &Context,
+        view: &View<'_>,
+        client: &Client,
+        batch: &mut Batch,
+        mut needed: Vec<Looked>,
+    ) -> Vec<Looked> {
+        let is_resting = cx.now < self.sender.rests_until;
+        if is_resting && !needed.is_empty() {
+            self.search.plan(self.sender.rests_until);
+        }
+        let may_send = !is_resting && view.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE);
+        if may_send {
+            batch.leave_out_too_large(&needed, |bytes| self.sender.keepers_have_room(view, client, bytes));
+        }
+        needed.retain(|looked| {
+            // Sends a chunk only if its whole file is being sent: a part of a file is useless at a
+            // keeper.
+            let is_sent = may_send && looked.files.iter().any(|at| batch.files[*at].may_send);
+            if !is_sent {
+                looked.files.iter().for_each(|at| batch.files[*at].may_send = false);
+                self.leave_as_it_is(looked);
+            }
+            is_sent
+        });
+        needed
+    }
+
+    /// Reserves chunks of the batch. If no keeper takes reservations, they are read at once.
+    fn reserve(&mut self, cx: &mut Context, view: &View<'_>, client: &mut Client, chunks: Vec<Looked>) {
+        let (Some(batch), Some((secret, _))) = (&mut self.batch, view.replica.keys.storage()) else { return };
+        batch.reserving = chunks.into_iter().map(|it| (secret.name(&it.chunk.id), it)).collect();
+        batch.until = cx.now + PATIENCE;
+        let names: Vec<u8> = batch.reserving.keys().flatten().copied().collect();
+        if names.is_empty() || !self.reserver.ask(cx, view, client, names) {
+            self.read_reserved(cx, client, &[]);
+        }
+    }
+
+    /// Takes a keeper's answer to a reservation. Without an answer, the keeper has disconnected.
+    pub(super) fn on_reserved(
+        &mut self,
+        cx: &mut Context,
+        view: &View<'_>,
+        client: &mut Client,
+        from: NodeId,
+        answer: Option<(u32, &[u8])>,
+    ) {
+        let (number, taken) = answer.unzip();
+        if self.reserver.take_answer(from, number) {
+            self.read_reserved(cx, client, taken.unwrap_or_default());
+            self.store_more(cx, view, client);
+        }
+    }
+
+    /// Reads the chunks that were reserved. Those that are `taken` are on their way already.
+    fn read_reserved(&mut self, cx: &Context, client: &mut Client, taken: &[u8]) {
+        let Some(batch) = &mut self.batch else { return };
+        for looked in split_ids(taken).filter_map(|name| batch.reserving.remove(&name)) {
+            looked.files.iter().for_each(|at| batch.files[*at].is_shared = true);
+            // A sweep would miss the segment that gets this chunk.
+            self.sweep = None;
+            self.search.plan(cx.now + REPEAT_EVERY);
+        }
+        let chunks: Vec<Looked> = std::mem::take(&mut batch.reserving).into_values().collect();
+        chunks.iter().flat_map(|looked| &looked.files).for_each(|at| batch.files[*at].has_sent = true);
+        read(cx, client, batch, chunks);
+    }
+
+    /// Takes a chunk that was read for this device, from the folder or from keepers.
     pub(super) fn take_own_chunk(
         &mut self,
         cx: &mut Context,
@@ -518,12 +455,16 @@ impl Uploads {
         if !batch.reading.is_empty() {
             return;
         }
-        if let Some((size, parts)) = batch.list.take() {
-            let parts = batch.rest.iter().filter_map(|(_, part)| parts.get(&part.id));
-            // The list stays among the chunks, since a device that fetches the file needs it first.
-            match decode_list(&parts.flatten().copied().collect::<Vec<u8>>(), size) {
-                Ok(chunks) => batch.rest.extend(chunks.into_iter().map(|chunk| (0, chunk))),
-                Err(_) => self.skip_batch(cx.now, client),
+        if !batch.add_listed() {
+            match batch.files.first_mut().filter(|file| !file.is_here) {
+                // All keepers together lack the list, so they cannot restore this file.
+                Some(file) if view.has_all_keepers(&client.roster) => file.margin = None,
+                Some(_) => {
+                    self.batch = None;
+                    self.sweep = None;
+                    self.search.note_absent_missing(cx.now);
+                }
+                None => self.skip_batch(cx.now, client),
             }
         }
         self.store_more(cx, view, client);
@@ -531,17 +472,44 @@ impl Uploads {
 
     fn end_batch(&mut self, cx: &mut Context, view: &View<'_>) {
         let Some(batch) = self.batch.take() else { return };
-        for File { path, version, margin, holders, is_sent, .. } in batch.files {
+        for File { path, version, is_here, margin, holders, may_send, has_sent, is_shared, .. } in batch.files
+        {
             self.confirmed.note_answer(cx, &view.id, &version, margin, holders);
-            if margin.is_none() && is_sent {
+            if margin.is_none() && !is_here {
+                self.search.note_absent_missing(cx.now);
+            }
+            if may_send && has_sent && !is_shared {
                 self.sender.end_file(batch.wanted, path, version);
             }
+        }
+        if batch.kind == Kind::Newcomers {
+            self.sender.flush();
         }
     }
 }
 
-/// Returns the redundancy that the policy of a path asks for.
-fn redundancy(replica: &Replica, path: &RelPath) -> Wanted {
-    let redundancy = replica.members.graph.policy_at(&replica.keys.blind(path)?.ok()?).redundancy?;
-    Some((redundancy.data, redundancy.parity))
+/// Makes a batch of the first versions in a queue. Versions that were replaced are left out.
+fn batch_of(cx: &Context, view: &View<'_>, kind: Kind, queue: &mut VecDeque<(RelPath, OpId)>) -> Batch {
+    let mut batch = Batch { kind, ..Batch::default() };
+    while let Some((path, version)) = queue.front() {
+        if let Some(node) = view.tree.node(path)
+            && let Some(head) = node.heads().iter().find(|head| head.id == *version)
+            && !batch.add(cx, view.replica, (path, node), head)
+        {
+            break;
+        }
+        queue.pop_front();
+    }
+    batch
+}
+
+/// Reads chunks for a batch: from the folder if it has them, and else from the keepers.
+fn read(cx: &Context, client: &mut Client, batch: &mut Batch, chunks: Vec<Looked>) {
+    let (here, absent): (Vec<_>, Vec<_>) = chunks.iter().partition(|looked| batch.is_here(looked));
+    let absent: Vec<_> = absent.into_iter().filter_map(|looked| batch.with_version(looked)).collect();
+    let here: BTreeSet<ChunkId> = here.into_iter().map(|looked| looked.chunk.id).collect();
+    client.actions.extend(here.into_iter().map(Action::ReadChunk));
+    client.tasks.extend((!absent.is_empty()).then_some(Task::ReadBack(absent)));
+    batch.reading.extend(chunks.iter().map(|looked| looked.chunk.id));
+    batch.until = cx.now + PATIENCE;
 }

@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 
 use cs_identity::{NodeId, Rights, SpaceId};
 use cs_keeper::Roster;
-use cs_proto::wire::{ABILITY_KEEPING, Keeping, Message};
+use cs_proto::wire::{ABILITY_KEEPING, Frame, Keeping, Message, Storing};
 use cs_store::segment::parse_name;
 use cs_transport::wire::Lane;
 
 use crate::context::Context;
 use crate::files::tree::Tree;
+use crate::keepers::reservations;
+use crate::ports::Output;
 use crate::replica::Replica;
 use crate::replication::seen::Seen;
 use crate::replication::{Links, Summary};
@@ -38,17 +40,38 @@ impl View<'_> {
         self.links.send(cx, peer, lane_of(&what), &Message::Keeping { space: self.id.into(), what });
     }
 
-    /// Whether this device knows everything that is in use. It needs every operation that its
-    /// keepers have, and must be able to read all of them. It also needs the content of every file.
-    /// There must be no conflict, because the content of the losing version may not be on this
-    /// device.
-    pub(super) fn has_everything(&self, roster: &Roster) -> bool {
-        let is_in_sync =
-            roster.connected(self.links).iter().all(|keeper| self.links[keeper].is_in_sync(&self.summary));
-        is_in_sync
+    pub(super) fn send_storing(&self, cx: &mut Context, peer: NodeId, what: Storing) {
+        if let Some(link) = self.links.get(&peer) {
+            let bytes = Frame::Storing { space: self.id.into(), what }.to_bytes();
+            cx.push(Output::Send { session: link.session, lane: Lane::Normal, bytes });
+        }
+    }
+
+    /// Whether this device knows every version that is in use. It needs every operation that its
+    /// keepers have, and must be able to read all of them.
+    pub(super) fn knows_everything(&self, roster: &Roster) -> bool {
+        roster.connected(self.links).iter().all(|keeper| self.links[keeper].is_in_sync(&self.summary))
             && self.replica.has_opened_all()
-            && self.tree.lacking().files == 0
-            && self.tree.conflicts().is_empty()
+    }
+
+    /// Whether this device also has the content of these versions. In a conflict, it may lack that
+    /// of the losing version.
+    pub(super) fn has_everything(&self, roster: &Roster) -> bool {
+        self.knows_everything(roster) && self.tree.lacking().files == 0 && self.tree.conflicts().is_empty()
+    }
+
+    pub(super) fn has_all_keepers(&self, roster: &Roster) -> bool {
+        roster.connected(self.links).len() >= self.replica.members.all_keepers().len()
+    }
+
+    /// Whether a connected device can send all files from its folder, so that this one need not read
+    /// them from the keepers.
+    pub(super) fn has_full_writer(&self) -> bool {
+        self.links.values().any(|link| {
+            link.rights.contains(Rights::WRITE)
+                && reservations::is_able(link)
+                && link.theirs.is_some_and(|it| it.is_complete(&self.summary) && it.lacking() == 0)
+        })
     }
 }
 

@@ -75,12 +75,14 @@ impl Report<'_> {
         let mine = self.replica.members.rights_of(cx, &cx.me);
         if let Some([why, advice]) = self.lost_access(cx) {
             findings.say(Level::Problem, why.into(), Some(advice));
+        } else if let Some(notice) = self.keepers.stop_notice() {
+            findings.say(Level::Problem, notice, None);
         } else if self.keepers.is_keeper() {
             let finding = "This device stores the space for others, and cannot read it.";
             findings.say(Level::Fine, finding.into(), None);
             if let Some(failure) = self.keepers.failure_notice() {
-                let advice = "Check that its disk is mounted and has room. If the directory was removed, \
-                              `cosync down` and `cosync up` make it again.";
+                let advice = "Check that its disk works and has room. A directory in the state directory is made \
+                              again by `cosync down` and `cosync up`.";
                 findings.say(Level::Problem, failure, Some(advice));
             }
             if let spoiled @ 1.. = self.keepers.store().counters().spoiled {

@@ -168,10 +168,14 @@ impl Report<'_> {
         match &self.files.state {
             _ if self.paused => SpaceState::Paused,
             FolderState::Failed(_) => SpaceState::Stopped,
-            _ if self.lost_access(cx).is_some() => SpaceState::Stopped,
+            _ if self.lost_access(cx).is_some() || self.keepers.stop_notice().is_some() => {
+                SpaceState::Stopped
+            }
             _ if self.files.is_scanning() => SpaceState::Scanning,
             _ if self.is_unsettled() || catching_up => SpaceState::Syncing,
-            _ if self.links.members().next().is_none() => SpaceState::Alone,
+            _ if self.links.members().next().is_none() && !self.keepers.disks.have_history() => {
+                SpaceState::Alone
+            }
             _ => SpaceState::UpToDate,
         }
     }
@@ -186,6 +190,8 @@ impl Report<'_> {
             locked_out,
             folder,
             self.files.notice.clone(),
+            self.keepers.stop_notice(),
+            self.keepers.disks.damage_notice().filter(|_| self.links.is_empty()),
             self.early_notice(),
             self.question(),
             self.stranded_notice(),

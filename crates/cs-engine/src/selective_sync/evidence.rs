@@ -9,6 +9,7 @@ use crate::context::Context;
 use crate::copies;
 use crate::files::Files;
 use crate::files::tree::Tree;
+use crate::keepers::KEEPERS;
 use crate::replication::link::Links;
 use crate::selective_sync::Leases;
 use crate::selective_sync::freeing::Holder;
@@ -64,6 +65,7 @@ impl View<'_> {
     pub(super) fn who_lacks(
         &self,
         cx: &Context,
+        path: &RelPath,
         copies: usize,
         holders: &BTreeMap<NodeId, Holder>,
     ) -> String {
@@ -90,6 +92,15 @@ impl View<'_> {
                 _ => {}
             }
         }
+        let why_not_kept = match holders.get(&*KEEPERS) {
+            _ if self.copies.replica.members.all_keepers().is_empty() => None,
+            Some(Holder::Absent) => Some("keepers could not send all of it back: run `cosync safe --verify`"),
+            Some(Holder::Silent) => Some("keepers did not send it back in time"),
+            _ => self.copies.why_not_kept(cx, path).or_else(|| {
+                counted.push("the keepers".to_owned());
+                None
+            }),
+        };
         doubts.extend(missed.into_iter().map(|name| format!("{name} is away")));
         let has = |names: &[String]| if names.len() == 1 { "has it" } else { "have it" };
         let only = if doubts.is_empty() && counted.is_empty() { "only " } else { "" };
@@ -105,10 +116,12 @@ impl View<'_> {
             doubts.push("more devices are being dialled, so try again in 10 s".to_owned());
         }
 
-        match devices {
-            0 => "no other device is in this space".to_owned(),
-            _ if doubts.is_empty() => "no other device has it".to_owned(),
-            _ => doubts.join("; "),
+        if doubts.is_empty() {
+            let why =
+                if devices == 0 { "no other device is in this space" } else { "no other device has it" };
+            doubts.push(why.to_owned());
         }
+        doubts.extend(why_not_kept.map(str::to_owned));
+        doubts.join("; ")
     }
 }

@@ -1,4 +1,4 @@
-//! Removes content from this device once other devices have proved that they have it (NODE-26).
+//! Removes content from this device once other members have proved that they have it (NODE-26).
 //!
 //! Each file goes through these stages, several files at a time:
 //!
@@ -10,10 +10,12 @@
 //! From the request for a lease until the removal, this device itself gives no lease for the
 //! file. Otherwise two devices with the last copies could rely on each other, and both remove them.
 //!
-//! Keepers cannot read the content, so they give no proofs and no leases. Their copies count only
-//! when a device leaves the space. That device first asks the keepers about all files (NODE-38). It
-//! also accepts a connected older node that has everything but cannot give proofs. In any case,
-//! some connected member must have all its operations.
+//! If devices are not enough, all keepers together count as one more copy. Their proof is that this
+//! device can read the file back from them. They need no lease, since they keep all that is in use.
+//!
+//! A device that leaves the space only asks the keepers about all files (NODE-38). It also accepts
+//! a connected older node that has everything but cannot give proofs. In any case, some connected
+//! member must have all its operations.
 //!
 //! After each input, the space carries out the queued [`Action`]s and calls [`Freeing::step`], in
 //! turn, until a step changes nothing.
@@ -26,11 +28,13 @@ use cs_identity::{NodeId, OpId};
 
 use crate::context::Context;
 use crate::files::reader::STALLED;
+use crate::keepers::KEEPERS;
 use crate::ports::CommandId;
 use crate::selective_sync::Parts;
 use crate::selective_sync::evidence::View;
 use crate::selective_sync::jobs::Jobs;
 use crate::selective_sync::pass::Pass;
+use crate::selective_sync::read_back::ReadBack;
 use cs_folder::{ChunkId, Content, RelPath};
 use cs_proto::api::Freed;
 use cs_proto::wire::{Freeing as Say, Promise};
@@ -73,6 +77,8 @@ pub(crate) enum Action {
     Send(NodeId, Say),
     /// Read these chunks from the folder, for [`Freeing::take_chunk`].
     Read(Vec<ChunkId>),
+    /// Read these chunks of a version from keepers, for [`Freeing::take_kept_chunk`].
+    ReadBack(Vec<(OpId, ChunkId)>),
     /// Remove the file with these versions from this folder alone, before this Unix time.
     Remove {
         path: RelPath,
@@ -103,6 +109,8 @@ pub(super) struct File {
     /// The hash of the content, for checking the proofs of others. `None` until the content was
     /// read here.
     own: Option<Holding>,
+    /// Set while the content is read back from keepers.
+    kept: Option<ReadBack>,
     holders: BTreeMap<NodeId, Holder>,
     stage: Stage,
     tries: u32,
@@ -149,7 +157,7 @@ impl Holder {
 impl File {
     pub(super) fn new(cx: &mut Context, path: RelPath, content: Content, copies: usize) -> Self {
         let (nonce, holders, stage) = (cx.random(), BTreeMap::new(), Stage::Proving);
-        Self { path, content, copies, number: 0, nonce, own: None, holders, stage, tries: 0 }
+        Self { path, content, copies, number: 0, nonce, own: None, kept: None, holders, stage, tries: 0 }
     }
 
     fn count(&self, is_meant: impl Fn(Holder) -> bool) -> usize {
@@ -260,6 +268,9 @@ impl Freeing {
     fn seek_proofs(&mut self, cx: &mut Context, view: &View<'_>, version: OpId) -> bool {
         let Some(file) = self.files.get_mut(&version) else { return false };
         file.check_proofs();
+        let wanted = file.kept.iter_mut().flat_map(ReadBack::take_wanted).map(|chunk| (version, chunk));
+        self.actions
+            .extend(Some(wanted.collect::<Vec<_>>()).filter(|it| !it.is_empty()).map(Action::ReadBack));
         if file.count(|holder| holder == Holder::Proved) >= file.copies {
             return self.ask_leases(cx, view, version);
         }
@@ -276,7 +287,9 @@ impl Freeing {
         let (provers, is_leaving) = (view.provers(), self.is_leaving());
         let number = self.next_number();
         let Some(file) = self.files.get_mut(&version) else { return };
-        let new = provers.into_iter().filter(|device| !file.holders.contains_key(device));
+        let keepers =
+            std::iter::once(*KEEPERS).filter(|_| !is_leaving && view.copies.is_kept(cx, &file.path));
+        let new = provers.into_iter().chain(keepers).filter(|device| !file.holders.contains_key(device));
         let next: Vec<NodeId> = new.take(lacking).collect();
         if next.len() < lacking {
             let path = file.path.clone();
@@ -294,6 +307,10 @@ impl Freeing {
         }
         let (number, nonce) = (file.number, file.nonce.into());
         for device in next {
+            if device == *KEEPERS {
+                file.kept = Some(ReadBack::new(&file.content));
+                continue;
+            }
             self.actions
                 .push_back(Action::Send(device, Say::Prove { version: version.into(), number, nonce }));
         }
@@ -308,6 +325,9 @@ impl Freeing {
         }
         file.number = number;
         file.stage = Stage::Leasing(Asked { at: cx.now, unix_ms: cx.unix_ms() });
+        if let Some(keepers @ Holder::Proved) = file.holders.get_mut(&*KEEPERS) {
+            *keepers = if view.copies.is_kept(cx, &file.path) { Holder::Leased } else { Holder::Absent };
+        }
         let proved = file.holders.iter().filter(|(_, holder)| **holder == Holder::Proved);
         let proved: Vec<NodeId> = proved.map(|(device, _)| *device).collect();
         for device in proved {
@@ -403,7 +423,7 @@ impl Freeing {
     fn lacks_copies(&mut self, cx: &Context, view: &View<'_>, version: OpId) {
         let Some(file) = self.finish(version) else { return };
         self.actions.push_back(Action::DialAll);
-        self.jobs.note_stays(&file.path, view.who_lacks(cx, file.copies, &file.holders), false);
+        self.jobs.note_stays(&file.path, view.who_lacks(cx, &file.path, file.copies, &file.holders), false);
     }
 
     fn finish(&mut self, version: OpId) -> Option<File> {
@@ -427,7 +447,8 @@ impl Freeing {
         }
         if reading.is_none() {
             let is_next = |(_, file): &(&OpId, &File)| {
-                file.own.is_none() && file.count(|h| matches!(h, Holder::Asked(_) | Holder::Said(_))) > 0
+                let mut devices = file.holders.iter().filter(|(id, _)| **id != *KEEPERS);
+                file.own.is_none() && devices.any(|(_, it)| matches!(it, Holder::Asked(_) | Holder::Said(_)))
             };
             let next = files.iter().find(is_next);
             *reading = next.map(|(id, file)| (*id, Pass::new(cx.now, &file.nonce, &file.content)));
@@ -449,6 +470,22 @@ impl Freeing {
     /// Takes a chunk that the folder has read. Returns whether it was needed.
     pub(crate) fn take_chunk(&mut self, now: Duration, id: &ChunkId, data: Option<&[u8]>) -> bool {
         self.reading.as_mut().is_some_and(|(_, pass)| pass.take(now, id, data))
+    }
+
+    /// Takes a chunk that was read back from keepers. Returns whether it was needed.
+    pub(crate) fn take_kept_chunk(&mut self, now: Duration, id: &ChunkId, data: Option<&[u8]>) -> bool {
+        let mut is_needed = false;
+        for file in self.files.values_mut() {
+            is_needed |= file.kept.as_mut().is_some_and(|kept| kept.take(id, data));
+            if let Some(is_whole) = file.kept.as_ref().and_then(ReadBack::end) {
+                file.kept = None;
+                file.holders.insert(*KEEPERS, if is_whole { Holder::Proved } else { Holder::Absent });
+            }
+        }
+        if is_needed {
+            self.heard_of(now, *KEEPERS);
+        }
+        is_needed
     }
 
     pub(crate) fn on_proof(

@@ -8,7 +8,7 @@
 //!
 //! - `jobs` carries out `cosync free` and the freeing before `leave`.
 //! - `freeing` removes a file once other devices have proved that they have it. `pass` reads a file
-//!   for a proof.
+//!   for a proof, and `read_back` reads it from keepers.
 //! - `leases` is the other side: it proves what this device has, and keeps it for a while.
 //! - `evidence` finds who may have a file, and explains why it cannot be freed.
 //! - `moved` keeps a renamed file from being fetched. `following` renames absent files with their
@@ -25,6 +25,7 @@ pub(crate) mod jobs;
 pub(crate) mod leases;
 mod moved;
 pub(crate) mod pass;
+mod read_back;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

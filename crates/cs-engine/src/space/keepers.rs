@@ -1,22 +1,16 @@
 //! Connects a space with its [`Keepers`].
 
-use std::io::ErrorKind;
-
 use cs_folder::{ChunkId, Command};
 use cs_identity::{NodeId, OpId};
 use cs_proto::api::{Problem, ProblemCode};
-use cs_proto::wire::Keeping;
-use cs_store::vault::VaultError;
+use cs_proto::wire::{Keeping, MAX_IDS};
 
 use crate::context::Context;
 use crate::copies::Risk;
 use crate::fault::Fault;
 use crate::holders::Holders;
-use crate::keepers::{Action, Chunks, KEEPERS, KeeperTerms, Keepers, View};
+use crate::keepers::{Action, Chunks, Items, KEEPERS, KeeperDisk, KeeperTerms, Keepers, View};
 use crate::space::{FolderState, Space};
-
-const VAULT_MISSING: &str = "The directory of this keeper is missing or empty, so nothing is stored. Mount its disk, \
-                             and restart cosync. For a new disk, run `cosync keep` again.";
 
 impl Space {
     /// Calls the keepers, and carries out their actions.
@@ -43,6 +37,13 @@ impl Space {
                 Action::ReadChunk(id) => self.tell_folder(cx, Command::read(cx.me, id)),
                 Action::Deliver { chunk, data } => self.on_chunk(cx, *KEEPERS, chunk, data),
                 Action::FetchAgain => self.fetch_again(cx),
+                Action::WasRead { chunk, data } => {
+                    if self.freeing.take_kept_chunk(cx.now, &chunk, data.as_deref()) {
+                        self.free_on(cx);
+                    }
+                }
+                Action::TakeHistory(items) => self.take_history(cx, items),
+                Action::Summarize => self.changed(cx.now),
             }
         }
         result
@@ -109,25 +110,36 @@ impl Space {
     /// Stores the space for others on these terms from now on.
     pub(crate) fn become_keeper(&mut self, cx: &mut Context, terms: KeeperTerms) -> Result<(), Problem> {
         self.keepers.set_terms(terms);
-        self.open_vault(cx);
-        match self.files.notice.clone().filter(|_| !self.keepers.store().is_open()) {
-            Some(why) => Err(Problem::new(
-                ProblemCode::Folder,
-                why,
-                "Run `cosync keep` again with another `--dir`. Each space needs a directory of its own.",
-            )),
-            None => Ok(()),
-        }
+        self.with_keepers(cx, |keepers, cx, view, _| keepers.open_vault(cx, view, true));
+        let hint = "Run `cosync keep` again with another `--dir`.";
+        self.keepers.stop_notice().map_or(Ok(()), |why| Err(Problem::new(ProblemCode::Folder, why, hint)))
     }
 
-    /// Opens the vault of a space that this device stores for others. If that fails, `doctor` shows
-    /// why.
+    /// Opens the vault at a start, if this device stores the space for others.
     pub(crate) fn open_vault(&mut self, cx: &mut Context) {
-        if let Some(opened) = self.with_keepers(cx, |keepers, cx, view, _| keepers.open_vault(cx, view)) {
-            self.files.notice = opened.err().map(|error| match error {
-                VaultError::Failed(ErrorKind::NotFound) => VAULT_MISSING.to_owned(),
-                _ => format!("The storage for others cannot be opened: {error}."),
-            });
+        self.with_keepers(cx, |keepers, cx, view, _| keepers.open_vault(cx, view, false));
+    }
+
+    /// Takes the history in the directories of keepers, and fetches content from them.
+    pub(crate) fn recover_from(&mut self, cx: &mut Context, disks: Vec<KeeperDisk>, is_new: bool) {
+        let history = self.keepers.disks.add(disks);
+        self.take_history(cx, history);
+        // A device that has signed something may have done so again after a backup of its state.
+        if is_new || self.files.joining.ours().is_some() {
+            self.caught_up(cx);
+        }
+        self.fetch_again(cx);
+        self.settle(cx);
+    }
+
+    /// Takes statements and operations from a disk. They are checked like those of a peer.
+    fn take_history(&mut self, cx: &mut Context, Items { statements, mut operations }: Items) {
+        // An item that is refused does not stop the others.
+        let _ = self.take_statements(cx, &statements);
+        // An operation has a higher clock than those that it names.
+        operations.sort_by_cached_key(|bytes| cx.store.unverified(bytes).map(|it| it.value().clock));
+        for some in operations.chunks(MAX_IDS) {
+            self.take_operations(cx, some.iter().map(|bytes| bytes.as_slice()));
         }
     }
 

@@ -155,7 +155,7 @@ impl Space {
             operations,
             // A change that does not count yet is not in the folder either.
             pending: self.files.lacking(&self.tree) + self.replica.early.len() as u64,
-            scanning: self.files.is_scanning(),
+            scanning: self.files.is_scanning() || self.keepers.is_behind(),
             holding: Some(self.listing().holding()),
         }
     }
@@ -231,6 +231,11 @@ impl Space {
             // folder joins, or while a connected member has all of it.
             return;
         }
+        self.caught_up(cx);
+    }
+
+    /// Begins the work that has waited until this device had the history.
+    pub(super) fn caught_up(&mut self, cx: &mut Context) {
         self.set_restored(cx, false);
         if self.signer.note_caught_up() {
             self.signer.sign_soon(cx, &self.replica);

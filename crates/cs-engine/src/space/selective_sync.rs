@@ -51,6 +51,9 @@ impl Space {
                         self.links.send(cx, peer, Lane::Normal, &message);
                     }
                     Action::Read(ids) => self.read_own_chunks(cx, ids),
+                    Action::ReadBack(pairs) => {
+                        self.with_keepers(cx, |keepers, _, _, _| keepers.read_back(pairs))
+                    }
                     Action::Remove { path, versions, until_ms } => {
                         self.tell_folder(cx, Command::Free { path, versions, until_ms });
                     }

@@ -92,6 +92,7 @@ impl Space {
             return Ok(());
         }
         let new = &self.replica.store_new_statements(cx)?;
+        new.iter().for_each(|id| self.keepers.note_stored(cx.now, *id));
         let had_keys = !self.replica.keys.is_empty();
         let could_write = self.replica.keys.writing().is_some();
         let opens_more = self.replica.take_keys(cx);

@@ -9,12 +9,16 @@ use serde::{Deserialize, Serialize};
 pub struct RecoverWith {
     /// The recovery key.
     pub key: String,
-    /// The full ID of the space.
+    /// The full ID of the space. If it is empty and `from` is not, a
+    /// [`Reply::Recoverable`](super::Reply::Recoverable) lists the spaces.
     pub space: String,
     /// The absolute path of the folder. Without one, the device gets only the history.
     pub folder: Option<String>,
     /// The only paths whose content is fetched. Empty for all.
     pub only: Vec<String>,
+    /// The absolute paths of directories of keepers, which are read instead of running keepers.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub from: Vec<String>,
     /// The time limit of the search for keepers, in seconds.
     pub limit_s: Option<u64>,
 }

@@ -1,12 +1,65 @@
 //! The place for new messages. [`Message`] never changes, since programs match on all its variants.
 
-use super::Message;
+use minicbor::{Decode, Decoder, Encode};
+
+use super::{DecodeError, Key32, Message, Storing};
+
+/// The lowest number of a message that is not in the frozen set.
+const FIRST_LATER: u32 = 64;
 
 /// Any message between two nodes. A new kind is encoded like a variant of [`Message`], with a
 /// number from 64 on, and is sent only to nodes with its ability (NODE-1).
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Encode, Decode)]
 #[non_exhaustive]
 pub enum Frame {
-    /// A message of the frozen set.
-    Message(Message),
+    /// A message of the frozen set. [`Frame::to_bytes`] gives it its own number.
+    #[n(0)]
+    Message(#[n(0)] Message),
+    /// Helps to store content once (NODE-46, NODE-47). Only for nodes with
+    /// [`ABILITY_STORING_ONCE`](super::ABILITY_STORING_ONCE).
+    #[n(64)]
+    Storing {
+        /// The space.
+        #[n(0)]
+        space: Key32,
+        /// The question or answer.
+        #[n(1)]
+        what: Storing,
+    },
+}
+
+impl Frame {
+    /// Returns the space of a frame that is about an open space.
+    pub fn space(&self) -> Option<Key32> {
+        match self {
+            Self::Message(message) => message.space(),
+            Self::Storing { space, .. } => Some(*space),
+        }
+    }
+
+    /// Returns the frame as one CBOR item.
+    #[must_use]
+    pub fn to_bytes(&self) -> Vec<u8> {
+        match self {
+            Self::Message(message) => message.to_bytes(),
+            later => minicbor::to_vec(later).expect("writing to a vector cannot fail"),
+        }
+    }
+
+    /// Decodes one frame.
+    ///
+    /// # Errors
+    /// [`DecodeError`]; nothing of the frame is kept.
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
+        let (mut head, mut decoder) = (Decoder::new(bytes), Decoder::new(bytes));
+        if !head.array().and_then(|_| head.u32()).is_ok_and(|number| number >= FIRST_LATER) {
+            return Message::from_bytes(bytes).map(Self::Message);
+        }
+        let frame: Self = decoder.decode().map_err(|_| DecodeError::Malformed)?;
+        match &frame {
+            _ if decoder.position() != bytes.len() => Err(DecodeError::Leftover),
+            Self::Storing { what, .. } if !what.is_within_limits() => Err(DecodeError::TooMany),
+            _ => Ok(frame),
+        }
+    }
 }

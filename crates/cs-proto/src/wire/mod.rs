@@ -10,6 +10,7 @@ mod joining;
 mod keeping;
 mod purging;
 mod shortening;
+mod storing;
 #[cfg(test)]
 mod tests;
 
@@ -25,6 +26,7 @@ pub use joining::{Purpose, Refusal};
 pub use keeping::{FoundChunk, Keeping, MAX_NAMES, MAX_PART, Outcome, RETENTION_DAYS};
 pub use purging::{MAX_NOTES, PurgeNote, PurgeSays};
 pub use shortening::{Fate, Listed, MAX_LISTED, SHORTENING};
+pub use storing::Storing;
 
 /// Version of the messages. A node ends its session with a peer whose `Hello` names a lower one.
 pub const VERSION: u16 = 1;
@@ -72,6 +74,9 @@ pub const ABILITY_SHORTENING: u64 = 256;
 
 /// Ability of the sender of a `Hello`: it understands a [`Message::Recover`] without a space.
 pub const ABILITY_RECOVERY: u64 = 512;
+
+/// Ability of the sender of a `Hello`: it understands [`Frame::Storing`].
+pub const ABILITY_STORING_ONCE: u64 = 1024;
 
 /// Most lines in one `Logs`.
 pub const MAX_LINES: usize = 500;

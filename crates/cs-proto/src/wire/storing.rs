@@ -1,0 +1,55 @@
+//! Messages with which devices and keepers see to it that content is stored once (NODE-46, NODE-47).
+
+use minicbor::bytes::ByteVec;
+use minicbor::{Decode, Encode};
+
+use super::{Key32, MAX_NAMES};
+
+/// A message between a device and a keeper. Lists have up to [`MAX_NAMES`] names of 32 bytes.
+#[derive(Clone, Debug, PartialEq, Encode, Decode)]
+#[non_exhaustive]
+pub enum Storing {
+    /// Asks that no other device send these chunks. Without names, it only prolongs the round, and
+    /// gets no answer.
+    #[n(0)]
+    Reserve {
+        /// Number of the question.
+        #[n(0)]
+        number: u32,
+        /// The reservations of one round end together.
+        #[n(1)]
+        round: u64,
+        /// Names of sealed chunks.
+        #[n(2)]
+        names: ByteVec,
+    },
+    /// Answers [`Storing::Reserve`].
+    #[n(1)]
+    Reserved {
+        /// Number of the question.
+        #[n(0)]
+        number: u32,
+        /// The chunks that were reserved already. The others are reserved now.
+        #[n(1)]
+        taken: ByteVec,
+    },
+    /// Removes a segment at once, since better ones have all its chunks. The sender manages the space.
+    #[n(2)]
+    Discard {
+        /// The name of the segment.
+        #[n(0)]
+        segment: Key32,
+        /// The names of the better segments.
+        #[n(1)]
+        better: ByteVec,
+    },
+}
+
+impl Storing {
+    pub(crate) fn is_within_limits(&self) -> bool {
+        let (Self::Reserve { names, .. }
+        | Self::Reserved { taken: names, .. }
+        | Self::Discard { better: names, .. }) = self;
+        names.len() % 32 == 0 && names.len() <= 32 * MAX_NAMES
+    }
+}
