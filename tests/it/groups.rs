@@ -166,6 +166,22 @@ fn commits_on_two_devices_are_one_conflict_and_both_stay_reachable() {
 }
 
 #[test]
+fn the_commits_that_lost_survive_a_cleanup_on_the_other_device() {
+    let mut world = devices(11, &[Access::Write]);
+    apart(&mut world, |device| device.commit(2), |device| device.commit(3));
+    let decide_and_clean = |device: &mut Device<'_>| {
+        let object = format!("p/.git/objects/{:040}", 3);
+        device.resolve("p/.git", "mine").unwrap();
+        device.0.run_for(5 * SECOND).unwrap();
+        assert!(device.text(&object).is_some(), "it was fetched during the conflict");
+        device.remove(&object);
+    };
+    apart(&mut world, decide_and_clean, |_| {});
+    converge(&mut world);
+    assert_eq!(Device(&mut world, 0).reachable("p/.git/refs"), [1, 2, 3].into());
+}
+
+#[test]
 fn a_database_is_not_paired_with_the_log_of_another_device() {
     let mut world = devices(3, &[Access::Write]);
     apart(&mut world, |device| device.checkpoint(2), |device| device.log(3));
@@ -263,6 +279,29 @@ fn a_repository_does_not_change_while_git_works_in_it() {
     Device(&mut world, 1).remove("p/.git/index.lock");
     converge(&mut world);
     assert_eq!(Device(&mut world, 1).reachable("p/.git/refs"), [1, 2].into());
+}
+
+#[test]
+fn a_working_file_that_never_pauses_does_not_hold_up_a_commit() {
+    let mut world = devices(12, &[Access::Write]);
+    Device(&mut world, 0).commit(2);
+    for line in 0..1500 {
+        Device(&mut world, 0).put("p/log", &format!("line {line}"));
+        world.run_for(SECOND / 500).unwrap();
+    }
+    assert_eq!(Device(&mut world, 1).reachable("p/.git/refs"), [1, 2].into());
+}
+
+#[test]
+fn a_member_that_one_device_ignores_does_not_hold_up_the_others() {
+    let mut world = devices(13, &[Access::Write]);
+    Device(&mut world, 1).put(".cosyncignore", "/.cosyncignore\nindex\n");
+    world.run_for(5 * SECOND).unwrap();
+    Device(&mut world, 0).commit(2);
+    world.run_for(10 * SECOND).unwrap();
+    let device = Device(&mut world, 1);
+    assert_eq!(device.text(INDEX), Some(format!("{:040} fresh", 1)));
+    assert_eq!(device.reachable("p/.git/refs"), [1, 2].into());
 }
 
 #[test]

@@ -43,7 +43,9 @@ impl Files {
                 break;
             }
             if let Some(top) = self.groups.withholds(tree, &path) {
-                self.groups.notice(cx.now, &path);
+                if !self.is_stuck(&path) {
+                    self.groups.notice(cx.now, &path);
+                }
                 let Some(top) = top else { break };
                 // A group may have very many paths, so they are skipped at once. No name has the
                 // byte 0, which stands for the separator in the order of paths.

@@ -20,7 +20,7 @@ impl Groups {
 
     fn is_in_conflict(&self, root: &RelPath) -> bool {
         // Only a device whose folder is ready finds out whether the sides are equal.
-        self.progress.get(root).is_some_and(|it| it.is_in_conflict() || it.here().is_none())
+        self.progress.get(root).is_some_and(|it| it.is_contested || it.here().is_none())
             && self.ledgers.get(root).is_some_and(|ledger| ledger.tips().len() > 1)
     }
 

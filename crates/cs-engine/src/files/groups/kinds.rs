@@ -56,6 +56,9 @@ pub(super) type Part = (Role, Step);
 
 const WORKING: Part = (Role::Working, Step::WorkingTree);
 
+/// Where a repository keeps the refs that lost a conflict.
+const RESCUED: &str = "refs/cosync";
+
 /// The paths of a git directory. The first row that holds a path counts. A `*` stands for any
 /// bytes. All other paths, such as the index and the reflogs, are notes.
 const GIT: [(&str, Part); 27] = [
@@ -65,8 +68,7 @@ const GIT: [(&str, Part); 27] = [
     ("objects", (Object, Step::Data)),
     ("lfs", (Object, Step::Data)),
     ("sharedindex.*", (Object, Step::Data)),
-    // The branches that lost a conflict.
-    ("refs/cosync", (Object, Step::Refs)),
+    (RESCUED, (Object, Step::Refs)),
     ("logs/refs/cosync", (Object, Step::Notes)),
     // Editors fetch in the background, and the next fetch restores these.
     ("refs/remotes", (Note, Step::Refs)),
@@ -142,6 +144,12 @@ impl Kind {
     /// Returns the paths at and below which all members are. `None` is the whole folder.
     pub(super) fn whole(self, root: &RelPath) -> Vec<Option<RelPath>> {
         if self == Self::Git && root.name() == DOT_GIT { vec![root.parent()] } else { self.inner(root) }
+    }
+
+    /// Returns the directories with the refs that lost a conflict.
+    pub(super) fn rescued(self, root: &RelPath) -> Vec<Option<RelPath>> {
+        let dir = RelPath::under(Some(root), RESCUED.as_bytes()).ok().filter(|_| self == Self::Git);
+        dir.into_iter().map(Some).collect()
     }
 
     /// Returns the files that show that a program uses the group: by being open, and by existing.

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cs_identity::{NodeId, OpId};
 
+use crate::files::groups::kinds::Role;
 use crate::files::groups::marks::{Seal, State, Vector, Weight, device};
 
 /// Git changes the working tree before it moves `HEAD`. An edit up to 10 s before a major change
@@ -38,6 +39,8 @@ struct Writer {
     major: BTreeSet<u64>,
     /// The last version that a seal must follow.
     opened: u64,
+    /// The last version of a member that is not a working file.
+    last_inner: u64,
     last_seal: Option<Sealed>,
 }
 
@@ -58,8 +61,11 @@ pub(super) struct Ledger(BTreeMap<NodeId, Writer>);
 pub(super) static EMPTY: Ledger = Ledger(BTreeMap::new());
 
 impl Ledger {
-    pub(super) fn note_mark(&mut self, author: NodeId, clock: u64, weight: Weight) {
+    pub(super) fn note_mark(&mut self, author: NodeId, clock: u64, weight: Weight, role: Role) {
         let writer = self.0.entry(author).or_default();
+        if role != Role::Working {
+            writer.last_inner = writer.last_inner.max(clock);
+        }
         writer.marked.insert(clock);
         if weight != Weight::Alone {
             writer.opened = writer.opened.max(clock);
@@ -85,6 +91,11 @@ impl Ledger {
         self.0.get(author).map_or(0, |writer| writer.opened)
     }
 
+    /// Returns the time of an author's last version of a member that is not a working file.
+    pub(super) fn last_inner(&self, author: &NodeId) -> u64 {
+        self.0.get(author).map_or(0, |writer| writer.last_inner)
+    }
+
     /// Returns the changes that have no seal yet.
     pub(super) fn open(&self) -> impl Iterator<Item = (&NodeId, Weight)> {
         self.0.iter().filter_map(|(author, writer)| Some((author, writer.open()?)))
@@ -101,10 +112,17 @@ impl Ledger {
         counts
     }
 
-    /// Returns the authors of seals that count versions which have not arrived.
-    pub(super) fn incomplete(&self) -> impl Iterator<Item = &NodeId> {
-        let counts = self.counts();
-        self.seals().filter(move |sealed| !counts.includes(&sealed.seal.counts)).map(|sealed| &sealed.author)
+    /// Returns the authors of seals that count versions which have not arrived. Devices that may
+    /// no longer write are left out, since some of their versions may have ceased to count.
+    pub(super) fn incomplete(&self, may_write: &dyn Fn(&NodeId) -> bool) -> impl Iterator<Item = &NodeId> {
+        let mut counts = self.counts();
+        self.0
+            .keys()
+            .filter(|author| !may_write(author))
+            .for_each(|author| counts.raise(device(author), u64::MAX));
+        let lacks =
+            move |sealed: &&Sealed| may_write(&sealed.author) && !counts.includes(&sealed.seal.counts);
+        self.seals().filter(lacks).map(|sealed| &sealed.author)
     }
 
     /// Returns the newest seal of each state that no other state follows.

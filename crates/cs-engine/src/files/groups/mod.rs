@@ -16,6 +16,7 @@
 //! | `ledger` | collects the marks and seals of one group |
 //! | `plan` | decides whether a group changes, and in which order |
 //! | `review` | seals local changes, and leads the folder through those of others |
+//! | `progress` | keeps how far the folder is with each group |
 //! | `sides` | finds what the sides of a conflict hold |
 //! | `conflicts` | lists the conflicts of groups, and takes decisions |
 
@@ -24,6 +25,7 @@ mod kinds;
 mod ledger;
 mod marks;
 mod plan;
+mod progress;
 mod review;
 mod sides;
 
@@ -42,7 +44,7 @@ use crate::files::View;
 use crate::files::groups::kinds::{Kind, Part, Role};
 use crate::files::groups::ledger::{Ledger, Sealed};
 use crate::files::groups::marks::{Mark, Seal, Weight};
-use crate::files::groups::review::Progress;
+use crate::files::groups::progress::Progress;
 use crate::files::tree::{Head, PathNode, Tree};
 
 /// The groups of a space.
@@ -113,11 +115,11 @@ impl Groups {
         let path = &version.path;
         let marked = Mark::of(version).and_then(|mark| {
             let root = kinds::possible_roots(path).nth(mark.root.into())?;
-            mark.kind.part(&root, path).map(|_| (root, mark))
+            mark.kind.part(&root, path).map(|(role, _)| (root, mark, role))
         });
-        if let Some((root, mark)) = marked {
+        if let Some((root, mark, role)) = marked {
             self.add(root.clone(), mark.kind);
-            self.ledgers.entry(root.clone()).or_default().note_mark(author, clock, mark.weight);
+            self.ledgers.entry(root.clone()).or_default().note_mark(author, clock, mark.weight, role);
             if mark.weight != Weight::Alone || self.active.contains(&root) {
                 self.wake(root);
             }
@@ -206,7 +208,7 @@ impl Groups {
 
     fn holds_working(&self, tree: &Tree, root: &RelPath) -> bool {
         let progress = self.progress.get(root);
-        progress.is_some_and(Progress::is_in_conflict)
+        progress.is_some_and(|it| it.is_contested)
             || (self.is_behind || progress.is_some_and(|it| it.holds_working))
                 && is_here(tree, root, Kind::Git)
     }

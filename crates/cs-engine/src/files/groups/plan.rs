@@ -52,7 +52,7 @@ pub(crate) enum Hold {
 /// Plans one group.
 pub(super) fn plan<'a>(ledger: &'a Ledger, facts: Facts<'_>) -> Plan<'a> {
     let tips = ledger.tips();
-    if ledger.incomplete().any(|author| !(facts.has_all_from)(author)) {
+    if ledger.incomplete(facts.may_write).any(|author| !(facts.has_all_from)(author)) {
         return Plan::Wait(Hold::Rest);
     }
     if tips.len() > 1 {

@@ -8,33 +8,24 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_folder::{Command, Content, Event, FileVersion, RelPath, Terms, Why};
-use cs_identity::{NodeId, OpId, Rights, SpaceId};
+use cs_folder::{Command, Content, RelPath, Terms, Why};
+use cs_identity::{NodeId, OpId, Rights};
 
 use crate::context::{Context, at_the_latest};
 use crate::files::groups::kinds::{Kind, Role, Step};
 use crate::files::groups::ledger::Sealed;
-use crate::files::groups::marks::{Seal, State, Weight, device};
+use crate::files::groups::marks::{State, Weight, device};
 use crate::files::groups::plan::{Change, Facts, Hold, Plan, holds_working_files, order, plan, unfinished};
+use crate::files::groups::progress::{Phase, Progress};
 use crate::files::groups::sides::{Write, joined};
-use crate::files::groups::{Groups, Members, is_here};
+use crate::files::groups::{Members, is_here};
 use crate::files::plan::{self as path_plan, Claim, Wait};
 use crate::files::tree::{Head, PathNode};
-use crate::files::{Batch, Files, TROUBLE_RETRY, View, updates};
-
-/// The key prefix in the store for the state that the folder holds. The ID of the space and a hash
-/// of the root follow.
-const HERE: &[u8] = b"group/";
+use crate::files::{Batch, Files, View, updates};
 
 /// The shortest time between two looks at a group, and what each unsettled member adds to it.
-const PACE: Duration = Duration::from_millis(20);
+pub(super) const PACE: Duration = Duration::from_millis(20);
 const PACE_PER_MEMBER: Duration = Duration::from_micros(50);
-
-/// The time until the next survey, if a group was still changing.
-const SURVEY_RETRY: Duration = Duration::from_millis(500);
-
-/// The time until the next attempt, if a program used the group.
-const PROGRAM_RETRY: Duration = Duration::from_secs(2);
 
 /// Released nodes write no seal. Their change counts as complete after this time without news.
 const UNMARKED_QUIET: Duration = Duration::from_secs(1);
@@ -53,7 +44,7 @@ pub(crate) struct Around<'a> {
 pub(crate) enum Action {
     Folder(Command),
     Write(Write),
-    /// Write the version that [`Groups::seal`] returns.
+    /// Write the version that `Groups::seal` returns.
     Seal(Sealing),
     /// Stop the merges in progress, since working files must stay as they are.
     StopMerges,
@@ -69,264 +60,7 @@ pub(crate) struct Sealing {
     pub(super) is_here: bool,
 }
 
-/// How far the folder is with one group.
-#[derive(Debug, Default)]
-pub(super) struct Progress {
-    /// The state that the folder holds. `None` until it was read from the store.
-    here: Option<State>,
-    is_unsaved: bool,
-    pub(super) has_news: bool,
-    pub(super) has_unmarked: bool,
-    pub(super) holds_working: bool,
-    /// Why the group waits, and since when.
-    hold: Option<(Hold, Duration)>,
-    /// Whether the states have diverged, and differ.
-    is_contested: bool,
-    looked_at: Duration,
-    look_at: Duration,
-    /// The changes whose content the folder has, or fetches.
-    staged: Batch,
-    phase: Phase,
-}
-
-/// The last request to the folder, or its answer.
-#[derive(Debug, Default)]
-enum Phase {
-    #[default]
-    Idle,
-    Staging(u64),
-    Staged,
-    /// `opened` is the time of this device's last edit before the survey.
-    Surveying {
-        ticket: u64,
-        opened: u64,
-        is_staged: bool,
-    },
-    /// The survey found no edit. This holds only until the next review.
-    Calm {
-        is_staged: bool,
-    },
-    Placing(u64, Option<State>),
-}
-
-impl Progress {
-    pub(super) fn is_in_conflict(&self) -> bool {
-        self.is_contested
-    }
-
-    pub(super) fn here(&self) -> Option<&State> {
-        self.here.as_ref()
-    }
-
-    fn load(&mut self, cx: &Context, space: &SpaceId, root: &RelPath) -> &mut State {
-        let stored = || minicbor::decode(&cx.store.local(&key(space, root))?).ok();
-        self.here.get_or_insert_with(|| stored().unwrap_or_default())
-    }
-
-    fn reach(&mut self, state: &State) {
-        if let Some(here) = &mut self.here {
-            let before = here.clone();
-            here.join(state);
-            self.is_unsaved |= *here != before;
-        }
-    }
-
-    fn save(&mut self, cx: &mut Context, space: &SpaceId, root: &RelPath) {
-        if std::mem::take(&mut self.is_unsaved)
-            && let Some(bytes) = self.here.as_ref().and_then(|here| minicbor::to_vec(here).ok())
-        {
-            cx.store.put_local(&key(space, root), &bytes);
-        }
-    }
-
-    fn wait(&mut self, now: Duration, hold: Hold) {
-        self.hold = self.hold.filter(|(before, _)| *before == hold).or(Some((hold, now)));
-    }
-
-    fn ticket(&self) -> Option<u64> {
-        match self.phase {
-            Phase::Staging(ticket) | Phase::Surveying { ticket, .. } | Phase::Placing(ticket, _) => {
-                Some(ticket)
-            }
-            _ => None,
-        }
-    }
-}
-
-fn key(space: &SpaceId, root: &RelPath) -> Vec<u8> {
-    [HERE, space.as_bytes(), blake3::hash(root.as_bytes()).as_bytes()].concat()
-}
-
-impl Groups {
-    pub(crate) fn timeout(&self) -> Option<Duration> {
-        self.review_at
-    }
-
-    /// Ends a timer that is due. The review follows, if the folder is ready for it.
-    pub(crate) fn handle_timeout(&mut self, now: Duration) {
-        self.review_at.take_if(|at| *at <= now);
-    }
-
-    /// Begins a review. Returns whether any group is not at rest.
-    pub(crate) fn begin_review(&mut self, me: &NodeId, is_behind: bool, has_drafts: bool) -> bool {
-        // An edit of a state may have got no version.
-        let is_open = |root: &RelPath| self.ledgers.get(root).and_then(|it| it.open_by(me)).is_some();
-        self.changing.retain(|root| has_drafts || is_open(root));
-        self.is_behind = is_behind;
-        !self.active.is_empty()
-    }
-
-    /// Forgets all requests to the folder, which will not answer them or must begin again.
-    pub(crate) fn restart(&mut self) {
-        for (root, progress) in &mut self.progress {
-            (progress.phase, progress.has_news) = (Phase::Idle, true);
-            self.active.insert(root.clone());
-        }
-    }
-
-    /// Plans a look at the group of a path that must change, unless that is planned.
-    pub(in crate::files) fn notice(&mut self, now: Duration, path: &RelPath) {
-        let Some((root, ..)) = self.roots.find(path).filter(|(root, ..)| !self.active.contains(root)) else {
-            return;
-        };
-        if self.is_inner(path) {
-            self.wake(root.clone());
-            at_the_latest(&mut self.review_at, now + PACE);
-        }
-    }
-
-    /// Returns the groups that wait, each with the reason and the time since when.
-    pub(in crate::files) fn holds(&self) -> impl Iterator<Item = (&RelPath, Hold, Duration)> {
-        let hold = |root| self.progress.get(root)?.hold.map(|(hold, since)| (root, hold, since));
-        self.active.iter().filter_map(hold)
-    }
-
-    /// Returns the version for a seal. Call [`Groups::sealed`] after writing it.
-    pub(crate) fn seal(&self, cx: &mut Context, sealing: &mut Sealing) -> Option<(FileVersion, Vec<OpId>)> {
-        let (kind, ledger) = (*self.roots.0.get(&sealing.root)?, self.ledgers.get(&sealing.root)?);
-        cx.tick_past(ledger.opened(&cx.me));
-        if sealing.is_major {
-            let clock = cx.tick();
-            sealing.state.changes.raise(device(&cx.me), clock);
-            sealing.state.versions.raise(device(&cx.me), clock);
-        }
-        let seal = Seal { kind, state: sealing.state.clone(), counts: ledger.counts() };
-        // It names only its own kind, so that pruning leaves the last seal of each device.
-        let deps = ledger.last_seal(&cx.me).map(|last| last.id).into_iter().collect();
-        Some((seal.into_version(Seal::path(&sealing.root)?), deps))
-    }
-
-    /// Notes whether a seal could be written.
-    pub(crate) fn sealed(&mut self, cx: &mut Context, space: &SpaceId, sealing: Sealing, is_written: bool) {
-        let progress = self.progress.entry(sealing.root.clone()).or_default();
-        if is_written && sealing.is_here {
-            progress.reach(&sealing.state);
-            progress.save(cx, space, &sealing.root);
-        }
-        self.changing.remove(&sealing.root);
-        self.look_after(cx.now, &sealing.root, if is_written { PACE } else { TROUBLE_RETRY });
-    }
-
-    /// Notes whether the version for a member could be written.
-    pub(crate) fn wrote(&mut self, now: Duration, path: &RelPath, is_written: bool) {
-        if let Some(root) = self.roots.find(path).map(|(root, ..)| root.clone()) {
-            self.look_after(now, &root, if is_written { PACE } else { TROUBLE_RETRY });
-        }
-    }
-
-    fn look_after(&mut self, now: Duration, root: &RelPath, wait: Duration) {
-        self.wake(root.clone());
-        self.progress.entry(root.clone()).or_default().look_at = now + wait;
-        at_the_latest(&mut self.review_at, now + wait);
-    }
-}
-
 impl Files {
-    /// Takes an event of the folder that may concern a group.
-    pub(crate) fn on_group_event(&mut self, cx: &Context, view: View<'_>, event: &Event) {
-        match event {
-            Event::Databases { paths } => self.groups.add_databases(paths.clone()),
-            Event::Opened | Event::WrongChunk { .. } => self.groups.restart(),
-            Event::Fetched { path } => self.paths.cancel(path),
-            Event::Needs { path, .. } | Event::Trouble { path, .. } | Event::Edited { path } => {
-                self.on_member_news(view, path, matches!(event, Event::Needs { .. }));
-            }
-            Event::Applied { path, versions } => self.on_member_applied(cx, view, path, versions),
-            Event::Staged { ticket }
-            | Event::Surveyed { ticket }
-            | Event::Placed { ticket, .. }
-            | Event::InUse { ticket } => self.on_answer(cx, *ticket, event),
-            _ => {}
-        }
-    }
-
-    /// Notes that the folder fetches a member, or has failed to.
-    fn on_member_news(&mut self, view: View<'_>, path: &RelPath, is_fetching: bool) {
-        let Some((root, ..)) = self.groups.roots.find(path) else { return };
-        let Some(progress) = self.groups.progress.get_mut(root).filter(|it| !it.staged.is_empty()) else {
-            return;
-        };
-        if !is_fetching {
-            progress.has_news = true;
-        } else if let Some(node) = view.tree.node(path) {
-            self.paths.begin(path, node.winning());
-        }
-    }
-
-    /// Notes an applied deletion, since the folder keeps no list of those.
-    fn on_member_applied(&mut self, cx: &Context, view: View<'_>, path: &RelPath, versions: &[OpId]) {
-        let head = view.tree.node(path).and_then(PathNode::winner);
-        let Some(head) = head.filter(|it| it.content == Content::Deleted && versions.contains(&it.id)) else {
-            return;
-        };
-        let Some((root, _, (Role::Working, _))) = self.groups.roots.find(path) else { return };
-        if view.tree.node(path).is_some_and(|node| !node.on_disk.is_empty()) {
-            let progress = self.groups.progress.entry(root.clone()).or_default();
-            progress.load(cx, &self.space, root).versions.raise(device(&head.author), head.clock);
-            progress.is_unsaved = true;
-            self.groups.wake(root.clone());
-        }
-    }
-
-    fn on_answer(&mut self, cx: &Context, ticket: u64, event: &Event) {
-        let Groups { roots, ledgers, progress, active, .. } = &mut self.groups;
-        let asks = |root: &&RelPath| progress.get(*root).is_some_and(|it| it.ticket() == Some(ticket));
-        let Some(root) = active.iter().find(asks).cloned() else { return };
-        let (Some(progress), Some(kind)) = (progress.get_mut(&root), roots.0.get(&root)) else { return };
-        let mut wait = Duration::ZERO;
-        progress.phase = match (std::mem::take(&mut progress.phase), event) {
-            (Phase::Staging(_), _) => Phase::Staged,
-            (Phase::Surveying { opened, is_staged, .. }, _) => {
-                let is_inner = |path: &RelPath| {
-                    roots.find(path).is_some_and(|(of, _, (role, _))| *of == root && role != Role::Working)
-                };
-                let mut unread = self.put_off.iter().chain(self.paths.with(|state| state.is_unwritten));
-                if ledgers.get(&root).map_or(0, |it| it.opened(&cx.me)) == opened && !unread.any(is_inner) {
-                    Phase::Calm { is_staged }
-                } else {
-                    wait = SURVEY_RETRY;
-                    progress.wait(cx.now, Hold::OwnChange);
-                    if is_staged { Phase::Staged } else { Phase::Idle }
-                }
-            }
-            (_, Event::InUse { .. }) => {
-                wait = PROGRAM_RETRY;
-                progress.wait(cx.now, Hold::Program(*kind));
-                Phase::Staged
-            }
-            (Phase::Placing(_, state), Event::Placed { is_complete: true, .. }) => {
-                state.iter().for_each(|state| progress.reach(state));
-                (progress.staged, progress.hold) = (Vec::new(), None);
-                Phase::Idle
-            }
-            _ => {
-                wait = SURVEY_RETRY;
-                Phase::Idle
-            }
-        };
-        (progress.has_news, progress.look_at) = (true, cx.now + wait);
-    }
-
     /// Looks at the groups that are not at rest. The folder must be ready.
     pub(crate) fn review_groups(&mut self, cx: &mut Context, around: &Around<'_>) -> Vec<Action> {
         let mut actions = Vec::new();
@@ -410,11 +144,7 @@ impl Review<'_> {
         let waits = self.progress.hold.is_some_and(|(hold, _)| hold != Hold::Decision);
         self.progress.has_news |= waits && self.progress.looked_at < cx.now;
         let is_asking = matches!(self.progress.phase, Phase::Surveying { .. } | Phase::Placing(..));
-        let calm = match self.progress.phase {
-            Phase::Calm { is_staged } => Some(if is_staged { Phase::Staged } else { Phase::Idle }),
-            _ => None,
-        };
-        let is_calm = calm.map(|phase| self.progress.phase = phase).is_some();
+        let is_calm = std::mem::take(&mut self.progress.is_calm);
         if is_asking || !self.progress.has_news || self.progress.look_at > cx.now {
             return false;
         }
@@ -465,9 +195,9 @@ impl Review<'_> {
     }
 
     fn survey(&mut self, cx: &Context, scopes: Vec<Option<RelPath>>) {
-        let (ticket, opened) = (self.ticket, self.members.ledger.opened(&cx.me));
+        let (ticket, edited) = (self.ticket, self.members.ledger.last_inner(&cx.me));
         let is_staged = matches!(self.progress.phase, Phase::Staged);
-        self.progress.phase = Phase::Surveying { ticket, opened, is_staged };
+        self.progress.phase = Phase::Surveying { ticket, edited, is_staged };
         self.actions.push(Action::Folder(Command::Survey { ticket, scopes }));
     }
 
@@ -549,7 +279,8 @@ impl Review<'_> {
         self.actions.push(Action::Folder(Command::stage(self.ticket, self.members.root.clone(), batch)));
     }
 
-    /// Ends the conflicts of single members that need no person. Returns whether there were any.
+    /// Writes the versions that single members need before they can be applied. Returns whether
+    /// there were any.
     fn choose(&mut self, cx: &Context, tip: Option<&Sealed>) -> bool {
         let (members, tree) = (self.members, self.around.view.tree);
         let settled = tree.conflicts().iter().filter(|path| !tree.is_unsettled(path)).filter_map(|path| {
@@ -561,6 +292,8 @@ impl Review<'_> {
             choices.filter_map(|(path, node, (role, _))| members.choice(cx, tip, (&path, &node, role)));
         let before = self.actions.len();
         self.actions.extend(choices.map(Action::Write));
+        let will_rescue = self.rescue_label(cx, tip).is_some();
+        self.actions.extend(members.revivals(cx, will_rescue).into_iter().map(Action::Write));
         self.actions.len() > before
     }
 
@@ -570,11 +303,11 @@ impl Review<'_> {
         let Members { root, kind, .. } = members;
         let is_here = is_here(around.view.tree, root, kind);
         let (mut changes, mut hold, mut has_inner) = (Vec::new(), None, false);
+        // A path whose versions have all ceased to count is removed.
+        let void = Head { id: OpId::from_bytes([0; 32]), author: cx.me, clock: 0, content: Content::Deleted };
         for (path, node, (role, step)) in members.unsettled() {
             self.progress.look_at += PACE_PER_MEMBER;
-            let deleted =
-                Head { id: OpId::from_bytes([0; 32]), author: cx.me, clock: 0, content: Content::Deleted };
-            let head = node.winner().unwrap_or(&deleted);
+            let head = node.winner().unwrap_or(&void);
             let mut local = files.local(cx.me, &path, (around.claim)(&path));
             if is_here && members.is_upkeep(head) {
                 local.consent = path_plan::Consent::Given;
@@ -588,18 +321,15 @@ impl Review<'_> {
             };
             if role == Role::Working {
                 let is_of_state = tip.is_some_and(|tip| tip.covers(&head.author, head.clock));
-                if wait.is_some()
-                    || !is_of_state
-                    || !is_here
-                    || !self.progress.holds_working
-                    || node.in_conflict()
-                {
+                let comes_with_state = is_of_state && is_here && self.progress.holds_working;
+                if !comes_with_state || wait.is_some() || node.in_conflict() {
                     continue;
                 }
             } else if let Some(wait) = wait {
                 self.effects.submitted.extend((wait == Wait::Guard).then(|| path.clone()));
                 // The group is whole without a path that is ignored here, and with a spare directory.
-                let is_spare = local.state.fails_by(|why| matches!(why, Why::Ignored | Why::NotEmpty));
+                let is_spare = wait == Wait::Retry
+                    && local.state.fails_by(|why| matches!(why, Why::Ignored | Why::NotEmpty));
                 hold = hold.or((!is_spare).then_some(Hold::Member(wait)));
                 continue;
             } else if head.author != cx.me && around.view.replica.drafts.len() > 0 {

@@ -7,10 +7,10 @@ use cs_folder::{Content, FileVersion, RelPath};
 use cs_identity::{NodeId, OpId};
 
 use crate::context::Context;
-use crate::files::groups::kinds::{Kind, Role};
+use crate::files::groups::kinds::{Kind, Part, Role, Step};
 use crate::files::groups::ledger::Sealed;
 use crate::files::groups::marks::{State, Vector, Weight, device};
-use crate::files::groups::{Members, with_mark};
+use crate::files::groups::{Members, is_here, with_mark};
 use crate::files::tree::{Head, PathNode, winner};
 use crate::merging::beside::beside;
 use crate::replica::Body;
@@ -181,6 +181,26 @@ impl Members<'_> {
             (!wrong.is_empty()).then(|| (version, wrong.into_iter().chain(own).collect()))
         };
         self.unsettled().filter_map(correct).collect()
+    }
+
+    /// Returns the versions that bring back objects which another device has removed as unreachable.
+    /// That device may not have known the refs that keep a lost side reachable here. `will_rescue`
+    /// is true if these refs are still to be written.
+    pub(super) fn revivals(&self, cx: &Context, will_rescue: bool) -> Vec<Write> {
+        let mut rescued: Vec<Head> = Vec::new();
+        self.visit(self.kind.rescued(self.root), |_, node, _| {
+            rescued.extend(node.winner().filter(|head| data(&head.content).is_some()).cloned());
+        });
+        let revive = |(path, node, part): (RelPath, PathNode, Part)| {
+            let is_object = matches!(part, (Role::Object, Step::Data | Step::PackIndex));
+            let deleter =
+                self.ledger.last_seal(&node.winner().filter(|_| is_object && node.is_gone())?.author)?;
+            let is_needed = will_rescue || rescued.iter().any(|head| !is_of(deleter, head));
+            let content = is_needed.then(|| self.view.content_on_disk(cx, &path))??;
+            Some((FileVersion::new(path, data(&content)?.clone()), ids(node.heads())))
+        };
+        let is_here = is_here(self.view.tree, self.root, self.kind);
+        self.unsettled().filter(|_| is_here).filter_map(revive).collect()
     }
 
     /// Returns the version that ends a conflict which needs no person: at most one device has
