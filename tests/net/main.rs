@@ -1,5 +1,6 @@
 //! Tests with real nodes, as processes on loopback and in networks of their own.
 
+mod applications;
 mod bad;
 mod browser;
 mod btrfs;

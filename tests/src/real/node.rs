@@ -47,6 +47,13 @@ impl Setup {
         self
     }
 
+    /// Makes a node on loopback listen on this address instead of a free one.
+    #[must_use]
+    pub fn at(mut self, address: &str) -> Self {
+        self.options.iter_mut().filter(|it| *it == "127.0.0.1:0").for_each(|it| address.clone_into(it));
+        self
+    }
+
     /// Sets an environment variable.
     #[must_use]
     pub fn with_variable(mut self, name: &str, value: impl Into<String>) -> Self {
