@@ -1,8 +1,8 @@
 //! Runs a random script in a simulated world, and repeats it exactly:
-//! `sim --seed N --nodes N --steps N [--restores | --rewinds | --backups] [--trace]`.
+//! `sim --seed N --nodes N --steps N [--restores | --rewinds | --backups | --renames] [--trace]`.
 //! `--seeds N` runs that many scripts, with one seed after the other.
 
-use cs_tests::sim::{Script, backups, restores, rewinds, run, shrink, swarm};
+use cs_tests::sim::{Script, backups, renames, restores, rewinds, run, shrink, swarm};
 use data_encoding::HEXLOWER;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -33,6 +33,7 @@ fn parse(mut args: impl Iterator<Item = String>) -> Option<Args> {
             "--restores" => parsed.kind = (restores, " --restores"),
             "--rewinds" => parsed.kind = (rewinds, " --rewinds"),
             "--backups" => parsed.kind = (backups, " --backups"),
+            "--renames" => parsed.kind = (renames, " --renames"),
             "--trace" => parsed.trace = true,
             "--shrink" => parsed.shrink = true,
             _ => return None,
@@ -47,8 +48,8 @@ const LIMIT: Duration = Duration::from_secs(600);
 fn main() -> ExitCode {
     let Some(args) = parse(std::env::args().skip(1)) else {
         eprintln!(
-            "usage: sim [--seed N] [--seeds N] [--nodes N] [--steps N] [--restores | --rewinds | --backups] \
-             [--trace] [--shrink]"
+            "usage: sim [--seed N] [--seeds N] [--nodes N] [--steps N] [--restores | --rewinds | --backups | \
+             --renames] [--trace] [--shrink]"
         );
         return ExitCode::from(2);
     };

@@ -41,6 +41,7 @@ mod pausing;
 mod purging;
 mod recovering;
 mod regressions;
+mod renaming;
 mod rendering;
 mod revoking;
 mod rewinding;

@@ -11,13 +11,13 @@ const SECOND: Duration = Duration::from_secs(1);
 const PLAN: &str = "# Plan\n\nbuy milk\n\nbuy bread\n\ncall anna\n";
 
 /// Changes a text in place, as some editors do.
-fn change(world: &mut World, node: usize, name: &str, from: &str, to: &str) {
+pub(crate) fn change(world: &mut World, node: usize, name: &str, from: &str, to: &str) {
     let text = String::from_utf8(file(world, node, name).expect("the file is there")).expect("a text");
     assert!(text.contains(from), "n{node} has {text:?}");
     put(world, node, name, text.replacen(from, to, 1).as_bytes());
 }
 
-fn text(world: &World, node: usize, name: &str) -> String {
+pub(crate) fn text(world: &World, node: usize, name: &str) -> String {
     String::from_utf8_lossy(&file(world, node, name).unwrap_or_default()).into_owned()
 }
 
@@ -28,7 +28,7 @@ fn log(world: &mut World, node: usize, name: &str) -> Vec<String> {
 }
 
 /// Returns a world in which all devices have the same text.
-fn world_with(seed: u64, others: usize, name: &str, text: &str) -> World {
+pub(crate) fn world_with(seed: u64, others: usize, name: &str, text: &str) -> World {
     let (mut world, _) = world_of(seed, &vec![Access::Write; others]);
     put(&mut world, 0, name, text.as_bytes());
     world.run_for(2 * SECOND).unwrap();
@@ -196,6 +196,43 @@ fn a_merge_loses_nothing_of_a_user_who_continues_to_type() {
         world.converge(LIMIT).unwrap();
         let merged = PLAN.replace("milk", "oat milk").replace("call anna", &typed);
         assert_eq!([0, 1].map(|node| text(&world, node, "plan.md")), [merged.clone(), merged], "seed {seed}");
+    }
+}
+
+/// Each device saves about 8 times a second, for longer than any fixed wait of a merge.
+#[test]
+fn no_line_leaves_the_folder_of_two_users_who_type_at_once() {
+    for seed in 80..82 {
+        let mut chance = Chance::new(seed, "typing");
+        let mut world = world_with(seed, 1, "note.md", "end 0\n\nend 1\n");
+        let mut typed = [String::new(), String::new()];
+        for number in 0..400 {
+            let node = chance.index(2);
+            assert!(text(&world, node, "note.md").contains(&typed[node]), "seed {seed}, line {number}");
+            let (line, end) = (format!("line {number}\n"), format!("end {node}"));
+            change(&mut world, node, "note.md", &end, &format!("{line}{end}"));
+            typed[node] += &line;
+            world.run_for(Duration::from_millis(chance.below(125))).unwrap();
+        }
+        world.converge(LIMIT).unwrap();
+        assert_eq!(text(&world, 0, "note.md"), format!("{}end 0\n\n{}end 1\n", typed[0], typed[1]));
+    }
+}
+
+/// NODE-55.
+#[test]
+fn a_conflict_shows_the_last_edit_whichever_device_starts_last() {
+    for (seed, name) in [(84, "keys"), (85, "new")] {
+        let mut world = world_with(seed, 1, "keys", "\0first");
+        (0..2).for_each(|node| world.kill(node));
+        for (node, bytes) in [(1, b"\0older"), (0, b"\0newer")] {
+            world.run_for(5 * SECOND).unwrap();
+            put(&mut world, node, name, bytes);
+        }
+        world.start_after(0, SECOND);
+        world.start_after(1, 10 * SECOND);
+        world.converge(LIMIT).unwrap();
+        assert_eq!((&*text(&world, 1, name), conflicts(&mut world, 1).len()), ("\0newer", 1));
     }
 }
 

@@ -1,7 +1,7 @@
 //! Random worlds. A failure prints its seed, and `cargo xtask sim` repeats it.
 
 use cs_tests::sample_or_full;
-use cs_tests::sim::{Outcome, backups, restores, rewinds, run, swarm};
+use cs_tests::sim::{Outcome, backups, renames, restores, rewinds, run, swarm};
 use std::time::Duration;
 
 /// Time limit for all members to become equal after the last fault.
@@ -49,6 +49,17 @@ fn machines_without_room_remove_only_replaced_versions_after_many_restores() {
         if let Err(violation) = run(&restores(seed, nodes, 150), LIMIT, false) {
             let options = format!("--seed {seed} --nodes {nodes} --steps 150 --restores --trace");
             panic!("{violation}\nreplay: cargo xtask sim {options}");
+        }
+    }
+}
+
+#[test]
+fn edits_that_follow_renames_among_random_faults_are_not_lost() {
+    for seed in 1..=sample_or_full(12, 100) {
+        if let Err(violation) = run(&renames(seed, 3, 120), LIMIT, false) {
+            panic!(
+                "{violation}\nreplay: cargo xtask sim --seed {seed} --nodes 3 --steps 120 --renames --trace"
+            );
         }
     }
 }

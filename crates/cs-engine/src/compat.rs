@@ -19,13 +19,22 @@ impl<D: Disk> NodeCore<D> {
     /// The same as [`NodeCore::poll_effect`], with the frozen commands for folders.
     #[must_use]
     pub fn poll_output(&mut self) -> Option<Output> {
-        std::iter::from_fn(|| self.poll_effect()).find_map(|effect| match effect {
+        let next = || {
+            loop {
+                match self.poll_effect()? {
+                    // Such a driver runs no work, so the core does.
+                    Effect::Work(work) => self.handle_worked(Duration::ZERO, work.run()),
+                    effect => return Some(effect),
+                }
+            }
+        };
+        std::iter::from_fn(next).find_map(|effect| match effect {
             Effect::Output(output) => Some(output),
             Effect::Folder { space, command } => {
                 Some(Output::Folder { space, command: command.try_into().ok()? })
             }
             // Such a driver makes no calls.
-            Effect::Response { .. } => None,
+            Effect::Response { .. } | Effect::Work(_) => None,
         })
     }
 

@@ -87,7 +87,7 @@ impl Node {
                     Output::Answer { .. } | Output::Event(_) | Output::Close { .. } | Output::Stop
                 )
             }
-            Effect::Folder { .. } => false,
+            Effect::Folder { .. } | Effect::Work(_) => false,
             Effect::Response { .. } => true,
         };
         let at = self.cx.outbox.iter().position(leaves)?;

@@ -53,6 +53,7 @@ pub use commands::check_ticket;
 pub use context::Entropy;
 pub use cs_folder::{FolderCommand, FolderEvent};
 pub use machine::{Config, NodeCore, PeerFault};
+pub use merging::{Work, Worked};
 pub use network::Network;
 pub use overview::Overview;
 pub use ports::{CommandId, Effect, Event, Input, Moved, Output, SessionId, Severity};

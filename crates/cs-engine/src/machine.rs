@@ -18,7 +18,7 @@ use crate::compat::Unknown;
 use crate::health::healing::{Of, Trouble};
 use crate::node::Node;
 use crate::restored;
-use crate::{CommandId, Effect, Entropy, Input, Moved};
+use crate::{CommandId, Effect, Entropy, Input, Moved, Worked};
 
 /// The settings with which a node starts.
 #[derive(Clone, Debug, Default)]
@@ -100,6 +100,11 @@ impl<D: Disk> NodeCore<D> {
     /// Handles an event of the [`Worker`](cs_folder::Worker) of a folder.
     pub fn handle_folder(&mut self, now: Duration, space: SpaceId, event: cs_folder::Event) {
         self.node.handle_folder(now, space, event);
+    }
+
+    /// Handles the result of an [`Effect::Work`].
+    pub fn handle_worked(&mut self, now: Duration, worked: Worked) {
+        self.node.handle_worked(now, worked);
     }
 
     /// Handles a host name that now resolves to other addresses.

@@ -193,6 +193,14 @@ impl Node {
         self.after();
     }
 
+    pub(crate) fn handle_worked(&mut self, now: Duration, worked: crate::Worked) {
+        self.cx.now = self.cx.now.max(now);
+        if let Some(space) = self.spaces.get_mut(&worked.ticket.space) {
+            space.on_worked(&mut self.cx, worked);
+        }
+        self.after();
+    }
+
     fn dispatch(&mut self, input: Input<'_>) -> Result<(), PeerFault> {
         match input {
             Input::SessionUp { session, peer, addr, exporter } => {

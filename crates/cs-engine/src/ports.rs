@@ -235,6 +235,9 @@ pub enum Effect {
         /// What the folder must do.
         command: cs_folder::Command,
     },
+    /// A computation to run on another thread. Pass its result to
+    /// [`NodeCore::handle_worked`](crate::NodeCore::handle_worked).
+    Work(Box<crate::Work>),
     /// The answer to a call, if it is not an [`Output::Answer`].
     Response {
         /// The number of the call.

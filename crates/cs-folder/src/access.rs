@@ -5,7 +5,7 @@
 //! versions leave the access of the path as it was. Finer permissions than [`Access`] are not
 //! synced.
 
-use super::content::{Extension, FileVersion, LocalChange};
+use super::content::{FileVersion, LocalChange};
 use super::record::Entry;
 use super::vfs::{Kind, Stat, Vfs, VfsFile};
 use super::{Folder, FolderError, RelPath, TMP, own};
@@ -51,27 +51,29 @@ impl Access {
     }
 }
 
+/// Returns the mode for a file that takes over `mode`. If it could not take over the group too, its
+/// own group gets no more rights than other users.
+pub(crate) fn inherited_mode(mode: u32, has_group: bool) -> u32 {
+    if has_group { mode } else { mode & (!0o070 | (mode & 0o007) << 3) }
+}
+
 impl FileVersion {
     /// Adds the access to the version.
     #[must_use]
-    pub fn with_access(mut self, access: Access) -> Self {
-        self.extensions.retain(|extension| extension.kind != KIND);
+    pub fn with_access(self, access: Access) -> Self {
         let byte = match access {
             Access::Everybody => 0,
             Access::Group => 1,
             Access::Owner => 2,
         };
-        let at = self.extensions.partition_point(|extension| extension.kind < KIND);
-        self.extensions.insert(at, Extension { kind: KIND, bytes: vec![byte] });
-        self
+        self.with_extension(KIND, vec![byte])
     }
 
     /// Returns the access. `None` if the extension is missing, or has a value that only newer
     /// software knows.
     #[must_use]
     pub fn access(&self) -> Option<Access> {
-        let extension = self.extensions.iter().find(|extension| extension.kind == KIND)?;
-        match extension.bytes.as_slice() {
+        match self.extension(KIND)? {
             [0] => Some(Access::Everybody),
             [1] => Some(Access::Group),
             [2] => Some(Access::Owner),

@@ -338,7 +338,7 @@ impl<F: Vfs> Folder<F> {
             }
         }
         self.set_dir_access(path);
-        let stat = self.vfs.stat(path).ok();
+        let stat = self.vfs.stat(path).ok().map(|stat| self.stat_to_store(path, stat));
         self.record(path, Entry { stat, content: Content::Dir, ..Entry::tombstone(versions.to_vec()) })
     }
 
@@ -475,6 +475,11 @@ impl<F: Vfs> Folder<F> {
         if let Err(why) = self.make_parents(path)? {
             return Ok(Placed::Refused(why));
         }
+        if entry.is_some()
+            && let Ok(file) = self.vfs.open(&staged.tmp)
+        {
+            self.remember(path, &file, &staged.content, unix_ms);
+        }
         if let Err(placed) = self.rename_into_place(&staged.tmp, path, entry.as_ref(), unix_ms)? {
             return Ok(placed);
         }
@@ -508,6 +513,7 @@ impl<F: Vfs> Folder<F> {
         }
         self.index.put_entry(path, &entry)?;
         self.want_copy(path, &entry)?;
+        self.take_over(path)?;
         Ok(Placed::Done)
     }
 }

@@ -300,6 +300,15 @@ impl Vfs for DirVfs {
         fs::fchmod(self.dir(path)?, Mode::from_raw_mode(mode as fs::RawMode)).map_err(fault)
     }
 
+    fn inherit_dir(&self, new: &RelPath, old: &RelPath) -> bool {
+        self.dir(new).and_then(|new| Ok(inherit(&new, &self.dir(old)?))).unwrap_or(false)
+    }
+
+    fn created_ns(&self, path: &RelPath) -> Option<i64> {
+        let (dir, name) = self.parent(path).ok()?;
+        system::created_ns(dir.as_fd(), name)
+    }
+
     fn is_moved_file(&self, path: &RelPath, before: &Stat, after: &Stat) -> bool {
         let is_in_subvolume =
             || Some(stat_of(fs::fstat(self.parent(path).ok()?.0).ok()?, self.root().ok()?.disk).foreign);

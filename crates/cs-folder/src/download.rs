@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::access::inherited_mode;
 use super::content::{ChunkId, ChunkList, ChunkRef, Content, Version, Why};
 use super::kept::keep_again;
 use super::place::Staged;
@@ -503,11 +504,10 @@ impl<F: Vfs> Folder<F> {
     /// Set-ID bits are never copied, since the bytes come from somebody else.
     pub(crate) fn complete(&self, path: &RelPath, new: &F::File, content: &Content) -> Result<(), VfsError> {
         let own = new.stat()?;
-        let mut like = self.vfs.stat(path).ok().filter(|old| old.kind == own.kind).unwrap_or(own);
-        like.mode &= 0o777;
-        if like.inode != own.inode && self.vfs.open(path).is_ok_and(|old| !new.inherit(&old)) {
-            like.mode &= !0o070 | (like.mode & 0o007) << 3;
-        }
+        let is_replaced = |old: &Stat| old.kind == own.kind && !self.handovers.is_leaving(path);
+        let mut like = self.vfs.stat(path).ok().filter(is_replaced).unwrap_or(own);
+        let lacks_group = like.inode != own.inode && self.vfs.open(path).is_ok_and(|old| !new.inherit(&old));
+        like.mode = inherited_mode(like.mode & 0o777, !lacks_group);
         self.set_mode_and_time(path, new, like, content)
     }
 

@@ -7,12 +7,15 @@ use crate::apply::Emptying;
 use crate::bases::Bases;
 use crate::busy::Busy;
 use crate::download::Downloads;
+use crate::handover::Handovers;
 use crate::index::SourceId;
 use crate::kept_list::Strays;
 use crate::kept_walk::KeptWalk;
 use crate::place::Staged;
+use crate::recent::Recent;
 use crate::record::Entry;
 use crate::releases::Releases;
+use crate::renames::Renames;
 use crate::retention::KeptRoom;
 use crate::{
     Access, ChunkKey, Content, IgnoreRules, Index, IndexError, LocalChange, Materialised, RESERVED, RelPath,
@@ -132,6 +135,9 @@ pub struct Folder<F: Vfs> {
     pub(crate) room: KeptRoom,
     pub(crate) releases: Releases,
     pub(crate) bases: Bases,
+    pub(crate) recent: Recent,
+    pub(crate) renames: Renames,
+    pub(crate) handovers: Handovers,
     pub(crate) strays: Strays,
     /// Paths that were freed since the last flush, each with the number of its file in `kept/`.
     pub(crate) freed: Vec<(RelPath, Option<SourceId>)>,
@@ -212,6 +218,9 @@ impl<F: Vfs> Folder<F> {
             room,
             releases,
             bases: Bases::default(),
+            recent: Recent::default(),
+            renames: Renames::default(),
+            handovers: Handovers::default(),
             strays: Strays::default(),
             freed: Vec::new(),
         };

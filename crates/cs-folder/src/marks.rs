@@ -40,15 +40,24 @@ impl FileVersion {
         self.has_mark(ROLLBACK)
     }
 
-    fn marked(mut self, kind: u16) -> Self {
-        if let Err(at) = self.extensions.binary_search_by_key(&kind, |extension| extension.kind) {
-            self.extensions.insert(at, Extension { kind, bytes: Vec::new() });
-        }
-        self
+    fn marked(self, kind: u16) -> Self {
+        self.with_extension(kind, Vec::new())
     }
 
     fn has_mark(&self, kind: u16) -> bool {
-        self.extensions.iter().any(|extension| extension.kind == kind)
+        self.extension(kind).is_some()
+    }
+
+    /// Adds an extension, or replaces the one of its kind.
+    pub(crate) fn with_extension(mut self, kind: u16, bytes: Vec<u8>) -> Self {
+        self.extensions.retain(|extension| extension.kind != kind);
+        let at = self.extensions.partition_point(|extension| extension.kind < kind);
+        self.extensions.insert(at, Extension { kind, bytes });
+        self
+    }
+
+    pub(crate) fn extension(&self, kind: u16) -> Option<&[u8]> {
+        self.extensions.iter().find(|extension| extension.kind == kind).map(|it| it.bytes.as_slice())
     }
 }
 

@@ -2,7 +2,9 @@
 
 use cs_identity::{NodeId, OpId};
 
-use super::{Access, ChunkId, ChunkRef, Content, KeptId, KeptVersion, LocalChange, RelPath, Terms, Why};
+use super::{
+    Access, ChunkId, ChunkRef, Content, KeptId, KeptVersion, LocalChange, RelPath, Renamed, Terms, Why,
+};
 
 /// A command of the core to a folder.
 #[derive(Debug, Clone)]
@@ -127,11 +129,14 @@ pub struct Update {
     /// The versions at the path that a user replaced. Only these may leave the path if the disk is
     /// too full to note them in the list of old versions.
     pub replaces: Vec<OpId>,
+    /// The new name of what the path holds, if another device renamed it, and the versions that
+    /// belong there. The new name gets the properties that are not synced.
+    pub renamed_to: Option<(RelPath, Vec<OpId>)>,
 }
 
 impl Update {
     fn plain((path, content, versions): (RelPath, Content, Vec<OpId>)) -> Self {
-        Self { path, content, versions, access: None, replaces: Vec::new() }
+        Self { path, content, versions, access: None, replaces: Vec::new(), renamed_to: None }
     }
 }
 
@@ -195,6 +200,11 @@ pub enum Event {
     InUse {
         /// The number of the request.
         ticket: u64,
+    },
+    /// Paths that a user renamed. Sent before the `Changed` that completes these renames.
+    Renamed {
+        /// Each old name with its new one.
+        renames: Vec<Renamed>,
     },
     /// A scan has left changed files for later. Sent before `Scanned`, if the list has changed.
     PutOff {

@@ -144,6 +144,7 @@ impl<F: Vfs> Folder<F> {
         }
         self.unsynced = true;
         self.vfs.must_last(path);
+        self.renames.note(path, &entry, None, scan.unix_ms);
         self.forget_source(&entry)?;
         if entry.versions.is_empty() {
             self.index.remove_entry(path)?;

@@ -74,7 +74,7 @@ pub struct Scan<F: Vfs> {
     pub(crate) missing_sorted: bool,
     problems: BTreeMap<RelPath, Why>,
     pub(crate) summary: Summary,
-    unix_ms: u64,
+    pub(crate) unix_ms: u64,
     /// How often `widen_scan` has added paths to this scan.
     widened: usize,
     /// [`Folder::placed`] when the scan began.
@@ -382,6 +382,7 @@ impl<F: Vfs> Folder<F> {
             Kind::Symlink if self.took_place_of_dir(&path, &stat)? => scan.note(path, Why::LinkedAway),
             Kind::Dir if self.is_left_over(&path)? => {}
             Kind::Dir => {
+                let stat = self.stat_to_store(&path, stat);
                 self.found(scan, &path, stat, Content::Dir, FullList::default(), sink)?;
                 scan.work.push(Work::Dir(Some(path)));
             }
@@ -444,6 +445,7 @@ impl<F: Vfs> Folder<F> {
                     return Ok(());
                 }
                 let (content, full) = self.file_content(&reading.before, list);
+                self.remember(&reading.path, &reading.file, &content, scan.unix_ms);
                 self.found(scan, &reading.path, reading.before, content, full, sink)?;
             }
         }
@@ -489,6 +491,7 @@ impl<F: Vfs> Folder<F> {
             entry = Entry { stat: Some(stat), content, racy, pending: true, is_chosen, ..entry };
         } else {
             self.forget_source(&entry)?;
+            self.renames.note(path, &entry, Some(&stat), scan.unix_ms);
             self.look_at_other_names(scan, path, &stat);
             let is_file = matches!(content, Content::File { .. });
             // If the folder was restored from a backup, the base version of a changed file is

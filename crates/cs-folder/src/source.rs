@@ -19,6 +19,7 @@ impl<F: Vfs> Folder<F> {
     /// Returns the bytes of a chunk, checked against its name; `None` if no file here has it.
     /// Usually reads one chunk of one file, and at most nine.
     pub fn read_chunk(&mut self, id: &ChunkId) -> Result<Option<Vec<u8>>, FolderError> {
+        let mut is_stale = false;
         for (source, place, offset, len) in self.index.locate(id)? {
             let path = match &place {
                 Place::Path(path) => path.clone(),
@@ -31,9 +32,14 @@ impl<F: Vfs> Folder<F> {
                 && !is_reserved(&path)
             {
                 self.dirty.insert(path);
+                is_stale = true;
             }
         }
         if let Some(bytes) = self.index.blob(id)? {
+            return Ok(Some(bytes));
+        }
+        // A copy in memory must not hide that a file has lost the chunk.
+        if let Some(bytes) = self.recent.get(id).filter(|_| !is_stale) {
             return Ok(Some(bytes));
         }
         let Some((tmp, offset, len)) = self.downloads.locate(id) else { return Ok(None) };

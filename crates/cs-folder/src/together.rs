@@ -242,7 +242,10 @@ impl Together {
         tell: Tell<'_>,
     ) -> Result<bool, FolderError> {
         for update in updates {
-            let Update { path, content, versions, access, replaces } = update.clone();
+            let Update { path, content, versions, access, replaces, renamed_to } = update.clone();
+            if let Some((to, versions)) = renamed_to {
+                folder.hand_over(&path, &to, &versions)?;
+            }
             if is_file(update) {
                 self.release(folder, &path);
             }

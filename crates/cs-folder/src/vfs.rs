@@ -191,6 +191,17 @@ pub trait Vfs {
         Ok(())
     }
 
+    /// Does the same as [`VfsFile::inherit`], for two directories.
+    fn inherit_dir(&self, _new: &RelPath, _old: &RelPath) -> bool {
+        true
+    }
+
+    /// Returns when the inode of a path was created, in nanoseconds since 1970. `None`, the
+    /// default, if the file system does not report it.
+    fn created_ns(&self, _path: &RelPath) -> Option<i64> {
+        None
+    }
+
     /// Copies a regular file to a new name. Shares its blocks if the file system supports that. The
     /// copy is not durable.
     fn copy(&self, from: &RelPath, to: &RelPath) -> Result<(), VfsError> {

@@ -14,6 +14,7 @@
 //!                       without this extension, the permissions do not change
 //!               kind 2: a merge of what the operation names, with no edit of its own; no bytes
 //!               kind 3: an earlier version that was found in the folder again; no bytes
+//!               kinds 5 and 10: where a renamed file went, and where it came from (`lineage`)
 //! bytes       = length(varint) byte*
 //! list        = ref*                                      (the whole of a decoded chunk list)
 //! ```

@@ -8,6 +8,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use cs_identity::{NodeId, OpId};
 
+use super::recent::Recent;
 use super::together::{Together, is_database};
 use super::{
     Access, Applied, Budget, Command, Content, Event, Folder, FolderError, LocalChange, Materialised, Placed,
@@ -276,12 +277,16 @@ impl<F: Vfs> Worker<F> {
                 self.scope = scope;
                 scan
             }
-            (None, Some(scope)) => self.folder.begin_scan(scope)?,
+            (None, Some(scope)) => {
+                self.folder.begin_renames(unix_ms)?;
+                self.folder.begin_scan(scope)?
+            }
             (None, None) => {
                 if self.folder.adopt_kept()? || self.tell_kept(tell)? {
                     return Ok(true);
                 }
                 if let Some(path) = self.purging.pop_first() {
+                    self.folder.recent = Recent::default();
                     self.folder.purge(&path)?;
                     tell(Event::Purged { path });
                     return Ok(true);
@@ -294,7 +299,11 @@ impl<F: Vfs> Worker<F> {
             .folder
             .scan_step(&mut scan, unix_ms, Budget::default(), &mut |change| changes.push(change))?;
         if !changes.is_empty() {
+            let renames = self.folder.take_renames()?;
             self.flush(unix_ms, tell)?;
+            if !renames.is_empty() {
+                tell(Event::Renamed { renames });
+            }
             self.tell_changes(changes, tell);
         }
         for path in self.folder.take_lost() {
@@ -400,7 +409,10 @@ impl<F: Vfs> Worker<F> {
         unix_ms: u64,
         tell: &mut dyn FnMut(Event),
     ) -> Result<(), FolderError> {
-        let Update { path, content, versions, access, replaces } = update;
+        let Update { path, content, versions, access, replaces, renamed_to } = update;
+        if let Some((to, versions)) = renamed_to {
+            self.folder.hand_over(&path, &to, &versions)?;
+        }
         self.together.release(&mut self.folder, &path);
         if let Some(access) = access {
             self.folder.expect_access(&path, access);
@@ -529,6 +541,10 @@ impl<F: Vfs> Worker<F> {
 
     /// Removes old versions that exceed their limits. Call this every few minutes.
     pub fn expire(&mut self, unix_ms: u64) {
+        self.folder.recent.trim(unix_ms);
+        if self.scan.is_none() {
+            self.folder.renames.forget_old(unix_ms);
+        }
         // Versions that cannot be removed now are tried again next time.
         let _ = self.folder.check_root().and_then(|()| self.folder.expire(unix_ms));
     }

@@ -205,3 +205,23 @@ fn around_backups(chance: &mut Chance, nodes: usize) -> Action {
         _ => Action::Destroy { node, space },
     }
 }
+
+/// Returns the script of [`restores`], in which half of the actions are replaced by renames of the
+/// few files and their directories, and by cuts during which other machines edit them.
+#[must_use]
+pub fn renames(seed: u64, nodes: usize, actions: usize) -> Script {
+    let (mut chance, mut script) = (Chance::new(seed, "renames"), restores(seed, nodes, actions));
+    let first = script.steps.len() - actions;
+    for step in &mut script.steps[first..] {
+        let (node, space, dir) = (chance.index(nodes), 0, FILES + chance.index(2));
+        let [from, to] = [(); 2].map(|()| chance.index(2 * CONTESTED));
+        match chance.below(20) {
+            0..6 => step.action = Action::Rename { node, space, from, to },
+            6 | 7 => step.action = Action::Rename { node, space, from: dir, to: dir ^ 1 },
+            8 => step.action = Action::Delete { node, space, file: dir },
+            9 => step.action = Action::Partition { sides: 1 << node },
+            _ => {}
+        }
+    }
+    script
+}

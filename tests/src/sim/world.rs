@@ -397,6 +397,7 @@ impl World {
                 Some(Effect::Output(output)) => self.carry_out_one(node, output),
                 Some(Effect::Folder { space, command }) => self.tell_folder(node, space, command),
                 Some(Effect::Response { id, result }) => _ = self.responses.insert((node, id), result),
+                Some(Effect::Work(work)) => process.core.handle_worked(Duration::ZERO, work.run()),
                 Some(other) => unreachable!("the simulator does not know {other:?}"),
                 None => return,
             }

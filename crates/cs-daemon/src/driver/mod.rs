@@ -169,6 +169,7 @@ enum Arrived {
     Lan(lan::Heard),
     /// Whether the network is metered.
     Metered(bool),
+    Worked(cs_engine::Worked),
 }
 
 impl std::fmt::Debug for Driver {
@@ -332,6 +333,7 @@ impl Driver {
             Arrived::Lan(lan::Heard { peer, addrs, codes }) => {
                 self.input(Input::LanPeer { peer, addrs, codes })
             }
+            Arrived::Worked(worked) => self.core.handle_worked(self.clock.now(), worked),
             Arrived::Metered(is_metered) => self.core.set_metered(is_metered),
         }
     }
@@ -414,6 +416,10 @@ impl Driver {
         while let Some(effect) = self.core.poll_effect() {
             match effect {
                 Effect::Output(output) => self.carry_out_one(output),
+                Effect::Work(work) => {
+                    let inbox = self.inbox_sender.clone();
+                    tokio::task::spawn_blocking(move || drop(inbox.send(Arrived::Worked(work.run()))));
+                }
                 Effect::Folder { space, command } => self.tell_folder(space, command),
                 Effect::Response { id, result } => self.answer(id, result),
                 _ => {}

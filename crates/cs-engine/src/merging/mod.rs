@@ -6,14 +6,14 @@
 //!
 //! 1. `plan` finds the pairs of versions that may merge. If there are none, the conflict stays.
 //! 2. `reading` fetches the contents: of both sides, and of the last common version.
-//! 3. `rules` merges them. Every device computes the same bytes. If both sides changed the same
+//! 3. `work` merges them. Every device computes the same bytes. If both sides changed the same
 //!    place, the conflict stays.
 //! 4. The folder places the merged file.
 //! 5. An operation announces it, and names both versions.
 //!
-//! The device that wrote the newer version does steps 4 and 5 at once. The others do them only if
-//! no merge has arrived after 10 to 15 s. Until then a folder keeps the version that it has, so
-//! that no edit disappears and comes back.
+//! One device does steps 4 and 5 at once: the one that merged the file a moment ago, or else the
+//! one that wrote the newer version. The others do them only if no merge has arrived after 10 to
+//! 15 s. A folder keeps its own side as long as a merge is possible, so that no edit disappears.
 //!
 //! The file is placed before it is announced. So no crash can leave a version whose content no
 //! device has.
@@ -25,27 +25,37 @@
 //!
 //! | Module | What it does |
 //! |---|---|
+//! | `history` | reads the stored versions of a file, also under its earlier names |
 //! | `past` | finds the last version that two others have in common |
 //! | `plan` | finds the pairs of versions that may merge |
 //! | `reading` | reads contents from the folder, or from other devices |
 //! | `rules` | has the merge rule of each path, and applies it |
+//! | `work` | computes a merge outside of the core |
+//! | `renamed` | marks the versions with which this device renames a file |
+//! | `following`, `destination` | move a version to the new name of its file or directory |
 //! | `questions` | shows people what versions hold, and how they differ |
 //! | `settling` | ends conflicts that do not merge, where no person has to choose |
 //! | `beside` | gives both sides of a conflict files of their own |
 
 pub(crate) mod beside;
+mod destination;
+pub(crate) mod following;
+mod history;
 mod past;
 mod plan;
 mod questions;
 mod reading;
+pub(crate) mod renamed;
 pub(crate) mod rules;
 mod settling;
+mod work;
 
 pub(crate) use questions::{Outcome, Question, Questions, compared, present_version, single_version};
 pub(crate) use reading::Reading;
 pub(crate) use rules::Rule;
+pub use work::{Work, Worked};
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use cs_identity::{OpId, Rights};
@@ -54,8 +64,12 @@ use crate::context::Context;
 use crate::files::fetch::Fetch;
 use crate::files::made::ToPlace;
 use crate::files::tree::{PathNode, Tree};
+use crate::merging::following::Following;
+use crate::merging::history::Record;
 use crate::merging::plan::Plan;
+use crate::merging::renamed::OwnRenames;
 use crate::merging::rules::Rules;
+use crate::merging::work::Ticket;
 use crate::replica::Replica;
 use crate::replication::Links;
 use cs_folder::{ChunkId, ChunkRef, Content, FileVersion, RelPath};
@@ -64,15 +78,22 @@ use cs_folder::{ChunkId, ChunkRef, Content, FileVersion, RelPath};
 /// versions often arrive together.
 const QUIET: Duration = Duration::from_millis(50);
 
+/// How often to look for the missing past of a side.
+const EARLY: Duration = Duration::from_millis(500);
+
 /// The time after which the other devices merge, if no merge has arrived from the author of the
 /// newer version. Up to 5 s are added at random, so that they do not all merge at once.
 const OTHERS_AFTER: Duration = Duration::from_secs(10);
 
-/// The longest time for which the folder keeps its version of a conflict that may still merge.
+/// For this long after a merge, in milliseconds, its author also makes the next one. Merges of two
+/// devices that both go on editing would cross again and again, until no common version is left.
+const LEADS_MS: u64 = 60_000;
+
+/// The longest time for which a folder that has no side of a conflict waits for the merge.
 const HOLD: Duration = Duration::from_secs(20);
 
-/// If the folder has not placed a merged file after this time, the merge begins again.
-const PLACING_LIMIT: Duration = Duration::from_secs(60);
+/// If a merged file is not computed, or not placed, after this time, the merge begins again.
+const STEP_LIMIT: Duration = Duration::from_secs(60);
 
 /// The most merges whose contents are in memory at once. Each takes up to 20 MiB.
 const MAX_READING: usize = 8;
@@ -87,13 +108,17 @@ pub(crate) struct Merging {
     /// Conflicts that did not merge, with their versions.
     left: BTreeMap<RelPath, Vec<OpId>>,
     /// The conflicts that did not merge only because a content was missing. Another device may have
-    /// it.
-    lacking: BTreeSet<RelPath>,
+    /// it. The value is true if the folder keeps its side until then.
+    lacking: BTreeMap<RelPath, bool>,
+    /// The number of the last [`Work`].
+    works: u64,
     look_at: Option<Duration>,
     /// The last merge that this device made of each path: the merged versions, and the merge
     /// itself. The folder knows the file by the merged versions until it learns of the merge.
     made: BTreeMap<RelPath, (Vec<OpId>, OpId)>,
     rules: Rules,
+    pub(crate) following: Following,
+    pub(crate) renamed: OwnRenames,
 }
 
 /// The versions of files, which merges and questions read.
@@ -106,6 +131,8 @@ pub(crate) struct View<'a> {
 pub(crate) enum Action {
     /// Read these chunks from the folder, for [`Merging::take_chunk`].
     Read(Vec<ChunkId>),
+    /// Have a merge computed, for [`Merging::take_worked`].
+    Work(Box<Work>),
     /// Place a merged file. [`Merging::note_placed`] or [`Merging::cancel`] takes the result.
     Place(ToPlace),
     /// Write a merge. [`Merging::note_written`] takes the result.
@@ -131,17 +158,43 @@ struct Case {
     heads: Vec<OpId>,
     plans: VecDeque<Plan>,
     stage: Stage,
+    begun_at: Duration,
     /// When this device announces the merge, if nobody else has.
     turn_at: Duration,
-    hold_until: Option<Duration>,
+    /// The last merge of the file.
+    last_merge: Option<OpId>,
+    hold: Hold,
+}
+
+/// How long the folder keeps its version of a conflict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Hold {
+    /// It is one of the sides, and stays while they may merge.
+    Side,
+    Until(Duration),
+    Over,
+}
+
+impl Hold {
+    fn end(self) -> Option<Duration> {
+        if let Self::Until(at) = self { Some(at) } else { None }
+    }
 }
 
 #[derive(Debug)]
 enum Stage {
+    /// A version in the past of a side has not arrived.
+    Early {
+        until: Duration,
+    },
     Waiting {
         until: Duration,
     },
     Reading(Reading),
+    Working {
+        number: u64,
+        until: Duration,
+    },
     /// The folder is placing the merged file.
     Placing {
         content: Content,
@@ -153,7 +206,10 @@ enum Stage {
 impl Case {
     fn until(&self) -> Duration {
         match &self.stage {
-            Stage::Waiting { until } | Stage::Placing { until, .. } => *until,
+            Stage::Early { until }
+            | Stage::Waiting { until }
+            | Stage::Working { until, .. }
+            | Stage::Placing { until, .. } => *until,
             Stage::Reading(reading) => reading.until,
         }
     }
@@ -170,8 +226,8 @@ impl Case {
 
 impl Merging {
     pub(crate) fn timeout(&self) -> Option<Duration> {
-        let cases = self.cases.values().flat_map(|case| case.hold_until.into_iter().chain([case.until()]));
-        cases.chain(self.look_at).min()
+        let cases = self.cases.values().flat_map(|case| case.hold.end().into_iter().chain([case.until()]));
+        cases.chain(self.look_at).chain(self.following.timeout()).min()
     }
 
     /// Returns the rule by which a path is merged.
@@ -181,8 +237,10 @@ impl Merging {
 
     /// Whether the folder must leave a path as it is for now.
     pub(crate) fn holds(&self, path: &RelPath) -> bool {
-        let holds = |case: &Case| case.hold_until.is_some() || matches!(case.stage, Stage::Placing { .. });
+        let holds = |case: &Case| case.hold != Hold::Over || matches!(case.stage, Stage::Placing { .. });
         self.cases.get(path).is_some_and(holds)
+            || self.lacking.get(path) == Some(&true)
+            || self.following.holds(path)
     }
 
     /// Returns the versions whose merge the folder is placing.
@@ -214,10 +272,10 @@ impl Merging {
         })
     }
 
-    /// Begins a round of merging. Returns whether there is any conflict to work on.
-    pub(crate) fn begin_round(&mut self, now: Duration, tree: &Tree) -> bool {
+    /// Begins a round of merging.
+    pub(crate) fn begin_round(&mut self, now: Duration) {
         self.look_at.take_if(|at| *at <= now);
-        !self.cases.is_empty() || tree.has_disputed()
+        self.following.expire(now);
     }
 
     /// Drops all merges in progress. Their conflicts are examined again once merging is possible.
@@ -227,7 +285,7 @@ impl Merging {
 
     /// Returns the paths for which [`Self::advance`] is due.
     pub(crate) fn due(&self, now: Duration) -> Vec<RelPath> {
-        let is_due = |case: &Case| case.until() <= now || case.hold_until.is_some_and(|until| until <= now);
+        let is_due = |case: &Case| case.until() <= now || case.hold.end().is_some_and(|until| until <= now);
         self.cases.iter().filter(|(_, case)| is_due(case)).map(|(path, _)| path.clone()).collect()
     }
 
@@ -243,51 +301,74 @@ impl Merging {
         let Some(node) = view.tree.node(&path).filter(merges_here) else {
             self.cases.remove(&path);
             self.left.remove(&path);
+            self.lacking.remove(&path);
             return;
         };
-        let mut heads: Vec<OpId> = node.heads().iter().map(|head| head.id).collect();
-        heads.sort_unstable();
-        let before = self.cases.get(&path);
-        if before.is_some_and(|case| case.heads == heads) || self.left.get(&path) == Some(&heads) {
+        let heads = sorted_heads(node);
+        if self.cases.get(&path).is_some_and(|case| case.heads == heads)
+            || self.left.get(&path) == Some(&heads)
+        {
             return;
         }
-        let is_own = node.winner().is_some_and(|winner| winner.author == cx.me);
-        // The folder does not hold on to its own version if the conflict failed to merge before, or
-        // has kept changing for `HOLD`.
-        let is_held = before.is_none_or(|case| case.hold_until.is_some()) && !self.left.contains_key(&path);
-        let hold_until = before.and_then(|case| case.hold_until).unwrap_or(cx.now + HOLD);
-        let plans = view.plans(cx, &path, self.rules.merging(&path));
+        let history = view.history(cx, &path);
+        let past = view.past(cx, &history);
+        let plans = view.plans(cx, &path, &past, self.rules.merging(&path));
+        let before = self.cases.remove(&path);
         self.left.remove(&path);
-        if plans.is_empty() && self.settled(cx, view, &path).is_none() {
-            self.cases.remove(&path);
+        self.lacking.remove(&path);
+        // Operations on different paths arrive in any order, so a side may be here before its past.
+        let begun_at = before.as_ref().map_or(cx.now, |case| case.begun_at);
+        let lacks_past = past.followed().any(|id| !view.replica.knows(id));
+        let is_early = lacks_past && cx.now < begun_at + HOLD;
+        if !is_early && plans.is_empty() && self.settled(cx, view, &path).is_none() {
+            if lacks_past {
+                self.lacking.insert(path.clone(), false);
+            }
             self.left.insert(path, heads);
             return;
         }
-        let wait = match is_own {
-            true => Duration::ZERO,
-            false => OTHERS_AFTER + Duration::from_millis(20) * u32::from(cx.random()[0]),
+        let last_merge = history.records().filter(|it| it.is_merge).max_by_key(|it| (it.clock, it.id));
+        let turn_at = turn_at(cx, node, last_merge);
+        let last_merge = last_merge.map(|merge| merge.id);
+        // New edits do not put off the turn. Only a merge shows that another device is at work.
+        let is_stalled = |case: &&Case| case.last_merge == last_merge;
+        let turn_at = before.as_ref().filter(is_stalled).map_or(turn_at, |case| case.turn_at.min(turn_at));
+        let hold = match before.map(|case| case.hold) {
+            _ if node.sides_on_disk().next().is_some() => Hold::Side,
+            None | Some(Hold::Side) => Hold::Until(cx.now + HOLD),
+            Some(hold) => hold,
         };
-        let hold_until = Some(hold_until).filter(|_| is_held);
-        let (stage, turn_at) = (Stage::Waiting { until: cx.now + QUIET }, cx.now + wait);
-        let case = Case { heads, plans: plans.into(), stage, turn_at, hold_until };
-        self.cases.insert(path, case);
+        let stage = match is_early {
+            true => Stage::Early { until: cx.now + EARLY },
+            false => Stage::Waiting { until: cx.now + QUIET },
+        };
+        self.cases
+            .insert(path, Case { heads, plans: plans.into(), stage, begun_at, turn_at, last_merge, hold });
     }
 
     /// Does the next step of a merge whose wait has ended.
     pub(crate) fn advance(&mut self, cx: &Context, view: &View<'_>, path: &RelPath) -> Option<Action> {
-        let is_full = self.readings().count() >= MAX_READING;
+        let is_busy = |case: &&Case| matches!(case.stage, Stage::Reading(_) | Stage::Working { .. });
+        let is_full = self.cases.values().filter(is_busy).count() >= MAX_READING;
         let case = self.cases.get_mut(path)?;
-        case.hold_until.take_if(|until| *until <= cx.now);
+        if case.hold.end().is_some_and(|until| until <= cx.now) {
+            case.hold = Hold::Over;
+        }
         let is_early = case.until() > cx.now;
         match &mut case.stage {
             _ if is_early => {}
             Stage::Waiting { until } if is_full => *until = cx.now + QUEUE,
             Stage::Waiting { .. } => return self.begin_merge(cx, view, path),
             Stage::Reading(_) => {
-                self.lacking.insert(path.clone());
+                self.lacking.insert(path.clone(), false);
                 self.leave_conflict(cx.now, path);
             }
-            Stage::Placing { .. } => {
+            Stage::Early { until } => {
+                (case.heads, *until) = (Vec::new(), cx.now + EARLY);
+                self.look_soon(cx.now);
+                return Some(Action::Examine(path.clone()));
+            }
+            Stage::Working { .. } | Stage::Placing { .. } => {
                 self.cases.remove(path);
                 self.look_soon(cx.now);
                 return Some(Action::Examine(path.clone()));
@@ -348,36 +429,62 @@ impl Merging {
     }
 
     /// Gives up the merges that wait for chunks which nobody has.
-    pub(crate) fn give_up_lost(&mut self, now: Duration, links: &Links, fetch: &Fetch) {
+    pub(crate) fn give_up_lost(&mut self, now: Duration, tree: &Tree, links: &Links, fetch: &Fetch) {
         let lost = self.readings().filter(|(_, reading)| reading.is_lost(links, fetch));
-        for path in lost.map(|(path, _)| path.clone()).collect::<Vec<_>>() {
+        // The folder cannot get a winner that is missing. When that arrives, it must merge first.
+        let keeps_side = |node: &PathNode, reading: &Reading| {
+            node.sides_on_disk().next().is_some() && node.winner().is_some_and(|it| reading.lacks(&it.id))
+        };
+        let lost =
+            lost.map(|(path, it)| (path.clone(), tree.node(path).is_some_and(|node| keeps_side(node, it))));
+        for (path, is_held) in lost.collect::<Vec<_>>() {
             self.leave_conflict(now, &path);
-            self.lacking.insert(path);
+            self.lacking.insert(path, is_held);
         }
     }
 
-    /// Merges two versions whose contents are all here.
+    /// Begins to compute the merge of two versions whose contents were read.
     pub(crate) fn merge(&mut self, cx: &Context, view: &View<'_>, path: &RelPath) -> Option<Action> {
         let case = self.cases.get_mut(path)?;
-        let plan = case.plans.pop_front()?;
-        let Stage::Reading(reading) = &case.stage else { return None };
-        let merged =
-            if reading.is_complete() { plan.merge(path, self.rules.merging(path), reading) } else { None };
-        let key = view.replica.keys.cutting();
-        let Some(made) = merged.zip(key).and_then(|(bytes, key)| plan.file(key, &bytes)) else {
-            return self.begin_merge(cx, view, path);
+        self.works += 1;
+        let working = Stage::Working { number: self.works, until: cx.now + STEP_LIMIT };
+        match (std::mem::replace(&mut case.stage, working), case.plans.front(), view.replica.keys.cutting()) {
+            (Stage::Reading(reading), Some(plan), Some(key)) if reading.is_complete() => {
+                let ticket = Ticket { space: view.replica.id, path: path.clone(), number: self.works };
+                let (plan, rule, key) = (plan.clone(), self.rules.merging(path), key.clone());
+                Some(Action::Work(Box::new(Work { ticket, plan, rule, reading, key })))
+            }
+            _ => {
+                case.plans.pop_front();
+                self.begin_merge(cx, view, path)
+            }
+        }
+    }
+
+    /// Takes a computed merge. Drops it if the conflict has changed since.
+    pub(crate) fn take_worked(&mut self, cx: &Context, view: &View<'_>, worked: Worked) -> Option<Action> {
+        let Worked { ticket: Ticket { path, number, .. }, made } = worked;
+        let is_current =
+            |case: &&mut Case| matches!(case.stage, Stage::Working { number: it, .. } if it == number);
+        let case = self.cases.get_mut(&path).filter(is_current)?;
+        if view.tree.node(&path).is_none_or(|node| sorted_heads(node) != case.heads) {
+            self.cases.remove(&path);
+            return Some(Action::Examine(path));
+        }
+        let Some(made) = made else {
+            case.plans.pop_front();
+            return self.begin_merge(cx, view, &path);
         };
         if case.waits_for_turn(cx.now) {
-            case.plans.push_front(plan);
             return None;
         }
         if !view.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE) {
-            self.leave_conflict(cx.now, path);
+            self.leave_conflict(cx.now, &path);
             return None;
         }
-        let (deps, until) = (plan.deps, cx.now + PLACING_LIMIT);
+        let (deps, until) = (case.plans.pop_front()?.deps, cx.now + STEP_LIMIT);
         case.stage = Stage::Placing { content: made.content.clone(), deps: deps.clone(), until };
-        Some(Action::Place((path.clone(), made, deps)))
+        Some(Action::Place((path, made, deps)))
     }
 
     /// Notes that the folder has placed a file. `None` if that was not a merge of these versions.
@@ -416,7 +523,7 @@ impl Merging {
 
     /// Retries the merges that lacked a content. Another device may have it now.
     pub(crate) fn retry(&mut self, now: Duration, tree: &mut Tree) {
-        for path in std::mem::take(&mut self.lacking) {
+        for path in std::mem::take(&mut self.lacking).into_keys() {
             self.left.remove(&path);
             tree.dispute(path);
         }
@@ -435,5 +542,24 @@ impl Merging {
         self.lacking.clear();
         self.suspend(tree);
         std::mem::take(&mut self.left).into_keys().for_each(|path| tree.dispute(path));
+    }
+}
+
+fn sorted_heads(node: &PathNode) -> Vec<OpId> {
+    let mut heads: Vec<OpId> = node.heads().iter().map(|head| head.id).collect();
+    heads.sort_unstable();
+    heads
+}
+
+/// Returns when this device ends a new conflict, if no other device has.
+fn turn_at(cx: &mut Context, node: &PathNode, last_merge: Option<&Record>) -> Duration {
+    let goes_on = |merge: &&Record| {
+        (merge.clock >> 16) + LEADS_MS > cx.unix_ms()
+            && node.heads().iter().any(|it| it.author == merge.author)
+    };
+    let first = last_merge.filter(goes_on).map(|merge| merge.author).or(node.winner().map(|it| it.author));
+    match first == Some(cx.me) {
+        true => cx.now,
+        false => cx.now + OTHERS_AFTER + Duration::from_millis(20) * u32::from(cx.random()[0]),
     }
 }

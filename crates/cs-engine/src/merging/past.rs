@@ -6,6 +6,7 @@
 //! that has seen all these sides. That holds even if the author of that version did not know of the
 //! merge.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cs_identity::OpId;
@@ -20,9 +21,19 @@ pub(crate) struct Seen {
     pub(crate) clock: u64,
     /// The newest versions that its author had seen.
     pub(crate) deps: Vec<OpId>,
-    /// Whether this version only merges `deps`. An author who had seen all of `deps` then had seen
-    /// everything that is in this version.
-    pub(crate) is_merge: bool,
+    pub(crate) kind: Kind,
+}
+
+/// How a version came from those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Edit,
+    /// It only merges them. An author who had seen all of them had seen everything that is in it.
+    Merge,
+    /// It is another file, which took their name.
+    OtherFile,
+    /// It came from another name. If it followed a rename, this has the version that the rename made.
+    Moved(Option<OpId>),
 }
 
 /// All versions of a file.
@@ -57,18 +68,60 @@ impl Past {
     /// Returns a version and everything in its past: the versions that its author had seen, and
     /// merges of these.
     pub(super) fn within(&self, version: OpId) -> BTreeSet<OpId> {
-        let mut within = BTreeSet::from([version]);
-        for (id, seen) in self.versions.iter().rev() {
-            if within.contains(id) {
-                within.extend(&seen.deps);
-            }
-        }
+        let mut within = self.reached(version, |_| true);
         for (id, seen) in &self.versions {
-            if seen.is_merge && seen.deps.iter().all(|dep| within.contains(dep)) {
+            if seen.kind == Kind::Merge && seen.deps.iter().all(|dep| within.contains(dep)) {
                 within.insert(*id);
             }
         }
         within
+    }
+
+    /// Returns a version and those before it, as far as the versions on the way pass the test.
+    fn reached(&self, version: OpId, is_passed: impl Fn(&Seen) -> bool) -> BTreeSet<OpId> {
+        let mut reached = BTreeSet::from([version]);
+        for (id, seen) in self.versions.iter().rev() {
+            if reached.contains(id) && is_passed(seen) {
+                reached.extend(&seen.deps);
+            }
+        }
+        reached
+    }
+
+    /// Returns the versions from which followers of renames came.
+    pub(super) fn followed(&self) -> impl Iterator<Item = &OpId> {
+        let is_follower = |(_, seen): &&(OpId, Seen)| matches!(seen.kind, Kind::Moved(Some(_)));
+        self.versions.iter().filter(is_follower).flat_map(|(_, seen)| &seen.deps)
+    }
+
+    /// Whether two versions belong to one file: they have a common version, and no other file has
+    /// taken its name in the past of either.
+    pub(crate) fn is_one_file(&self, a: OpId, b: OpId) -> bool {
+        let base = match self.shared_by(a, b) {
+            Shared::All(newer) => {
+                if newer == a {
+                    b
+                } else {
+                    a
+                }
+            }
+            Shared::Base(base) | Shared::Crossed([_, _, base]) => base,
+            Shared::Nothing => return false,
+        };
+        let sides = LazyCell::new(|| [a, b].map(|side| self.within(side)));
+        let file = LazyCell::new(|| self.reached(base, |seen| seen.kind != Kind::OtherFile));
+        let mut others =
+            self.versions.iter().filter(|(id, seen)| seen.kind == Kind::OtherFile && *id != base);
+        !others.any(|(id, _)| {
+            sides[0].contains(id) != sides[1].contains(id) && !self.within(*id).is_disjoint(&file)
+        })
+    }
+
+    /// Whether a version, or one in its past, is `renamed` or has followed the rename that made it.
+    pub(crate) fn has_followed(&self, version: OpId, renamed: OpId) -> bool {
+        let within = self.within(version);
+        let mut followers = self.versions.iter().filter(|(_, seen)| seen.kind == Kind::Moved(Some(renamed)));
+        within.contains(&renamed) || followers.any(|(id, _)| within.contains(id))
     }
 
     /// Returns what two different versions have in common. The result is the same on every device,
@@ -127,7 +180,10 @@ mod tests {
         let seen = |(n, deps): &(i8, &[u8])| {
             let number = n.unsigned_abs();
             let deps = deps.iter().map(|dep| id(*dep)).collect();
-            (id(number), Seen { clock: u64::from(number), deps, is_merge: *n < 0 })
+            (
+                id(number),
+                Seen { clock: u64::from(number), deps, kind: if *n < 0 { Kind::Merge } else { Kind::Edit } },
+            )
         };
         Past::new(versions.iter().map(seen).collect())
     }

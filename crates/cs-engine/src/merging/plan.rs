@@ -6,12 +6,9 @@ use crate::context::Context;
 use crate::files::made::Made;
 use crate::files::tree::Head;
 use crate::merging::View;
-use crate::merging::past::{Past, Seen, Shared};
+use crate::merging::past::{Past, Shared};
 use crate::merging::reading::Reading;
 use crate::merging::rules::Rule;
-use crate::replica::Body;
-use crate::replica::body::KIND_FILE;
-use crate::replica::keys::document_id;
 use cs_folder::{ChunkKey, Content, RelPath};
 
 /// The most contents of one path that are compared. If there are more, the newest are merged first.
@@ -84,9 +81,9 @@ fn is_mergeable(content: &Content) -> bool {
 }
 
 impl View<'_> {
-    /// Returns the pairs of versions of a path that may merge, the newest first. Every device finds
-    /// the same pairs.
-    pub(super) fn plans(&self, cx: &Context, path: &RelPath, rule: Rule) -> Vec<Plan> {
+    /// Returns the pairs of versions of a path that may merge, the newest first. Pairs with the
+    /// version in the folder come before all others, so that its edits do not leave the folder.
+    pub(super) fn plans(&self, cx: &Context, path: &RelPath, past: &Past, rule: Rule) -> Vec<Plan> {
         let Some(node) = self.tree.node(path).filter(|node| node.in_conflict()) else { return Vec::new() };
         if !rule.merges() {
             return Vec::new();
@@ -99,7 +96,6 @@ impl View<'_> {
                 sides.push(head);
             }
         }
-        let Some(past) = self.past_of_file(cx, path).filter(|_| sides.len() > 1) else { return Vec::new() };
         let pairs = sides.iter().enumerate().flat_map(|(at, right)| {
             sides.iter().skip(at + 1).map(move |left| ((*left).clone(), (*right).clone()))
         });
@@ -108,8 +104,9 @@ impl View<'_> {
             let (base, left, right) = match past.shared_by(left.id, right.id) {
                 Shared::All(id) if id == left.id => (None, right, left),
                 Shared::All(_) => (None, left, right),
-                _ if self.are_both_new(cx, &past, &left, &right) => (Some(Vec::new()), left, right),
+                _ if self.are_both_new(cx, past, &left, &right) => (Some(Vec::new()), left, right),
                 Shared::Nothing => return None,
+                _ if !past.is_one_file(left.id, right.id) => return None,
                 Shared::Base(id) => (Some(vec![read(id)?]), left, right),
                 Shared::Crossed(ids) => {
                     (Some(ids.into_iter().map(read).collect::<Option<_>>()?), left, right)
@@ -123,7 +120,9 @@ impl View<'_> {
             deps.sort_unstable();
             Some(Plan { base, left, right, deps })
         };
-        pairs.filter_map(plan).collect()
+        let mut plans: Vec<Plan> = pairs.filter_map(plan).collect();
+        plans.sort_by_key(|plan| !node.sides_on_disk().any(|side| plan.deps.contains(&side.id)));
+        plans
     }
 
     /// Whether both sides created the file, and the smaller one was never larger. Otherwise the
@@ -144,7 +143,7 @@ impl View<'_> {
     /// must have the same data, or still have the data of the last version that both share. If
     /// `rule` merges, it may also have been created empty.
     pub(super) fn only_change(&self, cx: &Context, path: &RelPath, rule: Rule) -> Option<Content> {
-        let (heads, past) = (self.tree.node(path)?.heads(), self.past_of_file(cx, path)?);
+        let (heads, past) = (self.tree.node(path)?.heads(), self.past(cx, &self.history(cx, path)));
         let sides = || heads.iter().filter(|head| head.content != Content::Deleted);
         let is_empty = |side: &Head| matches!(side.content, Content::File { size: 0, .. });
         let gives_way = |side: &Head, to: &Head| match past.shared_by(side.id, to.id) {
@@ -161,22 +160,6 @@ impl View<'_> {
         Some(changed.content.clone())
     }
 
-    /// Returns the version graph of a file.
-    fn past_of_file(&self, cx: &Context, path: &RelPath) -> Option<Past> {
-        let blind = self.replica.keys.blind(path)?.ok()?;
-        let versions = cx.store.document(&self.replica.id, &document_id(KIND_FILE, &blind));
-        // A version whose successors were removed could seem to be the last common one.
-        let linked = versions.iter().filter(|operation| !self.replica.fates.is_replaced(&operation.id()));
-        let seen = linked.map(|operation| {
-            // A merge names at least two versions, so only such operations are decrypted.
-            let is_merge = operation.deps.len() > 1
-                && matches!(self.replica.open_body(operation), Some(Body::File(file)) if file.is_merge());
-            let deps = self.tree.behind(&operation.deps);
-            (operation.id(), Seen { clock: operation.clock, deps, is_merge })
-        });
-        Some(Past::new(seen.collect()))
-    }
-
     /// Returns the last version that two others have in common, if it is a file that can be merged.
     pub(super) fn common_version(
         &self,
@@ -185,7 +168,7 @@ impl View<'_> {
         a: &OpId,
         b: &OpId,
     ) -> Option<(OpId, Content)> {
-        match self.past_of_file(cx, path)?.shared_by(*a, *b) {
+        match self.past(cx, &self.history(cx, path)).shared_by(*a, *b) {
             Shared::Base(id) => Some((id, self.replica.content_of(cx, &id).filter(is_mergeable)?)),
             _ => None,
         }

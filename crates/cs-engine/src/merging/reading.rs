@@ -60,6 +60,12 @@ impl Reading {
         self.asked().any(|(_, chunk)| links.is_empty() || !fetch.is_coming(&chunk.id))
     }
 
+    /// Whether a chunk of this version is missing.
+    pub(super) fn lacks(&self, version: &OpId) -> bool {
+        let mut refs = self.versions.iter().filter(|(id, _)| id == version).flat_map(|(_, it)| it.refs());
+        refs.any(|chunk| self.waits_for(&chunk.id))
+    }
+
     pub(crate) fn waits_for(&self, id: &ChunkId) -> bool {
         self.chunks.get(id).is_some_and(|chunk| !matches!(chunk, Chunk::Here(_)))
     }

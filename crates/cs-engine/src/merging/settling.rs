@@ -6,7 +6,7 @@
 
 use crate::context::Context;
 use crate::merging::rules::Rule;
-use crate::merging::{Action, Merging, View};
+use crate::merging::{Action, Merging, View, sorted_heads};
 use cs_folder::{Content, FileVersion, RelPath};
 
 /// The end of a conflict.
@@ -48,8 +48,7 @@ impl Merging {
         if self.cases.get_mut(path)?.waits_for_turn(cx.now) {
             return None;
         }
-        let mut deps: Vec<_> = view.tree.node(path)?.heads().iter().map(|head| head.id).collect();
-        deps.sort_unstable();
+        let deps = sorted_heads(view.tree.node(path)?);
         let version = FileVersion::new(path.clone(), content).into_choice();
         Some(Action::Write { version, deps, keeps_others })
     }

@@ -205,9 +205,15 @@ fn key(space: &SpaceId, id: &OpId) -> Vec<u8> {
 }
 
 impl Replica {
-    /// Dates an edit, and checks that this device may make it.
-    pub(crate) fn new_draft(&self, cx: &mut Context, edit: Edit, deps: Vec<OpId>) -> Result<Draft, Fault> {
-        let mut draft = Draft { clock: cx.tick(), deps, edit };
+    /// Makes the draft of an edit at a hybrid time, and checks that this device may make it.
+    pub(crate) fn new_draft(
+        &self,
+        cx: &Context,
+        edit: Edit,
+        deps: Vec<OpId>,
+        clock: u64,
+    ) -> Result<Draft, Fault> {
+        let mut draft = Draft { clock, deps, edit };
         // The clock may have been set back. Drafts are signed in the order of their times, and an
         // edit must not lose to an older side of a conflict.
         let last = self.drafts.of(draft.path()).last().map(|(_, last)| last.clock);

@@ -113,7 +113,7 @@ fn short(set: &reconcile::Index, interest: Option<&Interest>) -> [u8; 16] {
 }
 
 /// Returns this node's summary with only the operations that a peer wants too.
-pub(super) fn for_link(mine: Summary, link: &Link) -> Summary {
+pub(crate) fn for_link(mine: Summary, link: &Link) -> Summary {
     let overlap = link.overlap.as_ref().map(|overlap| short(&overlap.operations, Some(&overlap.interest)));
     Summary { operations: overlap.unwrap_or(mine.operations), ..mine }
 }

@@ -7,6 +7,8 @@
 //! - `endorsement` lets the content of a forked log count again.
 //! - `spare_keys` gives the device another key where its own log has forked.
 //!
+//! `unwatched` dates the edits that were made while the node did not run.
+//!
 //! # Drafts (NODE-16)
 //!
 //! **Why.** The state of a device may have been restored from a backup. It then does not know which
@@ -25,6 +27,7 @@ mod endorsement;
 mod operations;
 pub(crate) mod restored;
 pub(crate) mod spare_keys;
+mod unwatched;
 
 use std::time::Duration;
 
@@ -32,6 +35,7 @@ use crate::context::Context;
 use crate::replica::Replica;
 use crate::signer::endorsement::Endorsement;
 use crate::signer::spare_keys::SpareKeys;
+use crate::signer::unwatched::Unwatched;
 
 /// The wait before another attempt to sign drafts, after a key or disk space was missing.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
@@ -47,6 +51,7 @@ pub(crate) struct Signer {
     sign_at: Option<Duration>,
     endorsement: Endorsement,
     spare_keys: SpareKeys,
+    pub(crate) unwatched: Unwatched,
 }
 
 impl Signer {

@@ -14,6 +14,7 @@ use crate::documents::{Unsigned, hidden_edits, next_clock, sides};
 use crate::fault::Fault;
 use crate::files::tree::PathNode;
 use crate::merging::beside::beside;
+use crate::merging::renamed::departed;
 use crate::projection::{document, text};
 use crate::replica::Body;
 use crate::replica::body::KIND_JSON;
@@ -74,7 +75,10 @@ impl Space {
     fn store_edit(&mut self, cx: &mut Context, path: &RelPath, unsigned: Unsigned) -> Result<bool, Fault> {
         let (changes, mut deps) = match unsigned {
             Unsigned::Nothing => return Ok(false),
-            Unsigned::Draft { edit, deps } => return self.draft(cx, *edit, deps).map(|_| true),
+            Unsigned::Draft { edit, deps } => {
+                let clock = cx.tick();
+                return self.draft(cx, *edit, deps, clock).map(|_| true);
+            }
             Unsigned::Changes { changes, deps } => (changes, deps),
         };
         let blind = self.replica.keys.blind(path).ok_or(Fault::NoKey)?.map_err(|_| Fault::TooLarge)?;
@@ -266,9 +270,10 @@ impl Space {
             let version = FileVersion::new(new, head.content.clone());
             self.write(cx, version.with_access(self.tree.access(&head.id)), former)?;
         }
-        for (path, _) in moved.iter().rev() {
+        for (path, head) in moved.iter().rev() {
             let heads = self.tree.node(path).map(PathNode::winning).unwrap_or_default();
-            self.write(cx, FileVersion::new(path.clone(), Content::Deleted), heads)?;
+            let deletion = FileVersion::new(path.clone(), Content::Deleted);
+            self.write(cx, departed(&self.tree, deletion, &renamed(path)?, &head.content), heads)?;
         }
         self.settle(cx);
         Ok(moved.len() + documents.len())

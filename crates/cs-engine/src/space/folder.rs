@@ -18,6 +18,7 @@ use crate::files::serving::{self, Action};
 use crate::files::{FolderState, View, orphans};
 use crate::holders::Need;
 use crate::keepers::KEEPERS;
+use crate::merging;
 use crate::merging::Merging;
 use crate::projection::Projection;
 use crate::pruning;
@@ -65,12 +66,17 @@ impl Space {
             Event::Dirty { scope } => self.tell_folder(cx, Command::Scan { scope }),
             Event::PutOff { paths } => self.files.put_off = paths,
             Event::Scanned => self.scanned(cx),
+            Event::Renamed { renames } => {
+                self.take_renames(cx, renames);
+                return Ok(());
+            }
             Event::Changed { changes, .. } => self.take_local_changes(cx, changes)?,
             Event::Applied { path, versions } => {
                 let is_merge = self.announce_merge(cx, &path, &versions);
                 self.applied(cx, &path, versions);
                 self.files.ignore_file_answered(cx, &path);
-                if !is_merge && !self.files.paths.under_way().is_multiple_of(LOOK_EVERY) {
+                let is_awaited = self.merging.following.note_change(&path);
+                if !is_merge && !is_awaited && !self.files.paths.under_way().is_multiple_of(LOOK_EVERY) {
                     return Ok(());
                 }
             }
@@ -166,8 +172,10 @@ impl Space {
     pub(crate) fn tell_folder(&self, cx: &mut Context, mut command: Command) {
         if let Command::Apply { updates } | Command::Stage { updates, .. } = &mut command {
             let replaced = self.files.replaced_versions(View::new(&self.tree, &self.replica));
+            let view = merging::View { replica: &self.replica, tree: &self.tree };
             for update in updates {
                 (update.access, update.replaces) = (self.access_of(&update.path), replaced(&update.path));
+                update.renamed_to = view.new_name_of_held(cx, &update.path);
             }
         }
         self.files.send(cx, command);

@@ -1,6 +1,6 @@
 //! Turns what the user of this device did to files into operations.
 
-use cs_folder::{Command, Content, FileVersion, LocalChange, RelPath};
+use cs_folder::{Command, Content, FileVersion, LocalChange, RelPath, Renamed};
 use cs_identity::OpId;
 use cs_proto::api::{Comparison, Ours};
 
@@ -10,6 +10,7 @@ use crate::files::comparison::Compared;
 use crate::files::deletions::guard::Amount;
 use crate::files::tree::PathNode;
 use crate::files::{FolderState, View};
+use crate::merging;
 use crate::replica::Body;
 use crate::replica::body::KIND_FILE;
 use crate::replica::keys::document_id;
@@ -71,7 +72,29 @@ impl Space {
         let base = self.merging.named_by_folder(&change.path, &change.base);
         let (version, deps) =
             self.file_view().version_of(cx, change, &base, self.files.paths.access(&change.path));
-        self.write(cx, self.files.groups.marked(version), deps)
+        let version = self.merging.renamed.mark(&self.tree, self.files.groups.marked(version), &change.base);
+        if change.base.is_empty() && change.content != Content::Deleted && !self.files.is_scanning() {
+            for (dir, deps) in self.merging.following.dirs.used_again(cx, &self.tree, &change.path) {
+                self.write(cx, FileVersion::new(dir, Content::Dir), deps)?;
+            }
+        }
+        let is_late = self.files.is_scanning()
+            && self.files.joining.ours().is_none()
+            && !self.files.groups.is_inner(&change.path);
+        let edited = is_late.then(|| self.signer.unwatched.clock_of(cx, &version, &deps)).flatten();
+        let clock = edited.unwrap_or_else(|| cx.tick());
+        self.write_at(cx, version, deps, clock)
+    }
+
+    /// Takes the renames among the changes that the folder reports next.
+    pub(super) fn take_renames(&mut self, cx: &mut Context, renames: Vec<Renamed>) {
+        let view = merging::View { replica: &self.replica, tree: &self.tree };
+        for (version, deps) in self.merging.renamed.take(cx, &view, renames) {
+            if !self.files.groups.is_inner(&version.path) {
+                // If this fails, edits of other devices stay under the old name.
+                let _ = self.write(cx, self.files.groups.marked(version), deps);
+            }
+        }
     }
 
     /// Takes the changes that the first scan found.

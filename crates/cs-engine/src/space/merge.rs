@@ -9,8 +9,9 @@ use crate::fault::Fault;
 use crate::json;
 use crate::merging::beside::{beside, other_sides};
 use crate::merging::rules::{self, Rules};
-use crate::merging::{Action, Outcome, Question, Rule, View};
-use crate::ports::Output;
+use crate::merging::{Action, Outcome, Question, Rule, View, Worked, following};
+use crate::ports::{Effect, Output};
+use crate::replication::summaries::for_link;
 use crate::reports::show;
 use crate::space::{FolderState, Space};
 
@@ -19,15 +20,17 @@ impl Space {
     pub(crate) fn merge_conflicts(&mut self, cx: &mut Context) {
         self.answer_questions(cx);
         self.read_rules(cx);
-        if !self.merging.begin_round(cx.now, &self.tree) {
-            return;
-        }
+        self.merging.begin_round(cx.now);
         if self.paused || self.files.state != FolderState::Ready || !self.may_sign(cx) {
             return self.merging.suspend(&mut self.tree);
         }
+        self.move_followers(cx);
         for path in self.tree.take_disputed() {
-            if self.files.is_stuck(&path) || self.files.groups.defers_merge(&self.tree, &path) {
-                // The folder is about to report an edit of this path, or its group to change it.
+            if self.files.is_stuck(&path)
+                || self.files.groups.defers_merge(&self.tree, &path)
+                || self.merging.following.holds(&path)
+            {
+                // An edit, a change of its group or a rename is about to change this path.
                 self.tree.dispute(path);
             } else {
                 self.merging.examine(cx, &View { replica: &self.replica, tree: &self.tree }, path);
@@ -41,9 +44,37 @@ impl Space {
         }
     }
 
+    /// Moves the versions that must follow a rename.
+    fn move_followers(&mut self, cx: &mut Context) {
+        let is_level = (self.merging.following.dirs.has_new() && !self.links.is_empty()).then(|| {
+            let mine = self.summary();
+            self.links.values().any(|link| link.is_in_sync(&for_link(mine, link)))
+        });
+        self.merging.following.enter_dirs(cx.now, &self.tree, is_level);
+        for _ in 0..following::ROUND {
+            let view = View { replica: &self.replica, tree: &self.tree };
+            let Some(writes) = self.merging.following.examine_next(cx, &view, &self.files.groups) else {
+                break;
+            };
+            // If a write fails, the version stays under the old name.
+            writes.into_iter().for_each(|(version, deps)| _ = self.write(cx, version, deps));
+        }
+        self.merging.following.end_round(cx.now);
+    }
+
+    /// Takes a computed merge.
+    pub(crate) fn on_worked(&mut self, cx: &mut Context, worked: Worked) {
+        let view = View { replica: &self.replica, tree: &self.tree };
+        if let Some(action) = self.merging.take_worked(cx, &view, worked) {
+            self.act_for_merge(cx, action);
+        }
+        self.settle(cx);
+    }
+
     fn act_for_merge(&mut self, cx: &mut Context, action: Action) {
         match action {
             Action::Read(ids) => self.read_own_chunks(cx, ids),
+            Action::Work(work) => cx.outbox.push_back(Effect::Work(work)),
             Action::Place(file) => self.place(cx, [file]),
             Action::Examine(path) => self.tree.dispute(path),
             Action::Write { version, deps, keeps_others } => {
@@ -85,7 +116,7 @@ impl Space {
 
     /// Gives up the merges and questions that wait for chunks which nobody has.
     pub(crate) fn give_up_lost(&mut self, cx: &mut Context) {
-        self.merging.give_up_lost(cx.now, &self.links, &self.files.transfers.fetch);
+        self.merging.give_up_lost(cx.now, &self.tree, &self.links, &self.files.transfers.fetch);
         self.answer_questions(cx);
     }
 

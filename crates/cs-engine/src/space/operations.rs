@@ -27,6 +27,7 @@ impl Space {
         self.replica.load_scope(cx);
         self.pruning.review(cx, &mut self.replica);
         self.note_all_stored(cx, |space, operation, facts| {
+            space.signer.unwatched.note_stored(operation.clock);
             space.apply(operation, space.replica.verdict(facts), None)
         });
         if !self.replica.logs.odd_documents().is_empty() {
@@ -209,10 +210,13 @@ impl Space {
                 self.tree.set_rollback(&version.path, version.is_rollback().then(|| operation.id()));
                 let author = self.replica.members.device_of(&operation.author);
                 self.files.groups.note(&version, (operation.id(), author, operation.clock));
+                let is_own = self.replica.members.is_own(&operation.author);
+                self.merging.following.dirs.note(&version, operation.id(), is_own);
                 let FileVersion { path, content, .. } = version;
                 self.projection.make_room_for_file(&self.documents, &self.files, &path);
                 let head = Head { id: operation.id(), author, clock: operation.clock, content };
                 self.tree.add(&path, &replaced, head);
+                self.merging.following.note_version(&self.tree, &path);
             }
             Body::Json { path, change } => self.documents.add(&path, operation, &change),
         }

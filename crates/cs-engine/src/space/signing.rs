@@ -39,10 +39,21 @@ impl Space {
         file: FileVersion,
         deps: Vec<OpId>,
     ) -> Result<OpId, Fault> {
-        if !self.may_sign(cx) {
-            return self.draft(cx, Edit::File(file), deps);
-        }
         let clock = cx.tick();
+        self.write_at(cx, file, deps, clock)
+    }
+
+    /// The same as [`Self::write`], for an edit that was made at this hybrid time.
+    pub(super) fn write_at(
+        &mut self,
+        cx: &mut Context,
+        file: FileVersion,
+        deps: Vec<OpId>,
+        clock: u64,
+    ) -> Result<OpId, Fault> {
+        if !self.may_sign(cx) {
+            return self.draft(cx, Edit::File(file), deps, clock);
+        }
         self.sign_at(cx, Body::File(file), deps, clock)
     }
 
@@ -74,8 +85,14 @@ impl Space {
     }
 
     /// Stores an edit as a draft, and applies it on this device.
-    pub(crate) fn draft(&mut self, cx: &mut Context, edit: Edit, deps: Vec<OpId>) -> Result<OpId, Fault> {
-        let draft = self.replica.new_draft(cx, edit, deps)?;
+    pub(crate) fn draft(
+        &mut self,
+        cx: &mut Context,
+        edit: Edit,
+        deps: Vec<OpId>,
+        clock: u64,
+    ) -> Result<OpId, Fault> {
+        let draft = self.replica.new_draft(cx, edit, deps, clock)?;
         let id = self.show_draft(draft);
         cx.note_change(self, || Some((self.replica.draft_entry(&id, self.replica.drafts.get(&id)?), None)));
         self.replica.store_draft(cx, id);
@@ -93,6 +110,7 @@ impl Space {
                     content: file.content.clone(),
                 };
                 self.tree.add(&file.path, &self.replica.drafts.resolve(&draft.deps), head);
+                self.merging.following.note_version(&self.tree, &file.path);
             }
             Edit::Document { path, value, .. } => {
                 self.documents.show_draft(path, self.replica.members.me, draft.clock, value.is_none());

@@ -75,6 +75,16 @@ pub(crate) fn is_remote(path: &Path) -> bool {
     fs::statfs(path).is_ok_and(|disk| REMOTE.contains(&(disk.f_type as u64 & 0xffff_ffff)))
 }
 
+/// Returns when the inode of a name was created, in nanoseconds since 1970.
+pub(crate) fn created_ns(dir: BorrowedFd<'_>, name: &OsStr) -> Option<i64> {
+    let found =
+        fs::statx(dir, name, AtFlags::SYMLINK_NOFOLLOW | AtFlags::NO_AUTOMOUNT, StatxFlags::BTIME).ok()?;
+    let created =
+        found.stx_btime.tv_sec.checked_mul(1_000_000_000)?.checked_add(found.stx_btime.tv_nsec.into())?;
+    // Some file systems claim to have this time, and report 0.
+    (found.stx_mask & StatxFlags::BTIME.bits() != 0 && created > 0).then_some(created)
+}
+
 /// Returns whether a path is a mount point. Call this if its device number differs from the root's.
 /// Subvolumes of Btrfs and layers of an overlay have their own numbers, but belong to the same
 /// disk.

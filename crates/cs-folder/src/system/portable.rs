@@ -64,6 +64,11 @@ pub(crate) fn is_mounted(_: BorrowedFd<'_>, _: &OsStr) -> bool {
 /// Copies nothing: a replaced file loses its extended attributes and its access list.
 pub(crate) fn copy_attributes(_: &OwnedFd, _: &OwnedFd) {}
 
+/// Returns `None`. On these systems, programs can set the time of creation.
+pub(crate) fn created_ns(_: BorrowedFd<'_>, _: &OsStr) -> Option<i64> {
+    None
+}
+
 /// Assumes that `SIGHUP` is not ignored. On these systems, finding out would need unsafe code.
 #[must_use]
 pub fn is_hangup_ignored() -> bool {

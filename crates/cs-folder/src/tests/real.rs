@@ -135,6 +135,65 @@ fn a_real_tree_arrives_as_it_is_and_stays_so() {
 }
 
 #[test]
+fn a_rename_needs_the_same_inode_and_not_only_its_number() {
+    let (mut a, mut b) = (Real::new(), Real::new());
+    let root = a.root();
+    fs::create_dir(root.join("empty")).expect("a disk");
+    ["plain", "edited", "removed"].iter().for_each(|name| fs::write(root.join(name), name).expect("a disk"));
+    b.take(&a.scan(), &mut a);
+    // The time of creation has steps of some milliseconds.
+    let changed = |name| a.folder.vfs().stat(&path(name)).expect("it is there").ctime_ns;
+    while changed("plain") <= changed("removed") {
+        fs::set_permissions(root.join("plain"), fs::Permissions::from_mode(0o644)).expect("a disk");
+    }
+    fs::remove_file(root.join("removed")).expect("a disk");
+    fs::write(root.join("unrelated"), "removed").expect("a disk");
+    for name in ["empty", "plain", "edited"] {
+        fs::rename(root.join(name), root.join(format!("{name} 2"))).expect("a disk");
+    }
+    fs::write(root.join("edited 2"), "other").expect("a disk");
+    a.folder.begin_renames(unix_ms()).expect("an index");
+    a.scan();
+    let found = a.folder.take_renames().expect("an index").into_iter().map(|it| (it.from, it.to));
+    let has_creation = a.folder.vfs().created_ns(&path("plain 2")).is_some();
+    let expected = if has_creation { &["edited", "empty", "plain"][..] } else { &["plain"] };
+    let expected = expected.iter().map(|name| (path(name), path(&format!("{name} 2"))));
+    assert_eq!(BTreeSet::from_iter(found), expected.collect());
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn mode_and_attributes_go_to_the_new_name_and_not_to_the_next_file_of_the_old_one() {
+    let (mut a, mut b) = (Real::new(), Real::new());
+    let (from, to) = (a.root(), b.root());
+    fs::create_dir(from.join("dir")).expect("a disk");
+    fs::write(from.join("file"), "first").expect("a disk");
+    b.take(&a.scan(), &mut a);
+    for name in ["dir", "file"] {
+        rustix::fs::setxattr(to.join(name), "user.tag", b"red", rustix::fs::XattrFlags::empty())
+            .expect("a disk");
+        fs::set_permissions(
+            to.join(name),
+            fs::Permissions::from_mode(if name == "dir" { 0o775 } else { 0o664 }),
+        )
+        .expect("a disk");
+        fs::rename(from.join(name), from.join(format!("{name} 2"))).expect("a disk");
+    }
+    fs::write(from.join("file"), "second").expect("a disk");
+    b.scan();
+    b.folder.hand_over(&path("file"), &path("file 2"), &[]).expect("an index");
+    let changes: Vec<LocalChange> = a.scan().into_iter().filter(|it| it.path != path("dir")).collect();
+    b.take(&changes, &mut a);
+    b.folder.hand_over(&path("dir"), &path("dir 2"), &[]).expect("an index");
+    let has_own = |name| {
+        let is_tagged = rustix::fs::getxattr(to.join(name), "user.tag", [0; 8].as_mut_slice()).is_ok();
+        (is_tagged, fs::metadata(to.join(name)).expect("it is there").mode() & 0o020 != 0)
+    };
+    assert_eq!([has_own("dir 2"), has_own("file 2")], [(true, true); 2]);
+    assert!(!has_own("file").0 && b.scan().is_empty());
+}
+
+#[test]
 fn the_permissions_of_a_replaced_file_stay_and_only_the_executable_bit_follows() {
     let (mut a, mut b) = (Real::new(), Real::new());
     fs::write(a.root().join("secret"), b"one").expect("a disk");

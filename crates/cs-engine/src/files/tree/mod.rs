@@ -104,6 +104,11 @@ impl PathNode {
         })
     }
 
+    /// Returns the heads whose content the folder holds. Deletions are left out.
+    pub(crate) fn sides_on_disk(&self) -> impl Iterator<Item = &Head> {
+        self.heads.iter().filter(|h| h.content != Content::Deleted && self.on_disk.contains(&h.id))
+    }
+
     /// Whether this is the content that belongs in the folder.
     pub(crate) fn shows(&self, content: &Content) -> bool {
         self.winner().is_some_and(|winner| winner.content.same_data(content))

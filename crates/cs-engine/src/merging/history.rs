@@ -1,0 +1,182 @@
+//! Reads the stored versions of a file, also those under its earlier names.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cs_folder::{Content, Departure, Origin, RelPath};
+use cs_identity::{NodeId, OpId, Signed};
+use cs_store::Operation;
+
+use crate::context::Context;
+use crate::merging::View;
+use crate::merging::past::{Kind, Past, Seen};
+use crate::replica::Body;
+use crate::replica::body::KIND_FILE;
+use crate::replica::keys::document_id;
+
+/// The most names of one file whose versions are read.
+pub(super) const MAX_NAMES: usize = 16;
+
+/// Some programs save a file by removing it and writing it again. A scan may see both steps. They
+/// count as one edit if they are less than this apart: half a second, in units of the hybrid clock.
+const SAVING: u64 = 500 << 16;
+
+/// A stored version of a path.
+#[derive(Clone, Debug)]
+pub(super) struct Record {
+    pub(super) id: OpId,
+    pub(super) author: NodeId,
+    pub(super) clock: u64,
+    /// The versions of the same path that it supersedes.
+    pub(super) deps: Vec<OpId>,
+    /// `None` if no key here opens it.
+    pub(super) content: Option<Content>,
+    pub(super) is_merge: bool,
+    pub(super) departure: Option<(Departure, RelPath)>,
+    pub(super) origin: Option<Origin>,
+}
+
+impl Record {
+    pub(super) fn is_deletion(&self) -> bool {
+        self.content == Some(Content::Deleted)
+    }
+
+    pub(super) fn has_data_of(&self, other: &Self) -> bool {
+        self.content.as_ref().zip(other.content.as_ref()).is_some_and(|(a, b)| a.same_data(b))
+    }
+}
+
+/// The stored versions of a path.
+#[derive(Debug, Default)]
+pub(super) struct History(BTreeMap<OpId, Record>);
+
+impl History {
+    pub(super) fn get(&self, id: &OpId) -> Option<&Record> {
+        self.0.get(id)
+    }
+
+    pub(super) fn records(&self) -> impl Iterator<Item = &Record> {
+        self.0.values()
+    }
+
+    /// Returns the versions that a version supersedes directly.
+    pub(super) fn before<'a>(&'a self, record: &'a Record) -> impl Iterator<Item = &'a Record> {
+        record.deps.iter().filter_map(|dep| self.0.get(dep))
+    }
+
+    /// Returns these versions and all that they supersede.
+    pub(super) fn up_to(&self, versions: impl IntoIterator<Item = OpId>) -> BTreeMap<OpId, &Record> {
+        let (mut found, mut next) = (BTreeMap::new(), Vec::from_iter(versions));
+        while let Some(id) = next.pop() {
+            if let Some(record) = self.0.get(&id)
+                && found.insert(id, record).is_none()
+            {
+                next.extend(&record.deps);
+            }
+        }
+        found
+    }
+
+    /// Returns the versions with which the file of `version` came to this path, and all before them.
+    pub(super) fn before_arrival(&self, version: OpId) -> BTreeMap<OpId, &Record> {
+        let arrives = |record: &&Record| {
+            let is_marked = record.departure.is_some() || record.origin.is_some();
+            !record.is_deletion() && (is_marked || self.before(record).all(Record::is_deletion))
+        };
+        self.up_to(self.up_to([version]).into_values().filter(arrives).map(|record| record.id))
+    }
+
+    /// Whether a version begins another file under the name of one that was renamed or deleted. A
+    /// file that comes back unchanged is the same file.
+    fn takes_name(&self, record: &Record) -> bool {
+        let is_undone = |deletion: &Record| {
+            let is_save = deletion.departure.is_none() && record.clock.abs_diff(deletion.clock) < SAVING;
+            is_save || self.before(deletion).any(|old| old.has_data_of(record))
+        };
+        let follows_deletion = self.before(record).next().is_some()
+            && self.before(record).all(Record::is_deletion)
+            && !self.before(record).any(is_undone);
+        !record.is_deletion() && (record.departure.is_some() || follows_deletion)
+    }
+
+    /// Returns the place of a version in the graph of its file.
+    fn seen(&self, record: &Record) -> Seen {
+        if let Some(Origin { parents, rename, .. }) = &record.origin {
+            let kind = Kind::Moved(rename.map(|[_, new]| new));
+            return Seen { clock: record.clock, deps: parents.clone(), kind };
+        }
+        let kind = match record.is_merge {
+            true => Kind::Merge,
+            false if self.takes_name(record) => Kind::OtherFile,
+            false => Kind::Edit,
+        };
+        // A version also supersedes the deletions next to its own file. They may be of other files.
+        let is_deletion = |dep: &OpId| self.get(dep).is_some_and(Record::is_deletion);
+        let mut deps = record.deps.clone();
+        if !deps.iter().all(is_deletion) {
+            deps.retain(|dep| !is_deletion(dep));
+        }
+        Seen { clock: record.clock, deps, kind }
+    }
+}
+
+impl View<'_> {
+    pub(super) fn history(&self, cx: &Context, path: &RelPath) -> History {
+        let Some(Ok(blind)) = self.replica.keys.blind(path) else { return History::default() };
+        self.history_of(&cx.store.document(&self.replica.id, &document_id(KIND_FILE, &blind)))
+    }
+
+    fn history_of(&self, operations: &[Signed<Operation>]) -> History {
+        // A version whose successors were removed could seem to be the last common one.
+        let linked = operations.iter().filter(|operation| !self.replica.fates.is_replaced(&operation.id()));
+        History(linked.map(|operation| (operation.id(), self.record(operation))).collect())
+    }
+
+    pub(super) fn record(&self, operation: &Signed<Operation>) -> Record {
+        let file = match self.replica.open_body(operation) {
+            Some(Body::File(file)) => Some(file),
+            _ => None,
+        };
+        Record {
+            id: operation.id(),
+            author: self.replica.members.device_of(&operation.author),
+            clock: operation.clock,
+            deps: self.tree.behind(&operation.deps),
+            is_merge: operation.deps.len() > 1 && file.as_ref().is_some_and(|file| file.is_merge()),
+            departure: file.as_ref().and_then(|file| file.departure()),
+            origin: file.as_ref().and_then(|file| file.origin()),
+            content: file.map(|file| file.content),
+        }
+    }
+
+    /// Returns the graph of the versions in `history`, and of those that they came from.
+    pub(super) fn past(&self, cx: &Context, history: &History) -> Past {
+        let (mut graph, mut origins) = (BTreeMap::new(), Vec::new());
+        let add = |history: &History, graph: &mut BTreeMap<OpId, Seen>, origins: &mut Vec<Origin>| {
+            graph.extend(history.records().map(|record| (record.id, history.seen(record))));
+            origins.extend(history.records().filter_map(|record| record.origin.clone()));
+        };
+        add(history, &mut graph, &mut origins);
+        let (mut documents, mut renames) = (BTreeSet::new(), Vec::new());
+        while let Some(origin) = origins.pop() {
+            renames.extend(origin.rename);
+            let elsewhere = origin.parents.first().filter(|id| !graph.contains_key(id));
+            if let Some(operation) = elsewhere.and_then(|id| self.replica.stored_operation(cx, id))
+                && documents.len() < MAX_NAMES
+                && documents.insert(operation.document)
+            {
+                let earlier = self.history_of(&cx.store.document(&self.replica.id, &operation.document));
+                add(&earlier, &mut graph, &mut origins);
+            }
+        }
+        for [old, new] in renames {
+            // The first version under the new name may have been written before the rename was
+            // found. It has no origin then.
+            let is_later =
+                graph.get(&old).zip(graph.get(&new)).is_some_and(|(old, new)| old.clock < new.clock);
+            if let Some(first) = graph.get_mut(&new).filter(|first| is_later && !first.deps.contains(&old)) {
+                (first.deps, first.kind) = (vec![old], Kind::Moved(None));
+            }
+        }
+        Past::new(graph)
+    }
+}

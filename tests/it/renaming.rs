@@ -1,0 +1,232 @@
+//! Edits and new files follow the renames of other devices (NODE-54).
+
+use crate::merging::{change, text, world_with};
+use crate::stories::{conflicts, path, put};
+use cs_folder::{Kind, Rename, Vfs, VfsFile};
+use cs_tests::sim::{Chance, World};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+const LIMIT: Duration = Duration::from_secs(300);
+const SECOND: Duration = Duration::from_secs(1);
+
+const ADA: &str = "To: Ada\n\nTerms: 30 days\n\nStatus: open\n";
+const BEN: &str = "To: Ben\n\nTerms: 30 days\n\nStatus: open\n";
+const PAID: &str = "To: Ada\n\nTerms: 30 days\n\nStatus: paid\n";
+
+fn rename(world: &mut World, node: usize, from: &str, to: &str) {
+    world.edit(node, "/d", &[from, to], |vfs| vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap());
+}
+
+fn scan(world: &mut World) {
+    world.run_for(3 * SECOND).unwrap();
+}
+
+/// Returns two devices with `ADA` in `bills/bill`, which cannot reach each other.
+fn apart(seed: u64) -> World {
+    let mut world = world_with(seed, 1, "bills/bill", ADA);
+    world.partition(|node| node == 0);
+    world
+}
+
+/// Lets the devices meet. Returns the files that all of them have then.
+fn meet(world: &mut World) -> BTreeMap<String, String> {
+    scan(world);
+    world.converge(LIMIT).unwrap();
+    world.run_for(30 * SECOND).unwrap();
+    world.converge(LIMIT).unwrap();
+    files(world, 0)
+}
+
+fn files(world: &World, node: usize) -> BTreeMap<String, String> {
+    let contents = world.directory(node, "/d").unwrap().contents().into_iter();
+    let files = contents.filter(|(at, (kind, ..))| *kind == Kind::File && *at != path("a/first"));
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    files.map(|(path, (.., bytes))| (text(path.as_bytes()), text(&bytes))).collect()
+}
+
+#[track_caller]
+fn ends_with(world: &mut World, expected: &[(&str, &str)]) {
+    let expected = expected.iter().map(|(path, text)| ((*path).to_owned(), (*text).to_owned())).collect();
+    assert_eq!(meet(world), expected);
+    assert_eq!(conflicts(world, 0), []);
+}
+
+#[test]
+fn an_edit_follows_two_renames_whether_or_not_it_is_text() {
+    for (seed, edit) in [(1, PAID), (2, "\0no text")] {
+        let mut world = apart(seed);
+        rename(&mut world, 0, "bills/bill", "bills/17");
+        scan(&mut world);
+        rename(&mut world, 0, "bills", "filed");
+        put(&mut world, 1, "bills/bill", edit.as_bytes());
+        ends_with(&mut world, &[("filed/17", edit)]);
+    }
+}
+
+#[test]
+fn an_edit_merges_with_those_before_and_after_the_rename() {
+    for seed in 3..6 {
+        let mut world = apart(seed);
+        change(&mut world, 0, "bills/bill", "Ada", "Dr. Ada");
+        scan(&mut world);
+        rename(&mut world, 0, "bills/bill", "17");
+        scan(&mut world);
+        change(&mut world, 0, "17", "30", "60");
+        put(&mut world, 1, "bills/bill", PAID.as_bytes());
+        ends_with(&mut world, &[("17", &PAID.replace("Ada", "Dr. Ada").replace("30", "60"))]);
+    }
+}
+
+#[test]
+fn a_conflict_moves_with_its_file() {
+    let mut world = apart(6);
+    change(&mut world, 1, "bills/bill", "open", "paid");
+    scan(&mut world);
+    change(&mut world, 0, "bills/bill", "open", "late");
+    meet(&mut world);
+    rename(&mut world, 0, "bills/bill", "17");
+    assert_eq!(Vec::from_iter(meet(&mut world).into_keys()), ["17"]);
+    let found = conflicts(&mut world, 1);
+    assert_eq!((found.len(), &*found[0].path, found[0].versions.len()), (1, "17", 2));
+}
+
+#[test]
+fn an_edit_does_not_merge_into_the_file_that_took_the_name() {
+    for (seed, is_scanned_between) in [(7, true), (8, false), (9, false), (10, false)] {
+        let mut world = apart(seed);
+        rename(&mut world, 0, "bills/bill", "17");
+        if is_scanned_between {
+            scan(&mut world);
+        }
+        put(&mut world, 0, "bills/bill", BEN.as_bytes());
+        put(&mut world, 1, "bills/bill", PAID.as_bytes());
+        ends_with(&mut world, &[("17", PAID), ("bills/bill", BEN)]);
+    }
+}
+
+#[test]
+fn an_edit_of_a_deleted_file_conflicts_with_a_new_one_of_its_name() {
+    let mut world = apart(11);
+    world.edit(0, "/d", &["bills/bill"], |vfs| vfs.remove_all(&path("bills/bill")));
+    scan(&mut world);
+    put(&mut world, 0, "bills/bill", BEN.as_bytes());
+    put(&mut world, 1, "bills/bill", PAID.as_bytes());
+    assert!([BEN, PAID].contains(&&*meet(&mut world)["bills/bill"]));
+    assert_eq!(conflicts(&mut world, 0).len(), 1);
+}
+
+#[test]
+fn edits_follow_two_files_that_change_places_while_the_node_is_down() {
+    let mut world = world_with(12, 1, "x", ADA);
+    put(&mut world, 0, "y", BEN.as_bytes());
+    meet(&mut world);
+    world.kill(0);
+    world.edit(0, "/d", &[], |vfs| vfs.rename(&path("x"), &path("y"), Rename::Exchange).unwrap());
+    change(&mut world, 1, "x", "open", "paid");
+    change(&mut world, 1, "y", "30", "60");
+    ends_with(&mut world, &[("x", &BEN.replace("30", "60")), ("y", PAID)]);
+}
+
+#[test]
+fn a_save_that_leaves_a_backup_is_no_rename() {
+    let mut world = apart(13);
+    world.kill(0);
+    rename(&mut world, 0, "bills/bill", "bills/bill.bak");
+    put(&mut world, 0, "bills/bill", BEN.as_bytes());
+    put(&mut world, 1, "bills/bill", PAID.as_bytes());
+    ends_with(&mut world, &[("bills/bill", &PAID.replace("Ada", "Ben")), ("bills/bill.bak", ADA)]);
+}
+
+#[test]
+fn new_and_ignored_files_follow_their_directory_and_the_mode_stays() {
+    let mut world = world_with(14, 1, "bills/bill", ADA);
+    let rules = ".env\n/bills/key\n";
+    put(&mut world, 0, ".cosyncignore", rules.as_bytes());
+    meet(&mut world);
+    world.partition(|node| node == 0);
+    rename(&mut world, 0, "bills", "filed");
+    for name in ["bills/new/18", "bills/.env", "bills/key"] {
+        put(&mut world, 1, name, BEN.as_bytes());
+    }
+    world.edit(1, "/d", &["bills/bill"], |vfs| {
+        let file = vfs.open_or_create(&path("bills/bill")).unwrap();
+        file.set_meta(0o664, file.stat().unwrap().mtime_ns).unwrap();
+    });
+    scan(&mut world);
+    world.heal();
+    world.run_for(60 * SECOND).unwrap();
+    let names = |node| Vec::from_iter(files(&world, node).into_keys());
+    assert_eq!(names(0), [".cosyncignore", "filed/bill", "filed/new/18"]);
+    let with_own = [".cosyncignore", "bills/key", "filed/.env", "filed/bill", "filed/new/18"];
+    assert_eq!(names(1), with_own, "a file that would be shared under the new name stays");
+    assert_eq!(world.directory(1, "/d").unwrap().stat(&path("filed/bill")).unwrap().mode, 0o664);
+}
+
+#[test]
+fn directories_that_two_devices_move_into_each_other_come_to_rest() {
+    let mut world = world_with(15, 1, "x/ada", ADA);
+    put(&mut world, 0, "y/ben", BEN.as_bytes());
+    meet(&mut world);
+    world.partition(|node| node == 0);
+    rename(&mut world, 0, "x", "y/x");
+    rename(&mut world, 1, "y", "x/y");
+    ends_with(&mut world, &[("x/y/ben", BEN), ("y/x/ada", ADA)]);
+}
+
+#[test]
+fn a_device_that_dies_while_its_edit_follows_loses_nothing() {
+    for after_ms in (0..1_500).step_by(150) {
+        let mut world = apart(16);
+        rename(&mut world, 0, "bills/bill", "17");
+        put(&mut world, 1, "bills/bill", PAID.as_bytes());
+        scan(&mut world);
+        world.heal();
+        world.run_for(Duration::from_millis(after_ms)).unwrap();
+        world.cut_power(1);
+        ends_with(&mut world, &[("17", PAID)]);
+    }
+}
+
+/// Three notes begin equal but for their titles. One device renames them, also to each other's
+/// former names. All devices edit lines that no other edit changes.
+#[test]
+fn after_random_renames_every_edit_is_in_its_own_note() {
+    const LINES: usize = 20;
+    for seed in 0..8 {
+        let mut chance = Chance::new(seed, "renames");
+        let body: String = (0..LINES).map(|line| format!("line {line}\n\n")).collect();
+        let mut notes = [0, 1, 2].map(|note| format!("note {note}\n\n{body}"));
+        let mut world = world_with(200 + seed, 2, "n0.md", &notes[0]);
+        (1..3).for_each(|note| put(&mut world, 0, &format!("n{note}.md"), notes[note].as_bytes()));
+        meet(&mut world);
+        for line in 0..LINES {
+            let (node, note) = (chance.index(3), chance.index(3));
+            let name_on = |world: &World, node| {
+                files(world, node).into_iter().find(|(_, text)| text.starts_with(&format!("note {note}")))
+            };
+            if let Some((name, _)) = name_on(&world, node) {
+                let (from, to) = (format!("line {line}\n"), format!("n{node} wrote {line}\n"));
+                change(&mut world, node, &name, &from, &to);
+                notes[note] = notes[note].replace(&from, &to);
+            }
+            scan(&mut world);
+            let free = format!("n{}.md", chance.index(5));
+            if let Some((name, _)) = name_on(&world, 0).filter(|_| text(&world, 0, &free).is_empty()) {
+                rename(&mut world, 0, &name, &free);
+            }
+            match chance.below(4) {
+                0 => world.heal(),
+                1 => {
+                    let alone = chance.index(3);
+                    world.partition(|node| node == alone);
+                }
+                _ => {}
+            }
+            world.run_for(Duration::from_millis(600 + chance.below(2_000))).unwrap();
+        }
+        let mut found = Vec::from_iter(meet(&mut world).into_values());
+        found.sort();
+        assert_eq!((found, conflicts(&mut world, 0)), (notes.to_vec(), Vec::new()), "seed {seed}");
+    }
+}
