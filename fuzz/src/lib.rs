@@ -88,6 +88,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "node_json_text", run: node::json_text, seeds: node::json_text_seeds },
     Target { name: "node_message", run: node::message, seeds: node::message_seeds },
     Target { name: "node_purge_note", run: node::purge_note, seeds: node::purge_note_seeds },
+    Target { name: "node_purged_segments", run: node::purged_segments, seeds: node::purged_segments_seeds },
     Target { name: "node_recovery_proof", run: node::recovery_proof, seeds: node::recovery_proof_seeds },
     Target { name: "node_shortening", run: node::shortening, seeds: node::shortening_seeds },
     Target { name: "node_ticket", run: node::ticket, seeds: node::ticket_seeds },

@@ -7,7 +7,8 @@ use cs_folder::{ChunkList, ChunkRef, Content, FileVersion, RelPath};
 use cs_identity::{OpId, Signed, SpaceId};
 use cs_proto::ticket::{RecoveryKey, RecoveryProof, Ticket};
 use cs_proto::wire::{
-    DeviceName, Fate, Frame, Freeing, Keeping, Key32, Listed, Message, PurgeNote, PurgeSays, Set, Storing,
+    DeviceName, Fate, Frame, Freeing, HandOver, Keeping, Key32, Listed, Message, PurgeNote, PurgeSays,
+    PurgedSegments, Set, Storing,
 };
 use data_encoding::BASE32_NOPAD;
 
@@ -65,6 +66,17 @@ pub fn purge_note_seeds() -> Vec<Vec<u8>> {
     let done = PurgeSays::Done { order: OpId::from_bytes([3; 32]) };
     let note = |says| PurgeNote { space: SpaceId::from_bytes([1; 32]), signer: key(1).node_id(), says };
     [order, done].map(|says| Signed::sign(&key(1), note(says)).bytes().to_vec()).to_vec()
+}
+
+/// Decodes a list of purged segments.
+pub fn purged_segments(bytes: &[u8]) -> bool {
+    one_encoding(bytes, unverified::<PurgedSegments>, encoded)
+}
+
+/// A list of two segments.
+pub fn purged_segments_seeds() -> Vec<Vec<u8>> {
+    let list = PurgedSegments::new(SpaceId::from_bytes([1; 32]), key(1).node_id(), vec![[2; 32], [3; 32]]);
+    vec![Signed::sign(&key(1), list).bytes().to_vec()]
 }
 
 /// Decodes the list by which a manager shortens a history.
@@ -175,7 +187,12 @@ pub fn message_seeds() -> Vec<Vec<u8>> {
         Message::Freeing { space, what: Freeing::Proof { version: space, number: 12, proof: Some(space) } },
     ];
     let what = Storing::Reserve { number: 13, round: 14, names: vec![15; 32].into() };
-    messages.iter().map(Message::to_bytes).chain([Frame::Storing { space, what }.to_bytes()]).collect()
+    let frames = [
+        Frame::Storing { space, what },
+        Frame::PurgedSegments { space, list: vec![16; 8].into() },
+        Frame::HandOver { space, what: HandOver::Ask { number: 17, others: 2 } },
+    ];
+    messages.iter().map(Message::to_bytes).chain(frames.iter().map(Frame::to_bytes)).collect()
 }
 
 /// A file, a directory, a link and a removal.

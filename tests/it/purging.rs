@@ -6,7 +6,7 @@ use cs_proto::api::{Access, ProblemCode, Purge, Reply, Request};
 use cs_store::DiskFile;
 use cs_tests::sim::World;
 
-use crate::keeping::{content, keep, until_kept};
+use crate::keeping::{content, keep, until_kept, world_with};
 use crate::stories::{file, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -137,23 +137,78 @@ fn a_purge_names_the_former_path_of_a_renamed_file() {
     assert!(purges(world.ask(0, purge("before")).unwrap())[0].also_at.is_empty());
 }
 
-#[test]
-fn a_keeper_is_reported_as_blocked_while_the_purging_device_lacks_content() {
-    let mut world = crate::keeping::world_with(704, 1);
-    for (seed, name) in [(1, "photo"), (2, "secret")] {
-        put(&mut world, 0, name, &content(seed, 500_000));
-        until_kept(&mut world, name);
-    }
-    world.ask(0, Request::Free { space: None, paths: vec!["photo".into()], copies: 1 }).unwrap().unwrap();
-    purges(world.ask(0, purge("secret")).unwrap());
-    until(&mut world, 0, &["confirmed", "confirmed", "blocked"]);
-    world.ask(0, Request::Want { space: None, paths: vec!["photo".into()] }).unwrap().unwrap();
-    until(&mut world, 0, &["confirmed"; 3]);
+/// Returns a world in which only device 0 and keepers run, with these files in one segment.
+pub(crate) fn world_with_files(seed: u64, keepers: usize, names: &[&str]) -> World {
+    let mut world = world_with(seed, keepers);
+    world.kill(1);
+    world.run_for(10 * SECOND).unwrap();
+    (1..).zip(names).for_each(|(seed, name)| put(&mut world, 0, name, &content(seed, 200_000)));
+    names.iter().for_each(|name| _ = until_kept(&mut world, name));
+    world
+}
+
+/// Replaces device 0 by device 1, and returns what that restores of a deleted file.
+pub(crate) fn restores_from_keepers(world: &mut World, name: &str) -> Option<Vec<u8>> {
+    world.kill(0);
+    world.start_after(1, SECOND);
+    world.run_for(20 * SECOND).unwrap();
+    world.ask(1, Request::Restore { space: None, path: name.into(), version: None }).unwrap().unwrap();
+    world.run_for(20 * SECOND).unwrap();
+    file(world, 1, name)
+}
+
+pub(crate) fn delete(world: &mut World, name: &str) {
+    world.ask(0, Request::Delete { space: None, paths: vec![name.into()] }).unwrap().unwrap();
+    world.run_for(5 * SECOND).unwrap();
 }
 
 #[test]
-fn a_keeper_is_not_confirmed_if_the_pieces_of_a_version_are_unknown() {
-    let mut world = crate::keeping::world_with(705, 1);
+fn a_deleted_file_in_the_same_segment_survives_a_purge_although_a_keeper_is_away() {
+    let mut world = world_with_files(704, 3, &["deleted", "secret"]);
+    delete(&mut world, "deleted");
+    world.kill(2);
+    world.run_for(60 * SECOND).unwrap();
+    purges(world.ask(0, purge("secret")).unwrap());
+    until(&mut world, 0, &["confirmed", "waiting", "waiting", "confirmed", "confirmed"]);
+    assert!((100_000..150_000).contains(&used(&world, 3)), "{}", used(&world, 3));
+    assert_eq!(restores_from_keepers(&mut world, "deleted"), Some(content(1, 200_000)));
+}
+
+#[test]
+fn a_purge_waits_while_the_other_files_of_a_segment_cannot_be_read() {
+    let mut world = world_with_files(706, 3, &["deleted", "secret"]);
+    delete(&mut world, "deleted");
+    [2, 3].into_iter().for_each(|keeper| world.kill(keeper));
+    world.run_for(60 * SECOND).unwrap();
+    purges(world.ask(0, purge("secret")).unwrap());
+    until(&mut world, 0, &["confirmed", "waiting", "blocked", "blocked", "blocked"]);
+    world.start_after(2, SECOND);
+    until(&mut world, 0, &["confirmed", "waiting", "confirmed", "waiting", "confirmed"]);
+    assert_eq!(restores_from_keepers(&mut world, "deleted"), Some(content(1, 200_000)));
+}
+
+/// NODE-51.
+#[test]
+fn a_keeper_that_missed_a_purge_learns_of_it_from_another_and_copies_nothing() {
+    let mut world = world_with_files(707, 2, &["secret"]);
+    world.kill(2);
+    world.run_for(60 * SECOND).unwrap();
+    purges(world.ask(0, purge("secret")).unwrap());
+    until(&mut world, 0, &["confirmed", "waiting", "waiting", "confirmed"]);
+    let new = world.add_machine();
+    world.run_for(3 * SECOND).unwrap();
+    keep(&mut world, new);
+    world.run_for(10 * SECOND).unwrap();
+    world.kill(0);
+    assert!(used(&world, 2) > 200_000);
+    world.start_after(2, SECOND);
+    world.run_for(300 * SECOND).unwrap();
+    assert_eq!([2, 3, new].map(|keeper| used(&world, keeper) < 50_000), [true; 3]);
+}
+
+#[test]
+fn the_pieces_of_a_large_version_are_purged_although_only_keepers_have_its_list() {
+    let mut world = world_with(705, 1);
     world.kill(1);
     for text in [content(1, 45_000_000), b"short".to_vec()] {
         put(&mut world, 0, "secret", &text);
@@ -161,5 +216,6 @@ fn a_keeper_is_not_confirmed_if_the_pieces_of_a_version_are_unknown() {
         until_kept(&mut world, "secret");
     }
     purges(world.ask(0, purge("secret")).unwrap());
-    until(&mut world, 0, &["confirmed", "waiting", "partly"]);
+    until(&mut world, 0, &["confirmed", "waiting", "confirmed"]);
+    assert!(used(&world, 2) < 50_000);
 }

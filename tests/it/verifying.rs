@@ -1,8 +1,11 @@
 //! `safe` checks the copies before it reports them, and `safe --verify` has them proved (NODE-50).
+//! `revoke` has a keeper hand over its pieces (NODE-52).
 
 use std::time::Duration;
 
-use cs_proto::api::{Access, Call, CheckQuery, Checked, CopiesQuery, Reply, Request, Response, Safety};
+use cs_proto::api::{
+    Access, Call, CheckQuery, Checked, CopiesQuery, HandOverQuery, Reply, Request, Response, Safety,
+};
 use cs_proto::build;
 use cs_proto::wire::{Freeing, Message};
 use cs_store::{Disk, DiskFile};
@@ -13,6 +16,7 @@ use crate::keeper_audits::accused_by;
 use crate::keeper_faults::{add_machine, comes_back, world_with_film};
 use crate::keeper_swarms::objects;
 use crate::keeping::{content, keep, keep_up_to, safety, until_kept, world_with};
+use crate::purging::{delete, restores_from_keepers, world_with_files};
 use crate::stories::{join_all, put};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -20,7 +24,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 const ALL: u32 = CheckQuery::ALL;
 
 /// Runs a check on device 0 to its end.
-pub(crate) fn check(world: &mut World, path: Option<&str>, sample_ppm: u32) -> Safety {
+fn check(world: &mut World, path: Option<&str>, sample_ppm: u32) -> Safety {
     let copies = build!(CopiesQuery { path: path.map(str::to_owned) });
     let (mut call, end) = (Call::Check(build!(CheckQuery { copies, sample_ppm })), world.now() + 5 * MINUTE);
     loop {
@@ -154,10 +158,20 @@ fn a_freed_file_is_verified_and_a_device_with_a_part_counts_for_what_it_proves()
 #[test]
 fn a_confirmation_of_keepers_counts_only_while_it_is_new() {
     let (mut world, _) = world_with_film(8, 1);
+    world.ask(0, Request::RecoveryKey).unwrap().unwrap();
     world.run_for(10 * MINUTE).unwrap();
-    let query = build!(CopiesQuery { path: Some("film".into()), within_s: Some(60) });
-    let reply = world.call_now(0, Call::Copies(query)).unwrap().unwrap().into_reply();
-    assert!(matches!(reply, Some(Reply::Safe(Safety { only_here: 1, .. }))), "{reply:?}");
+    let only_here = [60, 3_600].map(|within_s| {
+        let query = build!(CopiesQuery { path: Some("film".into()), within_s: Some(within_s) });
+        let reply = world.call_now(0, Call::Copies(query)).unwrap().unwrap().into_reply();
+        let Some(Reply::Safe(safety)) = reply else { panic!("{reply:?}") };
+        safety.only_here
+    });
+    assert_eq!(only_here, [1, 0]);
+    // The device asks the keeper again by itself.
+    world.skew_clock(0, 8 * 24 * 60 * 60 * 1000);
+    world.drop_session(0, 2);
+    world.run_for(2 * MINUTE).unwrap();
+    assert!(safety(&mut world, Some("film")).is_safe());
 }
 
 /// Returns whether `safe`, `doctor` and `health` of a device report a full keeper.
@@ -197,14 +211,59 @@ fn a_full_disk_of_a_keeper_stays_reported_while_small_files_still_fit() {
     let (mut world, _) = world_with_film(10, 1);
     world.vaults(2).iter().for_each(|disk| disk.set_capacity(Some(1_500_000)));
     put(&mut world, 0, "large", &content(2, 1_000_000));
-    for note in 0..12 {
-        world.run_for(29 * SECOND).unwrap();
-        assert_eq!(reports_full(&mut world, 0), [true; 3], "{note}");
-        assert!(finding(&mut world, 2, "It cannot store what it is sent").is_some(), "{note}");
+    for note in 0..3 {
+        world.run_for(MINUTE).unwrap();
         put(&mut world, 0, &format!("note {note}"), &content(3, 10 + note));
+        for _ in 0..50 {
+            world.run_for(SECOND / 10).unwrap();
+            assert_eq!(reports_full(&mut world, 0), [true; 3], "{note}");
+            assert!(finding(&mut world, 2, "It cannot store what it is sent").is_some(), "{note}");
+        }
     }
-    until_kept(&mut world, "note 11");
+    until_kept(&mut world, "note 2");
     world.vaults(2).iter().for_each(|disk| disk.set_capacity(None));
     until_kept(&mut world, "large");
     assert_eq!(reports_full(&mut world, 0), [false; 3]);
+}
+
+/// Lets a keeper hand over its pieces, revokes it and destroys it. Returns the message of `revoke`.
+fn retire(world: &mut World, keeper: usize) -> String {
+    let (node, end) = (world.id(keeper).to_string(), world.now() + 20 * SECOND);
+    let call = Call::HandOver(build!(HandOverQuery { node: node.clone() }));
+    while !matches!(world.call_now(0, call.clone()), Some(Ok(Response::HandOver(progress))) if progress.over)
+    {
+        assert!(world.now() < end);
+        world.run_for(SECOND / 10).unwrap();
+    }
+    let reply = world.ask(0, Request::Revoke { space: None, node }).unwrap();
+    world.kill(keeper);
+    let Ok(Reply::Done { message }) = reply else { panic!("{reply:?}") };
+    message
+}
+
+#[test]
+fn a_deleted_file_outlives_the_keepers_that_got_it() {
+    for (keepers, adds_one) in [(1, true), (3, false)] {
+        let mut world = world_with_files(11, keepers, &["deleted"]);
+        delete(&mut world, "deleted");
+        if adds_one {
+            let new = add_machine(&mut world);
+            keep(&mut world, new);
+            world.run_for(SECOND).unwrap();
+        }
+        for keeper in 2..world.len() - 1 {
+            let message = retire(&mut world, keeper);
+            assert!(!message.contains("No other keeper"), "{message}");
+        }
+        assert_eq!(restores_from_keepers(&mut world, "deleted"), Some(content(1, 200_000)), "{keepers}");
+    }
+}
+
+#[test]
+fn revoke_names_the_pieces_for_which_no_other_keeper_has_room() {
+    let mut world = world_with_files(12, 1, &["film"]);
+    let small = add_machine(&mut world);
+    keep_up_to(&mut world, small, 100_000);
+    world.run_for(MINUTE).unwrap();
+    assert!(retire(&mut world, 2).contains("No other keeper could take 1 piece"));
 }

@@ -141,7 +141,7 @@ async fn dispatch(command: Command, client: &Client) -> Result<(), Problem> {
         )),
         Command::Fetch { space, paths } => parts::fetch(client, space.space, paths).await,
         Command::Safe(asked) => copies::safe(client, asked).await,
-        Command::Revoke { space, node, yes } => copies::revoke(client, space.space, node, yes).await,
+        Command::Revoke(asked) => copies::revoke(client, asked).await,
         Command::Status { .. } => pausing::status(client).await,
         Command::Up(up) => start::up(client, up).await,
         Command::Down => background::down(client).await,

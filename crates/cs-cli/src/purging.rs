@@ -90,7 +90,7 @@ fn purge(purge: &Purge) -> String {
             ("unable", _) => "cannot: its version of cosync is too old",
             ("partly", _) => "may still have pieces of old versions, until it frees them as unused",
             ("blocked", _) => {
-                "keeps it until this device has all files and no conflicts: see `cosync status`"
+                "keeps it until other files in its pieces are stored again: that needs room, and the other keepers"
             }
             (_, true) => "is removing it",
             _ => "is away, and removes it when it is back",

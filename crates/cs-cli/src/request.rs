@@ -58,7 +58,7 @@ pub(crate) fn of(command: Command) -> Result<Request, Problem> {
         | Command::Join(_)
         | Command::Keep(_)
         | Command::Safe(_)
-        | Command::Revoke { .. }
+        | Command::Revoke(_)
         | Command::Move { .. }
         | Command::Leave { .. }
         | Command::Web(_)

@@ -28,9 +28,9 @@ use crate::node::Node;
 use crate::ports::{Event, Output, SessionId};
 use crate::replication::credentials;
 use cs_proto::wire::{
-    ABILITY_FREEING, ABILITY_HEALTH, ABILITY_INTEREST, ABILITY_KEEPING, ABILITY_LOGS, ABILITY_PURGING,
-    ABILITY_RECOVERY, ABILITY_SHORTENING, ABILITY_SPARE_KEYS, ABILITY_STORING_ONCE, Frame, Key32, MAX_ADDRS,
-    Message, Purpose, Refusal, VERSION,
+    ABILITY_FREEING, ABILITY_HANDOVER, ABILITY_HEALTH, ABILITY_INTEREST, ABILITY_KEEPING, ABILITY_LOGS,
+    ABILITY_PURGED_SEGMENTS, ABILITY_PURGING, ABILITY_RECOVERY, ABILITY_SHORTENING, ABILITY_SPARE_KEYS,
+    ABILITY_STORING_ONCE, Frame, Key32, MAX_ADDRS, Message, Purpose, Refusal, VERSION,
 };
 
 /// A connected peer.
@@ -148,6 +148,8 @@ impl Node {
                 | ABILITY_INTEREST
                 | ABILITY_SHORTENING
                 | ABILITY_RECOVERY
+                | ABILITY_PURGED_SEGMENTS
+                | ABILITY_HANDOVER
                 | ABILITY_STORING_ONCE,
         );
         let name = self.cx.name.clone().filter(|_| is_member);
@@ -308,6 +310,16 @@ impl Node {
             Frame::Storing { what, .. } => {
                 space.with_keepers(&mut self.cx, |keepers, cx, view, _| {
                     keepers.on_storing(cx, view, peer, what)
+                });
+            }
+            Frame::PurgedSegments { list, .. } => {
+                space.with_keepers(&mut self.cx, |keepers, cx, view, _| {
+                    keepers.on_purged_segments(cx, view, peer, &list)
+                })?;
+            }
+            Frame::HandOver { what, .. } => {
+                space.with_keepers(&mut self.cx, |keepers, cx, view, _| {
+                    keepers.on_handover(cx, view, peer, what)
                 });
             }
             _ => return Err(Fault::Malformed),

@@ -4,6 +4,7 @@
 mod audits;
 mod census;
 mod context;
+mod handover;
 mod inspection;
 mod inventory;
 mod machine;

@@ -5,14 +5,14 @@ use std::fmt;
 use std::time::Duration;
 
 use cs_identity::{NodeId, Rights, SpaceId};
-use cs_proto::wire::{FoundChunk, Keeping, MAX_NAMES, split_ids};
+use cs_proto::wire::{FoundChunk, HandOver, Keeping, MAX_NAMES, split_ids};
 use cs_shard::Subnet;
 use cs_store::vault::VaultError;
 
 use crate::reads::{Read, Reads};
 use crate::repair::{Repairs, Site};
 use crate::scrub::Scrubber;
-use crate::storage::Storage;
+use crate::storage::{Storage, is_purged};
 use crate::{AnyVault, Context, Event, Roster, Segment, inventory};
 
 /// The role of a keeper in one space. It does nothing until [`Self::open`] gives it a vault.
@@ -140,6 +140,21 @@ impl ShardStore {
         }
         if self.is_open() && self.scrubber.spoiled == spoiled {
             self.storage.discard(cx, segment, better);
+        }
+    }
+
+    /// Copies shards to other keepers, since a manager is about to revoke this one (NODE-52). Takes
+    /// the fields of [`HandOver::Ask`], and returns the answer.
+    pub fn hand_over(&mut self, cx: &mut Context, roster: &mut Roster, number: u64, others: u32) -> HandOver {
+        let (repairs, site) = self.repairs_with(roster);
+        repairs.hand_over(cx, &site, number, others)
+    }
+
+    /// Removes segments that a manager has purged, and refuses them from now on (NODE-51).
+    pub fn purge(&mut self, cx: &mut Context, segments: &[Segment]) {
+        let is_done = |it: &Segment| is_purged(cx, it) && inventory::shards_here(cx, it).is_none();
+        if self.is_open() && !segments.iter().all(is_done) {
+            self.storage.purge(cx, segments.as_flattened());
         }
     }
 

@@ -41,7 +41,26 @@ struct Source {
     lacking: u32,
 }
 
+impl Source {
+    fn new(keeper: NodeId, shard: usize, info: &SegmentInfo) -> Self {
+        let lacking = info.shard_length();
+        Self { keeper, shard, bytes: vec![0; lacking as usize], lacking }
+    }
+}
+
 impl Job {
+    /// Returns the job that copies a shard of this keeper to another one.
+    pub(crate) fn copy(
+        cx: &Context,
+        segment: Segment,
+        info: Signed<SegmentInfo>,
+        shard: usize,
+        to: NodeId,
+    ) -> Self {
+        let sources = vec![Source::new(cx.me, shard, &info)];
+        Self { segment, info, shard, to, until: cx.now + PATIENCE, repair: None, sources, rebuilt: None }
+    }
+
     /// Returns the keeper for which the job waits.
     pub(crate) fn awaited(&self) -> NodeId {
         self.sources.iter().find(|source| source.lacking > 0).map_or(self.to, |source| source.keeper)
@@ -84,10 +103,7 @@ impl Repairs {
         let good = &others[..others.partition_point(is_good)];
         let repair = [good, &others].into_iter().find_map(|some| repair_from(info.coding, some, shard));
 
-        let lacking = info.shard_length();
-        let source = |shard: &usize| {
-            Some(Source { keeper: holder(*shard)?, shard: *shard, bytes: vec![0; lacking as usize], lacking })
-        };
+        let source = |shard: &usize| Some(Source::new(holder(*shard)?, *shard, &info));
         let sources = repair
             .as_ref()
             .map_or(&[shard][..], Repair::sources)

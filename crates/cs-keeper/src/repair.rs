@@ -26,12 +26,13 @@ use cs_store::segment::Piece;
 
 use crate::census::{Census, Claims, draw};
 use crate::context::at_the_latest;
+use crate::handover::{Handover, is_stranded};
 use crate::inventory::{self, Row, Walk};
 use crate::rebuild::Job;
 use crate::scrub::Scrubber;
 use crate::segments::code_of;
 use crate::storage::Storage;
-use crate::{Answer, Context, Offer, Output, Query, Roster, Segment};
+use crate::{Answer, Context, Offer, Output, Query, Roster, Segment, union};
 
 /// The time between two rounds.
 const INTERVAL: Duration = Duration::from_secs(60 * 60);
@@ -69,6 +70,7 @@ pub(crate) struct Repairs {
     hopeless: usize,
     /// The number of shards that this keeper has rebuilt since it started.
     pub(crate) rebuilt: u64,
+    pub(crate) handover: Option<Handover>,
     /// The open questions to other keepers, by their numbers.
     pub(crate) asked: BTreeMap<u32, Question>,
 }
@@ -128,6 +130,8 @@ struct Round {
     /// Whether another round could do more.
     is_unfinished: bool,
     hopeless: usize,
+    /// In a round of a handover: how many segments depend on this keeper.
+    stranded: Option<u64>,
 }
 
 /// A segment that waits for its repair. The fields give the order.
@@ -183,10 +187,17 @@ impl Repairs {
         at_the_latest(&mut self.round_at, now + SETTLING);
     }
 
+    /// Gives up the rest of this round, and begins another one at once.
+    pub(crate) fn restart(&mut self, now: Duration) {
+        (self.round, self.round_at) = (Round::default(), Some(now));
+        self.avoided.clear();
+    }
+
     pub(crate) fn on_timeout(&mut self, cx: &mut Context, site: &mut Site<'_>) {
         while self.timeout().is_some_and(|at| at <= cx.now) {
             if let Step::Idle = self.step {
-                self.round = Round { walk: Some(Walk::default()), ..Round::default() };
+                let stranded = self.handover.as_ref().is_some_and(|it| it.is_running(cx.now)).then_some(0);
+                self.round = Round { walk: Some(Walk::default()), stranded, ..Round::default() };
                 self.round_at = None;
                 self.pause(cx.now, 0);
             } else if let Some(job) = self.job() {
@@ -200,6 +211,9 @@ impl Repairs {
 
     fn continue_round(&mut self, cx: &mut Context, site: &mut Site<'_>) {
         self.pause(cx.now, 0);
+        if self.round.stranded.is_some() && !self.handover.as_ref().is_some_and(|it| it.is_running(cx.now)) {
+            self.restart(cx.now);
+        }
         if let Some(mut walk) = self.round.walk.take() {
             let page = inventory::next_segments(cx, &mut walk, PAGE);
             let round = &mut self.round;
@@ -220,6 +234,12 @@ impl Repairs {
     }
 
     fn end_round(&mut self, cx: &mut Context, site: &mut Site<'_>) {
+        if let Some((handover, stranded)) = self.handover.as_mut().zip(self.round.stranded) {
+            handover.stranded = (!self.round.is_unfinished).then_some(stranded);
+            let next = cx.now + if self.round.is_unfinished { MOMENT } else { SETTLING };
+            (self.step, self.round_at) = (Step::Idle, Some(next));
+            return;
+        }
         let are_all_here = site.roster.expected_back(cx.members, cx.unix_ms).is_empty();
         let Round { pages, has_incomplete, is_unfinished, hopeless, .. } = self.round;
         let rest = if are_all_here { INTERVAL.max(INTERVAL_FOR_PAGE * pages) } else { INTERVAL };
@@ -281,6 +301,10 @@ impl Repairs {
         for (segment, mut claims) in claims {
             let Some(row) = inventory::shards_here(cx, &segment) else { continue };
             claims.retain(|keeper, _| trusted.contains(keeper));
+            if self.round.stranded.is_some() && !matches!(why, Why::AfterRepair { .. }) {
+                self.judge_handover(cx, site, why, (segment, row), &claims);
+                continue;
+            }
             claims.insert(cx.me, row.shards);
             let key = inventory::census_key(cx, &segment);
             let last = cx.records.get(&key);
@@ -291,12 +315,39 @@ impl Repairs {
             }
             match why {
                 Why::Page => self.plan_repair(cx, site, segment, row, &census),
-                Why::BeforeRepair => self.begin_repair(cx, site, segment, &census),
+                Why::BeforeRepair => self.begin_job(cx, site, self.plan_job(cx, site, segment, &census)),
                 Why::AfterRepair { to, shard, length } => {
                     let has_arrived = census.claims.get(&to).is_some_and(|shards| shards & 1 << shard != 0);
                     self.end_repair(cx, to, has_arrived, length);
                 }
             }
+        }
+    }
+
+    /// Plans or begins to copy a shard that no other keeper has.
+    fn judge_handover(
+        &mut self,
+        cx: &mut Context,
+        site: &mut Site<'_>,
+        why: Why,
+        (segment, row): (Segment, Row),
+        others: &Claims,
+    ) {
+        self.handover.iter_mut().for_each(|handover| handover.compared += 1);
+        if let Why::BeforeRepair = why {
+            return self.begin_job(cx, site, self.plan_copy(cx, site, segment, row, others));
+        }
+        let is_stranded = is_stranded(site, &segment, row, others);
+        self.round.stranded = self.round.stranded.map(|count| count + u64::from(is_stranded));
+        let has_taker = others.values().any(|shards| *shards == 0) || is_stranded && !others.is_empty();
+        if has_taker && row.shards & !union(others) != 0 {
+            self.plan(Planned {
+                spare: (!is_stranded).into(),
+                rank: 0,
+                draw: segment,
+                segment,
+                free: u64::MAX,
+            });
         }
     }
 
@@ -332,14 +383,18 @@ impl Repairs {
             return;
         }
         let spare = present.count_ones().saturating_sub(row.enough.into());
-        round.repairs.insert(Planned { spare, rank, draw: draw(&segment, &cx.me), segment, free });
-        if round.repairs.len() > MOST_REPAIRS {
-            round.repairs.pop_last();
+        self.plan(Planned { spare, rank, draw: draw(&segment, &cx.me), segment, free });
+    }
+
+    fn plan(&mut self, repair: Planned) {
+        self.round.repairs.insert(repair);
+        if self.round.repairs.len() > MOST_REPAIRS {
+            self.round.repairs.pop_last();
         }
     }
 
-    fn begin_repair(&mut self, cx: &mut Context, site: &mut Site<'_>, segment: Segment, census: &Census) {
-        if let Some(job) = self.plan_job(cx, site, segment, census) {
+    fn begin_job(&mut self, cx: &mut Context, site: &mut Site<'_>, job: Option<Job>) {
+        if let Some(job) = job {
             self.step = Step::Rebuilding(Box::new(job));
             cx.push(Output::RepairBegun);
             self.read_sources(cx, site);
@@ -363,6 +418,7 @@ impl Repairs {
         // The segment may lack more shards.
         self.round.is_unfinished = true;
         self.rebuilt += 1;
+        self.handover.iter_mut().for_each(|handover| handover.bytes += u64::from(length));
         cx.push(Output::Repaired);
     }
 
@@ -377,7 +433,7 @@ impl Repairs {
 
 /// Whether a segment can be computed from these shards. A code with local parities can often do
 /// that with fewer shards than `row.enough`, which is the worst case.
-fn are_enough(storage: &Storage, segment: &Segment, row: Row, shards: u64) -> bool {
+pub(crate) fn are_enough(storage: &Storage, segment: &Segment, row: Row, shards: u64) -> bool {
     let (have, lack): (Vec<usize>, Vec<usize>) =
         (0..row.total.into()).partition(|shard| shards & 1 << shard != 0);
     let code = || code_of(storage.info_here(segment)?.coding);

@@ -387,7 +387,7 @@ fn accepted_info(cx: &Context, object: &[u8; 32], bytes: &[u8]) -> Option<Signed
     (is_valid && !is_purged(cx, object)).then_some(info)
 }
 
-fn is_purged(cx: &Context, object: &[u8; 32]) -> bool {
+pub(crate) fn is_purged(cx: &Context, object: &[u8; 32]) -> bool {
     cx.records.get(&[PURGED, cx.space.as_bytes(), &object[..31]].concat()).is_some()
 }
 

@@ -1,4 +1,4 @@
-//! The arguments of `safe`.
+//! The arguments of `safe` and `revoke`.
 
 use std::time::Duration;
 
@@ -28,6 +28,21 @@ pub(crate) struct Safe {
     /// Verify only a random share of the content: 5%
     #[arg(long, value_name = "PERCENT", value_parser = millionths)]
     pub(crate) sample: Option<u32>,
+}
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Revoke {
+    #[command(flatten)]
+    pub(crate) space: InSpace,
+    /// Name of the device or keeper, or the beginning of its ID
+    #[arg(value_name = "DEVICE", add = complete::devices())]
+    pub(crate) node: String,
+    /// Do not ask, even if it may have the only copy of some files
+    #[arg(long)]
+    pub(crate) yes: bool,
+    /// Do not wait until a keeper has handed over its pieces to the other keepers
+    #[arg(long)]
+    pub(crate) now: bool,
 }
 
 /// Reads a share such as `5%` or `0,5 %`.

@@ -20,7 +20,7 @@ use crate::input::values::{path, time};
 use crate::service::ServiceCommand;
 use crate::watch::Watch;
 
-pub(crate) use copies::Safe;
+pub(crate) use copies::{Revoke, Safe};
 pub(crate) use decisions::{ConflictsCommand, DeletionsCommand, PolicyCommand};
 pub(crate) use limits::{LimitCommand, LimitTo};
 pub(crate) use node::{ConfigCommand, Demo, DhtCommand, Web};
@@ -398,17 +398,8 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: Option<PolicyCommand>,
     },
-    /// Remove all rights of a device in a space
-    Revoke {
-        #[command(flatten)]
-        space: InSpace,
-        /// Name of the device, or the beginning of its ID
-        #[arg(value_name = "DEVICE", add = complete::devices())]
-        node: String,
-        /// Do not ask, even if it may have the only copy of some files
-        #[arg(long)]
-        yes: bool,
-    },
+    /// Remove all rights of a device or keeper in a space
+    Revoke(Revoke),
     /// Stop syncing one space, or all, until `resume` or for some time
     Pause {
         #[command(flatten)]

@@ -2,7 +2,9 @@
 
 use clap::Args as ClapArgs;
 
-use super::{Command, ConflictsCommand, DeletionsCommand, Invite, Mount, PolicyCommand, Restore, Safe};
+use super::{
+    Command, ConflictsCommand, DeletionsCommand, Invite, Mount, PolicyCommand, Restore, Revoke, Safe,
+};
 use crate::complete;
 use crate::locate::Subject;
 
@@ -75,7 +77,7 @@ impl Command {
             | Self::Who { space }
             | Self::Status { space }
             | Self::Trust { space, .. }
-            | Self::Revoke { space, .. }
+            | Self::Revoke(Revoke { space, .. })
             | Self::Pause { space, .. }
             | Self::Resume { space } => (space, Vec::new()),
             Self::Rename { space, .. } | Self::Move { space, .. } | Self::Leave { space, .. } => {

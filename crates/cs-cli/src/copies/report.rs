@@ -60,7 +60,11 @@ pub(crate) fn text(safety: &Safety) -> String {
 
 /// Says what a check has found on a device or keeper. `None` if there is nothing to say.
 fn checked(member: &Checked) -> Option<String> {
-    let who = show::called(member.name.as_deref(), &member.node);
+    // Machines may have equal names.
+    let who = member.name.as_ref().map_or_else(
+        || words::short(&member.node).to_owned(),
+        |name| format!("{} ({})", printable(name), words::short(&member.node)),
+    );
     let files = count(member.damaged_files, "file", "files");
     let examples = printable(&member.examples.join(", "));
     Some(match member {

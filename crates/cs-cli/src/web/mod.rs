@@ -34,7 +34,8 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use cs_daemon::http;
-use cs_proto::api::{Problem, Reply, Request};
+use cs_proto::api::{self, Call, LastCopiesQuery, Problem, Reply, Request};
+use cs_proto::build;
 use subtle::ConstantTimeEq;
 use tokio::net::TcpListener;
 use tokio::time::Instant;
@@ -165,6 +166,15 @@ impl Shared {
 
     async fn ask(&self, request: Request) -> Result<Reply, Problem> {
         http::ask(&self.socket, &request).await
+    }
+
+    /// Returns what a space may lose with a member, as a sentence.
+    async fn last_copies(&self, space: &str, node: &str) -> Option<String> {
+        let query = build!(LastCopiesQuery { space: Some(space.to_owned()), node: node.to_owned() });
+        match http::call(&self.socket, &Call::LastCopies(query)).await {
+            Ok(api::Response::LastCopies(last)) => last.warning,
+            _ => None,
+        }
     }
 }
 

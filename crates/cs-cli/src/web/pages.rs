@@ -96,7 +96,12 @@ async fn devices(node: &Shared) -> Result<Markup, Problem> {
             Ok(Reply::Invitations { invitations }) => invitations,
             _ => Vec::new(),
         };
-        parts.push(self::members(space, &members, &invitations));
+        let mut warnings = Vec::new();
+        for member in &members {
+            let may_revoke = !member.me && space.access == "manage";
+            warnings.push(if may_revoke { node.last_copies(&space.id, &member.node).await } else { None });
+        }
+        parts.push(self::members(space, &members, &warnings, &invitations));
     }
     Ok(html! {
         h1 { "Devices" }
@@ -105,10 +110,20 @@ async fn devices(node: &Shared) -> Result<Markup, Problem> {
     })
 }
 
-fn members(space: &Space, members: &[Member], invitations: &[Invitation]) -> Markup {
+/// Shows the members of a space. `warnings` has for each what may be lost with it.
+fn members(
+    space: &Space,
+    members: &[Member],
+    warnings: &[Option<String>],
+    invitations: &[Invitation],
+) -> Markup {
     let revoke = |member: &Member| json!({ "request": "revoke", "space": space.id, "node": member.node });
     let withdraw = |invitation: &Invitation| json!({ "request": "withdraw", "code": invitation.code });
     let name = |member: &Member| show::called(member.called.as_deref(), &member.node);
+    let question = |member: &Member, warning: &Option<String>| {
+        let warning = warning.as_ref().map(|warning| safe(warning) + " ").unwrap_or_default();
+        format!("{warning}Take all rights from {}?", name(member))
+    };
     let invite = json!({ "request": "invite", "space": space.id, "expires_s": 86_400 });
     let keeper = json!({ "request": "invite-keeper", "space": space.id, "expires_s": 86_400 });
     html! {
@@ -116,7 +131,7 @@ fn members(space: &Space, members: &[Member], invitations: &[Invitation]) -> Mar
             h2 { (safe(&space.name)) }
             table {
                 tr { th { "Device" } th { "State" } th {} }
-                @for member in members {
+                @for (member, warning) in members.iter().zip(warnings) {
                     tr {
                         td {
                             (name(member)) @if member.me { " (this one)" }
@@ -125,7 +140,7 @@ fn members(space: &Space, members: &[Member], invitations: &[Invitation]) -> Mar
                         }
                         td { (holds(member)) }
                         td { @if !member.me && space.access == "manage" {
-                            (careful("Remove", &format!("Take all rights from {}?", name(member)), &revoke(member)))
+                            (careful("Remove", &question(member, warning), &revoke(member)))
                         } }
                     }
                 }

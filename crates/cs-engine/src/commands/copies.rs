@@ -1,10 +1,10 @@
-//! Requests about the copies of files: `safe` with its check, and the question before `revoke`.
+//! Requests about the copies of files: `safe` with its check, and the steps before `revoke`.
 
 use std::time::Duration;
 
 use cs_proto::api::{
-    CheckProgress, CheckQuery, CheckTicket, CopiesQuery, LastCopies, LastCopiesQuery, Problem, ProblemCode,
-    Reply, Safety,
+    CheckProgress, CheckQuery, CheckTicket, CopiesQuery, HandOverProgress, HandOverQuery, LastCopies,
+    LastCopiesQuery, Problem, ProblemCode, Reply, Safety,
 };
 use cs_proto::build;
 
@@ -102,4 +102,16 @@ pub(super) fn last_copies(
     let id = spaces.find(query.space.as_deref())?;
     let member = trust::find_device(cx, spaces, Some(&id.to_string()), &query.node, &cx.petnames())?;
     Ok(build!(LastCopies { warning: spaces[&id].copies().last_copies_on(cx, member) }))
+}
+
+/// Has a keeper copy its pieces to the others, and reports how far it is.
+pub(super) fn hand_over(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    query: &HandOverQuery,
+) -> Result<HandOverProgress, Problem> {
+    let id = spaces.find(query.space.as_deref())?;
+    let keeper = trust::find_device(cx, spaces, Some(&id.to_string()), &query.node, &cx.petnames())?;
+    let space = spaces.get_mut(&id).expect("find returns spaces that are here");
+    Ok(space.with_keepers(cx, |keepers, cx, view, _| keepers.hand_over(cx, view, keeper, query.number)))
 }

@@ -62,6 +62,9 @@ impl Node {
             Call::ContinueCheck(ticket) => {
                 copies::continue_check(&mut self.cx, &mut self.spaces, &ticket).map(Response::Check)
             }
+            Call::HandOver(query) => {
+                copies::hand_over(&mut self.cx, &mut self.spaces, &query).map(Response::HandOver)
+            }
             Call::LastCopies(query) => {
                 copies::last_copies(&self.cx, &self.spaces, &query).map(Response::LastCopies)
             }

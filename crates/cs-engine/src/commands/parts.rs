@@ -94,33 +94,9 @@ pub(crate) fn leave_empty(
         places::may_leave(cx, spaces, id)?;
         let space = spaces.get_mut(&id).expect("find returns spaces that are here");
         space.files.check_ready()?;
-        let safety = space.copies().safety(cx, None);
-        if let Some(warning) = safety.warning.clone().filter(|_| safety.files > 0) {
-            let hint = "Nothing was deleted, and the device stays in the space.";
-            return Err(Problem::new(ProblemCode::Forbidden, warning, hint));
-        }
-        if let Some(path) = space.tree.conflicts().first().filter(|_| !safety.is_safe()) {
-            let what = format!("`{}` is in conflict, and one of its versions may exist only here.", show(path));
-            let hint = "Nothing was deleted. Decide the conflicts first: `cosync conflicts`.";
-            return Err(Problem::new(ProblemCode::Forbidden, what, hint));
-        }
-        if !safety.is_safe() {
-            return Err(Problem::new(
-                ProblemCode::Forbidden,
-                format!(
-                    "No other device is known to have {}. So nothing is deleted, and the device stays in the space.",
-                    counted(safety.only_here + safety.unaccounted, "file", "files")
-                ),
-                "Connect another device and wait until it has everything; or leave without `--delete-files`.",
-            ));
-        }
-        let mine = space.summary();
-        if safety.files > 0 && !space.links.members().any(|link| link.is_in_sync(&mine)) {
-            return Err(Problem::new(
-                ProblemCode::Forbidden,
-                "No connected device or keeper has all changes. So nothing is deleted, and the device stays in the space.",
-                "Connect another device and wait until it has everything; or leave without `--delete-files`.",
-            ));
+        if let Some((why, advice)) = space.copies().why_files_must_stay(cx) {
+            let hint = format!("Nothing is deleted, and the device stays in the space. {advice}");
+            return Err(Problem::new(ProblemCode::Forbidden, why, hint.trim_end()));
         }
         space.free(cx, command, Goal::Leave);
         Ok(())

@@ -57,11 +57,12 @@ impl View<'_> {
 impl Room {
     /// Names the full keepers, and says what to do. `None` if there are none.
     pub(crate) fn notice(&self, cx: &Context) -> Option<String> {
+        let named = |keeper: &NodeId| format!("{} ({})", cx.called(keeper), keeper.short());
         let keepers = match &self.full[..] {
             [] => return None,
-            [one] => format!("The keeper {} is", cx.called(one)),
+            [one] => format!("The keeper {} is", named(one)),
             all => {
-                format!("The keepers {} are", Vec::from_iter(all.iter().map(|it| cx.called(it))).join(", "))
+                format!("The keepers {} are", Vec::from_iter(all.iter().map(named)).join(", "))
             }
         };
         let file =

@@ -73,8 +73,38 @@ impl View<'_> {
         each
     }
 
+    /// Returns why this device may not delete all its files and leave, with advice. Somebody must be
+    /// connected to learn that it has left.
+    pub(crate) fn why_files_must_stay(&self, cx: &Context) -> Option<(String, &'static str)> {
+        let safety = self.safety(cx, None);
+        let connect =
+            "Connect another device and wait until it has everything; or leave without `--delete-files`.";
+        if safety.is_safe() {
+            let is_alone =
+                safety.files > 0 && !self.links.members().any(|link| link.is_in_sync(&self.summary));
+            return is_alone.then(|| ("No connected device or keeper has all changes.".to_owned(), connect));
+        }
+        let files = counted(safety.only_here + safety.unaccounted, "file", "files");
+        Some(match (safety.warning, self.tree.conflicts().first()) {
+            (Some(warning), _) => (warning, ""),
+            (_, Some(path)) => (
+                format!("`{}` is in conflict, and one of its versions may exist only here.", show(path)),
+                "Decide the conflicts first: `cosync conflicts`.",
+            ),
+            _ => (format!("No other device is known to have {files}."), connect),
+        })
+    }
+
     /// Returns a warning if the space may lose files with another device or a keeper.
     pub(crate) fn last_copies_on(&self, cx: &Context, member: NodeId) -> Option<String> {
+        let warnings = [self.last_files_on(cx, member), self.keepers.stranded_notice(cx, &member)];
+        warnings.into_iter().flatten().reduce(|first, second| format!("{first} {second}"))
+    }
+
+    fn last_files_on(&self, cx: &Context, member: NodeId) -> Option<String> {
+        if self.tree.lacking().files == 0 && self.tree.conflicts().is_empty() {
+            return None;
+        }
         let account = Account::without(cx, self, Some(member));
         let is_keeper = self.replica.members.all_keepers().contains(&member);
         let holding = self.seen.of(&member).and_then(|seen| seen.summary().holding);
@@ -100,13 +130,21 @@ impl View<'_> {
     /// Whether a file would outlive this device, on keepers that have just confirmed it or on a
     /// device that `counts`.
     pub(crate) fn is_backed(&self, cx: &Context, path: &RelPath, counts: impl Fn(&NodeId) -> bool) -> bool {
+        let mut copies = self.copies_of(cx, path);
+        let version = self.tree.node(path).and_then(|node| Some(node.winner()?.id));
+        copies.devices.retain(counts);
+        copies.kept.take_if(|_| version.is_none_or(|version| !self.keepers.is_confirmed(&version)));
+        copies.exist()
+    }
+
+    /// Returns the other devices whose copy of a file counts.
+    pub(crate) fn devices_with(&self, cx: &Context, path: &RelPath) -> Vec<NodeId> {
+        self.copies_of(cx, path).devices
+    }
+
+    fn copies_of(&self, cx: &Context, path: &RelPath) -> Copies {
         let item = self.tree.node(path).and_then(|node| Item::of(self.replica, path.clone(), node));
-        item.is_some_and(|item| {
-            let mut copies = Account::without(cx, self, Some(cx.me)).copies(cx, self, &item);
-            copies.devices.retain(counts);
-            copies.kept.take_if(|_| item.version.is_none_or(|version| !self.keepers.is_confirmed(&version)));
-            copies.exist()
-        })
+        item.map(|item| Account::without(cx, self, Some(cx.me)).copies(cx, self, &item)).unwrap_or_default()
     }
 
     /// Whether the keepers' copy of a file would outlive this device.
@@ -116,8 +154,7 @@ impl View<'_> {
 
     /// Returns why the keepers' copy of a file does not count, as a part of a sentence.
     pub(crate) fn why_not_kept(&self, cx: &Context, path: &RelPath) -> Option<&'static str> {
-        let item = self.tree.node(path).and_then(|node| Item::of(self.replica, path.clone(), node));
-        let kept = item.and_then(|item| Account::without(cx, self, Some(cx.me)).copies(cx, self, &item).kept);
+        let kept = self.copies_of(cx, path).kept;
         Some(match kept.map_or(Some(Doubt::NoOperation), |kept| kept.doubt)? {
             Doubt::NoOperation | Doubt::TooOld => {
                 "keepers have not confirmed it yet: `cosync safe` shows when they have"

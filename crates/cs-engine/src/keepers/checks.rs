@@ -141,7 +141,7 @@ impl Check {
             Step::Confirming(_) => match self.plan.only.take() {
                 Some(versions) => {
                     let mut lists = Lists::default();
-                    versions.iter().for_each(|(version, content)| lists.add(*version, content));
+                    versions.iter().for_each(|(version, content)| _ = lists.add(*version, content));
                     let named = versions.iter().flat_map(|(_, content)| content.refs());
                     Step::Listing(lists, named.map(|chunk| chunk.id).collect())
                 }

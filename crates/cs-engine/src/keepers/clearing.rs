@@ -1,30 +1,36 @@
 //! Removes the chunks of a purged path from keepers (NODE-34).
 //!
-//! Keepers cannot know which chunks belong to a path. So the device that ordered the purge asks
-//! them which segments have these chunks. It repacks these segments: it stores the chunks that
-//! other files use in new segments. Then it asks the keepers to remove the old segments at once,
-//! and repeats the first question. A keeper is cleared when it answers that it has none of the
-//! chunks.
+//! Keepers cannot know which chunks belong to a path. So the device that ordered the purge works in
+//! *rounds*:
 //!
-//! The device needs all content for that. Old versions of other files may be in the same segments.
-//! Keepers then lose those versions too, but devices still have them.
+//! 1. It lists the chunks of the purged versions, and asks the keepers which segments have them.
+//! 2. It leaves out the chunks that any version of another path has too.
+//! 3. `repacking` stores all other chunks of these segments again.
+//! 4. It has the keepers remove the segments.
+//!
+//! A keeper is *cleared* when a round finds no segment. The device needs all operations for that, but
+//! no content.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cs_folder::wire::decode_list;
-use cs_folder::{ChunkId, ChunkList, Content};
-use cs_identity::{BlindPath, NodeId, OpId, SpaceId};
-use cs_keeper::{Query, Segment};
-use cs_proto::wire::{ABILITY_PURGING, FoundChunk, Keeping, MAX_NAMES, split_ids};
+use cs_folder::{ChunkId, Content};
+use cs_identity::{NodeId, OpId, Signed, SpaceId};
+use cs_keeper::{Answer, Segment};
+use cs_proto::wire::{ABILITY_PURGING, Keeping, MAX_NAMES, split_ids};
+use cs_store::Operation;
 
-use crate::context::Context;
-use crate::files::tree::Tree;
-use crate::keepers::client::{Client, Question, Task};
-use crate::keepers::sweep::Sweep;
-use crate::keepers::{Action, View};
-use crate::replica::Body;
-use crate::replica::Replica;
+use crate::context::{Context, at_the_latest};
+use crate::fault::Fault;
+use crate::files::tree::PathNode;
+use crate::keepers::answers::sound_key;
+use crate::keepers::client::Client;
+use crate::keepers::lookup::{Found, Lists, Lookup, ReadChunk, sealed_names};
+use crate::keepers::repacking::{Doomed, Outcome, Repacking};
+use crate::keepers::sender::Sender;
+use crate::keepers::{Keepers, View};
+use crate::purging::{Order, segments};
+use crate::replica::{Body, Replica};
 
 /// The key prefix of the chunks of a purged path. The IDs of the space and the order, and the
 /// number of the row follow.
@@ -40,233 +46,374 @@ const CLEARED: &[u8] = b"purge/cleared/";
 /// follow.
 const UNREAD: &[u8] = b"purge/unread/";
 
-/// The time between two questions to keepers.
-const ASK_EVERY: Duration = Duration::from_secs(5);
+/// The time from an answer to the next step, and the longest time between two steps.
+const MOMENT: Duration = Duration::from_millis(1);
+const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// How long the folder may take to read a list of chunks.
-const FOLDER_LIMIT: Duration = Duration::from_secs(60);
+/// The pause after a round begins at [`LOOK_EVERY`], and doubles up to this time.
+const LONGEST_PAUSE: Duration = Duration::from_secs(60 * 60);
+
+/// For this time after an order, a segment that is being sent may have purged chunks.
+const IN_FLIGHT_MS: u64 = 2 * 60 * 1000;
 
 /// The state of the removal of purged chunks from keepers.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Clearing {
-    /// Lists of the chunks of large files, which the folder is reading.
-    lists: Vec<List>,
-    asked: Option<Asked>,
+    round: Option<(Order, Step)>,
+    /// The orders that need another round.
+    pauses: BTreeMap<OpId, Pause>,
     pub(super) at: Option<Duration>,
 }
 
-/// The chunks that are named in the operations of a path. For a large file, these are only the
-/// chunks that hold its chunk list.
-#[derive(Debug, Default)]
-pub(crate) struct Chunks {
-    ids: BTreeSet<ChunkId>,
-    lists: Vec<(Vec<ChunkId>, u64)>,
-    /// Whether the history was shortened, so that the chunks of earlier versions are unknown.
-    is_shortened: bool,
-}
-
-#[derive(Debug)]
-struct List {
-    order: OpId,
-    chunks: Vec<ChunkId>,
-    size: u64,
-    read: BTreeMap<ChunkId, Option<Vec<u8>>>,
-    /// The deadline for the folder's answer. A folder that was reopened has lost the request.
+#[derive(Clone, Copy)]
+struct Pause {
+    length: Duration,
     until: Duration,
+    /// Whether the last round had to leave a segment, for the sake of its other chunks.
+    is_blocked: bool,
 }
 
-/// A question to some keepers about the chunks of an order.
-#[derive(Debug)]
-struct Asked {
-    order: OpId,
-    keepers: BTreeSet<NodeId>,
-    unanswered: usize,
-    found: BTreeSet<Segment>,
+enum Step {
+    /// Reads the chunk lists of large purged versions, and counts those that it cannot read.
+    Listing {
+        lists: Lists,
+        read: BTreeSet<ChunkId>,
+        unread: u64,
+    },
+    Finding(Lookup),
+    /// Reads the chunk lists of the large versions of other paths.
+    Sparing(Sparing),
+    Emptying(Box<Emptying>),
+}
+
+struct Sparing {
+    lookup: Lookup,
+    purged: BTreeSet<ChunkId>,
+    lists: Lists,
+    /// The versions in `lists` that no other version has replaced.
+    present: BTreeSet<OpId>,
+}
+
+struct Emptying {
+    doomed: Doomed,
+    left: BTreeMap<Segment, Found>,
+    repacking: Option<Repacking>,
+    emptied: Vec<Segment>,
+    /// The keepers that have said what they have of these segments.
+    asked: BTreeSet<NodeId>,
+}
+
+/// The result of a step.
+enum Next {
+    Wait(Step),
+    Go(Step),
+    End { is_blocked: bool },
+}
+
+/// What the steps of a round borrow.
+struct Work<'a> {
+    view: &'a View<'a>,
+    client: &'a mut Client,
+    sender: &'a mut Sender,
+    orders: &'a [Order],
+    order: &'a Order,
+    has_removed: bool,
+}
+
+impl Keepers {
+    /// Begins to remove the chunks of a purged path from keepers. The folder is asked for the chunk
+    /// lists of large files before it removes these files.
+    pub(crate) fn clear(&mut self, cx: &mut Context, view: &View<'_>, order: Order) {
+        let versions = purged_versions(cx, view.replica, &order);
+        let named = versions.iter().flat_map(|(_, content)| content.refs()).map(|chunk| chunk.id);
+        keep_purged_chunks(cx, &view.id, &order.id, named.collect());
+        cx.store.put_local(&unread_key(&view.id, &order.id), &u64::MAX.to_le_bytes());
+        let mut step = Step::begin(cx, view, &order);
+        if let Step::Listing { lists, .. } = &mut step {
+            lists.poll(cx.now, &mut self.client);
+        }
+        (self.clearing.round, self.clearing.at) = (Some((order, step)), Some(cx.now));
+    }
+
+    pub(crate) fn is_clearing_due(&self, now: Duration) -> bool {
+        self.clearing.at.is_some_and(|at| at <= now)
+    }
+
+    /// Continues to clear the keepers for the orders of this device. `orders` are those of all devices.
+    pub(crate) fn continue_clearing(&mut self, cx: &mut Context, view: &View<'_>, orders: &[Order]) {
+        let Self { clearing, client, uploads, .. } = self;
+        let Some((order, mut step)) =
+            clearing.round.take().or_else(|| clearing.next_round(cx, view, client, orders))
+        else {
+            return;
+        };
+        let mut work =
+            Work { view, client, sender: &mut uploads.sender, orders, order: &order, has_removed: false };
+        clearing.at = Some(cx.now + LOOK_EVERY);
+        let is_blocked = loop {
+            match work.step(cx, step) {
+                Next::Go(next) => step = next,
+                Next::Wait(step) => return clearing.round = Some((order, step)),
+                Next::End { is_blocked } => break is_blocked,
+            }
+        };
+        let last = clearing.pauses.get(&order.id).map(|pause| pause.length);
+        let length = last.map_or(LOOK_EVERY, |last| LONGEST_PAUSE.min(2 * last));
+        clearing.pauses.insert(order.id, Pause { length, until: cx.now + length, is_blocked });
+        if work.has_removed {
+            self.confirm_again(cx, view);
+        }
+    }
+
+    /// Returns how far a keeper is with an order of this device, as [`PurgeMember::state`] has it.
+    ///
+    /// [`PurgeMember::state`]: cs_proto::api::PurgeMember::state
+    pub(crate) fn clearing_state(
+        &self,
+        cx: &Context,
+        space: &SpaceId,
+        order: &OpId,
+        keeper: &NodeId,
+    ) -> &'static str {
+        match is_cleared(cx, space, order, keeper) {
+            true if cx.store.count(&unread_key(space, order)) > 0 => "partly",
+            true => "confirmed",
+            false if self.clearing.pauses.get(order).is_some_and(|pause| pause.is_blocked) => "blocked",
+            false => "waiting",
+        }
+    }
+
+    /// Takes a manager's list of purged segments. A keeper removes them.
+    pub(crate) fn on_purged_segments(
+        &mut self,
+        cx: &mut Context,
+        view: &View<'_>,
+        from: NodeId,
+        list: &[u8],
+    ) -> Result<(), Fault> {
+        let purged = segments::take(cx, view.replica, view.links, from, list)?;
+        self.stop_if_missing(cx, view);
+        self.client.run(cx, view, |cx, _| self.store.purge(cx, &purged));
+        Ok(())
+    }
 }
 
 impl Clearing {
-    /// Begins to remove the chunks of a purged path from keepers. The folder is asked for the chunk
-    /// lists of large files before it removes these files.
-    pub(super) fn begin(
-        &mut self,
-        cx: &mut Context,
-        view: &View<'_>,
-        client: &mut Client,
-        order: OpId,
-        chunks: Chunks,
-    ) {
-        keep_purged_chunks(cx, &view.id, &order, chunks.ids);
-        let unread = chunks.lists.len() as u64 + u64::from(chunks.is_shortened);
-        cx.store.put_local(&unread_key(&view.id, &order), &unread.to_le_bytes());
-        let until = cx.now + FOLDER_LIMIT;
-        for (chunks, size) in chunks.lists {
-            client.actions.extend(chunks.iter().copied().map(Action::ReadChunk));
-            self.lists.push(List { order, chunks, size, read: BTreeMap::new(), until });
-        }
-        self.at = Some(cx.now);
+    /// Ends all pauses, since a keeper has connected or has more room.
+    pub(super) fn try_again(&mut self, now: Duration) {
+        self.pauses.values_mut().for_each(|pause| (pause.length, pause.until) = (LOOK_EVERY, now));
+        self.at = Some(now + MOMENT);
     }
 
-    /// Takes a chunk that the folder has read for this device. It may be part of the chunk list of
-    /// a purged file.
-    pub(super) fn take_purged_list(
-        &mut self,
-        cx: &mut Context,
-        view: &View<'_>,
-        id: &ChunkId,
-        data: Option<&[u8]>,
-    ) {
-        let mut lists = std::mem::take(&mut self.lists);
-        for list in lists.iter_mut().filter(|list| list.chunks.contains(id)) {
-            list.read.insert(*id, data.map(<[u8]>::to_vec));
-        }
-        let is_read = |list: &List| list.chunks.iter().all(|id| list.read.contains_key(id));
-        let (read, rest): (Vec<List>, Vec<List>) = lists.into_iter().partition(is_read);
-        self.lists = rest;
-        for list in read {
-            let parts = list.chunks.iter().map(|id| list.read.get(id)?.clone());
-            // The folder no longer has this chunk list, so the version is old. Keepers remove its
-            // chunks when their retention time ends.
-            let Some(parts) = parts.collect::<Option<Vec<_>>>() else { continue };
-            let chunks = decode_list(&parts.concat(), list.size).unwrap_or_default();
-            keep_purged_chunks(cx, &view.id, &list.order, chunks.iter().map(|chunk| chunk.id).collect());
-            let key = unread_key(&view.id, &list.order);
-            cx.store.put_local(&key, &cx.store.count(&key).saturating_sub(1).to_le_bytes());
-        }
-    }
-
-    /// Asks the keepers that are not cleared yet, for one order at a time. `orders` are those of
-    /// this device.
-    pub(super) fn ask(
-        &mut self,
-        cx: &mut Context,
-        view: &View<'_>,
-        client: &mut Client,
-        orders: &[OpId],
-        is_sweeping: bool,
-    ) {
-        self.at = None;
-        let connected = client.roster.connected(view.links).into_iter();
-        let able: Vec<NodeId> = connected.filter(|id| view.links[id].can(ABILITY_PURGING)).collect();
-        let unclear = |order: &OpId| -> BTreeSet<NodeId> {
-            able.iter().filter(|keeper| !is_cleared(cx, &view.id, order, keeper)).copied().collect()
-        };
-        let next =
-            orders.iter().map(|order| (*order, unclear(order))).find(|(_, keepers)| !keepers.is_empty());
-        let Some((order, keepers)) = next else { return };
-        self.at = Some(cx.now + ASK_EVERY);
-        self.lists.retain(|list| list.until > cx.now);
-        // Without all content, this device could not repack the chunks that other files use.
-        let is_busy = self.asked.is_some() || !view.has_everything(&client.roster);
-        if is_busy || is_sweeping || !self.lists.is_empty() {
-            return;
-        }
-        let secrets = view.replica.keys.storage_secrets(None);
-        let ids = purged_chunks(cx, &view.id, &order);
-        let names: Vec<[u8; 32]> =
-            ids.iter().flat_map(|id| secrets.iter().map(|secret| secret.name(id))).collect();
-        let pages: Vec<Vec<u8>> = names.chunks(MAX_NAMES).map(|some| some.concat()).collect();
-        let unanswered = pages.len() * keepers.len();
-        self.asked = Some(Asked { order, keepers: keepers.clone(), unanswered, found: BTreeSet::new() });
-        for keeper in keepers {
-            for names in &pages {
-                client.ask(cx, view, keeper, Query::Find(names), Question::ToPurge);
+    pub(super) fn take_answer(&mut self, now: Duration, client: &mut Client, answer: &Answer) {
+        match &mut self.round {
+            Some((_, Step::Finding(lookup))) => lookup.take(answer),
+            Some((_, Step::Emptying(emptying))) => {
+                emptying.repacking.iter_mut().for_each(|repacking| repacking.take(now, client, answer));
             }
+            _ => return,
         }
-        if unanswered == 0 {
-            self.end_asking(cx, view, client);
+        at_the_latest(&mut self.at, now + MOMENT);
+    }
+
+    pub(super) fn take_chunk(&mut self, now: Duration, client: &mut Client, read: &ReadChunk<'_>) {
+        if let Some((_, Step::Listing { lists, .. } | Step::Sparing(Sparing { lists, .. }))) = &mut self.round
+        {
+            lists.take(now, client, read);
+            at_the_latest(&mut self.at, now + MOMENT);
         }
     }
 
-    /// Takes a keeper's answer about which chunks of a purged path it has.
-    pub(super) fn found_to_purge(
+    /// Begins a round for an order that a connected keeper has not carried out. Otherwise plans the
+    /// next look.
+    fn next_round(
         &mut self,
-        cx: &mut Context,
-        view: &View<'_>,
-        client: &mut Client,
-        from: NodeId,
-        found: &[FoundChunk],
-    ) {
-        let is_here = view.links.contains_key(&from);
-        let Some(asked) = &mut self.asked else { return };
-        if !is_here {
-            asked.keepers.remove(&from);
-        }
-        asked.found.extend(found.iter().map(|found| found.segment.0));
-        asked.unanswered = asked.unanswered.saturating_sub(1);
-        if asked.unanswered == 0 {
-            self.end_asking(cx, view, client);
-        }
-    }
-
-    fn end_asking(&mut self, cx: &mut Context, view: &View<'_>, client: &mut Client) {
-        let Some(Asked { order, keepers, found, .. }) = self.asked.take() else { return };
-        if found.is_empty() {
-            for keeper in keepers {
-                cx.store.put_local(&cleared_key(&view.id, &order, &keeper), &[]);
-            }
-            // There may be another order.
-            self.at = Some(cx.now + Duration::from_millis(1));
-        } else if view.has_everything(&client.roster) {
-            let sweep = Sweep::purge(order, found, purged_chunks(cx, &view.id, &order));
-            client.tasks.push_back(Task::Sweep(Box::new(sweep)));
-        }
-    }
-
-    /// Asks the keepers to remove segments after everything in use was stored again.
-    pub(super) fn remove_emptied(
-        &mut self,
-        cx: &mut Context,
+        cx: &Context,
         view: &View<'_>,
         client: &Client,
-        order: &OpId,
-        sweep: &Sweep,
-    ) {
-        // Chunks that other files also use stay at the keepers, so this device no longer asks about
-        // them.
-        let mut ids = purged_chunks(cx, &view.id, order);
-        ids.retain(|id| !sweep.shared.contains(id));
-        replace_purged_chunks(cx, &view.id, order, &ids);
-        let segments: Vec<Segment> = sweep.emptied.iter().copied().collect();
-        for keeper in client.roster.connected(view.links) {
-            for some in segments.chunks(MAX_NAMES).filter(|_| view.links[&keeper].can(ABILITY_PURGING)) {
-                let segments = some.concat().into();
-                view.send(cx, keeper, Keeping::Purge { segments });
+        orders: &[Order],
+    ) -> Option<(Order, Step)> {
+        let keepers = client.roster.connected(view.links);
+        let is_open = |order: &&Order| {
+            let is_unclear = |it: &NodeId| can_purge(view, it) && !is_cleared(cx, &view.id, &order.id, it);
+            order.by == cx.me && keepers.iter().any(is_unclear)
+        };
+        let due_at = |order: &Order| self.pauses.get(&order.id).map_or(cx.now, |pause| pause.until);
+        let order = orders.iter().filter(is_open).min_by_key(|order| due_at(order));
+        self.at = order.map(due_at);
+        order
+            .filter(|order| due_at(order) <= cx.now)
+            .map(|order| (order.clone(), Step::begin(cx, view, order)))
+    }
+}
+
+impl Step {
+    fn begin(cx: &Context, view: &View<'_>, order: &Order) -> Self {
+        let (mut lists, mut is_shortened) = (Lists::default(), false);
+        if cx.store.count(&unread_key(&view.id, &order.id)) > 0 {
+            for (version, content) in purged_versions(cx, view.replica, order) {
+                lists.add(version, &content);
+                // The chunks of the versions before it are unknown.
+                is_shortened |= view.replica.is_first_left(&version);
             }
         }
-        self.at = Some(cx.now + Duration::from_secs(1));
+        Self::Listing { lists, read: BTreeSet::new(), unread: is_shortened.into() }
     }
 }
 
-/// Returns the chunks of all versions at and below a path.
-pub(crate) fn chunks_to_purge(cx: &Context, replica: &Replica, path: &BlindPath) -> Chunks {
-    let mut chunks = Chunks::default();
-    for operation in cx.store.operations_under(&replica.id, path) {
-        let Some(Body::File(file)) = replica.open_body(&operation) else { continue };
-        chunks.is_shortened |= replica.is_first_left(&operation.id());
-        chunks.ids.extend(file.content.refs().iter().map(|chunk| chunk.id));
-        if let Content::File { size, chunks: ChunkList::Indirect(refs), .. } = &file.content {
-            chunks.lists.push((refs.iter().map(|chunk| chunk.id).collect(), *size));
+impl Work<'_> {
+    fn step(&mut self, cx: &mut Context, step: Step) -> Next {
+        match step {
+            Step::Listing { lists, read, unread } => self.list(cx, lists, read, unread),
+            Step::Finding(lookup) => self.find(cx, lookup),
+            Step::Sparing(sparing) => self.spare(cx, sparing),
+            Step::Emptying(emptying) => self.empty(cx, emptying),
         }
     }
-    chunks
+
+    fn list(
+        &mut self,
+        cx: &mut Context,
+        mut lists: Lists,
+        mut read: BTreeSet<ChunkId>,
+        mut unread: u64,
+    ) -> Next {
+        let (space, order) = (&self.view.id, &self.order.id);
+        for (_, chunks) in lists.poll(cx.now, self.client) {
+            unread += u64::from(chunks.is_none());
+            read.extend(chunks.into_iter().flatten());
+        }
+        if !lists.is_empty() {
+            return Next::Wait(Step::Listing { lists, read, unread });
+        }
+        if !read.is_empty() {
+            keep_purged_chunks(cx, space, order, read);
+        }
+        // An earlier round may have read a list, and then removed it.
+        let key = unread_key(space, order);
+        cx.store.put_local(&key, &unread.min(cx.store.count(&key)).to_le_bytes());
+        let names = sealed_names(self.view, &purged_chunks(cx, space, order));
+        Next::Go(Step::Finding(Lookup::new(self.client.roster.connected(self.view.links), names)))
+    }
+
+    fn find(&mut self, cx: &mut Context, mut lookup: Lookup) -> Next {
+        let Self { view, order, .. } = *self;
+        if !lookup.advance(cx, view, self.client) {
+            return Next::Wait(Step::Finding(lookup));
+        }
+        lookup.found.retain(|_, found| found.claims.keys().any(|keeper| can_purge(view, keeper)));
+        if lookup.found.is_empty() {
+            if self.sender.is_idle() || cx.unix_ms().abs_diff(order.unix_ms()) > IN_FLIGHT_MS {
+                for keeper in lookup.keepers.iter().filter(|keeper| can_purge(view, keeper)) {
+                    cx.store.put_local(&cleared_key(&view.id, &order.id, keeper), &[]);
+                }
+            }
+            return Next::End { is_blocked: false };
+        }
+        if !view.knows_everything(&self.client.roster) {
+            // An operation that this device cannot read may name the same chunks.
+            return Next::End {
+                is_blocked: !view.replica.scope.known.is_whole() || !view.replica.sealed.is_empty(),
+            };
+        }
+        let (purged, lists, present) =
+            (purged_chunks(cx, &view.id, &order.id), Lists::default(), BTreeSet::new());
+        let mut sparing = Sparing { lookup, purged, lists, present };
+        let all = cx.store.locations(&view.id).into_iter().filter_map(|at| cx.store.operation_at(&at));
+        for operation in all.filter(|it| !self.orders.iter().any(|order| order.covers(&it.path, it.clock))) {
+            let Some(Body::File(file)) = view.replica.open_body(&operation) else { continue };
+            file.content.refs().iter().for_each(|chunk| _ = sparing.purged.remove(&chunk.id));
+            let is_head = |node: &PathNode| node.heads().iter().any(|head| head.id == operation.id());
+            if sparing.lists.add(operation.id(), &file.content)
+                && view.tree.node(&file.path).is_some_and(is_head)
+            {
+                sparing.present.insert(operation.id());
+            }
+        }
+        Next::Go(Step::Sparing(sparing))
+    }
+
+    fn spare(&mut self, cx: &mut Context, mut sparing: Sparing) -> Next {
+        for (version, chunks) in sparing.lists.poll(cx.now, self.client) {
+            // Without its list, a version is of no use on keepers. But one that is away may have it.
+            if chunks.is_none()
+                && sparing.present.contains(&version)
+                && !self.are_all(&sparing.lookup.keepers)
+            {
+                return Next::End { is_blocked: true };
+            }
+            chunks.iter().flatten().for_each(|id| _ = sparing.purged.remove(id));
+        }
+        if !sparing.lists.is_empty() {
+            return Next::Wait(Step::Sparing(sparing));
+        }
+        let Sparing { lookup: Lookup { found: mut left, keepers: asked, .. }, purged, .. } = sparing;
+        replace_purged_chunks(cx, &self.view.id, &self.order.id, &purged);
+        let names: BTreeSet<[u8; 32]> = sealed_names(self.view, &purged).into_iter().collect();
+        left.retain(|_, found| !found.names.is_disjoint(&names));
+        let doomed = Doomed { names, segments: left.keys().copied().collect() };
+        Next::Go(Step::Emptying(Box::new(Emptying {
+            doomed,
+            left,
+            repacking: None,
+            emptied: Vec::new(),
+            asked,
+        })))
+    }
+
+    fn empty(&mut self, cx: &mut Context, mut emptying: Box<Emptying>) -> Next {
+        let Emptying { doomed, left, repacking, emptied, asked } = &mut *emptying;
+        let next = || left.pop_first().map(|(segment, found)| Repacking::new(cx.now, segment, found.claims));
+        let Some(mut present) = repacking.take().or_else(next) else {
+            self.remove(cx, emptied);
+            return Next::End { is_blocked: emptied.len() < doomed.segments.len() };
+        };
+        match present.advance(cx, self.view, self.client, self.sender, doomed) {
+            Some(Outcome::Emptied) => emptied.push(present.segment),
+            Some(Outcome::Unreadable) if self.are_all(asked) => emptied.push(present.segment),
+            Some(Outcome::Unreadable | Outcome::Failed) => {}
+            None => {
+                *repacking = Some(present);
+                return Next::Wait(Step::Emptying(emptying));
+            }
+        }
+        Next::Go(Step::Emptying(emptying))
+    }
+
+    /// Whether these are all keepers of the space, and all are still connected.
+    fn are_all(&self, keepers: &BTreeSet<NodeId>) -> bool {
+        let is_here = |it: &NodeId| keepers.contains(it) && self.client.roster.offers().contains_key(it);
+        self.view.replica.members.all_keepers().iter().all(is_here)
+    }
+
+    fn remove(&mut self, cx: &mut Context, emptied: &[Segment]) {
+        let view = self.view;
+        for some in emptied.chunks(MAX_NAMES) {
+            segments::announce(cx, view.replica, view.links, some);
+            // Older keepers do not take that list.
+            for keeper in
+                self.client.roster.connected(view.links).into_iter().filter(|it| can_purge(view, it))
+            {
+                view.send(cx, keeper, Keeping::Purge { segments: some.concat().into() });
+            }
+            some.iter().for_each(|segment| cx.store.remove_local(&sound_key(&view.id, segment)));
+            self.has_removed = true;
+        }
+    }
 }
 
-/// Returns how far a keeper is with an order of this device, as [`PurgeMember::state`] has it.
-///
-/// [`PurgeMember::state`]: cs_proto::api::PurgeMember::state
-pub(crate) fn clearing_state(
-    cx: &Context,
-    space: &SpaceId,
-    tree: &Tree,
-    order: &OpId,
-    keeper: &NodeId,
-) -> &'static str {
-    match is_cleared(cx, space, order, keeper) {
-        true if cx.store.count(&unread_key(space, order)) > 0 => "partly",
-        true => "confirmed",
-        false if tree.absent().files > 0 || !tree.conflicts().is_empty() => "blocked",
-        false => "waiting",
-    }
+fn can_purge(view: &View<'_>, keeper: &NodeId) -> bool {
+    view.links.get(keeper).is_some_and(|link| link.can(ABILITY_PURGING))
+}
+
+/// Returns the versions of files that an order purges.
+fn purged_versions(cx: &Context, replica: &Replica, order: &Order) -> Vec<(OpId, Content)> {
+    let under = cx.store.operations_under(&replica.id, &order.path).into_iter();
+    let file = |operation: Signed<Operation>| match replica.open_body(&operation)? {
+        Body::File(file) => Some((operation.id(), file.content)),
+        Body::Json { .. } => None,
+    };
+    under.filter(|it| order.covers(&it.path, it.clock)).filter_map(file).collect()
 }
 
 fn purged_chunks(cx: &Context, space: &SpaceId, order: &OpId) -> BTreeSet<ChunkId> {

@@ -12,7 +12,6 @@ use cs_keeper::{Event, Output, Query, Records, Roster, Segment};
 use crate::archive::Archive;
 use crate::context::Context;
 use crate::health::healing::{Of, Trouble};
-use crate::keepers::sweep::Sweep;
 use crate::keepers::{Action, View};
 
 #[derive(Default)]
@@ -34,8 +33,6 @@ pub(super) enum Question {
     Info(Segment),
     /// A source of one piece of a chunk. If others have it too, the keeper may refuse as busy.
     Source { chunk: ChunkId, piece: usize, source: usize, has_others: bool },
-    /// Which chunks of a purged path the keeper has.
-    ToPurge,
     /// The info of a segment, to compare its size with what is in use.
     Weigh(Segment),
     /// The info of this segment, or where else the chunks of a segment are.
@@ -48,20 +45,14 @@ pub(super) enum Task {
     Event(Event),
     /// Read this chunk of a version back from a segment.
     Sample(Segment, (OpId, ChunkId)),
-    /// Fetch this chunk of a version, which is part of its chunk list.
-    Fetch(OpId, ChunkId),
     /// Continue the upload that waited for this sample.
     Sampled { segment: Segment, is_sound: bool },
     /// Read these chunks of versions from the keepers, and not for the folder.
     ReadBack(Vec<(OpId, ChunkId)>),
     /// Pass such a chunk on. `None` means that the keepers do not have it.
     WasRead { chunk: ChunkId, data: Option<Vec<u8>> },
-    /// Go through all files for a purge.
-    Sweep(Box<Sweep>),
     /// Report that these segments are in use.
     Renew(Vec<Segment>),
-    /// Remove the segments that a sweep has emptied for this order.
-    Purge(OpId, Box<Sweep>),
 }
 
 impl Client {
@@ -105,6 +96,17 @@ impl Client {
         let number = self.run(cx, view, |cx, roster| roster.ask(cx, keeper, query));
         self.open.insert((keeper, number), why);
         number
+    }
+
+    /// Sends a question for a job that sees all answers, and returns what names its answer.
+    pub(super) fn ask_directly(
+        &mut self,
+        cx: &mut Context,
+        view: &View<'_>,
+        keeper: NodeId,
+        query: Query<'_>,
+    ) -> (NodeId, u32) {
+        (keeper, self.run(cx, view, |cx, roster| roster.ask(cx, keeper, query)))
     }
 
     /// Ends a question, and returns why it was asked.

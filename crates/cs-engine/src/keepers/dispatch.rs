@@ -134,7 +134,6 @@ impl Keepers {
         id: ChunkId,
         data: Option<Vec<u8>>,
     ) {
-        self.clearing.take_purged_list(cx, view, &id, data.as_deref());
         self.take_list_part(cx.now, &ReadChunk { origin: Origin::Folder, id, data: data.as_deref() });
         self.uploads.take_own_chunk(cx, view, &mut self.client, id, data);
     }
@@ -142,6 +141,7 @@ impl Keepers {
     /// Gives a chunk to the jobs that read chunk lists.
     fn take_list_part(&mut self, now: Duration, read: &ReadChunk<'_>) {
         self.checks.take_chunk(now, &mut self.client, read);
+        self.clearing.take_chunk(now, &mut self.client, read);
     }
 
     /// Fetches chunks. Each comes with a version that needs it.
@@ -186,32 +186,17 @@ impl Keepers {
 
     /// Ends an input: does the tasks that it has left, and returns what the space must do.
     pub(crate) fn finish(&mut self, cx: &mut Context, view: &View<'_>, holders: &mut Holders) -> Vec<Action> {
-        let mut actions = Vec::new();
-        while !self.client.tasks.is_empty() || !self.client.actions.is_empty() {
-            self.run_tasks(cx, view, holders);
-            for action in std::mem::take(&mut self.client.actions) {
-                if let Action::Deliver { chunk: id, data } = &action {
-                    self.take_list_part(
-                        cx.now,
-                        &ReadChunk { origin: Origin::Keepers, id: *id, data: data.as_deref() },
-                    );
-                }
-                actions.push(action);
-            }
-        }
-        actions
+        self.run_tasks(cx, view, holders);
+        std::mem::take(&mut self.client.actions)
     }
 
     fn run_tasks(&mut self, cx: &mut Context, view: &View<'_>, holders: &mut Holders) {
         while let Some(task) = self.client.tasks.pop_front() {
-            let Self { client, uploads, downloads, clearing, .. } = self;
+            let Self { client, uploads, downloads, .. } = self;
             match task {
                 Task::Event(event) => self.on_event(cx, view, holders, event),
                 Task::Sample(segment, pair) => {
                     downloads.read_sample(cx, &mut Route { view, client, holders }, segment, pair);
-                }
-                Task::Fetch(version, chunk) => {
-                    downloads.fetch(cx, &mut Route { view, client, holders }, &[(version, chunk)]);
                 }
                 Task::Sampled { segment, is_sound } => uploads.sampled(cx, view, client, segment, is_sound),
                 Task::ReadBack(pairs) => {
@@ -219,16 +204,18 @@ impl Keepers {
                 }
                 Task::WasRead { chunk, data } => {
                     uploads.take_own_chunk(cx, view, client, chunk, data.clone());
-                    client.actions.push(Action::WasRead { chunk, data });
+                    self.take_list_part(
+                        cx.now,
+                        &ReadChunk { origin: Origin::Keepers, id: chunk, data: data.as_deref() },
+                    );
+                    self.client.actions.push(Action::WasRead { chunk, data });
                 }
-                Task::Sweep(sweep) => uploads.begin_sweep(cx, client, *sweep),
                 Task::Renew(in_use) => {
                     // Records that are still doubted belong to versions that were replaced.
                     uploads.confirmed.forget_doubted(cx, &view.id);
                     renewal::renew(cx, view, client, &in_use);
                     uploads.store_more(cx, view, client);
                 }
-                Task::Purge(order, sweep) => clearing.remove_emptied(cx, view, client, &order, &sweep),
             }
         }
     }
@@ -260,8 +247,9 @@ impl Keepers {
 
     fn on_answer(&mut self, cx: &mut Context, view: &View<'_>, holders: &mut Holders, answer: Answer) {
         self.checks.take_answer(cx, view, &mut self.client, &answer);
+        self.clearing.take_answer(cx.now, &mut self.client, &answer);
         let Answer { from, number, found, data, is_busy, .. } = answer;
-        let Self { client, uploads, downloads, clearing, .. } = self;
+        let Self { client, uploads, downloads, .. } = self;
         let Some(question) = client.take(from, number) else { return };
         let route = &mut Route { view, client, holders };
         match question {
@@ -274,7 +262,6 @@ impl Keepers {
                 }
                 uploads.store_more(cx, view, client);
             }
-            Question::ToPurge => clearing.found_to_purge(cx, view, client, from, &found),
             Question::ToRead(chunks) => downloads.found_to_read(cx, route, from, chunks, &found),
             Question::Info(segment) => downloads.take_info(cx, route, from, segment, data),
             Question::Source { chunk, piece, source, has_others: true } if is_busy => {
@@ -315,7 +302,9 @@ impl Keepers {
         }
         client.actions.push(Action::FetchAgain);
         uploads.store_soon(cx.now, client);
-        self.clearing.at.get_or_insert(cx.now);
+        if before.is_none_or(|before| offer.room > before.room || offer.losses != before.losses) {
+            self.clearing.try_again(cx.now);
+        }
     }
 
     /// Forgets all confirmations if they rely on a keeper that stays away. If no keeper is

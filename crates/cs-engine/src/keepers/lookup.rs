@@ -8,6 +8,7 @@ use cs_folder::{ChunkId, ChunkList, Content};
 use cs_identity::{NodeId, OpId};
 use cs_keeper::{Answer, Claims, Query, SEGMENTS_OF_CHUNK, Segment};
 use cs_proto::wire::MAX_NAMES;
+use cs_shard::counted_shards;
 
 use crate::context::Context;
 use crate::keepers::client::{Client, Task};
@@ -47,12 +48,12 @@ pub(super) enum Origin {
 }
 
 impl Lists {
-    /// Adds a version, if its operation does not name all its chunks.
-    pub(super) fn add(&mut self, version: OpId, content: &Content) {
-        if let Content::File { size, chunks: ChunkList::Indirect(refs), .. } = content {
-            let parts = refs.iter().map(|chunk| (chunk.id, Part::Awaited(Origin::Folder))).collect();
-            self.waiting.push_back(List { version, size: *size, parts, until: Duration::MAX });
-        }
+    /// Adds a version, if its operation does not name all its chunks. Returns whether it was added.
+    pub(super) fn add(&mut self, version: OpId, content: &Content) -> bool {
+        let Content::File { size, chunks: ChunkList::Indirect(refs), .. } = content else { return false };
+        let parts = refs.iter().map(|chunk| (chunk.id, Part::Awaited(Origin::Folder))).collect();
+        self.waiting.push_back(List { version, size: *size, parts, until: Duration::MAX });
+        true
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -70,7 +71,7 @@ impl Lists {
                 *part = match read.data {
                     Some(data) => Part::Read(data.to_vec()),
                     None if read.origin == Origin::Folder && !client.roster.offers().is_empty() => {
-                        client.tasks.push_back(Task::Fetch(list.version, *id));
+                        client.tasks.push_back(Task::ReadBack(vec![(list.version, *id)]));
                         Part::Awaited(Origin::Keepers)
                     }
                     None => Part::Missing,
@@ -131,6 +132,14 @@ pub(super) struct Found {
     pub(super) enough: u8,
 }
 
+impl Found {
+    /// Whether enough keepers have a shard to restore the segment.
+    pub(super) fn is_readable(&self) -> bool {
+        let inventories: Vec<u64> = self.claims.values().copied().collect();
+        counted_shards(&inventories).into_iter().flatten().count() >= self.enough.max(1).into()
+    }
+}
+
 impl Lookup {
     pub(super) fn new(keepers: impl IntoIterator<Item = NodeId>, names: Vec<[u8; 32]>) -> Self {
         let keepers = keepers.into_iter().collect();
@@ -156,9 +165,7 @@ impl Lookup {
             // With more names, a keeper may have to cut its answer.
             let page = self.left.split_off(self.left.len().saturating_sub(MAX_NAMES / SEGMENTS_OF_CHUNK));
             for keeper in &self.keepers {
-                let query = Query::Find(page.as_flattened());
-                self.open
-                    .insert((*keeper, client.run(cx, view, |cx, roster| roster.ask(cx, *keeper, query))));
+                self.open.insert(client.ask_directly(cx, view, *keeper, Query::Find(page.as_flattened())));
             }
         }
         self.open.is_empty()

@@ -33,6 +33,8 @@
 //! | `sweep` | finds what is in use, and packs half-empty segments again |
 //! | `renewal` | reports weekly what is in use, so that keepers can remove the rest |
 //! | `clearing` | removes the chunks of a purged path from keepers |
+//! | `repacking` | stores the other chunks of their segments again |
+//! | `handover` | has a keeper copy its shards before it is revoked |
 //! | `checks` | checks what keepers store now, for `cosync safe` |
 //! | `lookup` | finds the chunks of versions, and their segments |
 //! | `downloads` | fetches chunks from keepers |
@@ -52,9 +54,11 @@ mod dispatch;
 mod downloads;
 mod duplicates;
 mod flow;
+mod handover;
 mod history;
 mod lookup;
 mod renewal;
+mod repacking;
 mod reservations;
 mod search;
 mod sender;
@@ -72,7 +76,6 @@ use cs_identity::{NodeId, OpId, SpaceId};
 use cs_keeper::{Offer, ShardStore};
 
 pub(crate) use checks::CheckPlan;
-pub(crate) use clearing::{Chunks, chunks_to_purge, clearing_state};
 pub(crate) use confirmed::{Record, possible_spare};
 pub(crate) use cs_keeper::is_keeper;
 pub(crate) use disks::KeeperDisk;
@@ -91,6 +94,7 @@ use clearing::Clearing;
 use client::Client;
 use disks::Disks;
 use downloads::Downloads;
+use handover::Handover;
 use renewal::Renewal;
 use reservations::Reservations;
 use uploads::Uploads;
@@ -107,6 +111,7 @@ pub(crate) struct Keepers {
     renewal: Renewal,
     clearing: Clearing,
     checks: Checks,
+    handover: Option<Handover>,
     /// What this machine offers if it stores the space for others.
     terms: Option<KeeperTerms>,
     store: ShardStore,
@@ -199,20 +204,6 @@ impl Keepers {
     /// Makes a renewal due now, so that stored content gets the redundancy of a new policy.
     pub(crate) fn renew_now(&mut self, cx: &mut Context, space: &SpaceId) {
         self.renewal.renew_now(cx, space);
-    }
-
-    /// Begins to remove the chunks of a purged path from keepers.
-    pub(crate) fn clear(&mut self, cx: &mut Context, view: &View<'_>, order: OpId, chunks: Chunks) {
-        self.clearing.begin(cx, view, &mut self.client, order, chunks);
-    }
-
-    pub(crate) fn is_clearing_due(&self, now: Duration) -> bool {
-        self.clearing.at.is_some_and(|at| at <= now)
-    }
-
-    /// Asks the keepers that have not yet carried out these purge orders of this device.
-    pub(crate) fn continue_clearing(&mut self, cx: &mut Context, view: &View<'_>, orders: &[OpId]) {
-        self.clearing.ask(cx, view, &mut self.client, orders, self.uploads.sweep.is_some());
     }
 
     /// Forgets all confirmations if they rely on a keeper that was revoked.

@@ -1,8 +1,7 @@
 //! Goes through all files, to find the segments in use and to repack some of them. This is called a
 //! *sweep*.
 //!
-//! The weekly `renewal` repacks segments of which less than half is in use. A purge repacks all
-//! segments that have chunks of the purged path.
+//! The weekly `renewal` repacks segments of which less than half is in use.
 //! To repack a segment, this module marks its chunks as missing. So `uploads` sends the
 //! chunks in use in new segments, and the old segment is not renewed.
 //!
@@ -12,8 +11,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cs_crypto::sealed::CHUNK_OVERHEAD;
-use cs_folder::{ChunkId, ChunkRef};
-use cs_identity::{NodeId, OpId};
+use cs_folder::ChunkRef;
+use cs_identity::NodeId;
 use cs_keeper::{Query, SEGMENTS_OF_CHUNK, Segment, info_of};
 use cs_store::segment::MAX_SEGMENT;
 
@@ -41,10 +40,6 @@ pub(super) struct Sweep {
     step: Step,
     /// How many times the search was repeated.
     repeats: usize,
-    /// For a purge: the ID of its order, and the chunks of the purged path. Chunks that other files
-    /// also use are noted in `shared`.
-    purge: Option<(OpId, BTreeSet<ChunkId>)>,
-    pub(super) shared: BTreeSet<ChunkId>,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -58,16 +53,8 @@ enum Step {
 }
 
 impl Sweep {
-    /// Begins to repack these segments, without the chunks that only a purged path had.
-    pub(super) fn purge(order: OpId, emptied: BTreeSet<Segment>, purged: BTreeSet<ChunkId>) -> Self {
-        Self { emptied, purge: Some((order, purged)), ..Self::default() }
-    }
-
     /// Notes a chunk of a file, and the segment that has it.
     pub(super) fn note(&mut self, chunk: &ChunkRef, segment: Option<Segment>) {
-        if self.purge.as_ref().is_some_and(|(_, purged)| purged.contains(&chunk.id)) {
-            self.shared.insert(chunk.id);
-        }
         if let Some(segment) = segment {
             *self.in_use.entry(segment).or_default() += u64::from(chunk.len) + CHUNK_OVERHEAD as u64;
         }
@@ -104,10 +91,6 @@ impl Uploads {
             // Something changed in the meantime. The sweep is dropped, and the next one starts from
             // the beginning.
             return;
-        }
-        if let Some((order, _)) = sweep.purge {
-            sweep.emptied.retain(|segment| !sweep.in_use.contains_key(segment));
-            return client.tasks.push_back(Task::Purge(order, Box::new(sweep)));
         }
         match sweep.step {
             Step::Finding => {

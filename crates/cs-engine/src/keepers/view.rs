@@ -11,7 +11,6 @@ use cs_transport::wire::Lane;
 use crate::context::Context;
 use crate::files::tree::Tree;
 use crate::keepers::reservations;
-use crate::ports::Output;
 use crate::replica::Replica;
 use crate::replication::seen::Seen;
 use crate::replication::{Links, Summary};
@@ -41,10 +40,7 @@ impl View<'_> {
     }
 
     pub(super) fn send_storing(&self, cx: &mut Context, peer: NodeId, what: Storing) {
-        if let Some(link) = self.links.get(&peer) {
-            let bytes = Frame::Storing { space: self.id.into(), what }.to_bytes();
-            cx.push(Output::Send { session: link.session, lane: Lane::Normal, bytes });
-        }
+        self.links.send_frame(cx, peer, &Frame::Storing { space: self.id.into(), what });
     }
 
     /// Whether this device knows every version that is in use. It needs every operation that its
@@ -52,12 +48,6 @@ impl View<'_> {
     pub(super) fn knows_everything(&self, roster: &Roster) -> bool {
         roster.connected(self.links).iter().all(|keeper| self.links[keeper].is_in_sync(&self.summary))
             && self.replica.has_opened_all()
-    }
-
-    /// Whether this device also has the content of these versions. In a conflict, it may lack that
-    /// of the losing version.
-    pub(super) fn has_everything(&self, roster: &Roster) -> bool {
-        self.knows_everything(roster) && self.tree.lacking().files == 0 && self.tree.conflicts().is_empty()
     }
 
     pub(super) fn has_all_keepers(&self, roster: &Roster) -> bool {

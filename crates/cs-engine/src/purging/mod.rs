@@ -11,6 +11,8 @@
 //! sizes and hashes, and no content of files. The content of JSON documents is in operations, so a
 //! document cannot be purged.
 
+pub(crate) mod segments;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -77,8 +79,19 @@ pub(crate) enum Action {
 pub(crate) struct Order {
     pub(crate) id: OpId,
     pub(crate) by: NodeId,
-    path: BlindPath,
+    pub(crate) path: BlindPath,
     until: u64,
+}
+
+impl Order {
+    /// Whether it purges a version of a path.
+    pub(crate) fn covers(&self, path: &BlindPath, clock: u64) -> bool {
+        clock <= self.until && self.path.is_prefix_of(path)
+    }
+
+    pub(crate) fn unix_ms(&self) -> u64 {
+        self.until >> 16
+    }
 }
 
 impl Purging {
@@ -104,7 +117,7 @@ impl Purging {
 
     /// Whether a version of a path was purged.
     pub(crate) fn covers(&self, path: &BlindPath, clock: u64) -> bool {
-        self.orders().any(|order| clock <= order.until && order.path.is_prefix_of(path))
+        self.orders().any(|order| order.covers(path, clock))
     }
 
     pub(crate) fn timeout(&self) -> Option<Duration> {
@@ -136,11 +149,12 @@ impl Purging {
         Ok((!is_covered).then_some(blind))
     }
 
-    /// Orders all devices to remove the old versions of a deleted path. Returns the order's ID.
-    pub(crate) fn order(&mut self, cx: &mut Context, view: &View<'_>, path: BlindPath) -> OpId {
-        let says = PurgeSays::Order { path, until: cx.tick() };
+    /// Orders all devices to remove the old versions of a deleted path. Returns the order.
+    pub(crate) fn order(&mut self, cx: &mut Context, view: &View<'_>, path: BlindPath) -> Order {
+        let until = cx.tick();
         self.look_at = Some(cx.now);
-        self.sign_note(cx, view, says)
+        let id = self.sign_note(cx, view, PurgeSays::Order { path: path.clone(), until });
+        Order { id, by: cx.me, path, until }
     }
 
     /// Returns the other paths that have or had the same content as this path, and are not purged.
@@ -189,6 +203,7 @@ impl Purging {
         let notes: Vec<ByteVec> =
             orders.into_iter().chain(done).map(|note| note.bytes().to_vec().into()).collect();
         notes.chunks(MAX_NOTES).for_each(|some| view.send_notes(cx, peer, some.to_vec()));
+        segments::greet(cx, view.replica, view.links, peer);
     }
 
     /// Takes notes from a peer. Accepts orders only from managers, and only one confirmation per
@@ -317,7 +332,7 @@ impl Purging {
             let members = view.replica.members.members_without_spare_keys().filter(is_listed);
             build!(api::Purge {
                 path: view.path_of(&order.path).map_or_else(String::new, |path| show(&path)),
-                unix_ms: order.until >> 16,
+                unix_ms: order.unix_ms(),
                 members: members.map(member).collect(),
                 also_at: Vec::new(),
             })

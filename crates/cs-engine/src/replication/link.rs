@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use cs_gossip::reconcile;
 use cs_identity::{NodeId, OpId, Rights, Signed};
-use cs_proto::wire::{Holding, Message, Set};
+use cs_proto::wire::{Frame, Holding, Message, Set};
 use cs_store::Operation;
 use cs_transport::wire::Lane;
 
 use crate::context::Context;
-use crate::ports::SessionId;
+use crate::ports::{Output, SessionId};
 use crate::replica::Replica;
 use crate::replica::scope::Overlap;
 use crate::selective_sync::interest::Interest;
@@ -206,6 +206,13 @@ impl Links {
     pub(crate) fn send(&self, cx: &mut Context, peer: NodeId, lane: Lane, message: &Message) {
         if let Some(link) = self.get(&peer) {
             cx.send(link.session, lane, message);
+        }
+    }
+
+    /// Sends a frame to a linked peer, which must have the ability for it.
+    pub(crate) fn send_frame(&self, cx: &mut Context, peer: NodeId, frame: &Frame) {
+        if let Some(link) = self.get(&peer) {
+            cx.push(Output::Send { session: link.session, lane: Lane::Normal, bytes: frame.to_bytes() });
         }
     }
 

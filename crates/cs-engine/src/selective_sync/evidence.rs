@@ -72,12 +72,12 @@ impl View<'_> {
         let (mut counted, mut away, mut doubts) = (Vec::new(), Vec::new(), Vec::new());
         // Two devices may have the same name.
         let mut missed = BTreeSet::new();
-        let mut devices = 0;
+        let (mut devices, reported) = (0, self.copies.devices_with(cx, path));
         for device in self.copies.neighbours.devices_in_sight(self.copies.replica, self.links) {
             devices += 1;
             let name = cx.called(&device);
             match (holders.get(&device), self.links.get(&device)) {
-                (_, None) if self.copies.has_everything(cx, &device) => away.push(name),
+                (_, None) if reported.contains(&device) => away.push(name),
                 (_, None) => {
                     missed.insert(name);
                 }

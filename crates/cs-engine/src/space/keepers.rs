@@ -9,7 +9,7 @@ use crate::context::Context;
 use crate::copies::Risk;
 use crate::fault::Fault;
 use crate::holders::Holders;
-use crate::keepers::{Action, Chunks, Items, KEEPERS, KeeperDisk, KeeperTerms, Keepers, View};
+use crate::keepers::{Action, Items, KEEPERS, KeeperDisk, KeeperTerms, Keepers, View};
 use crate::space::{FolderState, Space};
 
 impl Space {
@@ -95,14 +95,9 @@ impl Space {
         self.with_keepers(cx, |keepers, cx, view, _| keepers.confirm_again(cx, view));
     }
 
-    pub(crate) fn clear_keepers(&mut self, cx: &mut Context, order: OpId, chunks: Chunks) {
-        self.with_keepers(cx, |keepers, cx, view, _| keepers.clear(cx, view, order, chunks));
-    }
-
     pub(crate) fn on_clearing_timeout(&mut self, cx: &mut Context) {
         if self.keepers.is_clearing_due(cx.now) {
-            let own = self.purging.orders().filter(|order| order.by == cx.me);
-            let orders: Vec<OpId> = own.map(|order| order.id).collect();
+            let orders = Vec::from_iter(self.purging.orders());
             self.with_keepers(cx, |keepers, cx, view, _| keepers.continue_clearing(cx, view, &orders));
         }
     }

@@ -21,11 +21,10 @@ impl Space {
     pub(crate) fn order_purge(&mut self, cx: &mut Context, path: &RelPath) -> Result<(), Fault> {
         let (purging, view) = self.purging();
         let Some(blind) = purging.check_order(cx, &view, path)? else { return Ok(()) };
-        let chunks = crate::keepers::chunks_to_purge(cx, &self.replica, &blind);
         self.delete(cx, std::slice::from_ref(path))?;
         let (purging, view) = self.purging();
         let order = purging.order(cx, &view, blind);
-        self.clear_keepers(cx, order, chunks);
+        self.with_keepers(cx, |keepers, cx, view, _| keepers.clear(cx, view, order));
         self.on_purging_timeout(cx);
         Ok(())
     }
@@ -54,9 +53,7 @@ impl Space {
     /// Lists the orders to purge, with the state of each device and keeper.
     pub(crate) fn list_purges(&self, cx: &Context) -> Vec<api::Purge> {
         let view = purging::View { replica: &self.replica, tree: &self.tree, links: &self.links };
-        self.purging.list(cx, &view, |order, keeper| {
-            crate::keepers::clearing_state(cx, &self.id, &self.tree, order, keeper)
-        })
+        self.purging.list(cx, &view, |order, keeper| self.keepers.clearing_state(cx, &self.id, order, keeper))
     }
 
     pub(crate) fn pruning_view(&self) -> pruning::View<'_> {

@@ -4,8 +4,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    CheckProgress, CheckQuery, CheckTicket, CopiesQuery, LastCopies, LastCopiesQuery, PastPage, PastQuery,
-    RecoverWith, Reply, Request, Rewind, Rewound,
+    CheckProgress, CheckQuery, CheckTicket, CopiesQuery, HandOverProgress, HandOverQuery, LastCopies,
+    LastCopiesQuery, PastPage, PastQuery, RecoverWith, Reply, Request, Rewind, Rewound,
 };
 
 /// Any request to a node. All of them use the same route, and name their kind in the field
@@ -24,6 +24,9 @@ pub enum Call {
     Check(CheckQuery),
     /// Asks how far a check is. A [`Response::Check`] answers it.
     ContinueCheck(CheckTicket),
+    /// Has a keeper copy its pieces to the others, before it is revoked. A [`Response::HandOver`]
+    /// answers it at once.
+    HandOver(HandOverQuery),
     /// Asks what the space may lose with a member. A [`Response::LastCopies`] answers it.
     LastCopies(LastCopiesQuery),
     /// Lists paths as they were at an earlier time. A [`Response::Past`] answers it.
@@ -45,6 +48,8 @@ pub enum Response {
     Reply(Box<Reply>),
     /// How far a check is, and its report at the end.
     Check(CheckProgress),
+    /// How far a handover is.
+    HandOver(HandOverProgress),
     /// What the space may lose with a member.
     LastCopies(LastCopies),
     /// Some paths of an earlier time.

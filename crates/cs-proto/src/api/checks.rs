@@ -1,4 +1,4 @@
-//! Checks of the copies on other devices and on keepers.
+//! Long work on the copies of a space: checks, and the handover of a keeper's pieces.
 
 use serde::{Deserialize, Serialize};
 
@@ -69,4 +69,30 @@ pub struct Checked {
     pub examples: Vec<String>,
     /// Whether it disconnected, stayed silent or lost its trust before the end.
     pub incomplete: bool,
+}
+
+/// The options of [`Call::HandOver`](crate::api::Call::HandOver).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct HandOverQuery {
+    /// The name or ID of the space. It may be left out if there is only one.
+    pub space: Option<String>,
+    /// The name of a keeper, or the beginning of its ID.
+    pub node: String,
+    /// Names the handover. Repeat the call with the same number until it is over, at least every 20 s.
+    pub number: u64,
+}
+
+/// How far a keeper is with copying its pieces to the other keepers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct HandOverProgress {
+    /// The bytes that other keepers have taken.
+    pub bytes: u64,
+    /// How many pieces it has compared with theirs. 0 if the member is not a running keeper.
+    pub compared: u64,
+    /// Whether nothing more will be copied.
+    pub over: bool,
+    /// Whether it is a running keeper whose version of cosync is too old for that.
+    pub unable: bool,
 }

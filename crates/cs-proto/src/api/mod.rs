@@ -30,7 +30,7 @@ mod versions;
 
 pub use absent::{Absent, AbsentEntry, Layout};
 pub use call::{Call, Response};
-pub use checks::{CheckProgress, CheckQuery, CheckTicket, Checked};
+pub use checks::{CheckProgress, CheckQuery, CheckTicket, Checked, HandOverProgress, HandOverQuery};
 pub use content::{Conflict, Entry, HeldDeletion, LogEntry, Version};
 pub use dht::{DhtAsk, DhtFound, DhtLookup, DhtRecord, DhtStep, DhtView};
 pub use events::Event;

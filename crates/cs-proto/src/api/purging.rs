@@ -32,7 +32,7 @@ pub struct PurgeMember {
     /// Whether this device has a session with it now.
     pub connected: bool,
     /// `confirmed`, `waiting`, or `unable` for a version of cosync that cannot purge. A keeper can
-    /// also be `blocked`, while this device lacks content or has conflicts, or `partly` done, if this
+    /// also be `blocked`, while other files in its pieces cannot be stored again, or `partly` done, if this
     /// device no longer knew the pieces of all old versions.
     pub state: String,
 }

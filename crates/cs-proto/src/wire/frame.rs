@@ -1,8 +1,9 @@
 //! The place for new messages. [`Message`] never changes, since programs match on all its variants.
 
+use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Decoder, Encode};
 
-use super::{DecodeError, Key32, Message, Storing};
+use super::{DecodeError, HandOver, Key32, Message, Storing};
 
 /// The lowest number of a message that is not in the frozen set.
 const FIRST_LATER: u32 = 64;
@@ -26,6 +27,28 @@ pub enum Frame {
         #[n(1)]
         what: Storing,
     },
+    /// Passes on a list of purged segments (NODE-51). Only for nodes with
+    /// [`ABILITY_PURGED_SEGMENTS`](super::ABILITY_PURGED_SEGMENTS).
+    #[n(68)]
+    PurgedSegments {
+        /// The space.
+        #[n(0)]
+        space: Key32,
+        /// A signed [`PurgedSegments`](super::PurgedSegments).
+        #[n(1)]
+        list: ByteVec,
+    },
+    /// Prepares the revocation of a keeper (NODE-52). Only for nodes with
+    /// [`ABILITY_HANDOVER`](super::ABILITY_HANDOVER).
+    #[n(69)]
+    HandOver {
+        /// The space.
+        #[n(0)]
+        space: Key32,
+        /// The question or answer.
+        #[n(1)]
+        what: HandOver,
+    },
 }
 
 impl Frame {
@@ -33,7 +56,9 @@ impl Frame {
     pub fn space(&self) -> Option<Key32> {
         match self {
             Self::Message(message) => message.space(),
-            Self::Storing { space, .. } => Some(*space),
+            Self::Storing { space, .. }
+            | Self::PurgedSegments { space, .. }
+            | Self::HandOver { space, .. } => Some(*space),
         }
     }
 

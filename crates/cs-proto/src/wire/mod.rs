@@ -9,6 +9,7 @@ mod freeing;
 mod joining;
 mod keeping;
 mod purging;
+mod retiring;
 mod shortening;
 mod storing;
 #[cfg(test)]
@@ -25,6 +26,7 @@ pub use freeing::{Freeing, Promise};
 pub use joining::{Purpose, Refusal};
 pub use keeping::{FoundChunk, Keeping, MAX_NAMES, MAX_PART, Outcome, RETENTION_DAYS};
 pub use purging::{MAX_NOTES, PurgeNote, PurgeSays};
+pub use retiring::{HandOver, PurgedSegments};
 pub use shortening::{Fate, Listed, MAX_LISTED, SHORTENING};
 pub use storing::Storing;
 
@@ -77,6 +79,12 @@ pub const ABILITY_RECOVERY: u64 = 512;
 
 /// Ability of the sender of a `Hello`: it understands [`Frame::Storing`].
 pub const ABILITY_STORING_ONCE: u64 = 1024;
+
+/// Ability of the sender of a `Hello`: it understands [`Frame::PurgedSegments`].
+pub const ABILITY_PURGED_SEGMENTS: u64 = 4096;
+
+/// Ability of the sender of a `Hello`: it understands [`Frame::HandOver`].
+pub const ABILITY_HANDOVER: u64 = 8192;
 
 /// Most lines in one `Logs`.
 pub const MAX_LINES: usize = 500;
