@@ -509,6 +509,29 @@ fn a_folder_that_joins_shares_no_file_that_the_space_ignores() {
     }
 }
 
+#[test]
+fn a_folder_that_joins_gets_the_ignore_files_of_all_directories_first() {
+    let (mut world, _) = world_of(68, &[Access::Write]);
+    for rules in ["a/.cosyncignore", "a/b/.cosyncignore", "c/.cosyncignore"] {
+        put(&mut world, 0, rules, format!("# {rules}\n/secret\n").as_bytes());
+    }
+    settled(&mut world);
+    let joins = world.add_machine();
+    world.run_for(3 * SECOND).unwrap();
+    let names = ["a/secret", "a/b/secret", "c/secret", "c/d/secret"];
+    names.iter().for_each(|name| put(&mut world, joins, name, b"mine"));
+    put(&mut world, joins, "a/.cosyncignore", b"# an own file\n");
+    join_with(&mut world, joins, Ours::Keep);
+    world.run_for(30 * SECOND).unwrap();
+    let Some(Ok(Reply::Entries { entries })) =
+        world.ask_now(0, Request::List { space: None, prefix: "".into() })
+    else {
+        panic!("no list")
+    };
+    let shared = entries.iter().map(|entry| entry.path.as_str()).filter(|path| path.ends_with("secret"));
+    assert_eq!(shared.collect::<Vec<_>>(), ["c/d/secret"]);
+}
+
 /// NODE-19: nobody else can endorse what the only writer wrote before and after the restore.
 #[test]
 fn a_forked_log_of_the_only_writer_loses_no_file() {

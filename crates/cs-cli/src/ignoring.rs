@@ -1,13 +1,12 @@
 //! `cosync ignore`: adds patterns to the ignore file of a folder, removes or lists them.
 
 use std::fs;
-use std::io::{self, Write};
+use std::io;
 use std::path::{Component, Path, PathBuf};
 
-use cs_folder::IGNORE_FILE;
-use cs_folder::text::CURLY_QUOTES;
+use cs_folder::text::{CURLY_QUOTES, decode};
+use cs_folder::{DEFAULT_LIST, DirVfs, IGNORE_FILE, LOCAL_IGNORE_FILE, Patterns, take_over_stignore};
 use cs_proto::api::{Problem, ProblemCode, Reply};
-use ignore::gitignore::GitignoreBuilder;
 
 use crate::client::Client;
 use crate::input::values::at_home;
@@ -22,58 +21,95 @@ pub(crate) async fn run(
     removes: bool,
 ) -> Result<(), Problem> {
     let (space, folder) = moving::find(client, named.as_deref()).await?;
-    let file = folder.join(IGNORE_FILE);
-    let here = std::env::current_dir().unwrap_or_default();
-    let patterns: Vec<String> = match removes {
-        true => patterns,
-        false => patterns.iter().map(|typed| pattern(typed, &folder, &here)).collect::<Result<_, _>>()?,
-    };
-    let text = match fs::read_to_string(&file) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
-        text => text.map_err(|error| unusable(&file, &error))?,
-    };
-    let known: Vec<&str> = text.lines().map(str::trim_end).collect();
+    let [shared, local] = [IGNORE_FILE, LOCAL_IGNORE_FILE].map(|name| folder.join(name));
+    let (text, local_text) = (read(&shared)?, read(&local)?);
     if patterns.is_empty() {
-        let message = match known.iter().any(|line| !line.is_empty()) {
-            true => text.trim_end().to_owned(),
-            false => {
-                "Everything in the folder is synced. `cosync ignore '*.tmp'` leaves out files such as a.tmp."
-                    .to_owned()
-            }
-        };
-        let is_bad = |line: &&str| GitignoreBuilder::new("").add_line(None, line).is_err();
-        for (at, line) in known.iter().enumerate().filter(|(_, line)| is_bad(line)) {
-            let line = words::safe(line);
-            client.out.note(&format!("note: line {} is not a pattern and has no effect: `{line}`.", at + 1));
-        }
-        return client.out.own("ignored", serde_json::json!({ "patterns": known }), &format!("{message}\n"));
+        return list(client, &text, &local_text);
     }
     let scope = if space.access == "read" {
         " This device may only read the space, so that holds here alone."
     } else {
         ""
     };
+    let write = |file: &Path, text: String| replace(file, &text).map_err(|error| unusable(file, &error));
     if removes {
-        let rest = without(&text, &patterns)?;
-        fs::write(&file, rest).map_err(|error| unusable(&file, &error))?;
+        match without(&local_text, &patterns) {
+            Ok(rest) => write(&local, rest)?,
+            Err(_) => write(&shared, without(&text, &patterns)?)?,
+        }
         let message = format!("cosync syncs files again that no other pattern matches.{scope}");
         return client.out.reply(&Reply::Done { message });
     }
-    let new: String = patterns
-        .iter()
-        .filter(|pattern| !known.contains(&pattern.as_str()))
-        .map(|pattern| format!("{pattern}\n"))
-        .collect();
+    let here = std::env::current_dir().unwrap_or_default();
+    let patterns: Vec<String> =
+        patterns.iter().map(|typed| pattern(typed, &folder, &here)).collect::<Result<_, _>>()?;
+    let is_new = |pattern: &&String| !text.lines().any(|line| line.trim_end() == pattern.as_str());
+    let new: String = patterns.iter().filter(is_new).map(|pattern| format!("{pattern}\n")).collect();
     let gap = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
-    let append = || {
-        let mut file = fs::OpenOptions::new().append(true).create(true).open(&file)?;
-        file.write_all(format!("{gap}{new}").as_bytes())
+    write(&shared, format!("{text}{gap}{new}"))?;
+    let message = match patterns.iter().all(|pattern| pattern.starts_with('!')) {
+        true => "cosync syncs the files that match, unless their directory is ignored.",
+        false => "cosync no longer syncs files that match a pattern. They stay on each device as they are.",
     };
-    append().map_err(|error| unusable(&file, &error))?;
-    let message = format!(
-        "cosync no longer syncs files that match a pattern. They stay on each device as they are.{scope}"
-    );
-    client.out.reply(&Reply::Done { message })
+    client.out.reply(&Reply::Done { message: format!("{message}{scope}") })
+}
+
+/// Takes over the `.stignore` of a folder that is about to be shared, and reports that.
+pub(crate) fn take_over(client: &Client, folder: &str) -> Result<(), Problem> {
+    let Ok(vfs) = DirVfs::open(folder) else { return Ok(()) };
+    let is_taken = take_over_stignore(&vfs).map_err(|error| {
+        let what = format!("The rules of Syncthing's .stignore cannot be taken over. {error}.");
+        Problem::new(ProblemCode::Folder, what, "Nothing was shared. Run this command again afterwards.")
+    })?;
+    if is_taken {
+        client.out.note(&format!(
+            "Files that Syncthing's .stignore names stay on this device. Its rules are now in \
+             {LOCAL_IGNORE_FILE}, and `cosync ignore` lists them."
+        ));
+    }
+    Ok(())
+}
+
+/// Prints the patterns of the space, and those of this device.
+fn list(client: &Client, text: &str, local: &str) -> Result<(), Problem> {
+    let lines = |text: &str| text.lines().map(|line| line.trim_end().to_owned()).collect::<Vec<_>>();
+    for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !Patterns::is_valid(line)) {
+        let line = words::safe(line);
+        client.out.note(&format!("note: line {number} is not a pattern and has no effect: `{line}`."));
+    }
+    let mut message = text.trim_end().to_owned();
+    if !local.trim().is_empty() {
+        message += &format!("\n\n# Only on this device, in {LOCAL_IGNORE_FILE}\n{}", local.trim_end());
+    } else if message.is_empty() {
+        message += "Everything in the folder is synced, except lock, swap and temporary files, and those of other \
+                    sync tools. `cosync ignore '*.log'` leaves out files such as a.log.";
+    }
+    let defaults: Vec<&str> =
+        DEFAULT_LIST.lines().filter(|it| !it.is_empty() && !it.starts_with('#')).collect();
+    let object = serde_json::json!({ "patterns": lines(text), "local": lines(local), "defaults": defaults });
+    client.out.own("ignored", object, &format!("{}\n", message.trim_start_matches('\n')))
+}
+
+/// Returns the text of an ignore file, which need not exist.
+fn read(file: &Path) -> Result<String, Problem> {
+    let text = fs::read(file).and_then(|bytes| decode(&bytes).map_err(|it| io::Error::other(it.to_string())));
+    match text {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(String::new()),
+        text => text.map_err(|error| unusable(file, &error)),
+    }
+}
+
+/// Replaces an ignore file in one step. A scan that found it empty would send ignored files.
+fn replace(file: &Path, text: &str) -> io::Result<()> {
+    // The default list names this file.
+    let new = file.with_file_name(format!(".~ignore{}.tmp", std::process::id()));
+    let written = fs::write(&new, text).and_then(|()| match fs::metadata(file) {
+        Ok(old) if old.permissions() != fs::metadata(&new)?.permissions() => {
+            fs::set_permissions(&new, old.permissions())
+        }
+        _ => Ok(()),
+    });
+    written.and_then(|()| fs::rename(&new, file)).inspect_err(|_| drop(fs::remove_file(&new)))
 }
 
 /// Returns the text of the ignore file without these patterns.
@@ -101,7 +137,9 @@ fn pattern(typed: &str, folder: &Path, here: &Path) -> Result<String, Problem> {
         return Err(refuse(": `#` begins a comment", "Write `\\#` for a name that begins with it."));
     }
     let parts: Vec<&str> = bare.split(',').collect();
-    if parts.len() > 1 && parts.iter().all(|part| part.contains('*')) {
+    if parts.len() > 1
+        && (parts.iter().all(|part| part.contains('*')) || bare.contains('{') && !bare.contains("\\{"))
+    {
         return Err(refuse("", "Give each pattern by itself: `cosync ignore '*.tmp' '*.bak'`."));
     }
     let pattern = match inside(bare, folder, here) {
@@ -110,7 +148,7 @@ fn pattern(typed: &str, folder: &Path, here: &Path) -> Result<String, Problem> {
         None => bare.to_owned(),
     };
     let is_line = !pattern.trim_matches([' ', '/']).is_empty() && !pattern.contains(['\n', '\r']);
-    if is_line && GitignoreBuilder::new("").add_line(None, &pattern).is_ok() {
+    if is_line && Patterns::is_valid(&pattern) {
         return Ok(pattern);
     }
     Err(refuse(
@@ -167,7 +205,7 @@ mod tests {
         ] {
             assert_eq!(pattern(typed).as_deref(), Ok(meant), "{typed}");
         }
-        for typed in ["../../other", "#old", "*.tmp,*.bak", "", "/", "[z-a"] {
+        for typed in ["../../other", "#old", "*.tmp,*.bak", "*.{tmp,bak}", "", "/", "[z-a"] {
             assert_eq!(pattern(typed).unwrap_err().code, ProblemCode::Usage, "{typed}");
         }
     }

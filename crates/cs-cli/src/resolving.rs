@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::process::Command;
 
+use cs_folder::{Patterns, RelPath};
 use cs_proto::api::{Conflict, Problem, ProblemCode, Reply, Request};
-use ignore::gitignore::GitignoreBuilder;
 
 use crate::client::Client;
 use crate::sides::{Sides, author};
@@ -80,14 +80,10 @@ async fn listed(
 fn chosen(arguments: &[String], listed: &[Conflict]) -> Vec<String> {
     let mut chosen: Vec<String> = Vec::new();
     for argument in arguments {
-        let mut pattern = GitignoreBuilder::new("");
-        let pattern = pattern.add_line(None, argument).ok().and_then(|pattern| pattern.build().ok());
+        let pattern = Patterns::with_alternatives(argument);
         let is_below = |path: &str| {
-            let fits = |pattern: &ignore::gitignore::Gitignore| {
-                pattern.matched_path_or_any_parents(Path::new(path), false).is_ignore()
-            };
-            Path::new(path).starts_with(argument)
-                || argument.contains(['*', '?', '[']) && pattern.as_ref().is_some_and(fits)
+            let fits = || RelPath::new(path).is_ok_and(|path| pattern.covers(&path, false));
+            Path::new(path).starts_with(argument) || argument.contains(['*', '?', '[']) && fits()
         };
         let found = listed.iter().map(|conflict| &conflict.path).filter(|path| is_below(path));
         let before = chosen.len();

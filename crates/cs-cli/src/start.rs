@@ -17,7 +17,7 @@ use crate::config::{Config, Over, RelayPlace, RelayUser, Role};
 use crate::foreground::{self, Running, Way};
 use crate::input;
 use crate::live::{self, Live};
-use crate::{background, comparison, invited, moved, place, proposal, text, words};
+use crate::{background, comparison, ignoring, invited, moved, place, proposal, text, words};
 
 /// Advice for a damaged store.
 const SALVAGE: &str = "`cosync up --salvage` puts the damaged part aside and continues with the rest. Missing changes \
@@ -39,6 +39,7 @@ pub(crate) async fn share(client: &Client, share: Share) -> Result<(), Problem> 
             "Leave `--name` out, or give one.",
         ));
     }
+    ignoring::take_over(client, &folder)?;
     let request = Request::Share {
         folder: folder.clone(),
         name: share.name,
@@ -76,6 +77,7 @@ pub(crate) async fn join(client: &Client, join: Join) -> Result<(), Problem> {
     let wait = !join.search.wait.no_wait;
     let ours = comparison::ours(join.ours, join.yes);
     let has_files = folder.as_ref().is_some_and(|dir| comparison::holds_files(Path::new(dir)));
+    folder.iter().try_for_each(|folder| ignoring::take_over(client, folder))?;
     let compares = has_files && (wait || ours == Ours::Ask);
     let (only, listed) = (join.only, join.listed);
     // If the folder is compared, the join asks for no choice yet. The choice is sent after the

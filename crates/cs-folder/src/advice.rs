@@ -15,6 +15,7 @@ impl FolderError {
             Self::OtherFolder => {
                 "Put the right folder back. If this is the right one, its file `.cosync/folder` is damaged: remove that."
             }
+            Self::Stignore => "Correct or remove that file. `cosync share DIR` names the cause.",
             Self::Replaced => "It is read again in a moment, and syncing continues.",
             Self::Disk(_) => "Make room, or check the disk. Syncing then continues.",
             Self::Index(IndexError::Corrupt) => {
@@ -58,6 +59,7 @@ impl Why {
             Self::Special => "it is a device, socket or pipe, which cannot be synced",
             Self::OtherFileSystem => "another disk is mounted there; share it separately",
             Self::Ignored => "the ignore file names it, so it is not written to this folder",
+            Self::UnusableRules => "its change is not sent until the ignore file is corrected",
             Self::Reserved => "the name `.cosync` is reserved for cosync",
             Self::NotEmpty => {
                 "another device deleted this directory, but it still has files that are only here"

@@ -8,7 +8,7 @@ use super::record::{Entry, Kept, Place};
 use super::scan::is_racy;
 use super::source::{FullList, kept_path};
 use super::vfs::{Kind, Rename, Stat, Vfs, VfsError};
-use super::{Access, Folder, FolderError, IGNORE_FILE, RelPath, marker};
+use super::{Access, Folder, FolderError, RelPath, is_ignore_file, marker};
 
 /// The shortest time between two renewals of the marker. An older copy of the directory is
 /// recognised if it was made before the last renewal. Some disks round times to two seconds.
@@ -110,8 +110,15 @@ impl<F: Vfs> Folder<F> {
             return Ok(Applied::Refused(Why::TooLarge));
         }
         let entry = self.make_way(path)?;
+        let is_unknown = entry.as_ref().is_none_or(|entry| !entry.is_present() && !entry.pending);
         let stat = match self.look(path, entry.as_ref(), *content == Content::Dir, unix_ms)? {
             Found::AsKnown(stat) => stat,
+            // An older node has deleted its lock. The lock of this device is another file.
+            Found::Edited
+                if *content == Content::Deleted && is_unknown && self.rules.has_listed(&self.vfs, path) =>
+            {
+                None
+            }
             Found::Edited => return Ok(Applied::Edited),
             // The file on disk is a different path with a colliding name. So this path is missing
             // already.
@@ -211,12 +218,12 @@ impl<F: Vfs> Folder<F> {
         Ok(results)
     }
 
-    /// Clears the problem of a path after its version was written. If the path is the ignore file,
+    /// Clears the problem of a path after its version was written. If the path is an ignore file,
     /// reads its rules again.
     fn note_placed(&mut self, path: &RelPath) {
         self.apply_problems.remove(path);
-        if path.as_bytes() == IGNORE_FILE.as_bytes() {
-            self.rules.refresh(&self.vfs, &self.outer_rules);
+        if is_ignore_file(path) {
+            self.rules.refresh_above(&self.vfs, &mut self.index, path);
         }
     }
 

@@ -225,4 +225,6 @@ pub enum Why {
     LinkedAway,
     /// A program has the file open, so it is not freed.
     InUse,
+    /// An ignore file that applies to the path cannot be used, so the change of the path stays here.
+    UnusableRules,
 }

@@ -426,6 +426,15 @@ fn sync_handle(handle: impl AsFd) -> Result<(), VfsError> {
     }
 }
 
+/// Accepts that a disk refuses to change permissions or times, as FAT and SMB do if they are mounted
+/// for another owner. The index records what the file has, so a scan does not take that for an edit.
+fn unless_refused(changed: Result<(), Errno>) -> Result<(), VfsError> {
+    match changed.map_err(fault) {
+        Err(VfsError::Denied | VfsError::Unsupported) => Ok(()),
+        changed => changed,
+    }
+}
+
 /// Renames on file systems without `RENAME_NOREPLACE` (NFS, some FUSE, the BSDs): checks the target
 /// first, then renames. A file that another program creates between these steps (about 100
 /// microseconds) would be lost.
@@ -497,14 +506,14 @@ impl VfsFile for DirFile {
     fn set_meta(&self, mode: u32, mtime_ns: i64) -> Result<(), VfsError> {
         self.unsynced.written(&self.path);
         if self.stat()?.mode != mode {
-            fs::fchmod(&self.file, Mode::from_raw_mode(mode as fs::RawMode)).map_err(fault)?;
+            unless_refused(fs::fchmod(&self.file, Mode::from_raw_mode(mode as fs::RawMode)))?;
         }
         let mtime = Timespec {
             tv_sec: mtime_ns.div_euclid(1_000_000_000),
             tv_nsec: mtime_ns.rem_euclid(1_000_000_000) as _,
         };
         let keep = Timespec { tv_sec: 0, tv_nsec: fs::UTIME_OMIT as _ };
-        fs::futimens(&self.file, &Timestamps { last_access: keep, last_modification: mtime }).map_err(fault)
+        unless_refused(fs::futimens(&self.file, &Timestamps { last_access: keep, last_modification: mtime }))
     }
 
     fn stat(&self) -> Result<Stat, VfsError> {

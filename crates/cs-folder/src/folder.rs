@@ -19,7 +19,7 @@ use crate::renames::Renames;
 use crate::retention::KeptRoom;
 use crate::{
     Access, ChunkKey, Content, IgnoreRules, Index, IndexError, LocalChange, Materialised, RESERVED, RelPath,
-    Version, Vfs, VfsError, Why, marker, missing, recover,
+    Version, Vfs, VfsError, Why, marker, recover, take_over_stignore,
 };
 
 /// Why the whole folder cannot be used. [`Folder::problems`] has the problems of single paths.
@@ -53,6 +53,9 @@ pub enum FolderError {
     /// the mistake. Nothing changed.
     #[error("the bytes are not those of the chunk")]
     WrongChunk,
+    /// The folder is new, and [`take_over_stignore`] fails. Nothing was scanned.
+    #[error("the rules of its .stignore cannot be taken over")]
+    Stignore,
 }
 
 /// How long old versions are kept. Beyond either limit, the oldest are removed first.
@@ -92,11 +95,6 @@ pub struct Folder<F: Vfs> {
     /// When the marker was last renewed, in Unix milliseconds.
     pub(crate) marked_ms: u64,
     pub(crate) rules: IgnoreRules,
-    /// The ignore files of shared folders around this one, with the path of this folder inside
-    /// them.
-    pub(crate) outer_rules: Vec<(RelPath, Vec<u8>)>,
-    /// The ignore rules of the last full scan.
-    pub(crate) former_rules: IgnoreRules,
     /// Whether the directory is a copy of the one that the index knows. Then missing files do not
     /// count as deleted.
     pub(crate) is_replaced: bool,
@@ -175,13 +173,7 @@ impl<F: Vfs> Folder<F> {
             bytes += kept.stat.size;
         }
         let room = KeptRoom::of(bytes);
-        let mut rules = IgnoreRules::none();
-        rules.refresh(&vfs, &[]);
-        let former = index.meta(missing::RULES)?;
-        if former.is_none() {
-            index.put_meta(missing::RULES, &rules.text)?;
-        }
-        let former_rules = IgnoreRules::parse(former.as_ref().unwrap_or(&rules.text));
+        let rules = IgnoreRules::open(&vfs, &mut index)?;
         // A scan finds edits again, but not removals, since no directory lists them.
         let is_removal = |entry: &Entry| entry.pending && !entry.is_present();
         let open_ends = index.all(|entry| is_removal(entry) || entry.is_only_parent())?.into_iter();
@@ -197,8 +189,6 @@ impl<F: Vfs> Folder<F> {
             marker,
             marked_ms: 0,
             rules,
-            outer_rules: Vec::new(),
-            former_rules,
             is_replaced,
             ran_until,
             lost: BTreeSet::new(),
@@ -320,7 +310,7 @@ impl<F: Vfs> Folder<F> {
             .chain(self.endangered())
     }
 
-    /// Returns a warning for the user about invalid lines in the ignore file.
+    /// Returns a warning for the user about an ignore file that cannot be used, or has invalid lines.
     pub fn ignore_notice(&self) -> Option<String> {
         self.rules.notice()
     }
@@ -329,15 +319,12 @@ impl<F: Vfs> Folder<F> {
     /// folder inside them. Paths that they ignore are not synced here either. By default, there are
     /// no such files.
     pub fn set_outer_rules(&mut self, outer: Vec<(RelPath, Vec<u8>)>) {
-        if outer != self.outer_rules {
-            self.outer_rules = outer;
-            self.rules.refresh(&self.vfs, &self.outer_rules);
-        }
+        self.rules.set_outer(outer);
     }
 
-    /// Returns the number of invalid lines in the ignore file.
+    /// Returns the number of invalid lines in the ignore files.
     pub fn bad_ignore_lines(&self) -> usize {
-        self.rules.bad_lines
+        self.rules.bad_lines()
     }
 
     /// Returns whether a scan is due, since a path differs from the index.
@@ -391,7 +378,9 @@ fn claim(
     is_vouched_for: bool,
 ) -> Result<Vec<u8>, FolderError> {
     let found = marker::read(vfs)?;
-    let marker = match (index.meta("marker")?, found) {
+    let known = index.meta("marker")?;
+    let is_new = known.is_none() || found.is_none();
+    let marker = match (known, found) {
         (Some(known), Some(found)) if known == found => found,
         (Some(_), Some(_)) => return Err(FolderError::OtherFolder),
         (Some(known), None) => {
@@ -405,6 +394,9 @@ fn claim(
     };
     for name in [TMP, KEPT] {
         make_dir_if_missing(vfs, &own(&[name]))?;
+    }
+    if is_new {
+        take_over_stignore(vfs).map_err(|_| FolderError::Stignore)?;
     }
     marker::hide_from_git(vfs);
     // `.cosync` has copies of files that only their owner may read. The call fails on a disk

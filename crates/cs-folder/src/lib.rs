@@ -68,7 +68,11 @@ pub use dir::{DirFile, DirVfs};
 pub use download::Written;
 pub use folder::{Folder, FolderError, Options, Retention, SPACE_FILE, replace_index};
 use folder::{KEPT, MARKER, TMP, make_dir_if_missing, own};
-pub use ignore::{IGNORE_FILE, IgnoreRules, RESERVED, is_reserved};
+use ignore::IgnoreRules;
+pub use ignore::{
+    DEFAULT_LIST, IGNORE_FILE, LOCAL_IGNORE_FILE, Patterns, RESERVED, StignoreError, is_ignore_file,
+    is_reserved, outer_rules, take_over_stignore,
+};
 pub use index::{Index, IndexError, Materialised};
 pub use kept::KeptVersion;
 pub use kept_list::count_old_files;

@@ -2,14 +2,14 @@
 //!
 //! The user of this device deleted a path only if all of this is true:
 //! - The index shows that this folder held it.
-//! - The ignore file does not name it, and did not name it during the last full scan.
+//! - No ignore file names it, or named it during the last scan. All of them can be used.
 //! - The folder could read the directory that had it.
 //! - The folder is still the same directory, not a copy or a restored backup.
 //!
 //! Other missing paths stay on the other devices.
 
 use super::content::{Content, Why};
-use super::ignore::{IgnoreRules, is_reserved};
+use super::ignore::is_reserved;
 use super::record::Entry;
 use super::scan::{Scan, Sink};
 use super::vfs::{Kind, Stat, Vfs, VfsError};
@@ -38,6 +38,9 @@ impl<F: Vfs> Folder<F> {
         if self.rules.ignores_at_any_depth(path, is_dir) {
             return Absence::Unseen(Why::Ignored);
         }
+        if self.rules.is_stopped(path) {
+            return Absence::Unseen(Why::UnusableRules);
+        }
         match self.vfs.stat(path) {
             Ok(_) if !self.folds_names || self.is_spelled(path) => return Absence::Present,
             // The disk finds it with another spelling, so it was renamed. The scan reports the new
@@ -50,7 +53,7 @@ impl<F: Vfs> Folder<F> {
             Err(VfsError::NotDirectory) => {}
             Err(error) => return Absence::Unseen(Why::Disk(error)),
         }
-        let was_ignored = || self.former_rules.ignores_at_any_depth(path, is_dir);
+        let was_ignored = || self.rules.ignored_before(path, is_dir);
         if entry.is_present() && (self.is_replaced || was_ignored()) {
             Absence::Lost
         } else {
@@ -179,13 +182,8 @@ impl<F: Vfs> Folder<F> {
     }
 
     /// Notes that a full scan has ended. From now on, missing paths are judged by the present
-    /// ignore rules and marker.
+    /// marker.
     pub(crate) fn looked_through(&mut self) -> Result<(), FolderError> {
-        if self.former_rules.text != self.rules.text {
-            self.former_rules = IgnoreRules::parse(&self.rules.text);
-            self.index.put_meta(RULES, &self.rules.text)?;
-            self.unsynced = true;
-        }
         self.ran_until = None;
         if self.is_replaced {
             self.is_replaced = false;
@@ -195,9 +193,6 @@ impl<F: Vfs> Folder<F> {
         Ok(())
     }
 }
-
-/// The key in the index for the ignore rules of the last full scan.
-pub(crate) const RULES: &str = "ignore rules";
 
 /// Returns whether the target of a link is inside the folder, going by its text only.
 fn stays_inside(link: &RelPath, target: &[u8]) -> bool {

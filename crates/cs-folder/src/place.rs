@@ -46,6 +46,7 @@ impl<F: Vfs> Folder<F> {
         Ok(match self.look_now(path, entry, is_dir, unix_ms)? {
             // Reads of this file are paused, so no scan can report the edit yet.
             Found::Edited if self.busy.rests(path, unix_ms) => Found::Refused(Why::Changing),
+            Found::Edited if self.rules.is_stopped(path) => Found::Refused(Why::UnusableRules),
             found => found,
         })
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::bases::shows_document;
 use super::chunker::Chunker;
 use super::content::{ChunkRef, Content, LocalChange, Why};
-use super::ignore::is_reserved;
+use super::ignore::{IGNORE_FILE, is_reserved};
 use super::record::{Entry, Place};
 use super::source::FullList;
 use super::spelling::respell;
@@ -73,6 +73,8 @@ pub struct Scan<F: Vfs> {
     pub(crate) missing: Vec<RelPath>,
     pub(crate) missing_sorted: bool,
     problems: BTreeMap<RelPath, Why>,
+    /// The paths that were known to differ from the index when the scan began.
+    dirty: BTreeSet<RelPath>,
     pub(crate) summary: Summary,
     pub(crate) unix_ms: u64,
     /// How often `widen_scan` has added paths to this scan.
@@ -114,11 +116,11 @@ impl<F: Vfs> Folder<F> {
     /// Starts a scan. Fails if the folder is missing.
     pub fn begin_scan(&mut self, scope: Scope) -> Result<Scan<F>, FolderError> {
         self.check_root()?;
-        self.rules.refresh(&self.vfs, &self.outer_rules);
         // If the ignore rules have changed or the folder is a copy, unknown paths may be anywhere.
         // So everything is scanned.
-        let is_other = self.is_replaced || self.rules.text != self.former_rules.text;
-        let scope = if is_other { Scope::All } else { scope };
+        let is_full = self.is_replaced || scope == Scope::All;
+        let scope =
+            if self.rules.begin_scan(&self.vfs, &mut self.index, is_full) { Scope::All } else { scope };
         if scope == Scope::All {
             self.linked.clear();
             self.staged.values_mut().for_each(|staged| staged.tried = false);
@@ -130,7 +132,7 @@ impl<F: Vfs> Folder<F> {
         };
         let (scope, work) = match tops {
             None => {
-                let probes = dirty.into_iter().map(Work::Probe);
+                let probes = dirty.iter().cloned().map(Work::Probe);
                 (Scope::All, probes.chain([Work::Dir(None)]).collect())
             }
             Some(tops) => {
@@ -145,6 +147,7 @@ impl<F: Vfs> Folder<F> {
             missing: Vec::new(),
             missing_sorted: false,
             problems: BTreeMap::new(),
+            dirty,
             summary: Summary::default(),
             unix_ms: 0,
             widened: 0,
@@ -198,7 +201,11 @@ impl<F: Vfs> Folder<F> {
                     Work::Path(path, stat) => self.scan_path(scan, path, stat, sink)?,
                     Work::Probe(path) => self.probe(scan, path)?,
                 }
+            } else if self.rules.take_scan_due() {
+                scan.scope = Scope::All;
+                scan.work.push(Work::Dir(None));
             } else if !self.report_missing(scan, sink)? {
+                self.unsynced |= self.rules.save(&mut self.index)?;
                 if scan.scope == Scope::All {
                     self.looked_through()?;
                 }
@@ -262,6 +269,7 @@ impl<F: Vfs> Folder<F> {
 
     fn probe(&mut self, scan: &mut Scan<F>, path: RelPath) -> Result<(), FolderError> {
         scan.summary.paths += 1;
+        self.rules.refresh_above(&self.vfs, &mut self.index, &path);
         match self.vfs.stat(&path) {
             // A disk that ignores case may have found a file with another spelling. Only the
             // listing of the directory shows that.
@@ -295,6 +303,8 @@ impl<F: Vfs> Folder<F> {
                 return Ok(());
             }
         };
+        let has_rules = listed.iter().any(|(name, _)| name == IGNORE_FILE.as_bytes());
+        self.rules.enter(&self.vfs, &mut self.index, dir, has_rules);
         let known = self.index.children(dir)?;
         let mut known: BTreeMap<RelPath, Entry> = known.into_iter().collect();
         let mut found = BTreeMap::new();
@@ -377,6 +387,9 @@ impl<F: Vfs> Folder<F> {
             scan.note(path, Why::OtherFileSystem);
             return Ok(());
         }
+        if self.holds_back(scan, &path, &stat)? {
+            return Ok(());
+        }
         match stat.kind {
             Kind::Special => scan.note(path, Why::Special),
             Kind::Symlink if self.took_place_of_dir(&path, &stat)? => scan.note(path, Why::LinkedAway),
@@ -417,6 +430,27 @@ impl<F: Vfs> Folder<F> {
             }
         }
         Ok(())
+    }
+
+    /// Returns whether a path that no ignore file names must stay here all the same.
+    fn holds_back(&mut self, scan: &mut Scan<F>, path: &RelPath, stat: &Stat) -> Result<bool, FolderError> {
+        let is_listed = self.rules.is_listed(&self.vfs, path, stat.kind == Kind::Dir);
+        if !is_listed && !self.rules.is_stopped(path) {
+            return Ok(false);
+        }
+        let entry = self.index.entry(path)?.filter(Entry::is_present);
+        // A path that the index lacks is dirty only if a version from the space belongs there.
+        let is_awaited =
+            |dirty: &BTreeSet<RelPath>| dirty.range(path..).next().is_some_and(|it| path.holds(it));
+        if is_listed && entry.is_none() && !is_awaited(&scan.dirty) && !is_awaited(&self.dirty) {
+            return Ok(true);
+        }
+        let is_stopped =
+            self.rules.is_stopped(path) && entry.is_none_or(|it| it.pending || !it.still_has(stat));
+        if is_stopped {
+            scan.note(path.clone(), Why::UnusableRules);
+        }
+        Ok(is_stopped)
     }
 
     fn read_on(

@@ -20,9 +20,8 @@ use crate::home::Home;
 use cs_engine::overlaps;
 use cs_folder::system::OpenFiles;
 use cs_folder::{
-    ChangeDetector, ChunkKey, Command, DirVfs, Dirty, Due, Event, Folder, FolderError, IGNORE_FILE, Index,
-    IndexError, KeptLimit, Options, RESERVED, RelPath, Retention, SPACE_FILE, VfsError, Why, Worker,
-    replace_index,
+    ChangeDetector, ChunkKey, Command, DirVfs, Dirty, Due, Event, Folder, FolderError, Index, IndexError,
+    KeptLimit, Options, RESERVED, Retention, SPACE_FILE, VfsError, Why, Worker, outer_rules, replace_index,
 };
 
 /// A folder closes its files when it has had no work for this time.
@@ -231,7 +230,7 @@ fn serve(
 struct Notices {
     /// Why changes are not seen at once.
     watching: RefCell<Option<String>>,
-    /// Why a line of the ignore file has no effect.
+    /// Why an ignore file, or a line of it, has no effect.
     ignoring: RefCell<Option<String>>,
 }
 
@@ -294,17 +293,6 @@ fn note_space(Opening { device, space, dir, .. }: &Opening) {
         let _ = std::fs::remove_file(&file);
         let _ = std::fs::File::create_new(file).and_then(|mut file| file.write_all(id.as_bytes()));
     }
-}
-
-/// Returns the ignore files of the shared folders around a directory, each with the path of the
-/// directory in that folder.
-fn outer_rules(dir: &Path) -> Vec<(RelPath, Vec<u8>)> {
-    let shared = dir.ancestors().skip(1).filter(|above| above.join(RESERVED).join("folder").exists());
-    let rules = |above: &Path| {
-        let place = dir.strip_prefix(above).ok()?.as_os_str().as_encoded_bytes();
-        Some((RelPath::new(place).ok()?, std::fs::read(above.join(IGNORE_FILE)).ok()?))
-    };
-    shared.filter_map(rules).collect()
 }
 
 fn open_dir(dir: &Path) -> Result<DirVfs, FolderError> {

@@ -86,8 +86,10 @@ impl Node {
         let Some((named, paths)) = needs(call) else { return false };
         let space = self.spaces.find(named).ok().and_then(|id| self.spaces.get_mut(&id));
         let Some(space) = space.filter(|space| !space.replica.scope.known.is_whole()) else { return false };
-        let named =
-            paths.iter().filter_map(|path| Some(space.replica.prefix_of(&rel_path(path.clone()).ok()?)));
+        let replica = &space.replica;
+        let named = paths.iter().filter_map(|path| rel_path(path.clone()).ok());
+        let named = named.filter(|path| !replica.scope.known.holds(&replica.prefix_of(path)));
+        let named = named.flat_map(|path| replica.prefixes_for(&path));
         let mut prefixes: Vec<BlindPath> = named.chain(paths.is_empty().then(BlindPath::root)).collect();
         prefixes.retain(|prefix| !space.replica.scope.known.holds(prefix));
         let is_lacking = !prefixes.is_empty();

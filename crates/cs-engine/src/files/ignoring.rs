@@ -1,20 +1,19 @@
-//! Brings the space's ignore file to a folder that joins, before the files there are shared
+//! Brings the space's ignore files to a folder that joins, before the files there are shared
 //! (NODE-17). Otherwise the space would get files that it ignores.
 //!
-//! The folder may have an ignore file of its own, such as an old copy. Then that file is compared
-//! first. All other files are compared once the folder has the ignore file of the space.
+//! The folder may have ignore files of its own, such as old copies. Then these are compared first.
+//! All other files are compared once the folder has the ignore files of the space.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_identity::OpId;
-
 use crate::context::Context;
-use crate::files::Files;
-use crate::files::tree::Tree;
+use crate::files::tree::{PathNode, Tree};
+use crate::files::{Batch, Files};
 use crate::replica::Replica;
-use cs_folder::{Command, Content, IGNORE_FILE, LocalChange, RelPath};
+use cs_folder::{Command, Content, LocalChange, RelPath, is_ignore_file};
 
-/// The longest wait for the ignore file. After that, the folder joins without it.
+/// The longest wait for the ignore files. After that, the folder joins without them.
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// The most attempts to place the ignore file. An attempt fails if a user has just edited the file.
@@ -27,35 +26,46 @@ pub(crate) struct IgnoreFile {
     is_settled: bool,
     /// The deadline for the folder's answer. `None` if no attempt is under way.
     pub(crate) until: Option<Duration>,
+    /// The files of this attempt for which the folder has not answered.
+    awaited: BTreeSet<RelPath>,
+    /// Whether the folder has a file of its own in place of one of this attempt.
+    has_own: bool,
     tries: u8,
     /// Whether the folder has paths whose versions this device does not get (NODE-40).
     has_strays: bool,
 }
 
-pub(crate) fn is_ignore_file(path: &RelPath) -> bool {
-    path.as_bytes() == IGNORE_FILE.as_bytes()
-}
-
-/// Returns the ignore file of the space, unless the folder has it.
-fn lacking_ignore_file(tree: &Tree) -> Option<(RelPath, Content, Vec<OpId>)> {
-    let path = RelPath::new(IGNORE_FILE).ok()?;
-    let node = tree.node(&path).filter(|node| !node.is_settled())?;
-    let content = node.winner().map(|winner| winner.content.clone())?;
-    matches!(content, Content::File { .. }).then(|| (path, content, node.winning()))
+/// Returns the ignore files of the space that the folder lacks.
+fn lacking_ignore_files(tree: &Tree) -> Batch {
+    let version = |(path, node): (RelPath, PathNode)| {
+        let content = node.winner().map(|winner| winner.content.clone())?;
+        matches!(content, Content::File { .. }).then(|| (path, content, node.winning()))
+    };
+    tree.unsettled().filter(|(path, _)| is_ignore_file(path)).filter_map(version).collect()
 }
 
 impl IgnoreFile {
     /// Compares the ignore file again, after the user answered what to do with files that differ.
     pub(crate) fn doubt(&mut self, tree: &Tree) {
-        if lacking_ignore_file(tree).is_some() {
+        if !lacking_ignore_files(tree).is_empty() {
             *self = Self::default();
         }
+    }
+
+    /// Notes the folder's answer for a path. Returns whether it ends the attempt.
+    fn take_answer(&mut self, path: &RelPath, is_asking: bool) -> bool {
+        let is_last = self.awaited.remove(path) && self.awaited.is_empty();
+        if is_last {
+            // While the join waits for the user's answer, the folder's own ignore files apply.
+            (self.until, self.is_settled) = (None, is_asking);
+        }
+        is_last
     }
 }
 
 impl Files {
-    /// Begins the first scan of a folder. If the folder joins and lacks the space's ignore file, it
-    /// gets that file first: the command for that is returned.
+    /// Begins the first scan of a folder. If the folder joins and lacks ignore files of the space,
+    /// it gets them first: the command for that is returned.
     pub(crate) fn begin_first_scan(&mut self, cx: &mut Context, tree: &Tree) -> Option<Command> {
         if !self.is_open() {
             return None;
@@ -64,12 +74,15 @@ impl Files {
         let ignore_file = &mut self.joining.ignore_file;
         ignore_file.tries += 1;
         let may_wait = is_joining && ignore_file.tries <= TRIES;
-        let Some(version) = lacking_ignore_file(tree).filter(|_| may_wait) else {
+        let lacking = if may_wait { lacking_ignore_files(tree) } else { Batch::new() };
+        if lacking.is_empty() {
             self.scan_by_rules(cx);
             return None;
-        };
-        self.joining.ignore_file.until = Some(cx.now + LIMIT);
-        Some(self.begin(vec![version]))
+        }
+        ignore_file.until = Some(cx.now + LIMIT);
+        ignore_file.awaited = lacking.iter().map(|(path, ..)| path.clone()).collect();
+        ignore_file.has_own = false;
+        Some(self.begin(lacking))
     }
 
     fn scan_by_rules(&mut self, cx: &mut Context) {
@@ -77,11 +90,19 @@ impl Files {
         self.send(cx, Command::Scan { scope: None });
     }
 
-    /// Handles the folder's answer for a path. If it was about the ignore file, the first scan
-    /// begins, with that file or without it.
+    /// Handles the folder's answer for a path. After the answer for the last ignore file, the first
+    /// scan begins, with these files or without them.
     pub(crate) fn ignore_file_answered(&mut self, cx: &mut Context, path: &RelPath) {
-        if is_ignore_file(path) && self.joining.ignore_file.until.is_some() {
-            self.scan_by_rules(cx);
+        let is_asking = self.joining.is_asking();
+        let ignore_file = &mut self.joining.ignore_file;
+        if !ignore_file.take_answer(path, is_asking) {
+            return;
+        }
+        // The scan for the folder's own ignore files may have ended already.
+        if ignore_file.has_own {
+            self.send(cx, Command::Scan { scope: None })
+        } else {
+            self.scan_by_rules(cx)
         }
     }
 
@@ -90,10 +111,8 @@ impl Files {
     pub(crate) fn ignore_file_edited(&mut self, path: &RelPath) {
         let is_asking = self.joining.is_asking();
         let ignore_file = &mut self.joining.ignore_file;
-        if is_ignore_file(path) && ignore_file.until.take().is_some() {
-            // While the join waits for the user's answer, the folder's own ignore file applies.
-            ignore_file.is_settled = is_asking;
-        }
+        ignore_file.has_own |= ignore_file.awaited.contains(path);
+        ignore_file.take_answer(path, is_asking);
     }
 
     /// Retries the paths that the folder refused, if it got a new ignore file. The old rules may

@@ -10,7 +10,7 @@ use cs_merge::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use cs_folder::{IgnoreRules, RelPath};
+use cs_folder::{Patterns, RelPath};
 
 /// The document with the rules of a space.
 const DOCUMENT: &str = ".cosync/rules";
@@ -45,7 +45,7 @@ pub(crate) enum Rule {
 #[derive(Debug, Default)]
 pub(crate) struct Rules {
     /// Sorted by the length of the pattern, the longest first.
-    rules: Vec<(String, Rule, IgnoreRules)>,
+    rules: Vec<(String, Rule, Patterns)>,
     /// The hybrid clock of the document from which they were read.
     clock: u64,
 }
@@ -99,7 +99,7 @@ impl Rules {
     pub(crate) fn read(value: &Value, clock: u64) -> Self {
         let rule = |(pattern, rule): (&String, &Value)| {
             let rule = serde_json::from_value(rule.clone()).unwrap_or(Rule::Ask);
-            (pattern.clone(), rule, IgnoreRules::parse(pattern.as_bytes()))
+            (pattern.clone(), rule, Patterns::with_alternatives(pattern))
         };
         let listed = value.get(MERGE).and_then(Value::as_object);
         let mut rules: Vec<_> = listed.into_iter().flatten().map(rule).collect();
@@ -117,7 +117,7 @@ impl Rules {
     }
 
     pub(crate) fn of(&self, path: &RelPath) -> Rule {
-        let fitting = self.rules.iter().find(|(_, _, pattern)| pattern.ignores_at_any_depth(path, false));
+        let fitting = self.rules.iter().find(|(_, _, pattern)| pattern.covers(path, false));
         fitting.map_or_else(|| Rule::default_for(path), |(_, rule, _)| *rule)
     }
 

@@ -3,7 +3,7 @@
 //! A device that joins with `--only` has an [`Interest`] in these paths. Two devices compare and
 //! exchange the operations that both are interested in, and do not gossip with each other.
 //!
-//! An interest only grows, and always covers the ignore file, `.cosync` and all stored operations.
+//! An interest only grows, and always covers its ignore files, `.cosync` and all stored operations.
 //! So "the peer has everything that this device has" means the same as on any other device. It
 //! grows when the user names or edits another path, and when a member connects whose version does
 //! not support interests.
@@ -70,11 +70,19 @@ impl Replica {
     /// always gets the whole space, since its revocations list the operations that stay valid.
     pub(crate) fn begin_scope(&mut self, cx: &mut Context, only: &[RelPath]) {
         if !only.is_empty() && self.members.may_invite(cx).is_err() {
-            let rules = [IGNORE_FILE, RESERVED].into_iter().filter_map(|name| RelPath::new(name).ok());
-            let wanted = Interest::of(rules.chain(only.iter().cloned()).map(|path| self.prefix_of(&path)));
+            let reserved = RelPath::new(RESERVED).ok();
+            let wanted = Interest::of(reserved.iter().chain(only).flat_map(|path| self.prefixes_for(path)));
             self.scope = Scope { known: wanted.clone(), wanted };
         }
         self.keep_scope(cx);
+    }
+
+    /// Returns the prefixes that a device needs for a path: its own, and those of the ignore files
+    /// that may apply to it.
+    pub(crate) fn prefixes_for(&self, path: &RelPath) -> Vec<BlindPath> {
+        let dirs = path.ancestors().map(Some).chain([None]);
+        let rules = dirs.filter_map(|dir| RelPath::under(dir.as_ref(), IGNORE_FILE.as_bytes()).ok());
+        rules.chain([path.clone()]).map(|path| self.prefix_of(&path)).collect()
     }
 
     /// Adds prefixes to the interest. Returns whether it has grown.

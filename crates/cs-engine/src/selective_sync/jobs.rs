@@ -10,7 +10,6 @@ use std::collections::{BTreeSet, VecDeque};
 use cs_identity::{NodeId, Rights};
 
 use crate::context::Context;
-use crate::files::ignoring::is_ignore_file;
 use crate::files::tree::PathNode;
 use crate::ports::CommandId;
 use crate::replication::link::Link;
@@ -18,6 +17,7 @@ use crate::reports::show;
 use crate::selective_sync::Parts;
 use crate::selective_sync::evidence::View;
 use crate::selective_sync::freeing::{Action, File, Freeing};
+use cs_folder::is_ignore_file;
 use cs_folder::{Content, RelPath};
 use cs_proto::api::{Freed, Stays};
 use cs_proto::build;

@@ -37,8 +37,7 @@ pub(crate) use crate::selective_sync::freeing::Freeing;
 pub(crate) use crate::selective_sync::leases::Leases;
 pub(crate) use crate::selective_sync::moved::Moved;
 
-use crate::files::ignoring::is_ignore_file;
-use cs_folder::{IGNORE_FILE, RelPath, is_within};
+use cs_folder::{IGNORE_FILE, RelPath, is_ignore_file, is_within};
 
 /// The most bytes of all paths together. They fit into one fact of the store, with room to spare.
 const MAX_BYTES: usize = 512 << 10;
@@ -50,7 +49,7 @@ const MAX_BYTES: usize = 512 << 10;
 pub(crate) struct Parts(#[n(0)] BTreeMap<ByteVec, bool>);
 
 impl Parts {
-    /// Keeps no path except the ignore file.
+    /// Keeps no path except the ignore files.
     pub(crate) fn nothing() -> Self {
         Self(BTreeMap::from([(ByteVec::from(Vec::new()), false)]))
     }
@@ -75,8 +74,8 @@ impl Parts {
         }
     }
 
-    /// Whether this device keeps a path. It also keeps the directories above a kept path, and the
-    /// ignore file. Without the ignore file, it would share the files that the space ignores.
+    /// Whether this device keeps a path. It also keeps the directories above a kept path, and all
+    /// ignore files. Without them, it would share the files that the space ignores.
     pub(crate) fn keeps(&self, path: &RelPath) -> bool {
         if is_ignore_file(path) {
             return *self != Self::leaving();

@@ -5,6 +5,8 @@ mod absent;
 mod bases;
 mod freed;
 mod harness;
+mod ignoring;
+mod like_git;
 mod names;
 mod old_versions;
 mod real;

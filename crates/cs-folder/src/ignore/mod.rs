@@ -1,0 +1,337 @@
+//! Decides which paths are not synced.
+//!
+//! Three kinds of ignore files apply, and each can exclude a path:
+//!
+//! - `.cosyncignore` in any directory. As in git, the nearest file with a matching pattern decides.
+//! - The ignore files of shared folders around this one. Otherwise guests would get files that the
+//!   outer folder excludes.
+//! - `.cosync/ignore`, which only this device has. `syncthing` writes the rules of an `.stignore`
+//!   there.
+//!
+//! The list in `defaults` is weaker: it only keeps new paths out of the space. A path that the
+//! space has is synced like any other. So older nodes, which lack the list, still agree with this
+//! one about the content of the space.
+//!
+//! If an ignore file cannot be used, no change in its directory is sent.
+
+mod defaults;
+mod file;
+mod patterns;
+mod syncthing;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+pub use defaults::DEFAULT_LIST;
+pub use file::outer_rules;
+pub use patterns::Patterns;
+pub use syncthing::{StignoreError, take_over_stignore};
+
+use crate::{Index, IndexError, Kind, RelPath, Vfs, VfsError};
+use file::{Fault, File, read, text_of};
+use patterns::{has_alternatives, steps};
+
+/// The name of the ignore files. They are synced like any other file, so all members ignore the
+/// same paths.
+pub const IGNORE_FILE: &str = ".cosyncignore";
+/// The path of the ignore file that applies only on this device.
+pub const LOCAL_IGNORE_FILE: &str = ".cosync/ignore";
+/// The private directory of a shared folder. It is never synced, wherever it is.
+pub const RESERVED: &str = ".cosync";
+
+/// The key in the index for [`Files::encode`] of the rules by which the folder was last scanned.
+const RULES: &str = "ignore rules";
+/// The key in the index for [`IgnoreRules::braced`].
+const BRACED: &str = "ignore lines with braces";
+
+/// Returns whether a path is an ignore file, in any directory.
+pub fn is_ignore_file(path: &RelPath) -> bool {
+    path.name() == IGNORE_FILE.as_bytes()
+}
+
+/// Returns whether a path is a `.cosync` directory, or inside one, at any depth. Another shared
+/// folder may have been copied into this one.
+pub fn is_reserved(path: &RelPath) -> bool {
+    path.components().any(|name| name.eq_ignore_ascii_case(RESERVED.as_bytes()))
+}
+
+/// The ignore rules of a folder.
+#[derive(Debug, Default)]
+pub(crate) struct IgnoreRules {
+    now: Files,
+    /// The rules by which the folder was last scanned.
+    former: Files,
+    /// Whether `now` has changed since then.
+    is_changed: bool,
+    /// Whether `now` has changed for paths that the scan under way does not visit any more.
+    is_scan_due: bool,
+    /// The lines with `{a,b}` that the folder had before an upgrade. Older versions read them as
+    /// alternatives. They keep that meaning here, or the upgrade would send private files.
+    braced: BTreeSet<String>,
+}
+
+/// All ignore files of a folder.
+#[derive(Clone, Debug, Default)]
+struct Files {
+    /// The files in the folder, by their directory. The top is the empty path, and the file of this
+    /// device is at `.cosync`.
+    inner: BTreeMap<Vec<u8>, File>,
+    /// The files above the folder, the nearest first, each with the path from there to the folder.
+    outer: Vec<(RelPath, File)>,
+}
+
+impl IgnoreRules {
+    /// Loads the rules of the last scan, and reads their files again.
+    pub(crate) fn open(vfs: &impl Vfs, index: &mut Index) -> Result<Self, IndexError> {
+        let stored = index.meta(RULES)?;
+        let braced = match index.meta(BRACED)? {
+            Some(lines) => lines,
+            None => {
+                let text = String::from_utf8_lossy(stored.as_deref().unwrap_or_default());
+                let lines: Vec<&str> =
+                    text.split(['\n', '\r', '\0']).filter(|it| has_alternatives(it)).collect();
+                index.put_meta(BRACED, lines.join("\n").as_bytes())?;
+                lines.join("\n").into_bytes()
+            }
+        };
+        let braced = String::from_utf8_lossy(&braced).lines().map(str::to_owned).collect();
+        let former = Files::decode(stored.as_deref().unwrap_or_default(), &braced);
+        let mut rules = Self { now: former.clone(), former, braced, ..Self::default() };
+        rules.refresh_known(vfs, index, true);
+        if stored.is_none() {
+            rules.is_changed = true;
+            rules.save(index)?;
+        }
+        Ok(rules)
+    }
+
+    /// Reads the rules for a new scan. Returns whether that scan must cover the whole folder.
+    pub(crate) fn begin_scan(&mut self, vfs: &impl Vfs, index: &mut Index, is_full: bool) -> bool {
+        self.refresh_known(vfs, index, is_full);
+        self.is_scan_due = false;
+        is_full || self.is_changed
+    }
+
+    /// Returns whether the scan under way must go through the whole folder once more.
+    pub(crate) fn take_scan_due(&mut self) -> bool {
+        std::mem::take(&mut self.is_scan_due)
+    }
+
+    /// Notes that a scan has applied the present rules. Returns whether the index has changed.
+    pub(crate) fn save(&mut self, index: &mut Index) -> Result<bool, IndexError> {
+        if self.is_changed {
+            index.put_meta(RULES, &self.now.encode())?;
+            self.former = self.now.clone();
+        }
+        Ok(std::mem::take(&mut self.is_changed))
+    }
+
+    /// Reads the ignore file of a directory whose entries a scan is about to compare.
+    pub(crate) fn enter(&mut self, vfs: &impl Vfs, index: &mut Index, dir: Option<&RelPath>, has_file: bool) {
+        let dir = dir.map_or(&[][..], RelPath::as_bytes);
+        if has_file || self.now.inner.contains_key(dir) {
+            self.refresh(vfs, index, dir);
+        }
+    }
+
+    /// Reads the ignore files that apply to a path.
+    pub(crate) fn refresh_above(&mut self, vfs: &impl Vfs, index: &mut Index, path: &RelPath) {
+        self.is_scan_due |= self.refresh(vfs, index, b"");
+        for (dir, _) in steps(path.as_bytes(), false).filter(|(_, is_above)| *is_above) {
+            if self.now.ignores(dir, true) {
+                break;
+            }
+            self.is_scan_due |= self.refresh(vfs, index, dir);
+        }
+    }
+
+    /// Reads the files of the top and those with a fault again, or all known files.
+    fn refresh_known(&mut self, vfs: &impl Vfs, index: &mut Index, is_all: bool) {
+        let due = self.now.inner.iter().filter(|(_, file)| is_all || file.fault.is_some());
+        let mut dirs: BTreeSet<Vec<u8>> = due.map(|(dir, _)| dir.clone()).collect();
+        dirs.extend([Vec::new(), RESERVED.into()]);
+        for dir in dirs {
+            self.refresh(vfs, index, &dir);
+        }
+    }
+
+    /// Reads the ignore file of a directory, unless it is unchanged. Returns whether its rules or
+    /// its fault have changed.
+    fn refresh(&mut self, vfs: &impl Vfs, index: &mut Index, dir: &[u8]) -> bool {
+        let Some(path) = file_in(dir) else { return false };
+        let known = self.now.inner.get(dir);
+        let stat = vfs.stat(&path);
+        let text = match stat {
+            Ok(stat) if known.is_some_and(|file| file.read_from == Some(stat)) => return false,
+            Ok(stat) if stat.kind != Kind::File => Err(Fault::NotFile),
+            Ok(_) => read(vfs, &path).map_err(Fault::from).and_then(|bytes| text_of(&bytes)),
+            // Nothing else in the directory can be read either.
+            Err(VfsError::Denied | VfsError::OtherFileSystem) => return false,
+            Err(VfsError::NotFound | VfsError::NotDirectory | VfsError::NameTooLong) => match known {
+                None => return false,
+                Some(file) if is_being_deleted(vfs, index, dir) => Ok(file.text.to_string()),
+                Some(_) => {
+                    self.now.inner.remove(dir);
+                    self.is_changed = true;
+                    return true;
+                }
+            },
+            Err(error) => Err(error.into()),
+        };
+        let file = self.now.inner.entry(dir.to_vec()).or_default();
+        let is_other = file.update(text, &self.braced);
+        // An error of the disk may end without a change of the file.
+        file.read_from = stat.ok().filter(|_| !matches!(file.fault, Some(Fault::Disk(_))));
+        self.is_changed |= is_other;
+        is_other
+    }
+
+    /// Sets the ignore files above the folder, each with the path from there to the folder.
+    pub(crate) fn set_outer(&mut self, mut outer: Vec<(RelPath, Vec<u8>)>) {
+        outer.sort_by_key(|(place, _)| place.as_bytes().len());
+        let mut before: BTreeMap<RelPath, File> = self.now.outer.drain(..).collect();
+        let mut is_other = false;
+        for (place, bytes) in outer {
+            let mut file = before.remove(&place).unwrap_or_default();
+            is_other |= file.update(text_of(&bytes), &self.braced);
+            self.now.outer.push((place, file));
+        }
+        if is_other || !before.is_empty() {
+            (self.is_changed, self.is_scan_due) = (true, true);
+        }
+    }
+
+    /// Returns whether an ignore file names a path. Does not check the directories above it.
+    pub(crate) fn ignores(&self, path: &RelPath, is_dir: bool) -> bool {
+        self.now.ignores(path.as_bytes(), is_dir)
+    }
+
+    /// Returns whether an ignore file names a path, or a directory above it.
+    pub(crate) fn ignores_at_any_depth(&self, path: &RelPath, is_dir: bool) -> bool {
+        self.now.ignores_at_any_depth(path, is_dir)
+    }
+
+    /// The same as [`Self::ignores_at_any_depth`], by the rules of the last scan.
+    pub(crate) fn ignored_before(&self, path: &RelPath, is_dir: bool) -> bool {
+        self.former.ignores_at_any_depth(path, is_dir)
+    }
+
+    /// Returns whether the default list names a path or a directory above it, and no `!pattern`
+    /// overrides that.
+    pub(crate) fn is_listed(&self, vfs: &impl Vfs, path: &RelPath, is_dir: bool) -> bool {
+        steps(path.as_bytes(), is_dir).any(|(path, is_dir)| {
+            defaults::names(vfs, path, is_dir) && self.now.verdict(path, is_dir).is_none()
+        })
+    }
+
+    /// Returns whether something that the default list names is at a path.
+    pub(crate) fn has_listed(&self, vfs: &impl Vfs, path: &RelPath) -> bool {
+        vfs.stat(path).is_ok_and(|stat| self.is_listed(vfs, path, stat.kind == Kind::Dir))
+    }
+
+    /// Returns whether a change at a path must stay here, because an ignore file cannot be used.
+    /// Ignore files are still synced, so that any device can correct them.
+    pub(crate) fn is_stopped(&self, path: &RelPath) -> bool {
+        let inner = self.now.above(path.as_bytes()).map(|(file, _)| file).chain(self.now.local());
+        let mut files = inner.chain(self.now.outer.iter().map(|(_, file)| file));
+        files.any(|file| file.fault.is_some()) && !is_ignore_file(path)
+    }
+
+    /// Returns the number of lines that are not patterns.
+    pub(crate) fn bad_lines(&self) -> usize {
+        self.now.inner.values().map(|file| file.bad_lines).sum()
+    }
+
+    /// Returns a warning for the user about one ignore file. Faults come before doubtful lines.
+    pub(crate) fn notice(&self) -> Option<String> {
+        let inner = self.now.inner.iter().filter_map(|(dir, file)| {
+            let notice = file.notice(&file_in(dir)?.to_string())?;
+            let is_unused = RelPath::new(&**dir).is_ok_and(|dir| self.ignores_at_any_depth(&dir, true));
+            (file.fault.is_some() && dir == RESERVED.as_bytes() || !is_unused).then_some((file, notice))
+        });
+        let outer =
+            self.now.outer.iter().filter(|(_, file)| file.fault.is_some()).filter_map(|(place, file)| {
+                Some((file, file.notice(&("../".repeat(place.components().count()) + IGNORE_FILE))?))
+            });
+        inner.chain(outer).min_by_key(|(file, _)| file.fault.is_none()).map(|(_, notice)| notice)
+    }
+}
+
+impl Files {
+    fn ignores_at_any_depth(&self, path: &RelPath, is_dir: bool) -> bool {
+        steps(path.as_bytes(), is_dir).any(|(path, is_dir)| self.ignores(path, is_dir))
+    }
+
+    fn ignores(&self, path: &[u8], is_dir: bool) -> bool {
+        let outer = |(place, file): &(RelPath, File)| {
+            file.patterns.verdict(&[place.as_bytes(), b"/", path].concat(), is_dir)
+        };
+        // A rule of this device, such as `*`, must not keep out the rules of the space.
+        let local = self.local().filter(|_| !path.ends_with(IGNORE_FILE.as_bytes()));
+        let local = local.and_then(|file| file.patterns.verdict(path, is_dir));
+        [self.verdict(path, is_dir), local, self.outer.iter().find_map(outer)].contains(&Some(true))
+    }
+
+    /// Returns the verdict of the nearest `.cosyncignore` in the folder that has one.
+    fn verdict(&self, path: &[u8], is_dir: bool) -> Option<bool> {
+        self.above(path).find_map(|(file, rest)| file.patterns.verdict(rest, is_dir))
+    }
+
+    /// Returns each `.cosyncignore` above a path, the nearest first, with the path from there.
+    fn above<'a>(&'a self, path: &'a [u8]) -> impl Iterator<Item = (&'a File, &'a [u8])> {
+        let slashes = path.iter().enumerate().rev().filter(|(_, byte)| **byte == b'/');
+        let splits = slashes.filter_map(|(at, _)| Some((path.get(..at)?, path.get(at + 1..)?)));
+        splits.chain([(&[][..], path)]).filter_map(|(dir, rest)| Some((self.inner.get(dir)?, rest)))
+    }
+
+    fn local(&self) -> Option<&File> {
+        self.inner.get(RESERVED.as_bytes())
+    }
+
+    /// Joins these parts by NUL: the text of the top file, then the place and the text of each
+    /// other file. The place of a file in the folder is `/` and its directory.
+    fn encode(&self) -> Vec<u8> {
+        let mut bytes = self.inner.get(&[][..]).map_or(Vec::new(), |top| top.text.as_bytes().to_vec());
+        let outer = self.outer.iter().map(|(place, file)| ("", place.as_bytes(), file));
+        let nested = self.inner.iter().filter(|(dir, _)| !dir.is_empty());
+        for (sign, place, file) in outer.chain(nested.map(|(dir, file)| ("/", &**dir, file))) {
+            bytes.extend([&[0], sign.as_bytes(), place, &[0], file.text.as_bytes()].concat());
+        }
+        bytes
+    }
+
+    fn decode(bytes: &[u8], braced: &BTreeSet<String>) -> Self {
+        let parts: Vec<&[u8]> = [&b"/"[..]].into_iter().chain(bytes.split(|&byte| byte == 0)).collect();
+        let mut files = Self::default();
+        for [place, text] in parts.as_chunks::<2>().0.iter().filter(|[_, text]| !text.is_empty()) {
+            let file = File::parse(&String::from_utf8_lossy(text), braced);
+            match place.strip_prefix(b"/") {
+                Some(dir) => drop(files.inner.insert(dir.to_vec(), file)),
+                None => files.outer.extend(RelPath::new(*place).map(|place| (place, file))),
+            }
+        }
+        files
+    }
+}
+
+/// Returns the path of the ignore file for a key of [`Files::inner`].
+fn file_in(dir: &[u8]) -> Option<RelPath> {
+    match dir {
+        [] => RelPath::new(IGNORE_FILE),
+        _ if dir == RESERVED.as_bytes() => RelPath::new(LOCAL_IGNORE_FILE),
+        _ => RelPath::new([dir, b"/", IGNORE_FILE.as_bytes()].concat()),
+    }
+    .ok()
+}
+
+/// Returns whether a directory was deleted, and something is left of it on the disk or in the
+/// index. Its rules still apply then. Otherwise deleting a directory on one device would share the
+/// ignored files that another device has in it.
+fn is_being_deleted(vfs: &impl Vfs, index: &mut Index, dir: &[u8]) -> bool {
+    let Ok(dir) = RelPath::new(dir) else { return false };
+    let found = match vfs.stat(&dir) {
+        Ok(_) => index.entry(&dir).map(|entry| entry.is_some_and(|entry| entry.is_only_parent())),
+        Err(_) => index.has_shared_below(&dir),
+    };
+    // The next step of the folder reports an error of the index.
+    found.unwrap_or(true)
+}

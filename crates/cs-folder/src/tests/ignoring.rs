@@ -1,0 +1,257 @@
+//! Ignore files, the default list, and rules that come from Syncthing.
+
+use std::path::Path;
+
+use super::harness::*;
+use crate::*;
+
+fn with_files(files: &[(&str, &[u8])]) -> Peer {
+    let vfs = MemVfs::new();
+    files.iter().for_each(|(name, bytes)| assert!(vfs.put(&path(name), bytes)));
+    Peer::on(0, vfs)
+}
+
+/// Creates these files, and returns those of them that the peer has sent after a scan.
+fn sent<'a>(peer: &mut Peer, names: &[&'a str]) -> Vec<&'a str> {
+    names.iter().for_each(|name| assert!(peer.vfs.put(&path(name), b"data"), "{name}"));
+    peer.scan().expect("no fuse");
+    names.iter().copied().filter(|name| peer.log.values().any(|op| op.path == path(name))).collect()
+}
+
+fn assert_sends(peer: &mut Peer, synced: &[&str], left_out: &[&str]) {
+    assert_eq!(sent(peer, &[synced, left_out].concat()), synced);
+}
+
+fn notice(peer: &mut Peer) -> String {
+    peer.folder().expect("no fuse").ignore_notice().unwrap_or_default()
+}
+
+#[test]
+fn the_default_list_leaves_out_locks_but_no_work() {
+    let work = [
+        "Cargo.lock",
+        "p.git/yarn.lock",
+        "p/.git/index",
+        "p/.git/refs/heads/tmp_x",
+        "db",
+        "db-wal",
+        "test-shm",
+        "macro.swp",
+        "a.tmp",
+        "the.part/one",
+        "kept~",
+    ];
+    let litter = [
+        ".~lock.a.odt#",
+        "~$a.docx",
+        "d/.a.txt.swp",
+        "a~",
+        "db-shm",
+        "p/.git/index.lock",
+        "p/.git/refs/heads/a.lock",
+        "p/.git/objects/ab/tmp_obj_x",
+        "b.git/objects/pack/tmp_pack_x",
+        ".stfolder/a",
+        ".stversions/d/a",
+    ];
+    assert_sends(&mut with_files(&[(IGNORE_FILE, b"!kept~")]), &work, &litter);
+}
+
+#[test]
+fn the_manual_has_the_whole_default_list() {
+    let manual = Path::new(env!("CARGO_MANIFEST_DIR")).join("../cs-node/manual/ignoring.md");
+    let manual = std::fs::read_to_string(manual).unwrap();
+    for pattern in DEFAULT_LIST.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        assert!(manual.contains(&format!("`{pattern}`")), "{pattern}");
+    }
+}
+
+/// The exception in the ignore file of `old` stands for a version without the default list.
+#[test]
+fn listed_paths_that_the_space_has_stay_and_are_synced() {
+    let (mut old, mut new) =
+        (with_files(&[(IGNORE_FILE, b"/.cosyncignore\n!*~\n!.stversions/")]), Peer::new(1));
+    assert_sends(&mut old, &["a~", "b~", ".stversions/c"], &[]);
+    new.vfs.put(&path(".stversions/c"), b"data");
+    for _ in 0..2 {
+        sync(&mut old, &mut new);
+        new.scan().expect("no fuse");
+    }
+    assert_eq!((new.log.len(), new.problems()), (old.log.len(), Vec::new()));
+    assert!(!new.materialise(&mut []).expect("no fuse"), "all is in place");
+
+    old.vfs.remove_all(&path(IGNORE_FILE));
+    old.restart();
+    assert_eq!(old.scan().expect("no fuse"), 0, "the upgrade deletes nothing");
+    old.vfs.put(&path("a~"), b"edited");
+    old.vfs.remove_all(&path("b~"));
+    sync(&mut old, &mut new);
+    assert_eq!((new.vfs.get(&path("a~")), new.vfs.get(&path("b~"))), (Some(b"edited".to_vec()), None));
+    assert_sends(&mut old, &[], &["c~", ".stversions/d"]);
+}
+
+#[test]
+fn the_deletion_of_another_device_s_lock_leaves_the_lock_here_alone() {
+    let mut peer = with_files(&[("~$a.docx", b"mine")]);
+    assert_eq!(apply(&mut peer, "~$a.docx", &Content::Deleted, 1), Applied::Done);
+    assert_eq!(
+        (changes(&mut peer, Scope::All), peer.vfs.get(&path("~$a.docx"))),
+        (vec![], Some(b"mine".to_vec()))
+    );
+}
+
+#[test]
+fn a_scan_of_one_path_follows_new_and_changed_ignore_files_above_it() {
+    let mut peer = with_files(&[("d/e/old", b"")]);
+    peer.scan().expect("no fuse");
+    let mut scan_after = |rules: &[u8], name: &str| {
+        peer.tick();
+        peer.vfs.put(&path("d/.cosyncignore"), rules);
+        peer.vfs.put(&path(name), b"");
+        let found = changes(&mut peer, Scope::Paths([path(name)].into()));
+        found.iter().map(|it| it.path.to_string()).filter(|it| it.ends_with(".key")).collect::<Vec<_>>()
+    };
+    assert_eq!(scan_after(b"*.key", "d/e/a.key"), [""; 0]);
+    assert_eq!(scan_after(b"b.key", "d/e/b.key"), ["d/e/a.key"]);
+}
+
+#[test]
+fn deleting_a_directory_does_not_share_the_ignored_files_of_another_device() {
+    let (mut a, mut b) = (with_files(&[("d/.cosyncignore", b".env")]), Peer::new(1));
+    sync(&mut a, &mut b);
+    assert_sends(&mut b, &[], &["d/.env"]);
+    a.vfs.remove_all(&path("d"));
+    sync(&mut a, &mut b);
+    assert_eq!(b.vfs.get(&path("d/.cosyncignore")), None);
+    b.restart();
+    assert_sends(&mut b, &[], &["d/.env"]);
+}
+
+#[test]
+fn rules_that_cannot_be_used_stop_the_sending_until_they_are_corrected() {
+    let (large, stars) = (b"# comment\n".repeat(30_000), b"**/".repeat(20));
+    let faults: [(&[u8], &str); 5] = [
+        (&large, "larger than 256 KiB"),
+        (b"# \xfc\ngr\xfcn\n", "line 2 is not UTF-8"),
+        (b"\xff\xfea\0\n\0\x00\xd8", "is not UTF-8"),
+        (&stars, "more than 24"),
+        (b"unreadable", "cannot be read"),
+    ];
+    for (rules, cause) in faults {
+        let (mut peer, file) = (with_files(&[("d/old", b"")]), path("d/.cosyncignore"));
+        peer.scan().expect("no fuse");
+        peer.vfs.put(&file, rules);
+        if rules == b"unreadable" {
+            peer.vfs.inject(Fault::Unreadable(file.clone()));
+        }
+        peer.vfs.remove_all(&path("d/old"));
+        assert_sends(&mut peer, &["outside"], &["d/new", "d/secret"]);
+        assert!(notice(&mut peer).contains(cause), "{cause}: {}", notice(&mut peer));
+        assert!(peer.problems().contains(&(path("d/new"), Why::UnusableRules)));
+        assert_eq!(apply(&mut peer, "d/new", &Content::Dir, 1), Applied::Refused(Why::UnusableRules));
+        let is_deleted = |peer: &Peer| peer.log.values().any(|op| op.content == Content::Deleted);
+        assert!(!is_deleted(&peer));
+
+        peer.vfs.clear_faults();
+        peer.vfs.put(&file, b"secret");
+        assert_sends(&mut peer, &["d/new"], &["d/secret"]);
+        assert_eq!((notice(&mut peer), peer.problems(), is_deleted(&peer)), (String::new(), vec![], true));
+    }
+}
+
+#[test]
+fn the_encoding_and_the_length_of_a_file_change_no_rule() {
+    let text = "private\r\n*.key\r\n";
+    let many: String = (0..14_000).map(|number| format!("p{number}/**/t*\n")).collect();
+    for saved in [
+        [b"\xef\xbb\xbf", text.as_bytes()].concat(),
+        [0xfeff].into_iter().chain(text.encode_utf16()).flat_map(u16::to_le_bytes).collect(),
+        [b"# gr\xfcn\n", text.as_bytes()].concat(),
+        [text, &many].concat().into_bytes(),
+    ] {
+        let mut peer = with_files(&[(IGNORE_FILE, &saved)]);
+        assert_sends(&mut peer, &["public"], &["private", "a.key"]);
+        assert_eq!(notice(&mut peer), "");
+    }
+}
+
+#[test]
+fn the_first_doubtful_line_is_named_with_its_number() {
+    let notice = |rules: &[u8]| notice(&mut with_files(&[(IGNORE_FILE, rules)]));
+    assert_eq!(notice(b"*.tmp\n\n# text\n{1234}\n\\{a,b}"), "");
+    assert_eq!(
+        notice(b"*.tmp\r\na\\\r\n"),
+        "Line 2 of .cosyncignore is not a pattern and has no effect: `a\\`."
+    );
+    assert!(notice(b"a\\\n[b\nc\\").ends_with("2 other lines are not patterns either."));
+    assert!(notice(b"*.{key,pem}").starts_with("Line 1 of .cosyncignore has braces"));
+}
+
+#[test]
+fn braces_from_before_an_upgrade_still_list_alternatives() {
+    let (vfs, file) = (MemVfs::new(), MemIndexFile::new());
+    vfs.put(&path(IGNORE_FILE), b"*.{key,pem}\n*.{a,b}\n");
+    let mut index = Index::with_backend(file.clone()).unwrap();
+    index.put_meta("ignore rules", b"*.{key,pem}\n").unwrap();
+    index.commit().unwrap();
+    drop(index);
+    let mut peer = Peer::new(0);
+    (peer.vfs, peer.index) = (vfs, file);
+    for _ in 0..2 {
+        peer.restart();
+        assert_sends(&mut peer, &["x.a"], &["x.key", "x.pem", "x.{a,b}"]);
+    }
+}
+
+#[test]
+fn the_ignore_files_of_an_outer_folder_apply_inside_too() {
+    let mut peer = with_files(&[(IGNORE_FILE, b"own\n!b.raw")]);
+    let outer = |near: &[u8]| {
+        let top = b"*.raw\n/photos/2026/drafts/\n/other\n".to_vec();
+        vec![(path("photos/2026"), top), (path("2026"), near.to_vec())]
+    };
+    peer.folder().unwrap().set_outer_rules(outer(b"!a.raw"));
+    assert_sends(&mut peer, &["a.raw", "other"], &["own", "b.raw", "drafts/x"]);
+    peer.folder().unwrap().set_outer_rules(outer(b"\xfc"));
+    assert_sends(&mut peer, &[], &["new"]);
+    assert!(notice(&mut peer).contains("../.cosyncignore"));
+    peer.folder().unwrap().set_outer_rules(Vec::new());
+    assert_sends(&mut peer, &["b.raw", "new"], &["own"]);
+}
+
+#[test]
+fn the_private_directory_of_any_shared_folder_is_reserved_in_any_case_of_its_letters() {
+    let names = [".cosync", ".COSYNC/tmp/x", "copy/.Cosync/kept", ".cosyncignore", "a/cosync"];
+    assert_eq!(names.map(|name| is_reserved(&path(name))), [true, true, true, false, false]);
+}
+
+#[test]
+fn a_new_folder_leaves_out_what_syncthing_left_out() {
+    let cases: [(&str, &[&str], &[&str]); 8] = [
+        ("// a\n  b  \n#c\n/d\ne/f", &["a", "x/d"], &["b", "x/b/y", "#c", "d", "x/e/f"]),
+        ("!keep.log\n*.log\n!late.log", &["keep.log"], &["late.log"]),
+        ("(?d)(?i)Top\n(?i)[x]\u{e4}", &["tops"], &["TOP", "d/top", "X\u{c4}"]),
+        ("*.{key,pem}\na**z\n\\{x\\}", &["key", "a/y", "x"], &["b.pem", "abz", "ab/c/dz", "{x}"]),
+        ("!/a/b\n*", &["a/b/c"], &["a/c", "b"]),
+        ("!*.jpg\n*", &["new/x.jpg"], &["new/x.txt"]),
+        ("!wanted\nbig", &["big/sub/wanted"], &["big/sub/other", "big/other"]),
+        ("#escape=|\n#include more/rules\nd/\n|*", &["d", "x"], &["included", "e/d/f", "*"]),
+    ];
+    for (rules, synced, left_out) in cases {
+        let files = [(".stignore", rules.as_bytes()), ("more/rules", b"/included"), ("big/sub/wanted", b"")];
+        assert_sends(&mut with_files(&files), synced, &[left_out, &[".stignore"]].concat());
+    }
+}
+
+#[test]
+fn a_folder_with_an_unusable_stignore_does_not_open() {
+    for (rules, cause) in [("#include gone", "gone: "), ("a\n{b", "line 2"), ("#include ../x", "outside")] {
+        let (vfs, index) = (MemVfs::new(), MemIndexFile::new());
+        vfs.put(&path(".stignore"), rules.as_bytes());
+        assert!(take_over_stignore(&vfs).unwrap_err().to_string().contains(cause), "{rules}");
+        for _ in 0..2 {
+            let opened = Folder::open(vfs.clone(), Index::with_backend(index.clone()).unwrap(), options());
+            assert_eq!(opened.err(), Some(FolderError::Stignore));
+        }
+    }
+}
