@@ -11,11 +11,11 @@ use std::time::Duration;
 const SECOND: Duration = Duration::from_secs(1);
 const LIMIT: Duration = Duration::from_secs(300);
 
-/// Returns two nodes with these files.
+/// Returns two nodes with these files, which are too old to be short-lived.
 fn pair(seed: u64, names: &[String]) -> World {
     let (mut world, _) = world_of(seed, &[Access::Write]);
     names.iter().for_each(|name| put(&mut world, 0, name, format!("content of {name}").as_bytes()));
-    world.run_for(2 * SECOND).unwrap();
+    world.run_for(65 * SECOND).unwrap();
     world.converge(LIMIT).unwrap();
     world
 }
@@ -53,6 +53,25 @@ fn a_slow_removal_deletes_no_more_elsewhere_than_a_fast_one() {
     let held = held(&mut world, 1);
     assert_eq!(held.len(), left);
     assert!(held.iter().all(|deletion| deletion.author == world.id(0).to_string()));
+}
+
+#[test]
+fn short_lived_files_do_not_count_towards_a_large_deletion() {
+    let (temporary, lasting) = (names("t", 12), names("l", 12));
+    let mut world = pair(47, &names("", 1));
+    for (names, life, left) in [(&temporary, 5, 0), (&lasting, 70, 12)] {
+        names.iter().for_each(|name| put(&mut world, 0, name, name.as_bytes()));
+        world.run_for(life * SECOND).unwrap();
+        assert_eq!(there(&world, 1, names), 12);
+        // The only older file is saved meanwhile. A last edit does not make a file young.
+        for name in ["f0"].into_iter().chain(names.iter().map(String::as_str)) {
+            put(&mut world, 0, name, format!("{name} after {life} s").as_bytes());
+        }
+        world.run_for(3 * SECOND).unwrap();
+        names.iter().for_each(|name| remove(&mut world, 0, name));
+        world.run_for(20 * SECOND).unwrap();
+        assert_eq!((there(&world, 1, names), held(&mut world, 1).len()), (left, left));
+    }
 }
 
 #[test]

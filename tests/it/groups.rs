@@ -235,6 +235,8 @@ fn a_checkout_is_no_large_deletion_but_a_removal_is() {
         (0..40)
             .for_each(|page| Device(&mut world, 0).put(&format!("p/docs/{page}"), &format!("page {page}")));
         converge(&mut world);
+        // Otherwise the pages would be short-lived.
+        world.run_for(60 * SECOND).unwrap();
         let mut device = Device(&mut world, 0);
         device.remove("p/docs");
         device.refresh_index(1);

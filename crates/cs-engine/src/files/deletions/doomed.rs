@@ -30,6 +30,9 @@ pub(crate) struct Doomed {
     pub(crate) seen_at: Duration,
     /// The content that the folder holds there.
     pub(crate) content: Option<Content>,
+    /// When the author created the file, if that was shortly before the deletion.
+    pub(crate) created_ms: Option<u64>,
+    pub(crate) is_short_lived: bool,
 }
 
 impl Doomed {
@@ -105,7 +108,7 @@ impl<'a> Sorted<'a> {
         for (whole, path, entry) in ordinary {
             // Empty directories stay with their repository, which needs them.
             let is_lost = lost.contains(&whole);
-            let amount = if is_lost && entry.data().is_some() {
+            let amount = if is_lost && entry.data().is_some() && !entry.is_short_lived {
                 Amount { files: 1, bytes: entry.size() }
             } else {
                 Amount::default()

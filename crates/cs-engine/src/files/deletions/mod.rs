@@ -5,6 +5,7 @@
 //!
 //! 1. `doomed` lists the paths that others deleted and that are still in this folder. It finds what
 //!    their removal would really lose: content with a copy elsewhere in the space is not lost.
+//!    Files that `short_lived` finds do not count either.
 //! 2. `together` finds paths that must share one decision. The journal of a database that is in use
 //!    must be deleted, and so must objects that a repository removes itself. Keeping them would
 //!    damage the data.
@@ -13,6 +14,7 @@
 
 pub(crate) mod doomed;
 pub(crate) mod guard;
+mod short_lived;
 pub(crate) mod together;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -238,9 +240,12 @@ impl Deletions {
                 clock: head.clock,
                 seen_at: cx.now,
                 content: view.content_on_disk(cx, path),
+                created_ms: short_lived::created_ms(cx, view, &node, head),
+                is_short_lived: false,
             });
             doomed.insert(path.clone(), entry);
         }
+        short_lived::mark(cx, view, &mut doomed);
         self.accepted.extend(agreed);
         let now = Amount::of(view.tree);
         let present = self.present.unwrap_or(now).least(now);

@@ -1,0 +1,59 @@
+//! Finds deleted files that existed only for a moment, such as those of a build or of a safe save.
+//! They do not count towards a large deletion.
+
+use std::collections::BTreeMap;
+
+use cs_folder::{Content, RelPath};
+
+use crate::context::Context;
+use crate::files::View;
+use crate::files::deletions::doomed::Doomed;
+use crate::files::tree::{Head, PathNode};
+use crate::replica::body::KIND_FILE;
+use crate::replica::keys::document_id;
+
+/// The longest life of a short-lived file, in milliseconds.
+const LIFE_MS: u64 = 60_000;
+
+/// Returns when the file in the folder was created, in Unix milliseconds. `None` unless the device
+/// that deleted it made all its versions, shortly before. A file with an old modification time was
+/// moved here, and is not new.
+pub(super) fn created_ms(cx: &Context, view: View<'_>, node: &PathNode, deletion: &Head) -> Option<u64> {
+    let (mut versions, mut created_ms) = (node.on_disk.clone(), None);
+    while let Some(version) = versions.pop() {
+        let operation = view.replica.stored_operation(cx, &version)?;
+        let content = view.replica.content_of(cx, &version)?;
+        if content == Content::Deleted {
+            continue;
+        }
+        let edited_ms =
+            Head { id: version, author: operation.author, clock: operation.clock, content }.edited_ms();
+        let is_recent = edited_ms.saturating_add(LIFE_MS) > deletion.unix_ms();
+        if operation.author != deletion.author || !is_recent || operation.deps.len() > 1 {
+            return None;
+        }
+        created_ms = Some(edited_ms.min(created_ms.unwrap_or(u64::MAX)));
+        versions.extend(&operation.deps);
+    }
+    created_ms
+}
+
+/// Marks the short-lived files. They came after a file that stays was shared. So the first files of
+/// a space always count, and so does the deletion of all its files.
+pub(super) fn mark(cx: &Context, view: View<'_>, doomed: &mut BTreeMap<RelPath, Doomed>) {
+    if doomed.values().all(|entry| entry.created_ms.is_none()) {
+        return;
+    }
+    let is_file = |head: &&Head| matches!(head.content, Content::File { .. });
+    let files =
+        view.tree.iter().filter_map(|(path, node)| Some((node.winner().filter(is_file)?.clock, path)));
+    let shared_ms = files.min().map(|(clock, path)| {
+        let document = document_id(KIND_FILE, &view.replica.prefix_of(&path));
+        let versions = cx.store.document(&view.replica.id, &document);
+        versions.iter().map(|operation| operation.clock).fold(clock, u64::min) >> 16
+    });
+    for entry in doomed.values_mut() {
+        entry.is_short_lived =
+            shared_ms.zip(entry.created_ms).is_some_and(|(shared, created)| shared < created);
+    }
+}
