@@ -4,8 +4,9 @@ use std::fs;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
+use cs_folder::ignore::{DEFAULT_LIST, LOCAL_IGNORE_FILE, Patterns, take_over_stignore};
 use cs_folder::text::{CURLY_QUOTES, decode};
-use cs_folder::{DEFAULT_LIST, DirVfs, IGNORE_FILE, LOCAL_IGNORE_FILE, Patterns, take_over_stignore};
+use cs_folder::{DirVfs, IGNORE_FILE};
 use cs_proto::api::{Problem, ProblemCode, Reply};
 
 use crate::client::Client;

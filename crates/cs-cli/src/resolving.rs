@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::process::Command;
 
-use cs_folder::{Patterns, RelPath};
+use cs_folder::RelPath;
+use cs_folder::ignore::Patterns;
 use cs_proto::api::{Conflict, Problem, ProblemCode, Reply, Request};
 
 use crate::client::Client;

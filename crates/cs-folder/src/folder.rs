@@ -8,6 +8,7 @@ use crate::bases::Bases;
 use crate::busy::Busy;
 use crate::download::Downloads;
 use crate::handover::Handovers;
+use crate::ignore::{IgnoreRules, take_over_stignore};
 use crate::index::SourceId;
 use crate::kept_list::Strays;
 use crate::kept_walk::KeptWalk;
@@ -18,8 +19,8 @@ use crate::releases::Releases;
 use crate::renames::Renames;
 use crate::retention::KeptRoom;
 use crate::{
-    Access, ChunkKey, Content, IgnoreRules, Index, IndexError, LocalChange, Materialised, RESERVED, RelPath,
-    Version, Vfs, VfsError, Why, marker, recover, take_over_stignore,
+    Access, ChunkKey, Content, Index, IndexError, LocalChange, Materialised, RESERVED, RelPath, Version, Vfs,
+    VfsError, Why, marker, recover,
 };
 
 /// Why the whole folder cannot be used. [`Folder::problems`] has the problems of single paths.

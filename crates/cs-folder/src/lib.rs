@@ -19,7 +19,7 @@ mod freed;
 mod git_refs;
 mod handover;
 mod holes;
-mod ignore;
+pub mod ignore;
 mod index;
 mod inherit;
 mod kept;
@@ -68,11 +68,7 @@ pub use dir::{DirFile, DirVfs};
 pub use download::Written;
 pub use folder::{Folder, FolderError, Options, Retention, SPACE_FILE, replace_index};
 use folder::{KEPT, MARKER, TMP, make_dir_if_missing, own};
-use ignore::IgnoreRules;
-pub use ignore::{
-    DEFAULT_LIST, IGNORE_FILE, LOCAL_IGNORE_FILE, Patterns, RESERVED, StignoreError, is_ignore_file,
-    is_reserved, outer_rules, take_over_stignore,
-};
+pub use ignore::{IGNORE_FILE, RESERVED, is_ignore_file, is_reserved};
 pub use index::{Index, IndexError, Materialised};
 pub use kept::KeptVersion;
 pub use kept_list::count_old_files;

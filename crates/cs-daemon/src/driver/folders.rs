@@ -18,10 +18,11 @@ use crate::driver::reports::{Received, Report, ReportSender, Reporter};
 use crate::driver::turns::{Turn, Turns};
 use crate::home::Home;
 use cs_engine::overlaps;
+use cs_folder::ignore::outer_rules;
 use cs_folder::system::OpenFiles;
 use cs_folder::{
     ChangeDetector, ChunkKey, Command, DirVfs, Dirty, Due, Event, Folder, FolderError, Index, IndexError,
-    KeptLimit, Options, RESERVED, Retention, SPACE_FILE, VfsError, Why, Worker, outer_rules, replace_index,
+    KeptLimit, Options, RESERVED, Retention, SPACE_FILE, VfsError, Why, Worker, replace_index,
 };
 
 /// A folder closes its files when it has had no work for this time.

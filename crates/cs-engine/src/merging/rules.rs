@@ -10,7 +10,8 @@ use cs_merge::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use cs_folder::{Patterns, RelPath};
+use cs_folder::RelPath;
+use cs_folder::ignore::Patterns;
 
 /// The document with the rules of a space.
 const DOCUMENT: &str = ".cosync/rules";

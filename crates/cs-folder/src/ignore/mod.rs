@@ -20,13 +20,14 @@ mod patterns;
 mod syncthing;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 pub use defaults::DEFAULT_LIST;
 pub use file::outer_rules;
 pub use patterns::Patterns;
 pub use syncthing::{StignoreError, take_over_stignore};
 
-use crate::{Index, IndexError, Kind, RelPath, Vfs, VfsError};
+use crate::{DirVfs, Index, IndexError, Kind, RelPath, Vfs, VfsError};
 use file::{Fault, File, read, text_of};
 use patterns::{has_alternatives, steps};
 
@@ -52,6 +53,20 @@ pub fn is_ignore_file(path: &RelPath) -> bool {
 /// folder may have been copied into this one.
 pub fn is_reserved(path: &RelPath) -> bool {
     path.components().any(|name| name.eq_ignore_ascii_case(RESERVED.as_bytes()))
+}
+
+/// Returns whether the ignore files of the folder at `dir` may name one of these paths. Each comes
+/// with whether it is a directory.
+pub fn ignores_any(dir: &Path, paths: &[(RelPath, bool)]) -> bool {
+    let (Ok(vfs), mut rules) = (DirVfs::open(dir), IgnoreRules::default()) else { return true };
+    rules.set_outer(outer_rules(dir));
+    let above =
+        paths.iter().flat_map(|(path, _)| steps(path.as_bytes(), false).filter(|(_, is_above)| *is_above));
+    let dirs: BTreeSet<&[u8]> = above.map(|(dir, _)| dir).chain([&[][..], RESERVED.as_bytes()]).collect();
+    for dir in dirs {
+        rules.load(&vfs, dir, || false);
+    }
+    paths.iter().any(|(path, is_dir)| rules.is_stopped(path) || rules.ignores_at_any_depth(path, *is_dir))
 }
 
 /// The ignore rules of a folder.
@@ -154,9 +169,13 @@ impl IgnoreRules {
         }
     }
 
-    /// Reads the ignore file of a directory, unless it is unchanged. Returns whether its rules or
-    /// its fault have changed.
     fn refresh(&mut self, vfs: &impl Vfs, index: &mut Index, dir: &[u8]) -> bool {
+        self.load(vfs, dir, || is_being_deleted(vfs, index, dir))
+    }
+
+    /// Reads the ignore file of a directory, unless it is unchanged. If the file is gone, `stays`
+    /// decides about its rules. Returns whether the rules or the fault have changed.
+    fn load(&mut self, vfs: &impl Vfs, dir: &[u8], mut stays: impl FnMut() -> bool) -> bool {
         let Some(path) = file_in(dir) else { return false };
         let known = self.now.inner.get(dir);
         let stat = vfs.stat(&path);
@@ -168,7 +187,7 @@ impl IgnoreRules {
             Err(VfsError::Denied | VfsError::OtherFileSystem) => return false,
             Err(VfsError::NotFound | VfsError::NotDirectory | VfsError::NameTooLong) => match known {
                 None => return false,
-                Some(file) if is_being_deleted(vfs, index, dir) => Ok(file.text.to_string()),
+                Some(file) if stays() => Ok(file.text.to_string()),
                 Some(_) => {
                     self.now.inner.remove(dir);
                     self.is_changed = true;

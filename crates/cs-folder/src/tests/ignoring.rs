@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use super::harness::*;
+use crate::ignore::{DEFAULT_LIST, take_over_stignore};
 use crate::*;
 
 fn with_files(files: &[(&str, &[u8])]) -> Peer {
