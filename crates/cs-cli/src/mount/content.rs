@@ -54,7 +54,7 @@ impl Content {
         Arc::new(Self { space, layout, parts: OnceCell::new(), reading: Mutex::default() })
     }
 
-    pub(crate) fn size(&self) -> u64 {
+    fn size(&self) -> u64 {
         self.layout.size
     }
 
@@ -99,12 +99,24 @@ impl Content {
         }
     }
 
-    async fn find_parts(self: &Arc<Self>) -> Result<Parts, Errno> {
-        let chunks = self.layout.chunks.iter().map(|chunk| {
+    /// Fetches the first chunk into the cache. If that fails, a read reports the error.
+    pub(crate) async fn fetch_first(&self) {
+        let first = self.listed().next();
+        if let Some(Ok(chunk)) = first {
+            let _ = self.space.part(&self.layout.version, chunk).await;
+        }
+    }
+
+    /// Returns the chunks that the version names: those of the file, or those of its list.
+    fn listed(&self) -> impl Iterator<Item = Result<ChunkRef, Errno>> {
+        self.layout.chunks.iter().map(|chunk| {
             let bytes = BASE64.decode(chunk.as_bytes()).map_err(|_| Errno::EIO)?;
             ChunkRef::decode(&mut bytes.as_slice()).map_err(|_| Errno::EIO)
-        });
-        let mut chunks = chunks.collect::<Result<Vec<ChunkRef>, Errno>>()?;
+        })
+    }
+
+    async fn find_parts(self: &Arc<Self>) -> Result<Parts, Errno> {
+        let mut chunks = self.listed().collect::<Result<Vec<ChunkRef>, Errno>>()?;
         if self.layout.is_list {
             let mut list = Vec::new();
             for step in chunks.chunks(LIST_STEP) {

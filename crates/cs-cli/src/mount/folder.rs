@@ -9,15 +9,20 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use fuser::FileType;
-use rustix::fd::OwnedFd;
+use rustix::fd::{AsRawFd, OwnedFd};
 use rustix::fs::{
-    AtFlags, Dir, Mode, OFlags, RenameFlags, ResolveFlags, StatVfs, Timespec, Timestamps, UTIME_OMIT,
+    AtFlags, CWD, Dir, Mode, OFlags, RenameFlags, ResolveFlags, StatVfs, Timespec, Timestamps, UTIME_OMIT,
 };
 use rustix::io::Errno;
 use rustix::process::{Gid, Uid};
 
+/// The flags of a program that also apply to the file in the folder. `O_APPEND` is not among them,
+/// since the kernel writes the pages of a memory map through any open handle.
+const PASSED: OFlags = OFlags::ACCMODE.union(OFlags::DSYNC).union(OFlags::SYNC);
+
 #[derive(Debug)]
 pub(crate) struct Folder {
+    path: PathBuf,
     top: OwnedFd,
     /// The permission bits that new directories do not get.
     umask: u32,
@@ -26,7 +31,7 @@ pub(crate) struct Folder {
 impl Folder {
     pub(crate) fn open(dir: &Path, umask: u32) -> io::Result<Self> {
         let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
-        Ok(Self { top: rustix::fs::open(dir, flags, Mode::empty())?, umask })
+        Ok(Self { path: dir.to_owned(), top: rustix::fs::open(dir, flags, Mode::empty())?, umask })
     }
 
     fn open_with(&self, path: &Path, flags: OFlags, mode: Mode) -> rustix::io::Result<OwnedFd> {
@@ -42,26 +47,30 @@ impl Folder {
         }
     }
 
-    /// Opens a file with the access mode and flags that a program has asked for.
-    pub(crate) fn open_file(&self, path: &Path, flags: OFlags) -> io::Result<File> {
-        let passed = OFlags::ACCMODE | OFlags::APPEND | OFlags::TRUNC | OFlags::DSYNC | OFlags::SYNC;
-        Ok(self.open_with(path, (flags & passed) | OFlags::NONBLOCK, Mode::empty())?.into())
+    /// Returns the place of the folder.
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
     }
 
     /// Creates a file that must not exist.
     pub(crate) fn create(&self, path: &Path, flags: OFlags, mode: u32) -> io::Result<File> {
-        let new = flags & (OFlags::ACCMODE | OFlags::APPEND) | OFlags::CREATE | OFlags::EXCL;
+        let new = flags & PASSED | OFlags::CREATE | OFlags::EXCL;
         Ok(self.open_with(path, new, Mode::from_raw_mode(mode))?.into())
+    }
+
+    /// Returns a descriptor that only refers to a file, link or directory; `None` if nothing is
+    /// there. It stays with that file, whatever takes its place.
+    pub(crate) fn pin(&self, path: &Path) -> io::Result<Option<File>> {
+        match self.open_with(path, OFlags::PATH, Mode::empty()) {
+            // A link in the place of a directory has nothing below it.
+            Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => Ok(None),
+            found => Ok(Some(found?.into())),
+        }
     }
 
     /// Returns the attributes of a file, link or directory; `None` if nothing is there.
     pub(crate) fn stat(&self, path: &Path) -> io::Result<Option<Metadata>> {
-        match self.open_with(path, OFlags::PATH, Mode::empty()) {
-            // A link in the place of a directory has nothing below it.
-            Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => Ok(None),
-            Err(error) => Err(error.into()),
-            Ok(found) => File::from(found).metadata().map(Some),
-        }
+        self.pin(path)?.map(|file| file.metadata()).transpose()
     }
 
     /// Returns the names in a directory with their kinds and inode numbers. Empty if the folder
@@ -120,6 +129,18 @@ impl Folder {
         Ok(rustix::fs::symlinkat(target, parent, name)?)
     }
 
+    /// Creates a pipe, a socket or an empty file.
+    pub(crate) fn make_node(&self, path: &Path, kind: FileType, mode: u32) -> io::Result<()> {
+        let kind = match kind {
+            FileType::RegularFile => rustix::fs::FileType::RegularFile,
+            FileType::NamedPipe => rustix::fs::FileType::Fifo,
+            FileType::Socket => rustix::fs::FileType::Socket,
+            _ => return Err(Errno::PERM.into()),
+        };
+        let (parent, name) = self.parent(path)?;
+        Ok(rustix::fs::mknodat(parent, name, kind, Mode::from_raw_mode(mode), 0)?)
+    }
+
     pub(crate) fn remove(&self, path: &Path, is_dir: bool) -> io::Result<()> {
         let (parent, name) = self.parent(path)?;
         let flags = if is_dir { AtFlags::REMOVEDIR } else { AtFlags::empty() };
@@ -130,33 +151,6 @@ impl Folder {
         let ((from_dir, from), (to_dir, to)) = (self.parent(from)?, self.parent(to)?);
         let flags = RenameFlags::from_bits_retain(flags);
         Ok(rustix::fs::renameat_with(from_dir, from, to_dir, to, flags)?)
-    }
-
-    /// Changes permission bits, owner and group, and the times of the last access and modification.
-    pub(crate) fn change(
-        &self,
-        path: &Path,
-        mode: Option<u32>,
-        (owner, group): (Option<u32>, Option<u32>),
-        times: [Option<SystemTime>; 2],
-    ) -> io::Result<()> {
-        let (parent, name) = match path.file_name() {
-            Some(_) => self.parent(path)?,
-            None => (self.open_with(path, OFlags::PATH, Mode::empty())?, OsStr::new(".")),
-        };
-        if let Some(mode) = mode {
-            rustix::fs::chmodat(&parent, name, Mode::from_raw_mode(mode), AtFlags::empty())?;
-        }
-        if owner.is_some() || group.is_some() {
-            let (owner, group) = (owner.map(Uid::from_raw), group.map(Gid::from_raw));
-            rustix::fs::chownat(&parent, name, owner, group, AtFlags::SYMLINK_NOFOLLOW)?;
-        }
-        if times != [None, None] {
-            let [last_access, last_modification] = times.map(timespec);
-            let times = Timestamps { last_access, last_modification };
-            rustix::fs::utimensat(&parent, name, &times, AtFlags::SYMLINK_NOFOLLOW)?;
-        }
-        Ok(())
     }
 
     pub(crate) fn room(&self) -> io::Result<StatVfs> {
@@ -170,6 +164,45 @@ impl Folder {
         };
         Ok((self.open_with(parent, OFlags::PATH | OFlags::DIRECTORY, Mode::empty())?, name))
     }
+}
+
+/// Opens the same file again, with the flags that a program has asked for.
+pub(crate) fn reopen(file: &File, flags: OFlags) -> io::Result<File> {
+    Ok(rustix::fs::open(name_of(file), flags & PASSED | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty())?
+        .into())
+}
+
+/// Changes permission bits, owner and group, and the times of the last access and modification.
+pub(crate) fn change(
+    file: &File,
+    mode: Option<u32>,
+    (owner, group): (Option<u32>, Option<u32>),
+    times: [Option<SystemTime>; 2],
+) -> io::Result<()> {
+    if owner.is_some() || group.is_some() {
+        let (owner, group) = (owner.map(Uid::from_raw), group.map(Gid::from_raw));
+        rustix::fs::chownat(file, "", owner, group, AtFlags::EMPTY_PATH)?;
+    }
+    if let Some(mode) = mode {
+        rustix::fs::chmod(name_of(file), Mode::from_raw_mode(mode))?;
+    }
+    if times != [None, None] {
+        let [last_access, last_modification] = times.map(timespec);
+        let times = Timestamps { last_access, last_modification };
+        rustix::fs::utimensat(CWD, name_of(file), &times, AtFlags::empty())?;
+    }
+    Ok(())
+}
+
+/// Writes at the end of a file, even if a program in the folder has just made it longer. Returns
+/// the number of written bytes.
+pub(crate) fn append(file: &File, bytes: &[u8]) -> io::Result<usize> {
+    Ok(rustix::io::pwritev2(file, &[io::IoSlice::new(bytes)], 0, rustix::io::ReadWriteFlags::APPEND)?)
+}
+
+/// Returns a path that leads to exactly this file or link, also after it was renamed or removed.
+fn name_of(file: &File) -> String {
+    format!("/proc/self/fd/{}", file.as_raw_fd())
 }
 
 /// Converts a time for `utimensat`. `None` leaves the time of the file unchanged.

@@ -15,12 +15,28 @@ const TOP: u64 = 1;
 /// Distinguishes a file from the one that was at the same path before.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Identity {
-    /// A directory stays the same when its content arrives.
-    Directory,
+    /// A directory, with its inode number in the folder if it is there.
+    Directory(Option<u64>),
     /// A file in the folder, by its inode number on that disk.
     Here(u64),
-    /// A version whose content is on other devices.
-    Absent(String),
+    /// A file whose content is on other devices. The version is not known after a rename.
+    Absent(Option<String>, Stamp),
+}
+
+/// The size of a file, and the time of its last change in Unix nanoseconds.
+pub(crate) type Stamp = (u64, i64);
+
+impl Identity {
+    /// Whether `now` may be the same file. Its content may have arrived in the folder meanwhile.
+    fn is_still(&self, now: &Self, stamp: Stamp) -> bool {
+        match (self, now) {
+            (Self::Directory(None), Self::Directory(_)) | (Self::Directory(_), Self::Directory(None)) => true,
+            (Self::Absent(None, before), Self::Absent(..)) | (Self::Absent(_, before), Self::Here(_)) => {
+                *before == stamp
+            }
+            _ => self == now,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -40,7 +56,7 @@ pub(crate) struct Inodes {
 
 impl Inodes {
     pub(crate) fn new() -> Self {
-        let top = Inode { path: Some(PathBuf::new()), identity: Identity::Directory, lookups: 1 };
+        let top = Inode { path: Some(PathBuf::new()), identity: Identity::Directory(None), lookups: 1 };
         Self { known: BTreeMap::from([(TOP, top)]), by_path: BTreeMap::from([(PathBuf::new(), TOP)]) }
     }
 
@@ -89,42 +105,50 @@ impl Inodes {
         self.known.get(&number)?.path.as_deref()
     }
 
-    pub(crate) fn identity(&self, number: u64) -> Option<&Identity> {
-        Some(&self.known.get(&number)?.identity)
+    /// Returns the number of the file that was last seen at a path.
+    pub(crate) fn at(&self, path: &Path) -> Option<u64> {
+        self.by_path.get(path).copied()
     }
 
-    /// Notes that the same file has another identity now, since its content has arrived.
-    pub(crate) fn arrived(&mut self, number: u64, identity: Identity) {
-        if let Some(inode) = self.known.get_mut(&number) {
-            inode.identity = identity;
-        }
+    /// Returns whether an inode is the file that is at its path now. If so, notes its new identity.
+    pub(crate) fn recognise(&mut self, number: u64, now: Identity, stamp: Stamp) -> bool {
+        let is_same = |inode: &&mut Inode| number == TOP || inode.identity.is_still(&now, stamp);
+        self.known.get_mut(&number).filter(is_same).map(|inode| inode.identity = now).is_some()
     }
 
-    /// Notes that nothing is at a path any more.
-    pub(crate) fn detach(&mut self, path: &Path) {
-        let inode = self.by_path.remove(path).and_then(|number| self.known.get_mut(&number));
-        if let Some(inode) = inode {
-            inode.path = None;
-        }
+    /// Lets an inode stand for the next version of its file. No program may have it open.
+    pub(crate) fn renew(&mut self, number: u64, identity: Identity) {
+        self.known.entry(number).and_modify(|inode| inode.identity = identity);
     }
 
-    /// Gives a file, and everything below a directory, its new path.
-    pub(crate) fn rename(&mut self, from: &Path, to: &Path) {
-        self.detach(to);
-        let is_below = |(path, _): &(&PathBuf, &u64)| path.starts_with(from);
-        let from_here = self
-            .by_path
-            .range::<Path, _>((std::ops::Bound::Included(from), std::ops::Bound::<&Path>::Unbounded));
-        let moved: Vec<(PathBuf, u64)> =
-            from_here.take_while(is_below).map(|(path, number)| (path.clone(), *number)).collect();
-        for (old, number) in moved {
-            self.by_path.remove(&old);
-            let rest = old.strip_prefix(from).unwrap_or(Path::new(""));
-            let new = if rest.as_os_str().is_empty() { to.to_owned() } else { to.join(rest) };
-            if let Some(inode) = self.known.get_mut(&number) {
-                inode.path = Some(new.clone());
+    /// Notes that nothing is at a path any more, or below it. Returns the inodes that were there,
+    /// each with the rest of its path.
+    pub(crate) fn detach(&mut self, top: &Path) -> Vec<(PathBuf, u64)> {
+        let from_here = self.by_path.range(top.to_owned()..);
+        let below: Vec<(PathBuf, u64)> = from_here
+            .map_while(|(path, number)| Some((path.strip_prefix(top).ok()?.to_owned(), *number)))
+            .collect();
+        for (_, number) in &below {
+            if let Some(path) = self.known.get_mut(number).and_then(|inode| inode.path.take()) {
+                self.by_path.remove(&path);
             }
-            self.by_path.insert(new, number);
+        }
+        below
+    }
+
+    /// Gives a file, and everything below a directory, its new path. In an exchange, the inodes at
+    /// `to` get the other path.
+    pub(crate) fn rename(&mut self, from: &Path, to: &Path, is_exchange: bool) {
+        let (moved, replaced) = (self.detach(from), self.detach(to));
+        let back = replaced.into_iter().filter(|_| is_exchange).map(|inode| (from, inode));
+        for (top, (rest, number)) in moved.into_iter().map(|inode| (to, inode)).chain(back) {
+            let Some(inode) = self.known.get_mut(&number) else { continue };
+            let path: PathBuf = top.components().chain(rest.components()).collect();
+            if let Identity::Absent(version, _) = &mut inode.identity {
+                *version = None;
+            }
+            inode.path = Some(path.clone());
+            self.by_path.insert(path, number);
         }
     }
 }
@@ -154,10 +178,15 @@ mod tests {
         let mut inodes = Inodes::new();
         let [dir, below, beside] = ["a", "a/b/c", "a-b"].map(Path::new);
         let numbers = [dir, below, beside].map(|path| inodes.look_up(path, Identity::Here(1)));
-        let replaced = inodes.look_up(Path::new("z"), Identity::Directory);
-        inodes.rename(dir, Path::new("z"));
+        let replaced = inodes.look_up(Path::new("z"), Identity::Directory(None));
+        inodes.rename(dir, Path::new("z"), false);
         let paths = numbers.map(|number| inodes.path(number).unwrap().to_str().unwrap());
         assert_eq!(paths, ["z", "z/b/c", "a-b"]);
         assert_eq!(inodes.path(replaced), None);
+        inodes.rename(beside, Path::new("z"), true);
+        assert_eq!(
+            numbers.map(|number| inodes.path(number).unwrap().to_str().unwrap()),
+            ["a-b", "a-b/b/c", "z"]
+        );
     }
 }

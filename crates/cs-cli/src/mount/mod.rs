@@ -10,6 +10,9 @@
 //! | `mounted` | finds files: in the folder, or in the lists of the node |
 //! | `folder` | reads and changes the files in the folder |
 //! | `inodes` | assigns inode numbers |
+//! | `handles` | keeps what programs have open |
+//! | `locks` | takes the locks of programs in the folder |
+//! | `renaming` | renames, also content that is on other devices |
 //! | `space` | asks the node |
 //! | `content` | reads a file whose content is on other devices |
 //! | `cache` | keeps the chunks that were read |
@@ -19,8 +22,11 @@ mod content;
 mod filesystem;
 mod folder;
 mod guard;
+mod handles;
 mod inodes;
+mod locks;
 mod mounted;
+mod renaming;
 mod space;
 
 use std::io;
@@ -117,6 +123,7 @@ fn serve(
     let folder = top.folder.as_ref().map(|folder| Folder::open(Path::new(folder), umask)).transpose()?;
     let space = Space::new(client.line(), top.space.clone(), Cache::new(client.home.path(), cache)?);
     let mounted = Mounted::new(Arc::new(space), folder, umask);
+    let kernel = Arc::clone(&mounted.kernel);
     let mut config = Config::default();
     config.mount_options = vec![
         MountOption::FSName(top.name.clone()),
@@ -126,6 +133,7 @@ fn serve(
     ];
     let adapter = AsyncAdapter::with_runtime(mounted, tokio::runtime::Handle::current());
     let mut session = tokio::task::block_in_place(|| Session::new(adapter, dir, &config))?;
+    kernel.get_or_init(|| session.notifier());
     let unmounter = session.unmount_callable();
     let (sender, ended) = oneshot::channel();
     std::thread::Builder::new().name("cosync-mount".into()).spawn(move || {

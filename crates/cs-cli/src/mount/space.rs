@@ -37,7 +37,8 @@ const AHEAD: usize = 16;
 /// The bytes of a chunk, or the error of the attempt to get it.
 type Fetched = Result<Arc<Vec<u8>>, Errno>;
 
-/// For each directory, the entries that the folder lacks, and when the node reported them.
+/// For each directory, the entries that the folder lacks, sorted by name, and when they were
+/// requested.
 type Lists = BTreeMap<PathBuf, (Instant, Arc<Vec<AbsentEntry>>)>;
 
 /// The space that is mounted.
@@ -46,6 +47,8 @@ pub(crate) struct Space {
     line: Line,
     id: Option<String>,
     lists: Mutex<Lists>,
+    /// When a program last changed something. Lists that were requested before are out of date.
+    changed_at: Mutex<Instant>,
     cache: Mutex<Cache>,
     /// The chunks that are being fetched. Programs that need the same one wait for it together.
     coming: Mutex<BTreeMap<ChunkId, Arc<OnceCell<Fetched>>>>,
@@ -60,6 +63,7 @@ impl Space {
             line,
             id: Some(id),
             lists: Mutex::default(),
+            changed_at: Mutex::new(Instant::now()),
             cache: Mutex::new(cache),
             coming: Mutex::default(),
             ahead: Semaphore::new(AHEAD),
@@ -72,7 +76,9 @@ impl Space {
     pub(crate) async fn list(&self, dir: &Path, age: Duration) -> Result<Arc<Vec<AbsentEntry>>, Errno> {
         // Paths in the API are UTF-8, so such a directory shows only the entries in the folder.
         let Some(path) = dir.to_str().map(str::to_owned) else { return Ok(Arc::default()) };
-        let known = lock(&self.lists).get(dir).filter(|(at, _)| at.elapsed() < age).cloned();
+        let (asked_at, changed_at) = (Instant::now(), *lock(&self.changed_at));
+        let known =
+            lock(&self.lists).get(dir).filter(|(at, _)| *at > changed_at && at.elapsed() < age).cloned();
         if let Some((_, list)) = known {
             return Ok(list);
         }
@@ -82,13 +88,13 @@ impl Space {
         let list = Arc::new(absent.entries);
         let mut lists = lock(&self.lists);
         lists.retain(|_, (at, _)| at.elapsed() < LIST_AGE);
-        lists.insert(dir.to_owned(), (Instant::now(), Arc::clone(&list)));
+        lists.insert(dir.to_owned(), (asked_at, Arc::clone(&list)));
         Ok(list)
     }
 
     /// Forgets all lists, after a change by a program.
     pub(crate) fn changed(&self) {
-        lock(&self.lists).clear();
+        *lock(&self.changed_at) = Instant::now();
     }
 
     /// Returns the chunks of a file.
@@ -123,17 +129,17 @@ impl Space {
         Ok(())
     }
 
-    /// Returns whether something below a directory is not in the folder.
-    pub(crate) async fn lacks(&self, dir: &Path) -> Result<bool, Errno> {
-        match self.ask(Request::Arrival { space: self.id.clone(), path: text(dir)? }).await? {
-            Reply::Arrival(arrival) if arrival.files_elsewhere + arrival.files_missing > 0 => Ok(true),
-            // These counts leave documents out.
-            Reply::Arrival(_) => Ok(!self.list(dir, Duration::ZERO).await?.is_empty()),
+    /// Returns whether the node is fetching something at or below a path, from a connected device.
+    pub(crate) async fn is_coming(&self, path: &Path) -> Result<bool, Errno> {
+        match self.ask(Request::Arrival { space: self.id.clone(), path: text(path)? }).await? {
+            Reply::Arrival(it) => {
+                Ok(it.files_missing > 0 && it.files_unavailable == 0 && it.problem.is_none())
+            }
             _ => Err(Errno::EIO),
         }
     }
 
-    /// Fetches a file into the folder, and waits for it as long as content arrives. `is_here` looks
+    /// Fetches a path into the folder, and waits for it as long as content arrives. `is_here` looks
     /// into the folder, since the node does not report when it has written the file of a document.
     pub(crate) async fn fetch(
         &self,
@@ -182,6 +188,8 @@ impl Space {
         if let Some(bytes) = lock(&self.cache).read(&chunk.id) {
             return Ok(Arc::new(bytes));
         }
+        // A fetch that was cancelled has left its entry behind.
+        lock(&self.coming).retain(|_, fetch| Arc::strong_count(fetch) > 1);
         let coming = Arc::clone(lock(&self.coming).entry(chunk.id).or_default());
         let fetched = coming.get_or_init(|| self.fetch_part(version, chunk)).await.clone();
         if let Ok(bytes) = &fetched {

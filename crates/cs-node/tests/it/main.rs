@@ -8,11 +8,13 @@ mod events;
 mod guests;
 mod harness;
 mod help;
+mod ignoring;
 mod keepers;
 mod limits;
 mod mistakes;
 #[cfg(feature = "mount")]
 mod mount;
+mod mount_calls;
 mod parts;
 mod past;
 mod recovery;

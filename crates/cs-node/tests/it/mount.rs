@@ -46,7 +46,7 @@ fn pair(lab: &Lab, film: &[u8]) -> Pair {
     Pair { a, b, all, listed }
 }
 
-fn join_listed(node: &Node, ticket: &str, dir: &Path) {
+pub(crate) fn join_listed(node: &Node, ticket: &str, dir: &Path) {
     node.json(&[&["join", ticket, dir.to_str().unwrap(), "--listed", "--no-wait"], &LOCAL[..]].concat());
 }
 
@@ -64,7 +64,7 @@ fn obstacle() -> Option<&'static str> {
 }
 
 /// Mounts the space of a node. `None` if this machine cannot, which the command must then report.
-fn mount(lab: &Lab, node: &Node) -> Option<(Foreground, PathBuf)> {
+pub(crate) fn mount(lab: &Lab, node: &Node) -> Option<(Foreground, PathBuf)> {
     let dir = lab.folder("mnt", &[]);
     let name = dir.to_str().unwrap();
     if let Some(why) = obstacle() {
@@ -83,7 +83,7 @@ fn is_mounted(dir: &Path) -> bool {
     fs::read_to_string("/proc/self/mountinfo").unwrap().contains(&format!(" {} ", dir.display()))
 }
 
-fn names(dir: &Path) -> Vec<String> {
+pub(crate) fn names(dir: &Path) -> Vec<String> {
     let entries = fs::read_dir(dir).unwrap();
     let mut names: Vec<_> = entries.map(|one| one.unwrap().file_name().into_string().unwrap()).collect();
     names.sort();

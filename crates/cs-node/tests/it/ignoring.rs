@@ -1,0 +1,32 @@
+//! Folders that Syncthing has used.
+
+use std::fs;
+
+use crate::harness::{LOCAL, Lab, until_file};
+
+#[test]
+fn share_and_join_take_over_an_stignore_and_say_so() {
+    let lab = Lab::new();
+    let (a, b) = (lab.node("a"), lab.node("b"));
+    let files = [(".stignore", "#include rules"), (".cosyncignore", "*.o"), ("diary", "a"), ("x", "ex")];
+    let first = lab.folder("first", &files);
+    let second = lab.folder("second", &[(".stignore", "(?i)KEYS"), ("keys", "b"), ("y", "why")]);
+    let share = [&["share", first.to_str().unwrap(), "--no-wait"], &LOCAL[..]].concat();
+    assert!(a.problem(&share)["message"].as_str().unwrap().contains("rules: it cannot be read"));
+    fs::write(first.join("rules"), "diary").unwrap();
+    assert!(a.run(&share).err.contains("Syncthing's .stignore"));
+    let invited = a.json(&["invite"]);
+    let join =
+        ["join", invited["invitation"].as_str().unwrap(), second.to_str().unwrap(), "--yes", "--no-wait"];
+    assert!(b.run(&[&join, &LOCAL[..]].concat()).err.contains("Syncthing's .stignore"));
+    until_file(&second.join("x"), "ex");
+    until_file(&first.join("y"), "why");
+    let listed = a.json(&["ls"]);
+    let paths = listed["entries"].as_array().unwrap().iter().map(|entry| entry["path"].as_str().unwrap());
+    assert_eq!(paths.collect::<Vec<_>>(), [".cosyncignore", "rules", "x", "y"]);
+
+    assert!(a.run(&["ignore"]).out.ends_with("diary\n"));
+    a.json(&["ignore", "--remove", "diary"]);
+    fs::write(first.join("diary"), "for all").unwrap();
+    until_file(&second.join("diary"), "for all");
+}
