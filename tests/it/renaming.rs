@@ -146,7 +146,7 @@ fn new_and_ignored_files_follow_their_directory_and_the_mode_stays() {
     meet(&mut world);
     world.partition(|node| node == 0);
     rename(&mut world, 0, "bills", "filed");
-    for name in ["bills/new/18", "bills/.env", "bills/key"] {
+    for name in ["bills/new/18", "bills/.env", "bills/key", "bills/bill~"] {
         put(&mut world, 1, name, BEN.as_bytes());
     }
     world.edit(1, "/d", &["bills/bill"], |vfs| {
@@ -158,7 +158,7 @@ fn new_and_ignored_files_follow_their_directory_and_the_mode_stays() {
     world.run_for(60 * SECOND).unwrap();
     let names = |node| Vec::from_iter(files(&world, node).into_keys());
     assert_eq!(names(0), [".cosyncignore", "filed/bill", "filed/new/18"]);
-    let with_own = [".cosyncignore", "bills/key", "filed/.env", "filed/bill", "filed/new/18"];
+    let with_own = [".cosyncignore", "bills/key", "filed/.env", "filed/bill", "filed/bill~", "filed/new/18"];
     assert_eq!(names(1), with_own, "a file that would be shared under the new name stays");
     assert_eq!(world.directory(1, "/d").unwrap().stat(&path("filed/bill")).unwrap().mode, 0o664);
 }

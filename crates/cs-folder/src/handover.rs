@@ -90,7 +90,8 @@ impl<F: Vfs> Folder<F> {
         for (name, stat) in self.vfs.list(Some(from)).unwrap_or_default() {
             let [Ok(old), Ok(new)] = [from, to].map(|dir| RelPath::under(Some(dir), &name)) else { continue };
             let is_dir = stat.kind == Kind::Dir;
-            if self.rules.ignores_at_any_depth(&new, is_dir) {
+            if self.rules.ignores_at_any_depth(&new, is_dir) || self.rules.is_listed(&self.vfs, &new, is_dir)
+            {
                 let is_synced = self.index.entry(&old)?.is_some_and(|entry| entry.is_present())
                     && !self.rules.ignores_at_any_depth(&old, is_dir);
                 if !is_synced {
