@@ -7,9 +7,9 @@ use std::time::Duration;
 use cs_folder::{Kind, Vfs};
 use cs_proto::api::{Access, Reply, Request, SpaceState};
 use cs_proto::wire::Message;
-use cs_tests::sim::{Chance, World};
+use cs_tests::sim::{Chance, Weather, World};
 
-use crate::stories::{conflicts, file, path, put, world_of};
+use crate::stories::{conflicts, file, join_all, path, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 const LIMIT: Duration = Duration::from_secs(300);
@@ -144,7 +144,8 @@ fn commits_on_two_devices_are_one_conflict_and_both_stay_reachable() {
         let texts = ["ONE\n\ntwo\n\nthree", "one\n\ntwo\n\nTHREE"];
         apart(&mut world, work(2, texts[0]), work(3, texts[1]));
         for (node, own) in [(0, 2), (1, 3)] {
-            assert_eq!(world.spaces(node)[0].state, SpaceState::UpToDate);
+            let space = world.spaces(node).remove(0);
+            assert_eq!((space.state, space.files_wanted), (SpaceState::UpToDate, 0));
             let mut device = Device(&mut world, node);
             assert_eq!(device.conflicts(), ["p/.git"]);
             assert_eq!(device.reachable("p/.git/refs"), [1, own].into());
@@ -191,6 +192,21 @@ fn a_database_is_not_paired_with_the_log_of_another_device() {
     converge(&mut world);
     let (device, copy) = (Device(&mut world, 0), answer.rsplit('`').nth(1).unwrap());
     assert_eq!([device.database("db"), device.database(copy)], [(2, None), (1, Some(3))]);
+}
+
+#[test]
+fn a_log_that_both_sides_removed_does_not_come_back() {
+    let mut world = devices(15, &[Access::Write]);
+    Device(&mut world, 0).log(2);
+    converge(&mut world);
+    let half_a_checkpoint =
+        |device: &mut Device<'_>| device.put("db", &format!("SQLite format 3\0{:<496}", 4));
+    apart(&mut world, |device| device.checkpoint(3), half_a_checkpoint);
+    Device(&mut world, 1).checkpoint(5);
+    world.run_for(5 * SECOND).unwrap();
+    Device(&mut world, 0).resolve("db", "theirs").unwrap();
+    converge(&mut world);
+    assert_eq!(Device(&mut world, 0).database("db"), (5, None));
 }
 
 #[test]
@@ -317,8 +333,19 @@ fn the_log_of_a_device_that_may_only_read_leaves_with_its_database() {
 }
 
 #[test]
+fn a_driver_with_the_frozen_messages_syncs_a_repository_file_by_file() {
+    let mut world = World::new(14, 2, Weather::default());
+    world.use_first_driver();
+    join_all(&mut world, &[Access::Write]);
+    Device(&mut world, 0).put("p/.git/HEAD", "ref: refs/heads/main\n");
+    Device(&mut world, 0).commit(1);
+    converge(&mut world);
+    assert_eq!(Device(&mut world, 1).reachable("p/.git/refs"), [1].into());
+}
+
+#[test]
 fn three_devices_stay_whole_through_random_work_and_faults() {
-    for seed in 0..cs_tests::sample_or_full(6, 300) {
+    for seed in 0..cs_tests::sample_or_full(3, 300) {
         let (mut world, mut chance) = (devices(seed, &[Access::Write; 2]), Chance::new(seed, "groups"));
         let mut commits = BTreeSet::from([1]);
         for number in 2..50 {

@@ -124,7 +124,7 @@ impl Report<'_> {
             documents: self.documents.list.count_of_users() as u64,
             conflicts: self.listing.count_conflicts(),
             held_deletions: self.files.deletions.held(self.tree).count() as u64,
-            files_wanted: self.listing.files_wanted(),
+            files_wanted: self.listing.files_wanted().saturating_sub(self.count_undecided().1),
             bytes_wanted: self.files.transfers.fetch.bytes(),
             bytes_received: self.files.transfers.bytes_received(),
             bytes_sent: self.files.uploads.bytes_sent(),
@@ -138,10 +138,14 @@ impl Report<'_> {
         }
     }
 
+    fn count_undecided(&self) -> (usize, u64) {
+        self.files.groups.count_undecided(files::View::new(self.tree, self.replica))
+    }
+
     /// Whether changes are still to be written to the folder.
     fn is_unsettled(&self) -> bool {
         let is_changing = || {
-            let undecided = self.files.groups.count_undecided(files::View::new(self.tree, self.replica));
+            let (undecided, _) = self.count_undecided();
             self.tree.count_unsettled() > self.files.deletions.held(self.tree).count() + undecided
                 || self.projection.is_busy(self.files)
         };

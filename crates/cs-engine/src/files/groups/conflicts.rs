@@ -1,6 +1,7 @@
 //! Lists the conflicts of groups, and turns a person's decision into versions (NODE-60).
 
 use cs_folder::RelPath;
+use cs_identity::Rights;
 use cs_proto::api::{self, Problem, ProblemCode};
 
 use crate::commands::no_such_side;
@@ -10,6 +11,7 @@ use crate::files::groups::kinds::{Kind, Role};
 use crate::files::groups::ledger::Sealed;
 use crate::files::groups::review::{Action, Sealing};
 use crate::files::groups::{Groups, Members};
+use crate::files::tree::Totals;
 use crate::reports::show;
 
 impl Groups {
@@ -37,9 +39,17 @@ impl Groups {
         })
     }
 
-    /// Returns how many paths do not change until a person has decided.
-    pub(crate) fn count_undecided(&self, view: View<'_>) -> usize {
-        self.conflicts().filter_map(|root| Some(self.members(view, root)?.unsettled().count())).sum()
+    /// Returns how many paths do not change until a person has decided, and how many of those would
+    /// get a file.
+    pub(crate) fn count_undecided(&self, view: View<'_>) -> (usize, u64) {
+        let (mut paths, mut files) = (0, 0);
+        for members in self.conflicts().filter_map(|root| self.members(view, root)) {
+            for (_, node, _) in members.unsettled() {
+                paths += 1;
+                files += node.winner().map_or(0, |head| Totals::of(&head.content).files);
+            }
+        }
+        (paths, files)
     }
 
     /// Returns the conflict of a group, with one version for each side.
@@ -82,8 +92,7 @@ impl Groups {
         let members = self.members(view, root).ok_or_else(|| no_such_side(root, keep))?;
         let sides = self.sides(members);
         let is_unseen = |side: &&Sealed| seen.is_some_and(|seen| !seen.contains(&side.id.to_string()));
-        let may_write =
-            |author| view.replica.members.rights_of(cx, author).contains(cs_identity::Rights::WRITE);
+        let may_write = |author| view.replica.members.rights_of(cx, author).contains(Rights::WRITE);
         if members.ledger.open().any(|(author, _)| may_write(author)) || sides.iter().any(is_unseen) {
             return Err(Problem::new(
                 ProblemCode::Failed,

@@ -128,3 +128,6 @@ impl fmt::Display for Hold {
         write!(f, "it waits for {what}")
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -177,20 +177,25 @@ impl Review<'_> {
     /// Ends a local change, once a survey has shown that its members were read together.
     fn seal(&mut self, cx: &Context, weight: Weight, is_calm: bool) {
         let Members { root, kind, ledger, .. } = self.members;
-        let is_major = weight == Weight::Major;
+        let mut is_major = weight == Weight::Major;
         if !is_calm {
             return self.survey(cx, if is_major { kind.whole(root) } else { kind.inner(root) });
         }
         let mut state = self.progress.here().cloned().unwrap_or_default();
-        let last = ledger.last_seal(&cx.me).map(Sealed::state);
-        let decided = last.filter(|last| !is_major && last.changes.includes(&state.changes));
-        if is_major {
-            let versions = self.members.versions_here(cx, &state);
-            state.versions.join(&versions);
-            self.actions.extend(self.members.corrections(cx, &state.versions).into_iter().map(Action::Write));
+        if is_major || self.progress.is_contested && ledger.tips().len() > 1 {
+            let mut held = state.clone();
+            held.versions.join(&self.members.versions_here(cx, &state));
+            let corrections = self.members.corrections(cx, &held);
+            is_major |= !corrections.is_empty();
+            self.actions.extend(corrections.into_iter().map(Action::Write));
+            if is_major {
+                state = held;
+            }
         }
         // A minor change must not take back a decision that the folder has not applied yet.
-        let state = decided.cloned().unwrap_or(state);
+        let last = ledger.last_seal(&cx.me).map(Sealed::state);
+        let state =
+            last.filter(|last| !is_major && last.changes.includes(&state.changes)).cloned().unwrap_or(state);
         self.actions.push(Action::Seal(Sealing { root: root.clone(), state, is_major, is_here: is_major }));
     }
 

@@ -9,7 +9,7 @@ use cs_identity::{NodeId, OpId};
 use crate::context::Context;
 use crate::files::groups::kinds::{Kind, Part, Role, Step};
 use crate::files::groups::ledger::Sealed;
-use crate::files::groups::marks::{State, Vector, Weight, device};
+use crate::files::groups::marks::{Seal, State, Vector, Weight, device};
 use crate::files::groups::{Members, is_here, with_mark};
 use crate::files::tree::{Head, PathNode, winner};
 use crate::merging::beside::beside;
@@ -160,27 +160,41 @@ impl Members<'_> {
         versions
     }
 
-    /// Returns the versions that make a seal of this device true. The seal states that the folder
-    /// holds all versions up to `here`, and all of its own. But the user may have changed the state
-    /// before the folder had applied a decision, or while it did.
-    pub(super) fn corrections(&self, cx: &Context, here: &Vector) -> Vec<Write> {
-        let correct = |(path, node, (role, _)): (RelPath, PathNode, (Role, _))| {
-            let is_claimed = |head: &&Head| match role {
-                _ if node.on_disk.contains(&head.id) => false,
-                Role::State | Role::Note => {
-                    head.author == cx.me || head.clock <= here.of(device(&head.author))
+    /// Returns the versions that make the side of this device hold what its folder holds. The two
+    /// differ if an edit got no version, because it equals one of another side. They also differ if
+    /// the user changed the state before the folder had applied a decision.
+    pub(super) fn corrections(&self, cx: &Context, state: &State) -> Vec<Write> {
+        let seal = Seal { kind: self.kind, state: state.clone(), counts: Vector::default() };
+        let side = Sealed { id: OpId::from_bytes([0; 32]), author: cx.me, clock: 0, seal };
+        let mut writes = Vec::new();
+        self.visit(self.kind.whole(self.root), |path, node, role| {
+            let (heads, is_settled) = (node.heads(), node.is_settled());
+            let is_decision = |head: &Head| head.author == cx.me && self.ledger.is_major(&cx.me, head.clock);
+            let may_differ = match role {
+                _ if node.is_elsewhere() || is_settled && heads.iter().all(|head| is_of(&side, head)) => {
+                    false
                 }
-                Role::Working => head.author == cx.me && self.ledger.is_major(&cx.me, head.clock),
-                Role::Object | Role::Setting => false,
+                Role::State | Role::Note => true,
+                Role::Working if is_settled => !node.in_conflict(),
+                Role::Working => heads.iter().any(is_decision),
+                Role::Object => is_settled && node.is_gone(),
+                Role::Setting => false,
             };
+            if !may_differ {
+                return;
+            }
             let content = self.view.content_on_disk(cx, &path).unwrap_or(Content::Deleted);
-            let wrong = node.heads().iter().filter(is_claimed).filter(|it| !it.content.same_data(&content));
-            let wrong: Vec<OpId> = wrong.map(|head| head.id).collect();
-            let own = node.on_disk.iter().copied().filter(|id| cx.store.has(id));
-            let version = self.marked(FileVersion::new(path, content), Weight::Major);
-            (!wrong.is_empty()).then(|| (version, wrong.into_iter().chain(own).collect()))
-        };
-        self.unsettled().filter_map(correct).collect()
+            if !self.content_of(cx, &side, &path, node).same_data(&content) {
+                let seen = heads.iter().filter(|head| is_of(&side, head) || head.content.same_data(&content));
+                let own = node.on_disk.iter().copied().filter(|id| cx.store.has(id));
+                let deps: BTreeSet<OpId> = seen.map(|head| head.id).chain(own).collect();
+                writes.push((
+                    self.marked(FileVersion::new(path, content), Weight::Major),
+                    Vec::from_iter(deps),
+                ));
+            }
+        });
+        writes
     }
 
     /// Returns the versions that bring back objects which another device has removed as unreachable.
@@ -221,22 +235,27 @@ impl Members<'_> {
             return None;
         }
         let origins: Vec<(NodeId, u64)> = heads.iter().map(|head| self.origin(cx, head)).collect();
-        if role == Role::State && origins.iter().any(|(author, clock)| !self.ledger.is_marked(author, *clock))
-        {
-            // A released node does not state what it changed.
+        // A released node does not state what it changed.
+        let are_marked = origins.iter().all(|(author, clock)| self.ledger.is_marked(author, *clock));
+        if !are_marked && (role == Role::State || self.has_disputed_state()) {
             return None;
         }
         let size_before = self.size_before(cx, heads);
         let rank = |(head, (author, clock)): &(&Head, (NodeId, u64))| {
-            let state = self.ledger.last_seal(author).zip(tip);
+            let state = self.ledger.last_seal(author).zip(tip).filter(|_| are_marked);
             let is_current = state.is_none_or(|(own, tip)| own.state().changes == tip.state().changes);
             // A refreshed index keeps its size. One with newly staged files seldom does.
             let is_resized = size_before != Some(head.content.size());
-            let is_major = self.ledger.is_major(author, *clock);
+            let is_major = are_marked && self.ledger.is_major(author, *clock);
             (is_current, is_major, is_major || is_resized, *clock, head.id)
         };
         let (chosen, _) = heads.iter().zip(origins).max_by_key(rank)?;
         Some((FileVersion::new(path.clone(), chosen.content.clone()).into_choice().as_merge(), ids(heads)))
+    }
+
+    fn has_disputed_state(&self) -> bool {
+        let inside = self.view.tree.conflicts().range(self.root..).take_while(|path| self.root.holds(path));
+        inside.filter_map(|path| self.part(path)).any(|(role, _)| role == Role::State)
     }
 
     /// Returns who wrote the content of a version, and when. A choice only repeats a content.
