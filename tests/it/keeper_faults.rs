@@ -283,7 +283,7 @@ fn a_repair_that_ends_late_is_still_reported() {
 fn content_that_another_device_stored_is_sent_again_if_it_is_unreadable() {
     let mut world = world_with(14, 1);
     world.run_for(300 * SECOND).unwrap();
-    world.kill(0);
+    world.cut(0, 2);
     put(&mut world, 1, "film", &content(1, 1_000_000));
     world.run_for(20 * SECOND).unwrap();
     for (disk, name) in world.vaults(2).iter().flat_map(objects) {
@@ -292,8 +292,8 @@ fn content_that_another_device_stored_is_sent_again_if_it_is_unreadable() {
             object.write_at(0, &vec![0; size as usize]).unwrap();
         }
     }
-    world.start_after(0, SECOND);
-    world.run_for(30 * SECOND).unwrap();
+    world.kill(1);
+    world.heal();
     until_kept(&mut world, "film");
     assert!(used(&world, 2) > 2_000_000, "{}", used(&world, 2));
 }

@@ -117,13 +117,13 @@ impl Vault {
     /// # Errors
     /// [`VaultError::Failed`], with `NotFound` if the directory is missing or is not a vault.
     pub fn open_read_only(dir: impl AsRef<Path>) -> Result<Self, VaultError> {
+        let shelves: Vec<DirDisk> = shelves_in(dir.as_ref()).map(DirDisk::read_only).collect();
+        let exists = |shelf: Option<&DirDisk>| shelf.map_or(Ok(false), |it| it.path().try_exists());
+        let has_shelves = exists(shelves.first())? && exists(shelves.last())?;
+        let vault = Self { shelves, lock: None, room: 0, used: 0 };
         // Some programs do not copy empty directories.
-        let mut found = shelves_in(dir.as_ref()).map(|shelf| shelf.try_exists());
-        found
-            .find(|exists| !matches!(exists, Ok(false)))
-            .ok_or(VaultError::Failed(io::ErrorKind::NotFound))??;
-        let shelves = shelves_in(dir.as_ref()).map(DirDisk::read_only).collect();
-        Ok(Self { shelves, lock: None, room: 0, used: 0 })
+        let is_vault = has_shelves || vault.inventory(None).any(|object| object.is_ok());
+        is_vault.then_some(vault).ok_or(VaultError::Failed(io::ErrorKind::NotFound))
     }
 }
 

@@ -114,7 +114,8 @@ impl History {
         let unwritten: VecDeque<OpId> =
             stored.filter(|id| !written.contains(id) && !is_removed(id)).collect();
         let (page, number) = last.unwrap_or((Page::empty(replica.id), count));
-        let (write_at, review_at) = ((!unwritten.is_empty()).then_some(cx.now), cx.now + REVIEW_EVERY);
+        let (write_at, review_at) =
+            ((!unwritten.is_empty()).then_some(cx.now + WRITE_AFTER), cx.now + REVIEW_EVERY);
         (Self { page, number, unwritten, returned, write_at, review_at, failure: None }, lacking)
     }
 

@@ -78,7 +78,7 @@ fn a_keeper_stops_while_its_disk_is_missing_and_continues_by_itself() {
 
     // The mount point stays, and is not empty.
     fs::rename(&disk, lab.path("unplugged")).unwrap();
-    fs::create_dir_all(disk.join("lost+found")).unwrap();
+    fs::create_dir_all(disk.join("01")).unwrap();
     fs::write(folder.join("note"), "words").unwrap();
     until("the keeper stops", || keeper.run(&["status"]).out.contains("missing or empty").then_some(()));
     keeper.json(&["down"]);
