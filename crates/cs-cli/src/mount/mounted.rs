@@ -19,6 +19,7 @@ use crate::mount::folder::{Folder, reopen};
 use crate::mount::handles::{Handles, Names, Open};
 use crate::mount::inodes::{Identity, Inodes, Stamp};
 use crate::mount::locks::Locks;
+use crate::mount::renaming::bring_all;
 use crate::mount::space::{LIST_AGE, Space, lock};
 
 /// If a name is not in a cached list that is older than this, the list is requested again. The file
@@ -322,6 +323,14 @@ impl Mounted {
             Err(Errno::ENOENT) => {}
             Ok(_) => return Err(Errno::EEXIST),
             Err(error) => return Err(error),
+        }
+        // The node writes nothing to a repository while git holds a lock there. So the repository
+        // must be here before git locks it.
+        let repository = path.parent().filter(|dir| dir.ends_with(".git"));
+        if let Some(dir) = repository.filter(|_| path.extension().is_some_and(|it| it == "lock"))
+            && !self.space.list(dir, LIST_AGE).await?.is_empty()
+        {
+            bring_all(self, dir).await?;
         }
         if let Some(parent) = path.parent() {
             folder.make_dirs(parent)?;

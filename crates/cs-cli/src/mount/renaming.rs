@@ -103,7 +103,7 @@ async fn prepare(mounted: &Mounted, from: &Path, to: &Path, flags: RenameFlags) 
 }
 
 /// Gets a path and everything below it into the folder.
-async fn bring_all(mounted: &Mounted, path: &Path) -> Result<()> {
+pub(crate) async fn bring_all(mounted: &Mounted, path: &Path) -> Result<()> {
     let (folder, absent) = (mounted.folder()?, absent_in(mounted, path).await?);
     let has_all = || {
         let mut files = absent.iter().filter(|(_, is_dir)| !is_dir);
