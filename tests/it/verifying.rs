@@ -168,10 +168,12 @@ fn a_confirmation_of_keepers_counts_only_while_it_is_new() {
     });
     assert_eq!(only_here, [1, 0]);
     // The device asks the keeper again by itself.
-    world.skew_clock(0, 8 * 24 * 60 * 60 * 1000);
+    world.advance_clocks(156 * 60 * MINUTE);
     world.drop_session(0, 2);
     world.run_for(2 * MINUTE).unwrap();
-    assert!(safety(&mut world, Some("film")).is_safe());
+    world.advance_clocks(24 * 60 * MINUTE);
+    let report = safety(&mut world, Some("film"));
+    assert!(report.is_safe(), "{report:?}");
 }
 
 /// Returns whether `safe`, `doctor` and `health` of a device report a full keeper.
