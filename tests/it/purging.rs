@@ -219,3 +219,16 @@ fn the_pieces_of_a_large_version_are_purged_although_only_keepers_have_its_list(
     until(&mut world, 0, &["confirmed", "waiting", "confirmed"]);
     assert!(used(&world, 2) < 50_000);
 }
+
+/// NODE-47: all chunks of the repacked segment are also in the larger old one.
+#[test]
+fn a_half_empty_segment_does_not_replace_the_one_that_was_repacked_from_it() {
+    let mut world = world_with_files(47, 1, &["stays", "first", "second"]);
+    ["first", "second"].into_iter().for_each(|name| delete(&mut world, name));
+    for _ in 0..6 {
+        world.advance_clocks(Duration::from_secs(8 * 24 * 60 * 60));
+        world.drop_session(0, 2);
+        world.run_for(Duration::from_secs(120)).unwrap();
+    }
+    assert!((200_000..300_000).contains(&used(&world, 2)), "{}", used(&world, 2));
+}

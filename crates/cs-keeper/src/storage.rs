@@ -246,7 +246,11 @@ impl Storage {
 
     /// Removes a segment at once, since better ones have all its chunks. They count as in use.
     pub(crate) fn discard(&mut self, cx: &mut Context, segment: &Segment, better: &[Segment]) {
-        if better.is_empty() || better.iter().any(|it| it[..31] == segment[..31] || is_purged(cx, it)) {
+        // An unused segment may be the half-empty one from which this one was repacked.
+        let is_leaving = |it: &Segment| {
+            is_purged(cx, it) || inventory::shards_here(cx, it).is_some_and(|row| row.is_unused)
+        };
+        if better.is_empty() || better.iter().any(|it| it[..31] == segment[..31] || is_leaving(it)) {
             return;
         }
         self.renew(cx, better.as_flattened(), false);

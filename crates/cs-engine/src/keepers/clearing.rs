@@ -98,7 +98,10 @@ struct Emptying {
     doomed: Doomed,
     left: BTreeMap<Segment, Found>,
     repacking: Option<Repacking>,
+    /// The segments that had only purged chunks.
     emptied: Vec<Segment>,
+    /// Whether a segment has to stay.
+    is_blocked: bool,
     /// The keepers that have said what they have of these segments.
     asked: BTreeSet<NodeId>,
 }
@@ -357,21 +360,26 @@ impl Work<'_> {
             left,
             repacking: None,
             emptied: Vec::new(),
+            is_blocked: false,
             asked,
         })))
     }
 
     fn empty(&mut self, cx: &mut Context, mut emptying: Box<Emptying>) -> Next {
-        let Emptying { doomed, left, repacking, emptied, asked } = &mut *emptying;
+        let Emptying { doomed, left, repacking, emptied, asked, is_blocked } = &mut *emptying;
         let next = || left.pop_first().map(|(segment, found)| Repacking::new(cx.now, segment, found.claims));
         let Some(mut present) = repacking.take().or_else(next) else {
             self.remove(cx, emptied);
-            return Next::End { is_blocked: emptied.len() < doomed.segments.len() };
+            return Next::End { is_blocked: *is_blocked };
         };
         match present.advance(cx, self.view, self.client, self.sender, doomed) {
+            Some(Outcome::Emptied) if present.has_other_chunks(doomed) => {
+                // While the old segment exists, a manager may remove the new one as its duplicate.
+                self.remove(cx, &[present.segment]);
+            }
             Some(Outcome::Emptied) => emptied.push(present.segment),
             Some(Outcome::Unreadable) if self.are_all(asked) => emptied.push(present.segment),
-            Some(Outcome::Unreadable | Outcome::Failed) => {}
+            Some(Outcome::Unreadable | Outcome::Failed) => *is_blocked = true,
             None => {
                 *repacking = Some(present);
                 return Next::Wait(Step::Emptying(emptying));

@@ -188,6 +188,11 @@ impl Repacking {
         Some(Outcome::Failed)
     }
 
+    /// Whether the segment has chunks that are not purged.
+    pub(super) fn has_other_chunks(&self, doomed: &Doomed) -> bool {
+        self.info.iter().flat_map(|info| &info.chunks).any(|chunk| !doomed.names.contains(&chunk.name))
+    }
+
     fn find(&self, view: &View<'_>, client: &Client, then: Then) -> Step {
         let lookup = Lookup::new(client.roster.trusted(view.links), self.wanted.iter().copied().collect());
         Step::Finding { lookup, then }

@@ -331,7 +331,14 @@ impl Uploads {
             let (margin, segment) = self.choose(&looked).unzip();
             looked.files.iter().for_each(|at| batch.files[*at].margin = batch.files[*at].margin.min(margin));
             self.sweep.iter_mut().for_each(|sweep| sweep.note(&looked.chunk, segment));
-            self.duplicates.note(cx, view, &looked);
+            // A repacked chunk is in two segments on purpose.
+            if self
+                .sweep
+                .as_ref()
+                .is_none_or(|sweep| !looked.segments.keys().any(|it| sweep.emptied.contains(it)))
+            {
+                self.duplicates.note(cx, view, &looked);
+            }
             let is_strong = |it: &Segment| looked.segments[it].survives.is_none_or(|losses| losses >= least);
             if looked.readable(|segment| self.counts(segment) && is_strong(segment)).is_some() {
                 continue;
