@@ -120,6 +120,9 @@ fn repositories_and_databases_stay_whole_through_random_work_cuts_and_kills() {
         // After both were killed, the nodes find each other only at their former addresses.
         let setups =
             [0, 1].map(|at| setups[at].clone().at(&nodes[at].status().unwrap().listen[0].to_string()));
+        // Each run has at least one conflict.
+        assert!(setups[0].client(&["pause"]).output().unwrap().status.success());
+        commits.extend([commit(&folders[0], 1000).unwrap(), commit(&folders[1], 1001).unwrap()]);
         let mut nodes = nodes.map(Some);
         for number in 1..cs_tests::sample_or_full(30, 120) {
             let at = chance.index(2);
