@@ -36,6 +36,7 @@ mod machines;
 mod merging;
 mod neighbours;
 mod old_data;
+mod overwrites;
 mod parts;
 mod pausing;
 mod purging;

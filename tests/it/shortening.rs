@@ -98,10 +98,13 @@ fn old_versions_leave_devices_and_keepers_and_a_newcomer_gets_the_present_files(
     assert_eq!(versions(&mut world, 1, "diary"), EDITS);
 
     let undo = |name: &str| Request::Restore { space: None, path: name.into(), version: None };
-    assert!(world.ask(0, undo("gone")).unwrap().is_err(), "the version before its deletion was removed");
-
+    // A folder lists the last copy of a deleted file while it has it, also after a restart.
+    let listed = versions(&mut world, 0, "gone");
     let (new, _) = newcomer(&mut world, 31, |_, _| {});
     go_to_day(&mut world, 32);
+    assert_eq!(versions(&mut world, 0, "gone"), listed);
+    assert!(listed > versions(&mut world, new, "gone"));
+    assert!(world.ask(new, undo("gone")).unwrap().is_err(), "the version before its deletion was removed");
     assert_eq!(file(&world, new, "note").unwrap(), b"recent");
     put(&mut world, 1, "note", b"the log of device 1 continues");
     world.run_for(5 * SECOND).unwrap();

@@ -6,14 +6,14 @@ use clap::{CommandFactory, Parser};
 use cs_daemon::Home;
 use cs_proto::api::{Indicator, Problem, ProblemCode, Reply};
 
-use crate::args::{Args, Command, ConflictsCommand, InSpace};
+use crate::args::{Args, Command, ConflictsCommand, InSpace, OverwritesCommand};
 use crate::client::Client;
 use crate::input::values::with_units;
 use crate::text::Output;
 use crate::{
     background, complete, copies, demo, each, habits, ignoring, invited, keeping, locate, moving, overview,
-    parts, past, pausing, purging, recovery, request, resolving, restore, service, settings, start, versions,
-    watch, web, words,
+    overwrites, parts, past, pausing, purging, recovery, request, resolving, restore, service, settings,
+    start, versions, watch, web, words,
 };
 
 /// Runs the command that the arguments of this process name. Returns the exit code of
@@ -152,6 +152,9 @@ async fn dispatch(command: Command, client: &Client) -> Result<(), Problem> {
             keeping::invite(client, invite.space.space, invite.access.expires.as_secs()).await
         }
         Command::Invite(invite) => invited::invite(client, invite).await,
+        Command::Overwrites { space, command } => {
+            overwrites::run(client, space.space, command == Some(OverwritesCommand::Accept)).await
+        }
         Command::Purge { space, yes, path } => purging::run(client, space.space, path, yes).await,
         Command::Restore(asked) => match asked.at {
             Some(at) => past::restore(client, asked, at).await,

@@ -27,6 +27,7 @@ mod moved;
 mod moving;
 mod net;
 mod overview;
+mod overwrites;
 mod parts;
 mod past;
 mod pausing;

@@ -42,7 +42,11 @@ pub(crate) async fn status(client: &Client, named: &str) -> Result<(), Problem> 
         unreachable!("`status` has this reply")
     };
     status.spaces = vec![one_of(status.spaces, Some(named))?];
-    client.out.reply(&Reply::Status(status))
+    let (spaces, reply) = (status.spaces.clone(), Reply::Status(status));
+    let mut text = crate::show::reply(&reply, crate::words::now_ms());
+    let mut object = serde_json::to_value(&reply).unwrap_or_default();
+    crate::overwrites::add_to_status(client, &spaces, (&mut text, &mut object)).await;
+    client.out.own("status", object, &text)
 }
 
 fn one_of(spaces: Vec<Space>, named: Option<&str>) -> Result<Space, Problem> {

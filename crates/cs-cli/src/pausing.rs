@@ -91,6 +91,9 @@ pub(crate) async fn status(client: &Client) -> Result<(), Problem> {
             space["paused_until_unix_ms"] = pause.until_unix_ms.into();
         }
     }
+    if let Reply::Status(status) = &reply {
+        super::overwrites::add_to_status(client, &status.spaces, (&mut text, &mut object)).await;
+    }
     client.out.own("status", object, &text)
 }
 

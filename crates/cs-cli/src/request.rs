@@ -79,6 +79,7 @@ pub(crate) fn of(command: Command) -> Result<Request, Problem> {
         | Command::Config { .. }
         | Command::Demo(_)
         | Command::Man { .. }
+        | Command::Overwrites { .. }
         | Command::Completions { .. } => unreachable!("these do more than ask, and are taken before"),
     })
 }

@@ -45,7 +45,7 @@ impl Changes {
         self.last = last;
     }
 
-    fn add(&mut self, event: Event, span: Option<Span>) {
+    pub(crate) fn add(&mut self, event: Event, span: Option<Span>) {
         if let (Some((last, Some(before))), Some(span)) = (self.noted.back_mut(), &span)
             && (&last.space, &last.path) == (&event.space, &event.path)
             && span.continues(before)

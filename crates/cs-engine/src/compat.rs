@@ -59,7 +59,7 @@ impl<D: Disk> NodeCore<D> {
         let names = sides.flat_map(|side| std::iter::once(side.id).chain(side.content.any_version()));
         let mut pinned = names.chain(tree.forked().iter().copied()).collect();
         replica.drafts.add_drafts_of(&mut pinned);
-        pinned.extend(files.old_versions.needed());
+        pinned.extend(files.old_versions.needed().chain(files.overwrites.spared()));
         pinned.extend(self.unknown.0.get(space).into_iter().flatten().filter(|id| is_unknown(replica, id)));
         pinned
     }

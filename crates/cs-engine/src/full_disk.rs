@@ -12,6 +12,9 @@ use cs_proto::api::{Call, DhtAsk, Problem, ProblemCode, Request};
 
 /// Whether a request changes nothing in the store, so that its answer need not wait for a write.
 pub(crate) fn is_question(call: &Call) -> bool {
+    if let Call::Overwrites(query) = call {
+        return !query.accept;
+    }
     let Call::Request(request) = call else {
         return matches!(
             call,

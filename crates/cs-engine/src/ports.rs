@@ -338,6 +338,17 @@ pub enum Event {
         /// The number of deletions in this space that wait.
         count: u64,
     },
+    /// One device has overwritten many files. Their old versions stay for 30 days.
+    MassOverwrite {
+        /// The space of the files.
+        space: SpaceId,
+        /// The device that overwrote them.
+        author: NodeId,
+        /// The number of files so far.
+        files: u64,
+        /// The command that undoes it.
+        undo: String,
+    },
     /// The folder of a space cannot be used.
     FolderFailed {
         /// The space whose folder it is.
@@ -398,6 +409,7 @@ impl Event {
             | Self::SpaceUnreadable { space }
             | Self::DeletionsHeld { space, .. }
             | Self::KeeperStopped { space, .. }
+            | Self::MassOverwrite { space, .. }
             | Self::FolderFailed { space, .. } => Some(*space),
             Self::Healed { space, .. } => *space,
             _ => None,
@@ -432,6 +444,9 @@ impl fmt::Display for Event {
             }
             Self::StoreFull => f.write_str("cannot write to the state directory: make room on its disk"),
             Self::DeletionsHeld { count, .. } => write!(f, "{count} deletions by others are held back"),
+            Self::MassOverwrite { author, files, undo, .. } => {
+                write!(f, "{} has overwritten {files} files; `{undo}` undoes that", author.short())
+            }
             Self::FolderFailed { why, .. } => write!(f, "the folder cannot be used: {why}"),
             Self::KeeperStopped { why, .. } => f.write_str(why),
             Self::TargetMissed { name, value, target } => {

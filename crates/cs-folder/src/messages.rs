@@ -73,7 +73,8 @@ pub enum Command {
     },
     /// Take back the release of old versions, and report them again.
     Retain {
-        /// The bytes that are needed again, whatever their path. `None` for all old versions.
+        /// The bytes that are needed again, whatever their path. `None` for all old versions, also
+        /// those without a release.
         contents: Option<Vec<Content>>,
     },
     /// The core refused a local change. It stays in the folder, and a later scan reports it again.

@@ -88,6 +88,7 @@ impl Releases {
 
     pub(crate) fn retain_all(&mut self) {
         self.unreported.extend(std::mem::take(&mut self.released).into_keys());
+        self.unreported.extend(std::mem::take(&mut self.retained).into_iter().map(|(_, source)| source));
     }
 
     pub(crate) fn next_unreported(&mut self) -> Option<SourceId> {

@@ -84,6 +84,14 @@ impl DeletionsCommand {
     }
 }
 
+#[derive(Debug, Subcommand, PartialEq, Eq)]
+pub(crate) enum OverwritesCommand {
+    /// List the overwrites whose earlier versions this device keeps for 30 days
+    List,
+    /// Give up these versions, so that new content can have their room
+    Accept,
+}
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum PolicyCommand {
     /// List the policies

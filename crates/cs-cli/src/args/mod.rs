@@ -21,7 +21,7 @@ use crate::service::ServiceCommand;
 use crate::watch::Watch;
 
 pub(crate) use copies::{Revoke, Safe};
-pub(crate) use decisions::{ConflictsCommand, DeletionsCommand, PolicyCommand};
+pub(crate) use decisions::{ConflictsCommand, DeletionsCommand, OverwritesCommand, PolicyCommand};
 pub(crate) use limits::{LimitCommand, LimitTo};
 pub(crate) use node::{ConfigCommand, Demo, DhtCommand, Web};
 pub(crate) use past::Restore;
@@ -227,6 +227,13 @@ pub(crate) enum Command {
         space: InSpace,
         #[command(subcommand)]
         command: Option<DeletionsCommand>,
+    },
+    /// List the times when a device overwrote many files, and the commands that undo that
+    Overwrites {
+        #[command(flatten)]
+        space: InSpace,
+        #[command(subcommand)]
+        command: Option<OverwritesCommand>,
     },
     /// Invite another device to a space, or to a part of it
     Invite(Invite),

@@ -73,6 +73,7 @@ impl Command {
             Self::Invite(Invite { space, path, .. }) => (space, path.iter_mut().collect()),
             Self::Mount(Mount { space, guard: false, .. })
             | Self::Invitations { space, .. }
+            | Self::Overwrites { space, .. }
             | Self::Ignore { space, .. }
             | Self::Who { space }
             | Self::Status { space }

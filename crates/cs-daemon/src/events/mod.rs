@@ -12,6 +12,7 @@
 //! | `device-away` | a device has not been seen for a week |
 //! | `device-trouble` | another device stopped syncing: its disk is full, or its folder is gone |
 //! | `conflict`, `held-deletions` | more conflicts or deletions wait for a decision |
+//! | `mass-overwrite` | a device has overwritten many files; the text has the command that undoes it |
 //! | `problem`, `stopped` | a path cannot be synced, or a whole folder |
 //! | `missed` | there were more events than these: ask for the present state |
 //! | `node-ended`, `node-started` | the node has ended, or runs again (only in `cosync watch`) |

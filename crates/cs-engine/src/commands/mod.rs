@@ -10,6 +10,7 @@ mod conflicts;
 mod copies;
 mod doctor;
 mod documents;
+mod overwrites;
 mod parts;
 mod past;
 mod places;
@@ -67,6 +68,9 @@ impl Node {
             }
             Call::LastCopies(query) => {
                 copies::last_copies(&self.cx, &self.spaces, &query).map(Response::LastCopies)
+            }
+            Call::Overwrites(query) => {
+                overwrites::answer(&mut self.cx, &mut self.spaces, &query).map(Response::Overwrites)
             }
             Call::Past(query) => past::list(&self.cx, &self.spaces, query).map(Response::Past),
             Call::Rewind(asked) => {

@@ -8,7 +8,8 @@
 //! - **Local edits**: `edits` finds whether a change needs an operation, and `rollbacks` whether it
 //!   comes from a backup. `comparison` and `ignoring` handle a folder that joins with files.
 //! - **Against loss**: `deletions` holds back mass deletions. `old_versions` releases only replaced
-//!   content, and `orphans` lists old versions whose operations are lost.
+//!   content, `overwrites` keeps the versions before a mass overwrite, and `orphans` lists old
+//!   versions whose operations are lost.
 //! - **Bytes**: `serving` sends chunks to peers, `reader` reads files, and `made` places files that
 //!   the core makes.
 
@@ -22,6 +23,7 @@ pub(crate) mod ignoring;
 pub(crate) mod made;
 mod old_versions;
 pub(crate) mod orphans;
+pub(crate) mod overwrites;
 mod paths;
 pub(crate) mod plan;
 pub(crate) mod reader;
@@ -44,6 +46,7 @@ use crate::files::deletions::Deletions;
 use crate::files::groups::Groups;
 use crate::files::ignoring::IgnoreFile;
 use crate::files::old_versions::OldVersions;
+use crate::files::overwrites::Overwrites;
 use crate::files::paths::Paths;
 use crate::files::plan::Wait;
 use crate::files::serving::Uploads;
@@ -103,6 +106,7 @@ pub(crate) struct Files {
     pub(crate) groups: Groups,
     pub(crate) joining: Joining,
     pub(crate) old_versions: OldVersions,
+    pub(crate) overwrites: Overwrites,
     /// The changed files that the last scan has not read.
     pub(crate) put_off: Vec<RelPath>,
     /// For `status`, the first paths that waited in the last plan, with the reason and its
@@ -113,8 +117,6 @@ pub(crate) struct Files {
     /// How many files of the space the folder lacks because of refused changes, or cannot read.
     altered: u64,
     opened_unix_ms: u64,
-    /// How many versions had left the history when the folder opened.
-    pruned_at_opening: usize,
     retry_at: Option<Duration>,
     /// When a folder that failed is opened again.
     reopen_at: Option<Duration>,
@@ -135,12 +137,12 @@ impl Files {
             groups: Groups::default(),
             joining: Joining::default(),
             old_versions: OldVersions::default(),
+            overwrites: Overwrites::default(),
             put_off: Vec::new(),
             waits: BTreeMap::new(),
             noted_failure: None,
             altered: 0,
             opened_unix_ms: 0,
-            pruned_at_opening: 0,
             retry_at: None,
             reopen_at: None,
         }
@@ -164,7 +166,12 @@ impl Files {
         let joining = [self.joining.decide_at, self.joining.ignore_file.until];
         let others =
             [self.deletions.decide_at, self.retry_at, self.reopen_at, self.transfers.fetch.timeout()];
-        joining.into_iter().chain(others).chain([self.groups.timeout()]).flatten().min()
+        joining
+            .into_iter()
+            .chain(others)
+            .chain([self.groups.timeout(), self.overwrites.timeout()])
+            .flatten()
+            .min()
     }
 
     /// Forgets what is being applied to a path, and that its deletion was held back.
@@ -211,8 +218,7 @@ impl Files {
         }
     }
 
-    pub(crate) fn opened(&mut self, cx: &Context, tree: &mut Tree, replica: &Replica) {
-        self.pruned_at_opening = replica.fates.gone();
+    pub(crate) fn opened(&mut self, cx: &Context, tree: &mut Tree) {
         self.begin_opening(tree);
         (self.state, self.opened_unix_ms) = (FolderState::Scanning, cx.unix_ms());
         self.paths.cancel_if(|_| true);

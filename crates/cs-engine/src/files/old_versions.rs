@@ -3,31 +3,146 @@
 //! There is one rule: only content that a user replaced may go. [`Proof`] must show that, so a case
 //! that nobody thought of costs room, and no data. If content may count again, because of a new
 //! conflict or new verdicts, its release is taken back.
+//!
+//! The versions before a mass overwrite were replaced, but stay too (`overwrites`).
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_folder::{Command, KeptId, KeptVersion, RelPath, shows_document};
 use cs_identity::OpId;
 
+use crate::context::{Context, at_the_latest};
+use crate::files::deletions::guard::QUIET;
 use crate::files::paths::Paths;
 use crate::files::tree::{Head, PathNode, Tree};
+use crate::files::{Files, View, orphans};
+use crate::replica::Replica;
 
 /// The shortest time between two reviews. Each goes through all conflicts and retained versions.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 
+impl Files {
+    /// Notes a version that the tree is about to get, since it may be part of a mass overwrite.
+    pub(crate) fn note_version(&mut self, tree: &Tree, path: &RelPath, deps: &[OpId], new: &Head) {
+        if self.dir.is_some() {
+            self.overwrites.note(tree, path, deps, new, !self.is_open());
+        }
+    }
+
+    /// Returns a function that lists the versions in the folder at a path that a user has replaced.
+    pub(crate) fn replaced_versions(&self, view: View<'_>) -> impl Fn(&RelPath) -> Vec<OpId> {
+        let resolve = resolver(view.replica);
+        move |path| {
+            let Some(node) = view.tree.node(path) else { return Vec::new() };
+            let proof = Proof { tree: view.tree, paths: &self.paths, resolve: &resolve, hold: &|_| None };
+            let is_side = |id: &OpId| node.losers().any(|Head { id: side, .. }| side == id);
+            node.on_disk.iter().copied().filter(|id| !is_side(id) && proof.is_decided(id)).collect()
+        }
+    }
+
+    /// Takes old versions that the folder reports, and releases those that were replaced.
+    pub(crate) fn on_kept(
+        &mut self,
+        cx: &mut Context,
+        tree: &Tree,
+        replica: &mut Replica,
+        kept: Vec<KeptVersion>,
+    ) {
+        let identify = |mut kept: KeptVersion| {
+            let (id, is_recent) = (kept.id(), |unix_ms| unix_ms >= self.opened_unix_ms);
+            let equal = orphans::identify(cx, tree, replica, &kept);
+            // The lost operation of a file that has just left the folder may still come back. An
+            // equal version from before this run does not show that the file was replaced.
+            if equal.iter().any(|head| is_recent(head.unix_ms()) || !is_recent(kept.kept_unix_ms)) {
+                kept.versions.retain(|version| replica.is_known_version(version));
+                kept.versions.extend(equal.iter().map(|head| head.id));
+            }
+            (id, kept)
+        };
+        let kept = kept.into_iter().map(identify).collect();
+        self.with_proof(cx, View { tree, replica }, |old, proof| old.take(proof, kept));
+    }
+
+    /// Judges recent overwrites, and releases the old versions that were replaced in the meantime.
+    /// `name` is that of the space.
+    pub(crate) fn review_releases(&mut self, cx: &mut Context, view: View<'_>, name: &str) {
+        let now = cx.now;
+        if self.overwrites.timeout().is_some_and(|at| at <= now) {
+            self.old_versions.reviewed_at = None;
+        }
+        if self.overwrites.review(cx, (self.space, name), view.tree) {
+            self.old_versions.doubt();
+        }
+        self.with_proof(cx, view, |old, proof| old.review(now, proof));
+    }
+
+    /// Gives up the versions before all mass overwrites, so that new content can have their room.
+    pub(crate) fn accept_overwrites(&mut self, cx: &mut Context) {
+        if self.overwrites.spared().next().is_some() {
+            self.overwrites.accept(cx, &self.space);
+            self.old_versions.doubt();
+            at_the_latest(&mut self.retry_at, cx.now + QUIET);
+        }
+    }
+
+    /// Takes back the releases that no longer hold. Call this before the folder needs room.
+    pub(crate) fn retract_releases(&mut self, cx: &mut Context, view: View<'_>) {
+        self.with_proof(cx, view, |old, proof| Vec::from_iter(old.retract(proof)));
+    }
+
+    fn with_proof(
+        &mut self,
+        cx: &mut Context,
+        View { tree, replica }: View<'_>,
+        decide: impl FnOnce(&mut OldVersions, &Proof<'_>) -> Vec<Command>,
+    ) {
+        if !self.is_open() {
+            return;
+        }
+        let hold =
+            |kept: &KeptVersion| match self.overwrites.spares(kept, || replica.latest(cx, &kept.versions)) {
+                true => Some(Hold::UntilDoubt),
+                false => self.overwrites.suspects(kept).then_some(Hold::UntilReview),
+            };
+        let proof = Proof { tree, paths: &self.paths, resolve: &resolver(replica), hold: &hold };
+        decide(&mut self.old_versions, &proof).into_iter().for_each(|command| self.send(cx, command));
+    }
+}
+
+/// Returns [`Proof::resolve`] for a replica.
+fn resolver(replica: &Replica) -> impl Fn(&OpId) -> Option<Vec<OpId>> {
+    let unapplied = LazyCell::new(|| replica.sealed.iter().chain(&replica.early).collect::<BTreeSet<_>>());
+    move |version| {
+        let ids = replica.drafts.resolve(&[*version]);
+        let is_applied = |id| (replica.knows(id) || replica.is_known_version(id)) && !unapplied.contains(id);
+        (!ids.is_empty() && ids.iter().all(is_applied)).then_some(ids)
+    }
+}
+
+/// Until when an old version stays without being judged again.
+#[derive(Clone, Copy)]
+enum Hold {
+    UntilReview,
+    /// Until the folder reports all old versions again. So a mass of them costs no time or memory.
+    UntilDoubt,
+}
+
 /// The facts that can show that a version was replaced.
-pub(super) struct Proof<'a> {
-    pub(super) tree: &'a Tree,
-    pub(super) paths: &'a Paths,
+struct Proof<'a> {
+    tree: &'a Tree,
+    paths: &'a Paths,
     /// Returns the operations or drafts that an ID of the folder stands for. `None` unless the tree
     /// has taken all of them into account.
-    pub(super) resolve: &'a dyn Fn(&OpId) -> Option<Vec<OpId>>,
+    resolve: &'a dyn Fn(&OpId) -> Option<Vec<OpId>>,
+    /// Returns whether a version must stay, even if it was replaced.
+    hold: &'a dyn Fn(&KeptVersion) -> Option<Hold>,
 }
 
 impl Proof<'_> {
     /// Whether the fate of a version is known. That of a forked one is open until it is endorsed.
-    pub(super) fn is_decided(&self, version: &OpId) -> bool {
+    fn is_decided(&self, version: &OpId) -> bool {
         (self.resolve)(version).is_some_and(|ids| ids.iter().all(|id| !self.tree.forked().contains(id)))
     }
 
@@ -55,29 +170,27 @@ pub(crate) struct OldVersions {
 
 impl OldVersions {
     /// Takes a report of the folder, and returns the answer.
-    pub(super) fn take(&mut self, proof: &Proof<'_>, kept: Vec<(KeptId, KeptVersion)>) -> Vec<Command> {
+    fn take(&mut self, proof: &Proof<'_>, kept: Vec<(KeptId, KeptVersion)>) -> Vec<Command> {
         let retain = self.retract(proof);
-        let (released, retained): (BTreeMap<_, _>, _) =
-            kept.into_iter().partition(|(_, kept)| self.may_go(proof, kept));
-        self.retained.extend(retained);
-        retain.into_iter().chain([Command::Release { versions: released.into_keys().collect() }]).collect()
+        kept.iter().for_each(|(id, _)| _ = self.retained.remove(id));
+        let versions = self.judge(proof, kept);
+        retain.into_iter().chain([Command::Release { versions }]).collect()
     }
 
     /// Releases the versions that were replaced since they were reported.
-    pub(super) fn review(&mut self, now: Duration, proof: &Proof<'_>) -> Vec<Command> {
+    fn review(&mut self, now: Duration, proof: &Proof<'_>) -> Vec<Command> {
         if !self.is_in_doubt && self.reviewed_at.is_some_and(|at| now < at + REVIEW_INTERVAL) {
             return Vec::new();
         }
         self.reviewed_at = Some(now);
         let retain = self.retract(proof);
-        let versions: Vec<KeptId> =
-            self.retained.iter().filter(|(_, kept)| self.may_go(proof, kept)).map(|(id, _)| *id).collect();
-        versions.iter().for_each(|id| _ = self.retained.remove(id));
+        let retained = std::mem::take(&mut self.retained);
+        let versions = self.judge(proof, retained);
         retain.into_iter().chain((!versions.is_empty()).then_some(Command::Release { versions })).collect()
     }
 
     /// Takes back the releases of content that may count again.
-    pub(super) fn retract(&mut self, Proof { tree, paths, .. }: &Proof<'_>) -> Option<Command> {
+    fn retract(&mut self, Proof { tree, paths, .. }: &Proof<'_>) -> Option<Command> {
         let heads = |path: &RelPath| tree.node(path).map(PathNode::heads).unwrap_or_default();
         let is_open = |path: &RelPath| {
             tree.conflicts().contains(path) || tree.is_unsettled(path) || paths.is_applying(path)
@@ -104,12 +217,26 @@ impl OldVersions {
         }
     }
 
-    fn may_go(&self, proof: &Proof<'_>, kept: &KeptVersion) -> bool {
-        proof.is_replaced(kept)
-            && kept.content.any_version().is_none_or(|bytes| !self.sides.contains_key(&bytes))
+    /// Returns the versions that may go, and remembers those that the next review must judge.
+    fn judge(
+        &mut self,
+        proof: &Proof<'_>,
+        all: impl IntoIterator<Item = (KeptId, KeptVersion)>,
+    ) -> Vec<KeptId> {
+        let mut released = Vec::new();
+        for (id, kept) in all {
+            let is_side = || kept.content.any_version().is_some_and(|bytes| self.sides.contains_key(&bytes));
+            let is_needed = || is_side() || !proof.is_replaced(&kept);
+            match (proof.hold)(&kept).or_else(|| is_needed().then_some(Hold::UntilReview)) {
+                None => released.push(id),
+                Some(Hold::UntilReview) => drop(self.retained.insert(id, kept)),
+                Some(Hold::UntilDoubt) => {}
+            }
+        }
+        released
     }
 
-    /// Notes that all operations are judged again.
+    /// Takes back all releases, and has the folder report all old versions again.
     pub(super) fn doubt(&mut self) {
         self.is_in_doubt = true;
     }
@@ -150,7 +277,7 @@ mod tests {
         }
 
         fn proof<'a>(tree: &'a Tree, paths: &'a Paths) -> Proof<'a> {
-            Proof { tree, paths, resolve: &|it| (*it != id(LOST)).then(|| vec![*it]) }
+            Proof { tree, paths, resolve: &|it| (*it != id(LOST)).then(|| vec![*it]), hold: &|_| None }
         }
 
         /// Reports an old version. Returns whether it is released at once.

@@ -3,8 +3,10 @@
 //! The folder keeps files that were replaced. After the state directory was restored from a backup,
 //! the operation of such a version may exist nowhere any more. Its content is still on this disk,
 //! so `log` lists it, and `cat` and `restore` find it. A draft gets another ID when it is signed.
-//! So an unknown version counts as lost only if no operation has its content. Versions that were
-//! removed from the history (NODE-44) are listed too, but the folder need not keep them.
+//! So an unknown version counts as lost only if no operation has its content.
+//!
+//! A version that was removed from the history (NODE-44) is listed while the folder would keep it
+//! anyway: for 30 days after it left its path, and while that path is deleted.
 
 use std::collections::BTreeMap;
 

@@ -1,19 +1,16 @@
-//! Plans all paths at which the folder must change, and keeps its old versions in step.
+//! Plans all paths at which the folder must change.
 
-use std::cell::LazyCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cs_folder::{Command, Content, KeptVersion, RelPath};
-use cs_identity::{NodeId, OpId};
+use cs_folder::{Command, Content, RelPath};
+use cs_identity::NodeId;
 
 use crate::context::Context;
 use crate::files::groups::Hold;
-use crate::files::old_versions::{OldVersions, Proof};
 use crate::files::plan::{Base, Claim, Local, Plan, Standing, Wait, plan};
-use crate::files::tree::{Head, PathNode, Tree};
-use crate::files::{Batch, Files, FolderState, View, orphans};
-use crate::replica::Replica;
+use crate::files::tree::{PathNode, Tree};
+use crate::files::{Batch, Files, FolderState};
 
 /// The most paths that the folder applies at once. It bounds the memory while many files arrive.
 const MAX_APPLYING: usize = 1024;
@@ -138,68 +135,6 @@ impl Files {
         self.heed_ignore_file(now, path);
     }
 
-    /// Returns a function that lists the versions in the folder at a path that a user has replaced.
-    pub(crate) fn replaced_versions(&self, view: View<'_>) -> impl Fn(&RelPath) -> Vec<OpId> {
-        let resolve = resolver(view.replica);
-        move |path| {
-            let Some(node) = view.tree.node(path) else { return Vec::new() };
-            let proof = Proof { tree: view.tree, paths: &self.paths, resolve: &resolve };
-            let is_side = |id: &OpId| node.losers().any(|Head { id: side, .. }| side == id);
-            node.on_disk.iter().copied().filter(|id| !is_side(id) && proof.is_decided(id)).collect()
-        }
-    }
-
-    /// Takes old versions that the folder reports, and releases those that were replaced.
-    pub(crate) fn on_kept(
-        &mut self,
-        cx: &mut Context,
-        tree: &Tree,
-        replica: &mut Replica,
-        kept: Vec<KeptVersion>,
-    ) {
-        let has_pruned = replica.fates.gone() != self.pruned_at_opening;
-        let identify = |mut kept: KeptVersion| {
-            let (id, is_recent) = (kept.id(), |unix_ms| unix_ms >= self.opened_unix_ms);
-            if has_pruned && kept.versions.iter().all(|version| replica.knows(version)) {
-                // Pruning makes the folder report it again. That must not put it back in the log.
-                return (id, kept);
-            }
-            let equal = orphans::identify(cx, tree, replica, &kept);
-            // The lost operation of a file that has just left the folder may still come back. An
-            // equal version from before this run does not show that the file was replaced.
-            if equal.iter().any(|head| is_recent(head.unix_ms()) || !is_recent(kept.kept_unix_ms)) {
-                kept.versions.retain(|version| replica.is_known_version(version));
-                kept.versions.extend(equal.iter().map(|head| head.id));
-            }
-            (id, kept)
-        };
-        let kept = kept.into_iter().map(identify).collect();
-        self.with_proof(cx, View { tree, replica }, |old, proof| old.take(proof, kept));
-    }
-
-    /// Releases the old versions that were replaced in the meantime.
-    pub(crate) fn review_releases(&mut self, cx: &mut Context, view: View<'_>) {
-        let now = cx.now;
-        self.with_proof(cx, view, |old, proof| old.review(now, proof));
-    }
-
-    /// Takes back the releases that no longer hold. Call this before the folder needs room.
-    pub(crate) fn retract_releases(&mut self, cx: &mut Context, view: View<'_>) {
-        self.with_proof(cx, view, |old, proof| Vec::from_iter(old.retract(proof)));
-    }
-
-    fn with_proof(
-        &mut self,
-        cx: &mut Context,
-        view: View<'_>,
-        decide: impl FnOnce(&mut OldVersions, &Proof<'_>) -> Vec<Command>,
-    ) {
-        if self.is_open() {
-            let proof = Proof { tree: view.tree, paths: &self.paths, resolve: &resolver(view.replica) };
-            decide(&mut self.old_versions, &proof).into_iter().for_each(|command| self.send(cx, command));
-        }
-    }
-
     /// Notes that all operations are judged again. Stranded and replacing versions may no longer
     /// count.
     pub(crate) fn doubt_versions(&mut self) {
@@ -219,14 +154,4 @@ pub(super) fn base<'a>(tree: &Tree, node: &'a PathNode, may_be_endorsed: bool) -
         Standing::Sound
     };
     Base { versions: &node.on_disk, standing }
-}
-
-/// Returns [`Proof::resolve`] for a replica.
-fn resolver(replica: &Replica) -> impl Fn(&OpId) -> Option<Vec<OpId>> {
-    let unapplied = LazyCell::new(|| replica.sealed.iter().chain(&replica.early).collect::<BTreeSet<_>>());
-    move |version| {
-        let ids = replica.drafts.resolve(&[*version]);
-        let is_applied = |id| (replica.knows(id) || replica.is_known_version(id)) && !unapplied.contains(id);
-        (!ids.is_empty() && ids.iter().all(is_applied)).then_some(ids)
-    }
 }

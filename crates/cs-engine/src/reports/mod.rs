@@ -207,6 +207,7 @@ impl Report<'_> {
                 .restored_notice(cx, self.replica)
                 .map(|notice| format!("{notice} {}", restored::ADVICE)),
             files::View::new(self.tree, self.replica).rollback_notice(cx),
+            self.files.overwrites.no_room_notice(&self.files.paths),
         ];
         let notices = notices.into_iter().flatten().map(|why| api::PathProblem { path: String::new(), why });
         let paths = self.files.paths.failures().map(|(path, why)| (path, why.as_str()));

@@ -118,7 +118,7 @@ impl Space {
         self.files.uploads.refuse_unread(&mut self.links);
         self.serve(cx);
         self.replica.forget_signed_drafts(cx);
-        self.files.opened(cx, &mut self.tree, &self.replica);
+        self.files.opened(cx, &mut self.tree);
         if !self.waits_to_look(cx) {
             self.begin_first_scan(cx);
         }
@@ -228,7 +228,7 @@ impl Space {
 
     /// Asks the folder to apply the versions that it lacks, and asks peers for missing chunks.
     pub(crate) fn settle(&mut self, cx: &mut Context) {
-        self.files.review_releases(cx, View::new(&self.tree, &self.replica));
+        self.files.review_releases(cx, View::new(&self.tree, &self.replica), &self.name);
         let may_change =
             !self.paused && self.files.state == FolderState::Ready && !self.files.joining.is_asking();
         if may_change {

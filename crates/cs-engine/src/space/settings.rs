@@ -82,7 +82,9 @@ pub(crate) fn load_spaces(cx: &mut Context, spaces: &mut Spaces) {
         }
         space.moved.load(settings.wanted.unwrap_or_default());
         space.tree.keep_parts(settings.parts.unwrap_or_default());
+        space.files.overwrites.load(cx, &id);
         space.load(cx);
+        space.files.overwrites.loaded();
         space.files.joining.load(cx, &space.id);
         space.files.deletions.load(cx, &space.id);
         space.keepers.load(cx, &space.replica);

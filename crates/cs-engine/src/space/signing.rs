@@ -109,7 +109,9 @@ impl Space {
                     clock: draft.clock,
                     content: file.content.clone(),
                 };
-                self.tree.add(&file.path, &self.replica.drafts.resolve(&draft.deps), head);
+                let deps = self.replica.drafts.resolve(&draft.deps);
+                self.files.note_version(&self.tree, &file.path, &deps, &head);
+                self.tree.add(&file.path, &deps, head);
                 self.merging.following.note_version(&self.tree, &file.path);
             }
             Edit::Document { path, value, .. } => {
@@ -219,9 +221,12 @@ impl Space {
         let Some(Ok(blind)) = self.replica.keys.blind(path) else { return };
         let operations = cx.store.document(&self.id, &document_id(KIND_FILE, &blind));
         let verdicts = self.replica.verdicts(cx, &operations);
+        // These operations are not new, so their overwrites must not be measured again.
+        let overwrites = std::mem::take(&mut self.files.overwrites);
         for operation in &operations {
             self.apply(operation, verdicts[&operation.id()], None);
         }
+        self.files.overwrites = overwrites;
     }
 
     /// Reports to the folder which operations the drafts of these paths became.

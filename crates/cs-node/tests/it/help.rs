@@ -26,6 +26,7 @@ const COMMANDS: [&str; 38] = [
     "revert",
     "conflicts",
     "deletions",
+    "overwrites",
     "invite",
     "who",
     "name",

@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     CheckProgress, CheckQuery, CheckTicket, CopiesQuery, HandOverProgress, HandOverQuery, LastCopies,
-    LastCopiesQuery, PastPage, PastQuery, RecoverWith, Reply, Request, Rewind, Rewound,
+    LastCopiesQuery, MassOverwrites, OverwritesQuery, PastPage, PastQuery, RecoverWith, Reply, Request,
+    Rewind, Rewound,
 };
 
 /// Any request to a node. All of them use the same route, and name their kind in the field
@@ -33,6 +34,8 @@ pub enum Call {
     Past(PastQuery),
     /// Puts paths back as they were. A [`Response::Rewound`] answers it.
     Rewind(Rewind),
+    /// Lists mass overwrites, or accepts them. A [`Response::Overwrites`] answers it.
+    Overwrites(OverwritesQuery),
     /// Does the same as [`Request::Recover`], with more options. A [`Reply::Joined`] answers it.
     RecoverWith(RecoverWith),
 }
@@ -56,4 +59,6 @@ pub enum Response {
     Past(PastPage),
     /// The result of a rewind.
     Rewound(Rewound),
+    /// The mass overwrites whose old versions were kept when the call came.
+    Overwrites(MassOverwrites),
 }

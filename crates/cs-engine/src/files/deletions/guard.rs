@@ -20,11 +20,11 @@ pub(crate) const QUIET: Duration = Duration::from_secs(2);
 pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
 
 /// A deletion that was applied stays in its author's account for this long.
-const WINDOW: Duration = Duration::from_secs(10 * 60);
+pub(crate) const WINDOW: Duration = Duration::from_secs(10 * 60);
 
 /// Deletions that were applied within this time are stored as one sum, which bounds the number of
 /// entries in an account.
-const STEP: Duration = Duration::from_secs(60);
+pub(crate) const STEP: Duration = Duration::from_secs(60);
 
 /// Fewer deletions than this are held back only if they are all files of the space, or have at
 /// least `LARGE` bytes.
@@ -52,8 +52,8 @@ impl Amount {
         Self { files: self.files.min(other.files), bytes: self.bytes.min(other.bytes) }
     }
 
-    /// Whether deleting this amount looks like a mistake in a space that held `whole` before.
-    /// Deleting one file never does. Deleting several files does in three cases:
+    /// Whether deleting or overwriting this amount looks like a mistake in a space that held `whole`
+    /// before. One file never does. Several files do in three cases:
     ///
     /// - They are all files of the space.
     /// - They are at least [`FEW`] files, and more than a quarter of all files.
