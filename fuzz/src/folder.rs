@@ -1,6 +1,9 @@
 //! The list of old versions of cs-folder, which users and crashes can change.
 
-use cs_folder::{MemVfs, RelPath, count_old_files, version_of_document};
+use cs_folder::{
+    ChunkKey, Folder, Index, MemVfs, Options, RelPath, Retention, Scope, Version, Vfs, count_old_files,
+    is_pack, version_of_document,
+};
 use data_encoding::HEXLOWER;
 
 /// Reads a list next to one kept file. Accepts it if it names that file as the text of a document.
@@ -14,6 +17,34 @@ pub fn kept_list(bytes: &[u8]) -> bool {
     assert_eq!(count_old_files(&vfs), 1, "earlier lines spoil the last one");
     put("list", bytes);
     count_old_files(&vfs) == 0
+}
+
+/// Reads a pack of old versions. No prefix of a pack is one.
+pub fn pack(bytes: &[u8]) -> bool {
+    let is_accepted = is_pack(bytes);
+    assert!(!is_accepted || !is_pack(&bytes[..bytes.len() / 2]), "half of a pack is accepted");
+    is_accepted
+}
+
+/// The pack with the bases of two texts.
+pub fn pack_seeds() -> Vec<Vec<u8>> {
+    let (vfs, path) = (MemVfs::new(), |name: &str| RelPath::new(name).expect("a plain name"));
+    assert!(vfs.put(&path("a"), b"one\n") && vfs.put(&path("b"), &[b'x'; 5000]));
+    let options =
+        Options { chunk_key: ChunkKey::new([1; 32]), marker: [2; 16], retention: Retention::default() };
+    let make = || {
+        let (mut folder, mut edits) = (Folder::open(vfs.clone(), Index::in_memory()?, options)?, Vec::new());
+        folder.keep_bases()?;
+        folder.scan(Scope::All, 0, &mut |edit| edits.push(edit))?;
+        for edit in edits {
+            folder.confirm(&edit.path, &edit.content, &[Version::from_bytes([3; 32])])?;
+        }
+        folder.copy_bases(0)
+    };
+    assert_eq!(make(), Ok(true));
+    let dir = path(".cosync/kept/packs");
+    let names = vfs.list(Some(&dir)).expect("it has a pack");
+    names.iter().filter_map(|(name, _)| vfs.get(&RelPath::under(Some(&dir), name).ok()?)).collect()
 }
 
 /// A line without versions, and one with two versions and an escaped path.

@@ -55,6 +55,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "dht_reply", run: dht::reply, seeds: dht::reply_seeds },
     Target { name: "dht_request", run: dht::request, seeds: dht::request_seeds },
     Target { name: "folder_kept_list", run: folder::kept_list, seeds: folder::kept_list_seeds },
+    Target { name: "folder_pack", run: folder::pack, seeds: folder::pack_seeds },
     Target { name: "gossip_machine", run: gossip::machine, seeds: gossip::machine_seeds },
     Target { name: "gossip_message", run: gossip::message, seeds: gossip::message_seeds },
     Target { name: "gossip_reconcile", run: gossip::reconcile, seeds: gossip::reconcile_seeds },

@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cs_folder::{DirVfs, RESERVED, count_old_files};
+use cs_folder::{DirVfs, RESERVED, count_old_files, unpack_old_files};
 use cs_proto::api::{Problem, ProblemCode, Reply, Request, Space};
 
 use crate::client::Client;
@@ -202,7 +202,10 @@ pub(crate) async fn leave(
 /// Removes all empty directories, and the private files of the node except old versions. Returns
 /// how many files and old versions are left.
 fn remove_empty(folder: &Path) -> io::Result<(u64, u64)> {
-    let old = DirVfs::open(folder).map(|vfs| count_old_files(&vfs)).map_err(io::Error::other)?;
+    let vfs = DirVfs::open(folder).map_err(io::Error::other)?;
+    // Without room for that, the packs stay. Sharing the directory again makes them readable.
+    let _ = unpack_old_files(&vfs);
+    let old = count_old_files(&vfs);
     let mut private = 0;
     for entry in std::fs::read_dir(folder.join(RESERVED)).into_iter().flatten() {
         let entry = entry?;

@@ -1,32 +1,44 @@
 //! Bases: copies of text files in a version that other devices know. A merge needs the last common
 //! version, and an edit in place would destroy it.
 //!
-//! A copy is in `.cosync/kept/` among the old versions. When its file changes, the copy counts as
-//! an old version and begins to age. Copies are made when the folder has nothing else to do. They
-//! take at most half of the room for old versions, and are removed when other files need the room.
+//! A copy is in a pack, among the old versions. When its file changes, the copy counts as an old
+//! version and begins to age. Copies are made when the folder has nothing else to do. They take at
+//! most half of the room for old versions, and are removed when other files need the room.
+//!
+//! Replaced files are packed at the same time, if that saves room. So are the plain copies that
+//! earlier releases made.
 //!
 //! Files of documents are not copied. Their old values are in the history of the document.
 
 use std::collections::BTreeSet;
 
-use super::content::{Content, Version};
-use super::record::{Entry, Kept, Place};
+use super::content::{ChunkRef, Content, Version};
+use super::index::SourceId;
+use super::kept::unless_disk_fails;
+use super::kept_list::{append, line};
+use super::kept_walk::KeptWalk;
+use super::packs::{Batch, Queue, can_hold, shrinks};
+use super::record::{Entry, Kept};
 use super::source::kept_path;
 use super::vfs::{Vfs, VfsFile};
-use super::{Folder, FolderError, RelPath};
+use super::{ChunkKey, Folder, FolderError, RelPath};
 
 /// Largest file that is merged, in bytes.
 pub(crate) const MAX_BYTES: u64 = 4 << 20;
 
 /// A step ends after this many files or bytes.
-const STEP_FILES: usize = 64;
-const STEP_BYTES: u64 = 16 << 20;
+const STEP_FILES: usize = 512;
+const STEP_BYTES: u64 = 4 << 20;
 
 /// Maximum number of changed paths that are remembered. With more, the whole index is searched.
 const MAX_CHANGED: usize = 4096;
 
 /// The key in the index that records whether every file was checked.
 const ALL_COPIED: &str = "all copied";
+
+/// The key in the index of a Unix time in milliseconds. Files that were kept before it are packed,
+/// or stay plain.
+const PACKED_UNTIL: &str = "packed until";
 
 /// The first bytes of a version whose file shows a document. No operation ID begins like this,
 /// since these IDs are hashes.
@@ -39,6 +51,7 @@ pub(crate) struct Bases {
     changed: BTreeSet<RelPath>,
     /// The first key of the index that was not checked; `None` if all were.
     next: Option<Vec<u8>>,
+    pub(crate) queue: Queue,
 }
 
 impl Bases {
@@ -49,19 +62,34 @@ impl Bases {
 
 impl<F: Vfs> Folder<F> {
     /// Makes the folder keep copies of text files up to 4 MiB, so that versions of two devices can
-    /// be merged. [`Folder::copy_bases`] makes the copies.
+    /// be merged. [`Folder::copy_bases`] makes the copies, and packs old versions.
     pub fn keep_bases(&mut self) -> Result<(), FolderError> {
         self.bases.is_on = true;
         if self.index.meta(ALL_COPIED)?.as_deref() != Some(&[1]) {
             self.bases.next = Some(Vec::new());
         }
+        let until = self.index.meta(PACKED_UNTIL)?.and_then(|bytes| bytes.try_into().ok());
+        let mut walk = KeptWalk::default();
+        while let Some((source, kept)) = walk.next(&mut self.index)? {
+            if !kept.is_packed() && kept.kept_unix_ms >= until.map_or(0, u64::from_be_bytes) {
+                self.bases.queue.add(source, &kept);
+            }
+        }
         Ok(())
     }
 
-    /// Copies some of the files that need it. Returns false if there are none. Call this when
-    /// nothing else is to be done. A call takes as long as copying 16 MiB.
+    /// Copies or packs some of the files that need it, or frees room in packs. Returns false if
+    /// there is nothing to do. Call this when nothing else is to be done. A call usually takes as
+    /// long as compressing 4 MiB.
     pub fn copy_bases(&mut self, unix_ms: u64) -> Result<bool, FolderError> {
-        if !self.bases.is_on || self.bases.is_complete() {
+        Ok(self.bases.is_on
+            && (self.copy_some(unix_ms)?
+                || self.pack_some(unix_ms)?
+                || unless_disk_fails(self.packing().tidy())? == Some(true)))
+    }
+
+    fn copy_some(&mut self, unix_ms: u64) -> Result<bool, FolderError> {
+        if self.bases.is_complete() {
             return Ok(false);
         }
         if self.bases.changed.is_empty()
@@ -72,14 +100,30 @@ impl<F: Vfs> Folder<F> {
             let wanted = page.into_iter().filter(|(path, entry)| may_merge(path, entry));
             self.bases.changed.extend(wanted.map(|(path, _)| path));
         }
-        let (mut bytes, room) = (0, self.kept_bytes_max() / 2);
+        let (mut copies, mut bytes) = (Vec::new(), 0);
+        let room = (self.kept_bytes_max() / 2).saturating_sub(self.kept_bytes());
         for _ in 0..STEP_FILES {
-            if bytes >= STEP_BYTES {
+            let Some(path) = (bytes < STEP_BYTES).then(|| self.bases.changed.pop_first()).flatten() else {
                 break;
+            };
+            let Some(entry) = self.index.entry(&path)?.filter(|entry| may_merge(&path, entry)) else {
+                continue;
+            };
+            let Entry { content, versions, .. } = entry;
+            if bytes + content.size() <= room
+                && self.index.kept_like(&content)?.is_empty()
+                && let Some(text) = read_if(&self.vfs, &self.options.chunk_key, (&path, &content), is_text)
+                && is_text(&text)
+            {
+                bytes += content.size();
+                copies.push((Kept::packed(path, content, versions, unix_ms), text));
             }
-            let Some(path) = self.bases.changed.pop_first() else { break };
-            if let Some(entry) = self.index.entry(&path)?.filter(|entry| may_merge(&path, entry)) {
-                bytes += self.copy_base(path, entry, room, unix_ms)?;
+        }
+        // Without a copy, a later conflict may not merge, but nothing is lost.
+        if unless_disk_fails(self.write_packs(copies.iter()))?.is_some() {
+            for (copy, _) in copies {
+                let source = self.index.new_source()?;
+                self.index.put_packed(source, &copy)?;
             }
         }
         if self.bases.is_complete() {
@@ -105,62 +149,94 @@ impl<F: Vfs> Folder<F> {
         Ok(())
     }
 
-    /// Copies a file if it is text and has no copy yet. The copy and all old versions together must
-    /// fit into `room` bytes. Returns the number of copied bytes.
-    fn copy_base(
-        &mut self,
-        path: RelPath,
-        entry: Entry,
-        room: u64,
-        unix_ms: u64,
-    ) -> Result<u64, FolderError> {
-        let (Content::File { size, .. }, Some(first)) = (&entry.content, entry.content.refs().first()) else {
-            return Ok(0);
-        };
-        let is_copy = |(_, kept): &(u64, Kept)| kept.content.same_bytes(&entry.content);
-        if self.room.bytes.saturating_add(*size) > room
-            || !self.is_text(&path, *size)
-            || self.index.kept_with(&first.id)?.iter().any(is_copy)
-        {
-            return Ok(0);
+    fn write_packs<'a>(&mut self, all: impl Iterator<Item = &'a (Kept, Vec<u8>)>) -> Result<(), FolderError> {
+        let (mut packing, mut batch) = (self.packing(), Batch::default());
+        for (row, bytes) in all {
+            packing.add(&mut batch, row, bytes)?;
         }
-        let Some(full) = self.full_list(&entry.content)? else { return Ok(0) };
-        let source = self.index.add_source(&Place::Kept, &full.list, &full.blobs)?;
-        let copy = kept_path(source);
-        self.unsynced = true;
-        let Ok(stat) = self.vfs.copy(&path, &copy).and_then(|()| self.vfs.stat(&copy)) else {
-            // The disk may be full, or the file gone. Without a copy, a later conflict may not
-            // merge, but nothing is lost.
-            let _ = self.vfs.remove_file(&copy);
-            let blobs: Vec<_> = full.blobs.iter().map(|(chunk, _)| *chunk).collect();
-            self.index.remove_source(source, &full.list, &blobs)?;
-            return Ok(0);
-        };
-        let Entry { content, versions, .. } = entry;
-        let kept = Kept { path, content, versions, kept_unix_ms: unix_ms, stat, becomes: None };
-        self.index.put_kept(source, &kept)?;
-        self.room.bytes = self.room.bytes.saturating_add(stat.size);
-        Ok(stat.size)
+        packing.finish(batch)
     }
 
-    /// Returns whether a file is text. For most binary files, only the first block is read.
-    fn is_text(&self, path: &RelPath, size: u64) -> bool {
-        const BLOCK: u64 = 4096;
-        let Ok(file) = self.vfs.open(path) else { return false };
-        let mut bytes = Vec::new();
-        for end in [size.min(BLOCK), size.min(MAX_BYTES)] {
-            let begin = bytes.len();
-            bytes.resize(end as usize, 0);
-            let Some(new) = bytes.get_mut(begin..) else { return false };
-            if file.read_at(begin as u64, new) != Ok(new.len()) {
-                return false;
+    /// Packs some of the plain files among the old versions. Returns false if none is due.
+    fn pack_some(&mut self, unix_ms: u64) -> Result<bool, FolderError> {
+        let (mut plain, mut packed, mut lines) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut files, mut bytes) = (0, 0);
+        while files < STEP_FILES
+            && bytes < STEP_BYTES
+            && let Some(source) = self.bases.queue.next(unix_ms)
+        {
+            files += 1;
+            let Some(kept) = self.index.kept(source)? else { continue };
+            let Some(read) = self.read_to_pack(source, &kept, unix_ms)? else { continue };
+            let row = Kept::packed(
+                kept.path.clone(),
+                kept.content.clone(),
+                kept.versions.clone(),
+                kept.kept_unix_ms,
+            );
+            if !self.is_base(&row)? {
+                lines.extend(line(source, &row));
             }
-            if bytes.contains(&0) {
-                return is_utf16(&bytes);
+            bytes += kept.stat.size;
+            plain.push((source, kept));
+            packed.push((row, read));
+        }
+        if !plain.is_empty() {
+            let make_durable =
+                |vfs: &F| append(vfs, &lines).and_then(|()| vfs.sync()).map_err(FolderError::Disk);
+            let written = self.write_packs(packed.iter()).and_then(|()| make_durable(&self.vfs));
+            let is_durable = unless_disk_fails(written)?.is_some();
+            for ((source, kept), (row, _)) in plain.into_iter().zip(packed) {
+                let file = kept_path(source);
+                let is_unchanged = || self.vfs.stat(&file).is_ok_and(|now| now.may_be_copy(&kept.stat));
+                if is_durable && is_unchanged() && self.vfs.remove_file(&file).is_ok() {
+                    self.room.bytes = self.room.bytes.saturating_sub(kept.stat.size);
+                    self.index.remove_source(source, kept.content.refs(), &[])?;
+                    self.index.put_packed(source, &row)?;
+                } else {
+                    self.bases.queue.put_off(source, unix_ms);
+                }
             }
         }
-        let is_plain = |byte: &u8| !byte.is_ascii_control() || byte.is_ascii_whitespace();
-        std::str::from_utf8(&bytes).is_ok() || is_utf16(&bytes) || bytes.iter().all(is_plain)
+        if files > 0 && self.bases.queue.is_empty() {
+            self.index.put_meta(PACKED_UNTIL, &unix_ms.to_be_bytes())?;
+        }
+        Ok(files > 0)
+    }
+
+    /// Returns the bytes of a plain old version, if it should be packed now.
+    ///
+    /// A deleted file stays plain, since a rename may need it. So does an edit that never became a
+    /// version: only its file gives access to it.
+    fn read_to_pack(
+        &mut self,
+        source: SourceId,
+        kept: &Kept,
+        unix_ms: u64,
+    ) -> Result<Option<Vec<u8>>, FolderError> {
+        let Some(now) = self.index.entry(&kept.path)?.filter(Entry::is_present) else { return Ok(None) };
+        if kept.is_packed() || kept.becomes.is_some() || kept.versions.is_empty() || !can_hold(&kept.content)
+        {
+            return Ok(None);
+        }
+        if !self.vfs.stat(&kept_path(source)).is_ok_and(|stat| stat.may_be_copy(&kept.stat)) {
+            // A program has written to it, so `expire` brings it back into the folder.
+            return Ok(None);
+        }
+        // The chunks that the path still has are likely to be in its next old version too.
+        let (mut shared, present) = (0, now.content.refs());
+        for chunk in kept.content.refs() {
+            if present.contains(chunk) || self.packing().has(&chunk.id)? {
+                shared += u64::from(chunk.len);
+            }
+        }
+        // No program has ever opened a base.
+        if !self.is_base(kept)? && !self.bases.queue.is_closed(&self.vfs, source, kept, unix_ms) {
+            return Ok(None);
+        }
+        let saves_room =
+            |start: &[u8]| shared >= kept.stat.size.div_ceil(2) || is_text(start) || shrinks(start);
+        Ok(read_if(&self.vfs, &self.options.chunk_key, (&kept_path(source), &kept.content), saves_room))
     }
 
     /// Returns whether a kept file is a base: a copy of the content that its path still holds.
@@ -172,24 +248,27 @@ impl<F: Vfs> Folder<F> {
     /// Turns the copy of a content into an old version, since the path has changed. The age of the
     /// copy counts from now.
     pub(crate) fn retire_base(&mut self, content: &Content) -> Result<(), FolderError> {
-        let Some(first) = content.refs().first().filter(|_| self.bases.is_on) else { return Ok(()) };
         let kept_unix_ms = self.room.unix_ms;
-        for (source, kept) in self.index.kept_with(&first.id)? {
-            if kept.content.same_bytes(content) && kept.kept_unix_ms < kept_unix_ms {
-                self.releases.remove(source, &kept);
-                self.releases.add(source);
-                self.index.put_kept(source, &Kept { kept_unix_ms, ..kept })?;
-            }
+        let copies = if self.bases.is_on { self.index.kept_like(content)? } else { Vec::new() };
+        for (source, kept) in copies.into_iter().filter(|(_, kept)| kept.kept_unix_ms <= kept_unix_ms) {
+            self.releases.remove(source, &kept);
+            self.releases.add(source);
+            let kept = Kept { kept_unix_ms, ..kept };
+            self.index.put_kept(source, &kept)?;
+            // The line is added later if the disk is full.
+            let _ = self.list_kept(source, &kept);
         }
         Ok(())
     }
 
-    /// Removes the copies of a file that was itself moved to the old versions.
+    /// Removes the copies of a file that was itself moved to the old versions, and plans to pack it.
     pub(crate) fn drop_copies(&mut self, source: u64, old: &Kept) -> Result<(), FolderError> {
-        let Some(first) = old.content.refs().first().filter(|_| self.bases.is_on) else { return Ok(()) };
-        for (other, kept) in self.index.kept_with(&first.id)? {
-            let is_same = kept.path == old.path && kept.content.same_bytes(&old.content);
-            if is_same && other != source && kept.becomes.is_none() {
+        if !self.bases.is_on {
+            return Ok(());
+        }
+        self.bases.queue.add(source, old);
+        for (other, kept) in self.index.kept_like(&old.content)? {
+            if kept.path == old.path && other != source && kept.becomes.is_none() {
                 self.forget_kept(other, &kept)?;
             }
         }
@@ -208,9 +287,35 @@ pub fn shows_document(versions: &[Version]) -> bool {
     versions.iter().any(|version| version.as_bytes().starts_with(&OF_DOCUMENT))
 }
 
-/// Returns whether a text begins with the byte order mark of UTF-16.
-fn is_utf16(bytes: &[u8]) -> bool {
-    matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..])
+/// Returns the bytes of a file if it has this content, and `is_wanted` accepts its first 4 KiB.
+fn read_if(
+    vfs: &impl Vfs,
+    key: &ChunkKey,
+    (path, content): (&RelPath, &Content),
+    is_wanted: impl FnOnce(&[u8]) -> bool,
+) -> Option<Vec<u8>> {
+    const START: usize = 4096;
+    let (file, size) = (vfs.open(path).ok()?, usize::try_from(content.size()).ok()?);
+    let mut bytes = vec![0; size.min(START)];
+    if file.read_at(0, &mut bytes) != Ok(bytes.len()) || !is_wanted(&bytes) {
+        return None;
+    }
+    if size > START {
+        bytes.resize(size, 0);
+        file.read_at(START as u64, &mut bytes[START..]).ok()?;
+    }
+    let mut rest = bytes.as_slice();
+    let is_right =
+        |chunk: &ChunkRef| rest.split_off(..chunk.len as usize).is_some_and(|it| key.id(it) == chunk.id);
+    content.refs().iter().all(is_right).then_some(bytes)
+}
+
+/// Returns whether these bytes are a text, or its beginning.
+fn is_text(bytes: &[u8]) -> bool {
+    let is_utf16 = matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
+    let is_utf8 = || std::str::from_utf8(bytes).err().is_none_or(|error| error.error_len().is_none());
+    let is_plain = |byte: &u8| !byte.is_ascii_control() || byte.is_ascii_whitespace();
+    is_utf16 || (!bytes.contains(&0) && (is_utf8() || bytes.iter().all(is_plain)))
 }
 
 /// Returns whether a file may be merged later.

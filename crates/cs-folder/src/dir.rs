@@ -21,7 +21,7 @@ use super::RelPath;
 use super::crossing::move_across;
 use super::inherit::inherit;
 use super::unsynced::Unsynced;
-use super::vfs::{Kind, Rename, Stat, Vfs, VfsError, VfsFile, copy_bytes};
+use super::vfs::{Kind, OpenNames, Rename, Stat, Vfs, VfsError, VfsFile, copy_bytes};
 use crate::system::{self, is_mounted, is_unsupported, keeps_inodes};
 
 /// A directory of the real file system.
@@ -307,6 +307,16 @@ impl Vfs for DirVfs {
     fn created_ns(&self, path: &RelPath) -> Option<i64> {
         let (dir, name) = self.parent(path).ok()?;
         system::created_ns(dir.as_fd(), name)
+    }
+
+    fn open_names(&self, dir: &RelPath) -> OpenNames {
+        let (open, is_complete) = system::open_files();
+        // Only the end of each path is compared, since a program in a container sees another root.
+        let is_here =
+            |path: &&PathBuf| path.parent().is_some_and(|it| it.ends_with(OsStr::from_bytes(dir.as_bytes())));
+        let names =
+            open.iter().filter(is_here).filter_map(|path| Some(path.file_name()?.as_bytes().to_vec()));
+        OpenNames { names: names.collect(), is_complete: is_complete && !system::is_remote(&self.path) }
     }
 
     fn is_moved_file(&self, path: &RelPath, before: &Stat, after: &Stat) -> bool {

@@ -12,6 +12,7 @@ use crate::ignore::{IgnoreRules, take_over_stignore};
 use crate::index::SourceId;
 use crate::kept_list::Strays;
 use crate::kept_walk::KeptWalk;
+use crate::packs::{self, Packs};
 use crate::place::Staged;
 use crate::recent::Recent;
 use crate::record::Entry;
@@ -134,6 +135,7 @@ pub struct Folder<F: Vfs> {
     pub(crate) room: KeptRoom,
     pub(crate) releases: Releases,
     pub(crate) bases: Bases,
+    pub(crate) packs: Packs,
     pub(crate) recent: Recent,
     pub(crate) renames: Renames,
     pub(crate) handovers: Handovers,
@@ -164,6 +166,8 @@ impl<F: Vfs> Folder<F> {
     ) -> Result<Self, FolderError> {
         vfs.reopen().map_err(root_fault)?;
         let marker = claim(&vfs, &mut index, &options, is_vouched_for)?;
+        // Without room for that, the packs stay until the next start.
+        let _ = packs::unpack_foreign(&vfs, &options.chunk_key);
         recover::recover(&vfs, &mut index)?;
         index.commit()?;
         let is_replaced = marker::is_replaced(&vfs, &mut index)?;
@@ -209,15 +213,14 @@ impl<F: Vfs> Folder<F> {
             room,
             releases,
             bases: Bases::default(),
+            packs: Packs::default(),
             recent: Recent::default(),
             renames: Renames::default(),
             handovers: Handovers::default(),
             strays: Strays::default(),
             freed: Vec::new(),
         };
-        let strays = folder.find_strays()?;
-        folder.forget_replaced(&strays)?;
-        folder.complete_list()?;
+        folder.open_kept()?;
         Ok(folder)
     }
 
@@ -348,6 +351,7 @@ impl<F: Vfs> Folder<F> {
     /// Call [`Folder::check_root`] before the next call, since another disk may be mounted by then.
     pub(crate) fn close_files(&mut self) {
         self.vfs.release();
+        self.packs.rest();
     }
 
     /// Returns the file system.

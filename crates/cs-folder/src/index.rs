@@ -130,7 +130,7 @@ impl Index {
     }
 
     /// Runs a function on the tables. Begins a transaction if none is open.
-    fn with<T>(
+    pub(crate) fn with<T>(
         &mut self,
         work: impl FnOnce(&mut Tables<'_>, &mut ChunkTable) -> Result<T, Error>,
     ) -> Result<T, IndexError> {

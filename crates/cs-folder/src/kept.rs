@@ -7,6 +7,7 @@ use super::content::{Content, Version};
 use super::index::{Index, IndexError, SourceId};
 use super::kept_list::kept_list;
 use super::kept_walk::{KeptWalk, number};
+use super::packs::{Packing, Sweep, row_of};
 use super::record::{Kept, Place};
 use super::retention::KeptLimit;
 use super::source::kept_path;
@@ -46,6 +47,22 @@ impl<F: Vfs> Folder<F> {
         Ok(old)
     }
 
+    /// Lends the packs the parts of the folder that they work on.
+    pub(crate) fn packing(&mut self) -> Packing<'_, F> {
+        let Self { packs, vfs, index, options, unsynced, .. } = self;
+        Packing { packs, vfs, index, key: &options.chunk_key, unsynced }
+    }
+
+    /// Makes the index agree with the files and packs in `kept/`.
+    pub(crate) fn open_kept(&mut self) -> Result<(), FolderError> {
+        let strays = self.find_strays()?;
+        let found = self.packing().open()?;
+        found.lost.iter().try_for_each(|(source, kept)| self.forget_row(*source, kept))?;
+        found.adopted.iter().for_each(|source| self.releases.add(*source));
+        self.forget_replaced(&strays, &found.replaced)?;
+        self.complete_list()
+    }
+
     /// Returns the old versions among the next `most` kept files that the core does not know.
     pub(crate) fn report_kept(&mut self, most: usize) -> Result<Vec<KeptVersion>, FolderError> {
         let mut old = Vec::new();
@@ -64,8 +81,8 @@ impl<F: Vfs> Folder<F> {
     /// Takes back the release of the old versions with these bytes, or of all.
     pub(crate) fn retain(&mut self, contents: Option<&[Content]>) {
         let Some(contents) = contents else { return self.releases.retain_all() };
-        for first in contents.iter().filter_map(|content| content.refs().first()) {
-            let Ok(found) = self.index.kept_with(&first.id) else { return self.releases.retain_all() };
+        for content in contents {
+            let Ok(found) = self.index.kept_like(content) else { return self.releases.retain_all() };
             found.iter().for_each(|(source, _)| self.releases.add(*source));
         }
     }
@@ -83,8 +100,10 @@ impl<F: Vfs> Folder<F> {
                 removed += 1;
             }
         }
+        self.packing().collect(Sweep::Complete)?;
         // Rewrites the list of old versions, since it still has the paths of the removed files.
         self.write_list()?;
+        self.vfs.sync().map_err(FolderError::Disk)?;
         Ok(removed)
     }
 
@@ -99,6 +118,9 @@ impl<F: Vfs> Folder<F> {
             KeptLimit::Retention => self.drop_oldest(unix_ms, age_max)?,
             _ => self.drop_old(unix_ms, age_max)? + self.review_limit(unix_ms)?,
         };
+        if removed > 0 && self.packing().has_unused() {
+            unless_disk_fails(self.packing().collect(Sweep::Cheap))?;
+        }
         removed += self.remove_orphans(unix_ms, age_max)?;
         self.complete_list()?;
         self.shorten_list()?;
@@ -111,7 +133,7 @@ impl<F: Vfs> Folder<F> {
         let mut walk = KeptWalk::default();
         while let Some((source, kept)) = walk.next(&mut self.index)? {
             let file = kept_path(source);
-            let Ok(now) = self.vfs.stat(&file) else { continue };
+            let Some(Ok(now)) = (!kept.is_packed()).then(|| self.vfs.stat(&file)) else { continue };
             let is_written =
                 now.inode != 0 && now.inode == kept.stat.inode && now.mtime_ns != kept.stat.mtime_ns;
             // If the file has other names (hard links), the new content is still available under
@@ -150,14 +172,14 @@ impl<F: Vfs> Folder<F> {
         let (mut all, mut bytes, mut removed) = (Vec::new(), 0, 0);
         self.visit_removable(|source, kept, _| {
             all.push((kept.kept_unix_ms, source));
-            bytes += kept.stat.size;
+            bytes += kept.content.size();
         })?;
         all.sort_unstable();
         for (_, source) in all {
             let Some(kept) = self.index.kept(source)? else { continue };
             let old = unix_ms.saturating_sub(kept.kept_unix_ms) > age_max && !self.is_base(&kept)?;
             if old || bytes > self.options.retention.bytes_max {
-                bytes -= kept.stat.size;
+                bytes -= kept.content.size();
                 self.forget_kept(source, &kept)?;
                 removed += 1;
             }
@@ -166,9 +188,9 @@ impl<F: Vfs> Folder<F> {
     }
 
     pub(crate) fn forget_kept(&mut self, source: u64, kept: &Kept) -> Result<(), FolderError> {
-        match self.vfs.remove_file(&kept_path(source)) {
-            Ok(()) | Err(VfsError::NotFound) => {}
-            Err(error) => return Err(FolderError::Disk(error)),
+        match (!kept.is_packed()).then(|| self.vfs.remove_file(&kept_path(source))) {
+            None | Some(Ok(()) | Err(VfsError::NotFound)) => {}
+            Some(Err(error)) => return Err(FolderError::Disk(error)),
         }
         self.unsynced = true;
         self.forget_row(source, kept)
@@ -179,9 +201,14 @@ impl<F: Vfs> Folder<F> {
         self.room.bytes = self.room.bytes.saturating_sub(kept.stat.size);
         self.room.warned.remove(&source);
         self.releases.remove(source, kept);
-        let full = self.full_list(&kept.content)?.unwrap_or_default();
-        let blobs: Vec<_> = full.blobs.iter().map(|(chunk, _)| *chunk).collect();
-        self.index.remove_source(source, &full.list, &blobs)?;
+        if kept.is_packed() {
+            self.packs.dropped(kept);
+            self.index.remove_source(source, row_of(&kept.content).as_slice(), &[])?;
+        } else {
+            let full = self.full_list(&kept.content)?.unwrap_or_default();
+            let blobs: Vec<_> = full.blobs.iter().map(|(chunk, _)| *chunk).collect();
+            self.index.remove_source(source, &full.list, &blobs)?;
+        }
         Ok(self.index.remove_kept(source)?)
     }
 
@@ -209,6 +236,14 @@ impl<F: Vfs> Folder<F> {
             self.vfs.visit(Some(&dir), &mut check).map_err(FolderError::Disk)?;
         }
         Ok(orphans.iter().filter(|path| self.vfs.remove_file(path).is_ok()).count())
+    }
+}
+
+/// Returns `None` if work that can wait has failed because of the disk, which may be full.
+pub(crate) fn unless_disk_fails<T>(result: Result<T, FolderError>) -> Result<Option<T>, FolderError> {
+    match result {
+        Err(FolderError::Disk(_)) => Ok(None),
+        other => other.map(Some),
     }
 }
 

@@ -3,10 +3,12 @@
 //!
 //! ```text
 //! 000000000000002a 1790000000000 <versions in hex, or -> films/holiday 2026.mp4
+//! packed 1790000000000 <versions in hex, or -> notes/plan.md
 //! ```
 //! Each line has the number of a file, the Unix time in milliseconds when it was kept, its
 //! versions, and its path. In the path, `%`, control characters and line ends are written as `%XX`.
 //! A later line replaces an earlier one with the same number.
+//! A version in a pack has no file, so its path and its versions identify it.
 //!
 //! The index may be restored from a backup at any moment, so a line is written before its file gets
 //! that number. Lines that did not fit on a full disk are added when there is room.
@@ -19,6 +21,7 @@ use super::chunker::Chunker;
 use super::content::Version;
 use super::index::SourceId;
 use super::kept_walk::{KeptFiles, KeptWalk, number};
+use super::packs::count_packed;
 use super::record::{Kept, Place};
 use super::recover::forget_base;
 use super::source::kept_path;
@@ -62,11 +65,7 @@ impl<F: Vfs> Folder<F> {
     }
 
     fn append(&mut self, lines: &[u8]) -> Result<(), VfsError> {
-        let appended = self.vfs.open_or_create(&kept_list()).and_then(|file| {
-            let end = file.stat()?.size;
-            // A part of a line would spoil the next one.
-            file.write_at(end, lines).or_else(|error| file.set_len(end).and(Err(error)))
-        });
+        let appended = append(&self.vfs, lines);
         self.room.is_list_behind |= appended.is_err();
         appended
     }
@@ -77,10 +76,13 @@ impl<F: Vfs> Folder<F> {
             return Ok(());
         }
         self.room.is_list_behind = false;
-        let (listed, mut lacking) = (read_list(&self.vfs), Vec::new());
+        let (listed, packed, mut lacking) = (read_list(&self.vfs), packed_lines(&self.vfs), Vec::new());
         let mut walk = KeptWalk::default();
         while let Some((source, kept)) = walk.next(&mut self.index)? {
-            let is_listed = listed.get(&source).is_some_and(|(_, versions, _)| *versions == kept.versions);
+            let is_listed = match kept.is_packed() {
+                true => packed.contains_key(&Name::of(&kept)),
+                false => listed.get(&source).is_some_and(|(_, versions, _)| *versions == kept.versions),
+            };
             if !is_listed && !self.is_base(&kept)? {
                 lacking.extend(line(source, &kept));
             }
@@ -108,7 +110,9 @@ impl<F: Vfs> Folder<F> {
     fn lines(&mut self) -> Result<Vec<u8>, FolderError> {
         let (mut lines, mut walk) = (Vec::new(), KeptWalk::default());
         while let Some((source, kept)) = walk.next(&mut self.index)? {
-            lines.extend(line(source, &kept));
+            if !kept.is_packed() || !self.is_base(&kept)? {
+                lines.extend(line(source, &kept));
+            }
         }
         Ok(lines)
     }
@@ -135,7 +139,7 @@ impl<F: Vfs> Folder<F> {
         let mut files = KeptFiles::read(&self.vfs).map_err(FolderError::Disk)?;
         let mut walk = KeptWalk::default();
         while let Some((source, kept)) = walk.next(&mut self.index)? {
-            if files.take_if(source, |stat| stat.may_be_copy(&kept.stat)).is_none() {
+            if !kept.is_packed() && files.take_if(source, |stat| stat.may_be_copy(&kept.stat)).is_none() {
                 self.forget_row(source, &kept)?;
             }
         }
@@ -150,15 +154,16 @@ impl<F: Vfs> Folder<F> {
 
     /// Forgets the files of the index that the folder has replaced since. The proof is in `strays`,
     /// the kept files that the index does not know. A stray has the inode of such a file, unless
-    /// the folder was copied in between. Then its line in the list still names the path.
-    pub(crate) fn forget_replaced(&mut self, strays: &[Stat]) -> Result<(), FolderError> {
-        if strays.is_empty() {
+    /// the folder was copied in between. Then its line in the list still names the path. `packed`
+    /// has the paths of such files that were packed since.
+    pub(crate) fn forget_replaced(&mut self, strays: &[Stat], packed: &[RelPath]) -> Result<(), FolderError> {
+        if strays.is_empty() && packed.is_empty() {
             return Ok(());
         }
         let strays: BTreeMap<u64, &Stat> = strays.iter().map(|stat| (stat.inode, stat)).collect();
         let is_kept = |stat: Stat| strays.get(&stat.inode).is_some_and(|stray| stray.same_file(&stat));
         let mut replaced = BTreeMap::from_iter(self.index.all(|entry| entry.stat.is_some_and(is_kept))?);
-        for path in self.strays.paths() {
+        for path in self.strays.paths().chain(packed) {
             let entry = self.index.entry(path)?.filter(|entry| entry.source.is_some());
             replaced.extend(entry.map(|entry| (path.clone(), entry)));
         }
@@ -219,6 +224,7 @@ impl<F: Vfs> Folder<F> {
         self.index.put_source(source, &Place::Kept, &full.list, &full.blobs)?;
         self.index.put_kept(source, &kept)?;
         self.releases.add(source);
+        self.bases.queue.add(source, &kept);
         self.room.bytes = self.room.bytes.saturating_add(stat.size);
         self.unsynced = true;
         Ok(())
@@ -232,10 +238,49 @@ pub fn count_old_files(vfs: &impl Vfs) -> usize {
     let is_file =
         |source: &SourceId| list.get(source).is_none_or(|(_, versions, _)| !shows_document(versions));
     let found = vfs.list(Some(&own(&[KEPT]))).unwrap_or_default();
-    found.iter().filter_map(|(name, _)| number(name)).filter(is_file).count()
+    found.iter().filter_map(|(name, _)| number(name)).filter(is_file).count() + count_packed(vfs)
+}
+
+/// The path and the versions of an old version.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Name(RelPath, Vec<Version>);
+
+impl Name {
+    pub(crate) fn of(kept: &Kept) -> Self {
+        Self(kept.path.clone(), kept.versions.clone())
+    }
+}
+
+/// Returns the packed versions in the list, each with the Unix time in milliseconds when it was
+/// kept. Some may be gone.
+pub(crate) fn packed_lines(vfs: &impl Vfs) -> BTreeMap<Name, u64> {
+    let text = read_text(vfs);
+    let lines = text.split(|byte| *byte == b'\n').filter_map(parse).filter(|(source, _)| source.is_none());
+    lines.map(|(_, (kept_unix_ms, versions, path))| (Name(path, versions), kept_unix_ms)).collect()
+}
+
+/// Returns the versions in the list that have a plain file.
+pub(crate) fn plain_names(vfs: &impl Vfs) -> impl Iterator<Item = Name> {
+    let plain = read_list(vfs).into_iter().filter(|(source, _)| vfs.stat(&kept_path(*source)).is_ok());
+    plain.map(|(_, (_, versions, path))| Name(path, versions))
+}
+
+pub(crate) fn append(vfs: &impl Vfs, lines: &[u8]) -> Result<(), VfsError> {
+    let file = vfs.open_or_create(&kept_list())?;
+    let end = file.stat()?.size;
+    // A part of a line would spoil the next one.
+    file.write_at(end, lines).or_else(|error| file.set_len(end).and(Err(error)))
 }
 
 fn read_list(vfs: &impl Vfs) -> BTreeMap<SourceId, Line> {
+    let text = read_text(vfs);
+    text.split(|byte| *byte == b'\n')
+        .filter_map(parse)
+        .filter_map(|(source, line)| Some((source?, line)))
+        .collect()
+}
+
+fn read_text(vfs: &impl Vfs) -> Vec<u8> {
     let read = || {
         let file = vfs.open(&kept_list())?;
         let size = usize::try_from(file.stat()?.size).unwrap_or(usize::MAX).min(MAX_LIST);
@@ -244,12 +289,14 @@ fn read_list(vfs: &impl Vfs) -> BTreeMap<SourceId, Line> {
         text.truncate(read);
         Ok::<_, VfsError>(text)
     };
-    let text = read().unwrap_or_default();
-    text.split(|byte| *byte == b'\n').filter_map(parse).collect()
+    read().unwrap_or_default()
 }
 
 /// Longest list that is read, in bytes. It is enough for a hundred thousand versions.
 const MAX_LIST: usize = 64 << 20;
+
+/// Stands for the number in the line of a packed version.
+const PACKED: &str = "packed";
 
 /// When a file was kept, its versions and its path.
 type Line = (u64, Vec<Version>, RelPath);
@@ -258,11 +305,12 @@ pub(crate) fn kept_list() -> RelPath {
     own(&[KEPT, b"list"])
 }
 
-fn line(source: SourceId, kept: &Kept) -> Vec<u8> {
+pub(crate) fn line(source: SourceId, kept: &Kept) -> Vec<u8> {
     let versions: Vec<String> =
         kept.versions.iter().map(|version| HEXLOWER.encode(version.as_bytes())).collect();
     let versions = if versions.is_empty() { "-".to_owned() } else { versions.join(",") };
-    let mut line = format!("{source:016x} {} {versions} ", kept.kept_unix_ms).into_bytes();
+    let file = if kept.is_packed() { PACKED.to_owned() } else { format!("{source:016x}") };
+    let mut line = format!("{file} {} {versions} ", kept.kept_unix_ms).into_bytes();
     for byte in kept.path.as_bytes() {
         if *byte < b' ' || matches!(byte, b'%' | 0x7f) {
             line.extend_from_slice(format!("%{byte:02X}").as_bytes());
@@ -274,9 +322,10 @@ fn line(source: SourceId, kept: &Kept) -> Vec<u8> {
     line
 }
 
-fn parse(line: &[u8]) -> Option<(SourceId, Line)> {
+fn parse(line: &[u8]) -> Option<(Option<SourceId>, Line)> {
     let mut fields = line.splitn(4, |byte| *byte == b' ');
-    let source = number(fields.next()?)?;
+    let file = fields.next()?;
+    let source = if file == PACKED.as_bytes() { None } else { Some(number(file)?) };
     let kept_unix_ms = std::str::from_utf8(fields.next()?).ok()?.parse().ok()?;
     let versions = match fields.next()? {
         b"-" => Vec::new(),
@@ -327,7 +376,7 @@ mod tests {
             let written = line(source, &kept);
             let (last, text) = written.split_last().expect("a line has an end");
             prop_assert_eq!((*last, text.contains(&b'\n')), (b'\n', false));
-            prop_assert_eq!(parse(text), Some((source, (kept_unix_ms, versions, path))));
+            prop_assert_eq!(parse(text), Some((Some(source), (kept_unix_ms, versions, path))));
         }
 
         #[test]

@@ -126,6 +126,25 @@ pub(crate) struct Kept {
 }
 
 impl Kept {
+    /// Returns the row of a version in packs. It has no file, which its stat shows in a way that
+    /// earlier releases can read.
+    pub(crate) fn packed(path: RelPath, content: Content, versions: Vec<Version>, kept_unix_ms: u64) -> Self {
+        let stat = Stat {
+            kind: Kind::Special,
+            size: 0,
+            mtime_ns: 0,
+            ctime_ns: 0,
+            inode: 0,
+            foreign: false,
+            mode: 0,
+        };
+        Self { path, content, versions, kept_unix_ms, stat, becomes: None }
+    }
+
+    pub(crate) fn is_packed(&self) -> bool {
+        self.stat.kind == Kind::Special
+    }
+
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(256);
         put_bytes(&mut out, self.path.as_bytes());

@@ -25,6 +25,9 @@ pub(crate) fn recover(vfs: &impl Vfs, index: &mut Index) -> Result<(), FolderErr
     let strays = temporary_files(vfs)?;
     let (mut placed, mut walk) = (Vec::new(), KeptWalk::default());
     while let Some((source, mut kept)) = walk.next(index)? {
+        if kept.is_packed() {
+            continue;
+        }
         if let Some(stat) = files.take_if(source, |_| true) {
             if kept.becomes.is_some() && stat.may_be_copy(&kept.stat) {
                 note_kept(index, source, &kept, stat)?;

@@ -16,7 +16,7 @@ use crate::{Content, KeptVersion, RelPath, Version, shows_document};
 pub struct KeptId([u8; 16]);
 
 impl KeptId {
-    fn new(path: &RelPath, content: &Content, versions: &[Version], kept_unix_ms: u64) -> Self {
+    pub(crate) fn new(path: &RelPath, content: &Content, versions: &[Version], kept_unix_ms: u64) -> Self {
         let (mut hasher, mut id) = (blake3::Hasher::new(), [0; 16]);
         hasher.update(path.as_bytes()).update(&[0]).update(&kept_unix_ms.to_le_bytes());
         for version in versions.iter().chain(&content.any_version()) {

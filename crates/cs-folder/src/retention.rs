@@ -6,12 +6,14 @@ use cs_identity::OpId;
 
 use super::ignore::is_reserved;
 use super::index::SourceId;
+use super::kept::unless_disk_fails;
 use super::kept_walk::KeptWalk;
+use super::packs::Sweep;
 use super::record::{Entry, Kept, Place};
 use super::vfs::Vfs;
 use super::{Folder, FolderError, RelPath, Why};
 
-/// Limit for the size of all old versions.
+/// Limit for the size of the old versions that may be removed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub enum KeptLimit {
@@ -32,6 +34,9 @@ const NOTICE_MS: u64 = 24 * 3600 * 1000;
 /// The time between warning and removal if a new file needs the room, or for the previous version
 /// of a file that changed.
 const SHORT_NOTICE_MS: u64 = 10 * 60 * 1000;
+
+/// A search for room that found none is not repeated within this time, since it reads all rows.
+const IN_VAIN_MS: u64 = 5_000;
 
 /// Free space that downloads leave on the disk, so that users can still write.
 const SPARE_BYTES: u64 = 1 << 20;
@@ -61,7 +66,11 @@ enum Worth {
 #[derive(Debug, Default)]
 pub(crate) struct KeptRoom {
     pub(crate) limit: KeptLimit,
+    /// The size of the plain files among the old versions.
     pub(crate) bytes: u64,
+    /// The Unix time in milliseconds of the last search for room that found none, and the most
+    /// bytes for which another search is useless.
+    in_vain: Option<(u64, u64)>,
     /// The limit is checked again when the old versions exceed this many bytes.
     look_above: u64,
     /// Warnings about versions that will be removed, and that are nowhere else on this device.
@@ -111,7 +120,7 @@ impl Notice {
 impl KeptRoom {
     /// Creates the state for this many bytes of old versions.
     pub(crate) fn of(bytes: u64) -> Self {
-        Self { bytes, is_list_behind: bytes > 0, ..Self::default() }
+        Self { bytes, is_list_behind: true, ..Self::default() }
     }
 
     /// Ends the warning about a path that has a file again.
@@ -158,9 +167,9 @@ impl<F: Vfs> Folder<F> {
         self.room.look_above = 0;
     }
 
-    /// Returns the size of all old versions in bytes.
+    /// Returns the bytes that all old versions take on disk.
     pub fn kept_bytes(&self) -> u64 {
-        self.room.bytes
+        self.room.bytes.saturating_add(self.packs.bytes())
     }
 
     /// Returns the most bytes that old versions may take.
@@ -171,28 +180,30 @@ impl<F: Vfs> Folder<F> {
             KeptLimit::Share => self.vfs.free_bytes(),
         };
         let Some(free) = free else { return self.options.retention.bytes_max };
-        let room = free.saturating_add(self.room.bytes);
+        let room = free.saturating_add(self.kept_bytes());
         (room / 10).max((room / 2).min(1 << 30))
     }
 
     /// Returns whether the limit must be checked now. That waits for releases on their way.
     pub(crate) fn is_over_limit(&self) -> bool {
-        self.room.bytes > self.room.look_above && !self.releases.are_coming()
+        self.kept_bytes() > self.room.look_above && !self.releases.are_coming()
     }
 
-    /// Removes old versions if they exceed the limit.
+    /// Removes old versions if they exceed the limit. Those that must stay do not count, so that a
+    /// mass of them does not push out all others.
     pub(crate) fn hold_limit(&mut self, unix_ms: u64) -> Result<usize, FolderError> {
-        let kept = self.room.bytes;
+        let kept = self.kept_bytes();
         if self.room.limit == KeptLimit::Retention || kept <= self.room.look_above {
             return Ok(0);
         }
         let most = self.kept_bytes_max();
-        let removed = match kept.checked_sub(most) {
+        let removable = if kept > most { self.with_gains()? } else { Vec::new() };
+        let removed = match removable.iter().map(|(.., gain)| gain).sum::<u64>().checked_sub(most) {
             // Removes a little more than needed, so that the next edit does not repeat this work.
-            Some(over @ 1..) => self.evict(over.saturating_add(most / 16), unix_ms, NOTICE_MS)?,
+            Some(over @ 1..) => self.evict(&removable, over.saturating_add(most / 16), unix_ms, NOTICE_MS)?,
             _ => 0,
         };
-        self.room.look_above = most.max(self.room.bytes.saturating_add(most / 16));
+        self.room.look_above = most.max(self.kept_bytes().saturating_add(most / 16));
         Ok(removed)
     }
 
@@ -206,31 +217,62 @@ impl<F: Vfs> Folder<F> {
         if needed == 0 || lack == 0 {
             return Ok(true);
         }
-        if self.room.limit == KeptLimit::Retention || lack > self.room.bytes {
+        let unix_ms = self.room.unix_ms;
+        let is_in_vain = |(at_ms, most): (u64, u64)| at_ms.abs_diff(unix_ms) < IN_VAIN_MS && lack <= most;
+        if self.room.limit == KeptLimit::Retention
+            || lack > self.kept_bytes()
+            || self.room.in_vain.is_some_and(is_in_vain)
+        {
             return Ok(false);
         }
-        self.evict(lack, self.room.unix_ms, SHORT_NOTICE_MS)?;
+        let removable = self.with_gains()?;
+        let lack = lacking(&self.vfs);
+        if self.evict(&removable, lack, unix_ms, SHORT_NOTICE_MS)? == 0 && lack > 0 {
+            let is_all = removable.iter().map(|(.., gain)| gain).sum::<u64>() <= lack;
+            self.room.in_vain = Some((unix_ms, if is_all { u64::MAX } else { lack }));
+        }
         Ok(lacking(&self.vfs) == 0)
     }
 
-    /// Removes old versions, the least valuable first, until it has freed this many bytes. Returns
-    /// the number of removed files.
-    fn evict(&mut self, bytes: u64, unix_ms: u64, notice_ms: u64) -> Result<usize, FolderError> {
-        let (mut freed, mut promised, mut removed) = (0, 0, 0);
-        for (worth, _, source) in self.by_worth()? {
-            if freed + promised >= bytes {
+    /// Removes old versions in the given order, until it has freed this many bytes. Returns their
+    /// number.
+    fn evict(
+        &mut self,
+        removable: &[(Worth, SourceId, u64)],
+        bytes: u64,
+        unix_ms: u64,
+        notice_ms: u64,
+    ) -> Result<usize, FolderError> {
+        let (mut planned, mut removed) = (0, 0);
+        for &(worth, source, gain) in removable {
+            if planned >= bytes {
                 break;
             }
             let Some(kept) = self.index.kept(source)? else { continue };
-            if !self.room.had_notice((worth, source, &kept.path), unix_ms, notice_ms) {
-                promised += kept.stat.size;
-                continue;
+            planned += gain;
+            if self.room.had_notice((worth, source, &kept.path), unix_ms, notice_ms) {
+                self.forget_kept(source, &kept)?;
+                removed += 1;
             }
-            self.forget_kept(source, &kept)?;
-            freed += kept.stat.size;
-            removed += 1;
         }
+        self.free_unused()?;
         Ok(removed)
+    }
+
+    /// Frees the room that removed versions still take in packs.
+    fn free_unused(&mut self) -> Result<(), FolderError> {
+        if self.packing().has_unused() {
+            unless_disk_fails(self.packing().collect(Sweep::Complete))?;
+        }
+        Ok(())
+    }
+
+    /// Frees unused room. Returns [`Self::by_worth`], with the bytes that each removal would free.
+    fn with_gains(&mut self) -> Result<Vec<(Worth, SourceId, u64)>, FolderError> {
+        self.free_unused()?;
+        let ranked = self.by_worth()?;
+        let gains = self.packing().gains(ranked.iter().map(|(.., source)| *source))?;
+        Ok(ranked.into_iter().zip(gains).map(|((worth, _, source), gain)| (worth, source, gain)).collect())
     }
 
     /// Calls `visit` with each kept version that may be removed, and whether it is a base.
@@ -278,12 +320,9 @@ impl<F: Vfs> Folder<F> {
 
     /// Returns whether a file of the folder, or a version that was kept later, has the same bytes.
     fn is_elsewhere(&mut self, source: SourceId, kept: &Kept) -> Result<bool, FolderError> {
-        let Some(first) = kept.content.refs().first() else { return Ok(true) };
-        let is_later = |(other, later): &(SourceId, Kept)| {
-            (later.kept_unix_ms, *other) > (kept.kept_unix_ms, source)
-                && later.content.same_bytes(&kept.content)
-        };
-        if self.index.kept_with(&first.id)?.iter().any(is_later) {
+        let is_later =
+            |(other, later): &(SourceId, Kept)| (later.kept_unix_ms, *other) > (kept.kept_unix_ms, source);
+        if self.index.kept_like(&kept.content)?.iter().any(is_later) {
             return Ok(true);
         }
         // For a large file, `refs` are the chunks of its chunk list. The search needs a chunk of

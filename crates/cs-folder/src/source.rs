@@ -42,6 +42,9 @@ impl<F: Vfs> Folder<F> {
         if let Some(bytes) = self.recent.get(id).filter(|_| !is_stale) {
             return Ok(Some(bytes));
         }
+        if let Some(bytes) = self.packing().read(id)? {
+            return Ok(Some(bytes));
+        }
         let Some((tmp, offset, len)) = self.downloads.locate(id) else { return Ok(None) };
         Ok(self.read_verified(&tmp, offset, len, id))
     }

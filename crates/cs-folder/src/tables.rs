@@ -20,6 +20,8 @@ pub(crate) struct Tables<'a> {
     pub(crate) kept: Table<'a, SourceId, Bytes>,
     pub(crate) chunks: Table<'a, Bytes, Range>,
     pub(crate) new_chunks: Table<'a, (SourceId, ChunkId), Range>,
+    /// The path of each pack, and its size on disk and before compression.
+    pub(crate) packs: Table<'a, SourceId, (Bytes, u64, u64)>,
 }
 
 const NEW_CHUNKS: TableDefinition<'_, (SourceId, ChunkId), Range> = TableDefinition::new("new chunks");
@@ -44,6 +46,7 @@ impl Transaction {
                 kept: transaction.open_table(TableDefinition::new("kept"))?,
                 chunks: transaction.open_table(TableDefinition::new("chunks"))?,
                 new_chunks: transaction.open_table(NEW_CHUNKS)?,
+                packs: transaction.open_table(TableDefinition::new("packs"))?,
             })
         })
     }

@@ -1,6 +1,8 @@
 //! The operations that a folder needs from a file system. They are relative to one root and never
 //! follow a link.
 
+use std::collections::BTreeSet;
+
 use super::RelPath;
 
 /// The kind of a path.
@@ -118,6 +120,16 @@ pub enum VfsError {
     NameRefused,
 }
 
+/// The files of a directory that programs have open.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct OpenNames {
+    /// Their names in the directory.
+    pub names: BTreeSet<Vec<u8>>,
+    /// Whether the system has shown all programs.
+    pub is_complete: bool,
+}
+
 /// A directory on a disk or in memory. Paths are relative to its root. No call leaves the root or
 /// follows a symbolic link.
 pub trait Vfs {
@@ -219,6 +231,11 @@ pub trait Vfs {
     /// [`VfsError::Unsupported`], the default, if the file system cannot do that.
     fn share_blocks(&self, _from: &RelPath, _to: &RelPath) -> Result<(), VfsError> {
         Err(VfsError::Unsupported)
+    }
+
+    /// Returns the files of a directory that programs have open. By default, that is not known.
+    fn open_names(&self, _dir: &RelPath) -> OpenNames {
+        OpenNames::default()
     }
 
     /// Returns the free space in bytes. `None`, the default, if the file system does not report it.

@@ -26,6 +26,7 @@ use rustix::process::{Flock, FlockType, fcntl_getlk};
 #[cfg(target_os = "linux")]
 pub use linux::*;
 pub use open_files::OpenFiles;
+pub(crate) use open_files::open_files;
 #[cfg(not(target_os = "linux"))]
 pub use portable::*;
 

@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs;
+use std::io::{self, ErrorKind};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -36,8 +37,7 @@ impl<'a> OpenFiles<'a> {
         let began_at = Instant::now();
         if self.stale_at <= began_at {
             let dir = self.dir.canonicalize().unwrap_or_else(|_| self.dir.to_owned());
-            let processes = entries("/proc").filter_map(|it| it.file_name()?.to_str()?.parse().ok());
-            let open = processes.flat_map(files_of);
+            let open = open_files().0.into_iter();
             self.paths = open.filter_map(|path| Some(path.strip_prefix(&dir).ok()?.to_owned())).collect();
             self.stale_at = Instant::now() + began_at.elapsed() * REUSE_FACTOR;
         }
@@ -45,19 +45,26 @@ impl<'a> OpenFiles<'a> {
     }
 }
 
-/// Returns the files that a process has opened or mapped, except those that the node itself reads.
-fn files_of(process: u32) -> Vec<PathBuf> {
-    let is_other = process != std::process::id();
-    let writes = |link: &PathBuf| link.symlink_metadata().is_ok_and(|it| !it.permissions().readonly());
-    let links = entries(format!("/proc/{process}/fd")).filter(|link| is_other || writes(link));
-    let maps = fs::read(format!("/proc/{process}/maps")).unwrap_or_default();
-    let mapped = maps.split(|byte| *byte == b'\n').filter_map(|line| {
-        let path = line.get(line.iter().position(|byte| *byte == b'/')?..)?;
-        Some(PathBuf::from(OsStr::from_bytes(path)))
-    });
-    links.filter_map(|link| link.read_link().ok()).chain(mapped).collect()
+/// Returns the files that processes have opened or mapped, except those that this process only
+/// reads. Also returns whether the system has shown those of all processes.
+pub(crate) fn open_files() -> (Vec<PathBuf>, bool) {
+    let (mut paths, mut is_complete) = (Vec::new(), cfg!(target_os = "linux"));
+    let Ok(entries) = fs::read_dir("/proc") else { return (paths, false) };
+    for process in entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok()) {
+        let added = add_files(process, &mut paths);
+        is_complete &= !added.is_err_and(|error| error.kind() == ErrorKind::PermissionDenied);
+    }
+    (paths, is_complete)
 }
 
-fn entries(dir: impl AsRef<Path>) -> impl Iterator<Item = PathBuf> {
-    fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path())
+fn add_files(process: u32, paths: &mut Vec<PathBuf>) -> io::Result<()> {
+    let is_other = process != std::process::id();
+    let writes = |link: &PathBuf| link.symlink_metadata().is_ok_and(|it| !it.permissions().readonly());
+    let links = fs::read_dir(format!("/proc/{process}/fd"))?.flatten().map(|entry| entry.path());
+    paths.extend(links.filter(|link| is_other || writes(link)).filter_map(|link| link.read_link().ok()));
+    for line in fs::read(format!("/proc/{process}/maps"))?.split(|byte| *byte == b'\n') {
+        let path = line.iter().position(|byte| *byte == b'/').and_then(|at| line.get(at..));
+        paths.extend(path.map(|path| PathBuf::from(OsStr::from_bytes(path))));
+    }
+    Ok(())
 }

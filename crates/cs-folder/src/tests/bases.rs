@@ -98,10 +98,12 @@ fn copies_take_at_most_half_of_the_room_and_make_room_for_old_versions() {
     }
     peer.scan().expect("no fuse");
     copy(&mut peer);
-    assert_eq!(peer.folder().expect("no fuse").kept_bytes(), 400);
+    let rows = peer.folder().expect("no fuse").index.kept_page(std::ops::Bound::Unbounded, 9);
+    assert_eq!(rows.map(|rows| rows.len()), Ok(3), "they fit, since they shrink");
+    assert!(peer.folder().expect("no fuse").kept_bytes() <= 500);
     // Three old versions of another file need the room.
     for n in 1..=4 {
-        let (content, chunks) = file(&vec![n; 250]);
+        let (content, chunks) = file(&vec![n; 300]);
         assert!(matches!(apply(&mut peer, "x", &content, n), Applied::Needs(_)));
         give(&mut peer, &chunks);
         peer.tick();
@@ -120,6 +122,6 @@ fn a_file_that_is_replaced_by_others_is_kept_once() {
     assert!(matches!(apply(&mut peer, "plan.md", &content, 9), Applied::Needs(_)));
     give(&mut peer, &chunks);
     peer.flush().expect("no fuse");
-    assert_eq!(peer.folder().expect("no fuse").kept_bytes(), 4);
+    assert_eq!(peer.folder().expect("no fuse").kept().map(|kept| kept.len()), Ok(1));
     assert!(holds(&mut peer, b"one\n"));
 }

@@ -5,9 +5,13 @@ use crate::*;
 
 /// Returns a folder with a file at `x` that others know, and a copy of it for merges.
 fn with_file() -> Peer {
+    with_text(b"text")
+}
+
+fn with_text(text: &[u8]) -> Peer {
     let mut peer = Peer::new(0);
     peer.folder().expect("no fuse").keep_bases().expect("memory");
-    peer.vfs.put(&path("x"), b"text");
+    peer.vfs.put(&path("x"), text);
     peer.scan().expect("no fuse");
     let now = peer.now_ms;
     while peer.folder().expect("no fuse").copy_bases(now).expect("memory") {}
@@ -27,17 +31,19 @@ fn finish(peer: &mut Peer) -> Vec<(RelPath, Placed)> {
 
 #[test]
 fn a_freed_file_makes_room_and_can_come_back() {
-    let mut peer = with_file();
+    let text = b"text".repeat(20_000);
+    let mut peer = with_text(&text);
     assert_eq!(free(&mut peer), Placed::Done);
     peer.flush().expect("no fuse");
     assert_eq!(finish(&mut peer), [(path("x"), Placed::Done)]);
+    while peer.folder().expect("no fuse").copy_bases(0).expect("memory") {}
     assert_eq!((peer.vfs.get(&path("x")), peer.folder().expect("no fuse").kept_bytes()), (None, 0));
     assert_eq!(changes(&mut peer, Scope::All), []);
-    let (content, chunks) = file(b"text");
+    let (content, chunks) = file(&text);
     assert!(matches!(apply(&mut peer, "x", &content, 3), Applied::Needs(_)), "nothing of it is left");
     give(&mut peer, &chunks);
     peer.flush().expect("no fuse");
-    assert_eq!(peer.vfs.get(&path("x")), Some(b"text".to_vec()));
+    assert_eq!(peer.vfs.get(&path("x")), Some(text));
 }
 
 /// If freeing counted as a deletion, other devices would delete their copies, which are the last

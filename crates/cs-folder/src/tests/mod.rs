@@ -9,6 +9,7 @@ mod ignoring;
 mod like_git;
 mod names;
 mod old_versions;
+mod packs;
 mod real;
 mod releases;
 mod restarts;
