@@ -4,7 +4,8 @@
 //! that nobody thought of costs room, and no data. If content may count again, because of a new
 //! conflict or new verdicts, its release is taken back.
 //!
-//! The versions before a mass overwrite were replaced, but stay too (`overwrites`).
+//! The versions before a mass overwrite were replaced, but stay too (`overwrites`). The present
+//! version of a path that this device does not keep may go while `copies` counts a copy of it.
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +23,9 @@ use crate::replica::Replica;
 
 /// The shortest time between two reviews. Each goes through all conflicts and retained versions.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The time after which the account of copies is asked again.
+const COPIES_INTERVAL: Duration = Duration::from_secs(60);
 
 impl Files {
     /// Notes a version that the tree is about to get, since it may be part of a mass overwrite.
@@ -146,13 +150,17 @@ impl Proof<'_> {
         (self.resolve)(version).is_some_and(|ids| ids.iter().all(|id| !self.tree.forked().contains(id)))
     }
 
-    fn is_replaced(&self, kept: &KeptVersion) -> bool {
-        let node = self.tree.node(&kept.path).filter(|node| !node.is_elsewhere());
+    /// Returns the path of an old version, if the bytes still belong there.
+    fn head_of(&self, kept: &KeptVersion) -> Option<&PathNode> {
         // By bytes, since a draft or an endorsement gives one content several IDs.
-        let is_head =
-            node.into_iter().flat_map(PathNode::heads).any(|head| head.content.same_bytes(&kept.content));
+        let has_bytes =
+            |node: &&PathNode| node.heads().iter().any(|head| head.content.same_bytes(&kept.content));
+        self.tree.node(&kept.path).filter(has_bytes)
+    }
+
+    fn is_known(&self, kept: &KeptVersion) -> bool {
         // The values of a document are in its history.
-        !is_head && (shows_document(&kept.versions) || kept.versions.iter().all(|id| self.is_decided(id)))
+        shows_document(&kept.versions) || kept.versions.iter().all(|id| self.is_decided(id))
     }
 }
 
@@ -163,6 +171,10 @@ pub(crate) struct OldVersions {
     /// The bytes of each side of a conflict, with its paths, until it is replaced or in the folder.
     /// The folder stores equal bytes once, so the only copy may be the old version of another path.
     sides: BTreeMap<OpId, BTreeSet<RelPath>>,
+    /// The paths that this device does not keep, and whose present bytes are among the old versions.
+    /// Each has whether a copy elsewhere counted when the account was last asked.
+    elsewhere: BTreeMap<RelPath, bool>,
+    ask_copies_at: Duration,
     /// Whether the verdicts have changed on which the releases were based.
     is_in_doubt: bool,
     reviewed_at: Option<Duration>,
@@ -225,9 +237,8 @@ impl OldVersions {
     ) -> Vec<KeptId> {
         let mut released = Vec::new();
         for (id, kept) in all {
-            let is_side = || kept.content.any_version().is_some_and(|bytes| self.sides.contains_key(&bytes));
-            let is_needed = || is_side() || !proof.is_replaced(&kept);
-            match (proof.hold)(&kept).or_else(|| is_needed().then_some(Hold::UntilReview)) {
+            let hold = (proof.hold)(&kept);
+            match hold.or_else(|| self.is_needed(proof, &kept).then_some(Hold::UntilReview)) {
                 None => released.push(id),
                 Some(Hold::UntilReview) => drop(self.retained.insert(id, kept)),
                 Some(Hold::UntilDoubt) => {}
@@ -236,9 +247,36 @@ impl OldVersions {
         released
     }
 
+    fn is_needed(&mut self, proof: &Proof<'_>, kept: &KeptVersion) -> bool {
+        let is_last_copy = proof.head_of(kept).is_some_and(|node| {
+            !node.is_elsewhere() || !*self.elsewhere.entry(kept.path.clone()).or_default()
+        });
+        let is_side = kept.content.any_version().is_some_and(|bytes| self.sides.contains_key(&bytes));
+        is_last_copy || is_side || !proof.is_known(kept)
+    }
+
+    /// Asks for which paths that this device does not keep a copy counts, if that is due.
+    pub(crate) fn ask_copies(&self, now: Duration, has_copy: impl Fn(&RelPath) -> bool) -> Option<Vec<bool>> {
+        (!self.elsewhere.is_empty() && self.ask_copies_at <= now)
+            .then(|| self.elsewhere.keys().map(has_copy).collect())
+    }
+
+    /// Takes the result of [`Self::ask_copies`]. If a copy is gone, takes the releases back.
+    pub(crate) fn note_copies(&mut self, now: Duration, answers: Vec<bool>) {
+        self.ask_copies_at = now + COPIES_INTERVAL;
+        let mut is_one_gone = false;
+        for (had_copy, has_copy) in self.elsewhere.values_mut().zip(answers) {
+            is_one_gone |= std::mem::replace(had_copy, has_copy) && !has_copy;
+        }
+        if is_one_gone {
+            self.doubt();
+        }
+    }
+
     /// Takes back all releases, and has the folder report all old versions again.
     pub(super) fn doubt(&mut self) {
         self.is_in_doubt = true;
+        self.elsewhere.clear();
     }
 
     /// Notes that the folder was opened. It reports all old versions again.
@@ -258,6 +296,7 @@ mod tests {
     use cs_identity::SecretKey;
 
     use super::*;
+    use crate::selective_sync::Parts;
 
     /// The number of a version whose operation is lost.
     const LOST: u8 = 99;
@@ -347,6 +386,23 @@ mod tests {
         lab.tree.note_forked(id(2));
         lab.write(3, &[], file(3));
         assert_eq!([1, 2, 3, LOST].map(|n| lab.releases("a", n, n)), [true, false, false, false]);
+    }
+
+    #[test]
+    fn the_present_bytes_of_a_path_that_is_not_kept_go_only_while_a_copy_counts() {
+        let mut lab = Lab::default();
+        lab.tree.keep_parts(Parts::nothing());
+        lab.write(1, &[], file(11));
+        assert!(!lab.releases("a", 1, 11));
+        let mut answer = |has_copy: bool| {
+            lab.now += COPIES_INTERVAL;
+            let answers = lab.old.ask_copies(lab.now, |_| has_copy).unwrap();
+            lab.old.note_copies(lab.now, answers);
+            lab.review()
+        };
+        assert!(answer(false).is_empty());
+        assert!(matches!(answer(true)[..], [Command::Release { .. }]));
+        assert!(matches!(answer(false)[..], [Command::Retain { contents: None }]));
     }
 
     #[test]

@@ -228,6 +228,10 @@ impl Space {
 
     /// Asks the folder to apply the versions that it lacks, and asks peers for missing chunks.
     pub(crate) fn settle(&mut self, cx: &mut Context) {
+        let has_copy = |path: &RelPath| self.copies().is_backed(cx, path, |_| true);
+        if let Some(answers) = self.files.old_versions.ask_copies(cx.now, has_copy) {
+            self.files.old_versions.note_copies(cx.now, answers);
+        }
         self.files.review_releases(cx, View::new(&self.tree, &self.replica), &self.name);
         let may_change =
             !self.paused && self.files.state == FolderState::Ready && !self.files.joining.is_asking();
