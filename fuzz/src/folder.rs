@@ -1,4 +1,4 @@
-//! The list of old versions of cs-folder, which users and crashes can change.
+//! The list and the packs of old versions of cs-folder, which users and crashes can change.
 
 use cs_folder::{
     ChunkKey, Folder, Index, MemVfs, Options, RelPath, Retention, Scope, Version, Vfs, count_old_files,
