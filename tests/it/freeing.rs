@@ -30,7 +30,7 @@ fn request(named: &str, copies: u32) -> Request {
     Request::Free { space: None, paths: vec![named.into()], copies }
 }
 
-fn free(world: &mut World, node: usize, named: &str, copies: u32) -> Freed {
+pub(crate) fn free(world: &mut World, node: usize, named: &str, copies: u32) -> Freed {
     match world.ask(node, request(named, copies)).unwrap() {
         Ok(Reply::Freed(freed)) => freed,
         other => panic!("{other:?}"),

@@ -486,7 +486,7 @@ fn the_report_of_each_file_names_its_devices_and_counts_its_keepers() {
 }
 
 /// Turns a device and its keeper off for some days. The device renews its segments soon after that.
-fn days_later(world: &mut World, days: u32) {
+pub(crate) fn days_later(world: &mut World, days: u32) {
     world.run_for(2 * HOUR).unwrap();
     (0..2).for_each(|node| world.sleep(node));
     world.run_for(days * 24 * HOUR).unwrap();

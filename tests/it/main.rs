@@ -27,6 +27,8 @@ mod keeper_links;
 mod keeper_reads;
 mod keeper_repairs;
 mod keeper_swarms;
+mod keeper_upkeep;
+mod keepers_only;
 mod keeping;
 mod last_copies;
 mod laws;

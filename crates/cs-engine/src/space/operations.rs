@@ -126,6 +126,7 @@ impl Space {
         let verdict = self.replica.judge_new(&facts)?;
         self.seen.doubt_from(operation.clock, &self.id, cx);
         cx.store.stage_operation(operation)?;
+        self.keepers.note_stored(cx.now, operation.id());
         self.note_stored(cx, operation);
         if self.replica.note_in_log(previous, &facts) {
             // Operations after the fork may have been applied already.
