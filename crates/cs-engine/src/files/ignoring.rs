@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::files::tree::{PathNode, Tree};
 use crate::files::{Batch, Files};
 use crate::replica::Replica;
-use cs_folder::{Command, Content, LocalChange, RelPath, is_ignore_file};
+use cs_folder::{Command, Content, LocalChange, RelPath, Why, is_ignore_file};
 
 /// The longest wait for the ignore files. After that, the folder joins without them.
 const LIMIT: Duration = Duration::from_secs(60);
@@ -121,6 +121,13 @@ impl Files {
         if is_ignore_file(placed) {
             self.retry_at = self.retry_at.map(|_| now);
         }
+    }
+
+    /// Returns the paths of the space that the folder does not write, because it ignores them. They
+    /// are not on their way.
+    pub(crate) fn ignored<'a>(&'a self, tree: &'a Tree) -> impl Iterator<Item = &'a PathNode> {
+        let refused = self.paths.with(|state| state.fails_by(|why| why == Why::Ignored));
+        refused.filter_map(|path| tree.node(path)).filter(|node| node.needs_change())
     }
 
     /// Whether the first scan found paths outside the scope. If so, the comparison begins again.

@@ -127,7 +127,8 @@ impl Listing<'_> {
         if self.files.state == FolderState::None {
             return 0;
         }
-        self.tree.lacking().files - self.tree.absent().files
+        let ignored = self.files.ignored(self.tree).filter(|node| !node.is_dir() && !node.is_gone()).count();
+        (self.tree.lacking().files - self.tree.absent().files).saturating_sub(ignored as u64)
     }
 
     /// Returns what this device reports to others about its folder.

@@ -146,7 +146,8 @@ impl Report<'_> {
     fn is_unsettled(&self) -> bool {
         let is_changing = || {
             let (undecided, _) = self.count_undecided();
-            self.tree.count_unsettled() > self.files.deletions.held(self.tree).count() + undecided
+            let ignored = self.files.ignored(self.tree).count();
+            self.tree.count_unsettled() > self.files.deletions.held(self.tree).count() + undecided + ignored
                 || self.projection.is_busy(self.files)
         };
         self.files.state != FolderState::None && is_changing()

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::harness::{LOCAL, Lab, until_file};
+use crate::harness::{LOCAL, Lab, until, until_file};
 
 #[test]
 fn share_and_join_take_over_an_stignore_and_say_so() {
@@ -10,7 +10,7 @@ fn share_and_join_take_over_an_stignore_and_say_so() {
     let (a, b) = (lab.node("a"), lab.node("b"));
     let files = [(".stignore", "#include rules"), (".cosyncignore", "*.o"), ("diary", "a"), ("x", "ex")];
     let first = lab.folder("first", &files);
-    let second = lab.folder("second", &[(".stignore", "(?i)KEYS"), ("keys", "b"), ("y", "why")]);
+    let second = lab.folder("second", &[(".stignore", "(?i)KEYS\nrules"), ("keys", "b"), ("y", "why")]);
     let share = [&["share", first.to_str().unwrap(), "--no-wait"], &LOCAL[..]].concat();
     assert!(a.problem(&share)["message"].as_str().unwrap().contains("rules: it cannot be read"));
     fs::write(first.join("rules"), "diary").unwrap();
@@ -21,6 +21,8 @@ fn share_and_join_take_over_an_stignore_and_say_so() {
     assert!(b.run(&[&join, &LOCAL[..]].concat()).err.contains("Syncthing's .stignore"));
     until_file(&second.join("x"), "ex");
     until_file(&first.join("y"), "why");
+    let rests = || b.space()["state"] == "up-to-date" && b.space()["files_wanted"] == 0;
+    until("`rules` is not awaited, since it is ignored", || rests().then_some(()));
     let listed = a.json(&["ls"]);
     let paths = listed["entries"].as_array().unwrap().iter().map(|entry| entry["path"].as_str().unwrap());
     assert_eq!(paths.collect::<Vec<_>>(), [".cosyncignore", "rules", "x", "y"]);
