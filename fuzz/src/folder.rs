@@ -1,10 +1,34 @@
-//! The list and the packs of old versions of cs-folder, which users and crashes can change.
+//! The files of cs-folder that users and crashes can change: ignore rules, and the list and the
+//! packs of old versions.
 
+use cs_folder::ignore::{LOCAL_IGNORE_FILE, Patterns, take_over_stignore};
 use cs_folder::{
     ChunkKey, Folder, Index, MemVfs, Options, RelPath, Retention, Scope, Version, Vfs, count_old_files,
     is_pack, version_of_document,
 };
 use data_encoding::HEXLOWER;
+
+/// Reads rules in the syntax of git and of Syncthing. Accepts them if they can be taken over.
+pub fn ignore(bytes: &[u8]) -> bool {
+    let path = |name: &str| RelPath::new(name).expect("a plain name");
+    let text = String::from_utf8_lossy(bytes);
+    for patterns in [Patterns::parse(text.lines()), Patterns::with_alternatives(&text)] {
+        patterns.covers(&path("a/b/\u{e9}.txt"), false);
+    }
+    let vfs = MemVfs::new();
+    assert!(vfs.put(&path(".stignore"), bytes) && vfs.put(&path("a/b/c"), b"c"));
+    let is_taken = take_over_stignore(&vfs).is_ok();
+    let rules = vfs.get(&path(LOCAL_IGNORE_FILE));
+    assert_eq!(rules.is_some(), is_taken, "a refusal writes nothing");
+    assert_eq!(take_over_stignore(&vfs).is_ok(), is_taken);
+    assert_eq!(vfs.get(&path(LOCAL_IGNORE_FILE)), rules, "the same rules are added once");
+    is_taken
+}
+
+/// Lines with each prefix and each wildcard.
+pub fn ignore_seeds() -> Vec<Vec<u8>> {
+    vec![b"// c\n#include a/b/c\n(?d)(?i)!b?\n!/a/b\n*.{x,y}\na**[!c-e]/\n\\[\n*\n".to_vec()]
+}
 
 /// Reads a list next to one kept file. Accepts it if it names that file as the text of a document.
 pub fn kept_list(bytes: &[u8]) -> bool {

@@ -54,6 +54,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "dht_record", run: dht::record, seeds: dht::record_seeds },
     Target { name: "dht_reply", run: dht::reply, seeds: dht::reply_seeds },
     Target { name: "dht_request", run: dht::request, seeds: dht::request_seeds },
+    Target { name: "folder_ignore", run: folder::ignore, seeds: folder::ignore_seeds },
     Target { name: "folder_kept_list", run: folder::kept_list, seeds: folder::kept_list_seeds },
     Target { name: "folder_pack", run: folder::pack, seeds: folder::pack_seeds },
     Target { name: "gossip_machine", run: gossip::machine, seeds: gossip::machine_seeds },
