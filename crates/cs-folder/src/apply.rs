@@ -3,8 +3,10 @@
 use super::bases::MAX_BYTES;
 use super::content::{ChunkRef, Content, Version, Why};
 use super::download::{Fetch, tmp_path};
+use super::handover::Handover;
 use super::place::{Found, Staged, why};
 use super::record::{Entry, Kept, Place};
+use super::renames::stat_to_store;
 use super::scan::is_racy;
 use super::source::{FullList, kept_path};
 use super::vfs::{Kind, Rename, Stat, Vfs, VfsError};
@@ -345,7 +347,7 @@ impl<F: Vfs> Folder<F> {
             }
         }
         self.set_dir_access(path);
-        let stat = self.vfs.stat(path).ok().map(|stat| self.stat_to_store(path, stat));
+        let stat = self.vfs.stat(path).ok().map(|stat| stat_to_store(&self.vfs, path, stat));
         self.record(path, Entry { stat, content: Content::Dir, ..Entry::tombstone(versions.to_vec()) })
     }
 
@@ -510,6 +512,20 @@ impl<F: Vfs> Folder<F> {
         self.record(path, Entry { stat: Some(stat), content, racy, source, ..Entry::tombstone(versions) })
     }
 
+    /// Remembers `content`, which `file` has, if it is an edit of the file at `path`.
+    pub(crate) fn remember(&mut self, path: &RelPath, file: &F::File, content: &Content, unix_ms: u64) {
+        let is_edit = |entry: Entry| entry.source.is_some() && !entry.content.same_bytes(content);
+        // An error of the index is ignored here. The next step reports it.
+        if self.bases.is_on && self.index.entry(path).is_ok_and(|entry| entry.is_some_and(is_edit)) {
+            self.recent.note(&self.options.chunk_key, file, content, unix_ms);
+        }
+    }
+
+    pub(crate) fn handover(&mut self) -> Handover<'_, F> {
+        let Self { vfs, index, rules, handovers, unsynced, .. } = self;
+        Handover { vfs, index, rules, handovers, unsynced }
+    }
+
     fn record(&mut self, path: &RelPath, entry: Entry) -> Result<Placed, FolderError> {
         self.unsynced = true;
         self.expected.remove(path);
@@ -520,7 +536,7 @@ impl<F: Vfs> Folder<F> {
         }
         self.index.put_entry(path, &entry)?;
         self.want_copy(path, &entry)?;
-        self.take_over(path)?;
+        self.handover().complete(path)?;
         Ok(Placed::Done)
     }
 }

@@ -8,10 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::access::inherited_mode;
 use super::content::{Content, Version};
+use super::ignore::IgnoreRules;
 use super::index::SourceId;
 use super::source::kept_path;
 use super::vfs::{Kind, Rename, Stat, Vfs, VfsError, VfsFile};
-use super::{Access, Folder, FolderError, RelPath};
+use super::{Access, FolderError, Index, RelPath};
 
 /// The renamed files whose names are being updated.
 #[derive(Debug, Default)]
@@ -28,9 +29,19 @@ impl Handovers {
     }
 }
 
-impl<F: Vfs> Folder<F> {
+/// The parts of a folder that a handover uses.
+pub(crate) struct Handover<'a, F> {
+    pub(crate) vfs: &'a F,
+    pub(crate) index: &'a mut Index,
+    pub(crate) rules: &'a IgnoreRules,
+    pub(crate) handovers: &'a mut Handovers,
+    /// Set if a file was moved.
+    pub(crate) unsynced: &'a mut bool,
+}
+
+impl<F: Vfs> Handover<'_, F> {
     /// Prepares the update of `from`, which was renamed to `to`. `versions` belong at `to`.
-    pub(crate) fn hand_over(
+    pub(crate) fn begin(
         &mut self,
         from: &RelPath,
         to: &RelPath,
@@ -51,7 +62,7 @@ impl<F: Vfs> Folder<F> {
     }
 
     /// Notes that a path was updated. If it is the new name of a file, completes the handover.
-    pub(crate) fn take_over(&mut self, path: &RelPath) -> Result<(), FolderError> {
+    pub(crate) fn complete(&mut self, path: &RelPath) -> Result<(), FolderError> {
         self.handovers.leaving.remove(path);
         if let Some((from, source)) = self.handovers.waiting.remove(path) {
             let is_in_place = self.index.entry(&from)?.is_some_and(|entry| entry.source == Some(source));
@@ -90,12 +101,11 @@ impl<F: Vfs> Folder<F> {
         for (name, stat) in self.vfs.list(Some(from)).unwrap_or_default() {
             let [Ok(old), Ok(new)] = [from, to].map(|dir| RelPath::under(Some(dir), &name)) else { continue };
             let is_dir = stat.kind == Kind::Dir;
-            if self.rules.ignores_at_any_depth(&new, is_dir) || self.rules.is_listed(&self.vfs, &new, is_dir)
-            {
+            if self.rules.ignores_at_any_depth(&new, is_dir) || self.rules.is_listed(self.vfs, &new, is_dir) {
                 let is_synced = self.index.entry(&old)?.is_some_and(|entry| entry.is_present())
                     && !self.rules.ignores_at_any_depth(&old, is_dir);
                 if !is_synced {
-                    self.unsynced |= self.vfs.rename(&old, &new, Rename::NoReplace).is_ok();
+                    *self.unsynced |= self.vfs.rename(&old, &new, Rename::NoReplace).is_ok();
                 }
             } else if is_dir && !stat.foreign && self.stat_of_dir(&new).is_some() {
                 self.move_ignored(&old, &new)?;

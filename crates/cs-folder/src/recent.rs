@@ -5,11 +5,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use super::ChunkKey;
 use super::bases::MAX_BYTES;
 use super::content::{ChunkId, Content};
-use super::record::Entry;
-use super::vfs::{Vfs, VfsFile};
-use super::{Folder, RelPath};
+use super::vfs::VfsFile;
 
 /// The most bytes that are kept: three versions of the largest file that merges.
 const BYTES_MAX: usize = 3 * MAX_BYTES as usize;
@@ -34,6 +33,27 @@ impl Recent {
         self.chunks.get(id).cloned()
     }
 
+    /// Remembers `content`, which `file` has, if it is a text that may merge.
+    pub(crate) fn note(&mut self, key: &ChunkKey, file: &impl VfsFile, content: &Content, unix_ms: u64) {
+        if content.size() > MAX_BYTES {
+            return;
+        }
+        let mut end = 0;
+        for chunk in content.refs() {
+            let at = end;
+            end += u64::from(chunk.len);
+            if self.chunks.contains_key(&chunk.id) {
+                continue;
+            }
+            let mut bytes = vec![0; chunk.len as usize];
+            let is_text = file.read_at(at, &mut bytes) == Ok(bytes.len()) && !bytes.contains(&0);
+            if !is_text || key.id(&bytes) != chunk.id {
+                return;
+            }
+            self.insert(chunk.id, bytes, unix_ms);
+        }
+    }
+
     fn insert(&mut self, id: ChunkId, bytes: Vec<u8>, unix_ms: u64) {
         self.bytes += bytes.len() + OVERHEAD;
         self.chunks.insert(id, bytes);
@@ -48,34 +68,6 @@ impl Recent {
         {
             self.bytes -= self.chunks.remove(id).map_or(0, |bytes| bytes.len() + OVERHEAD);
             self.order.pop_front();
-        }
-    }
-}
-
-impl<F: Vfs> Folder<F> {
-    /// Remembers `content`, which `file` has, if it is a text that replaces a version at `path`.
-    pub(crate) fn remember(&mut self, path: &RelPath, file: &F::File, content: &Content, unix_ms: u64) {
-        let is_edit = |entry: Entry| entry.source.is_some() && !entry.content.same_bytes(content);
-        // An error of the index is ignored here. The next step reports it.
-        if !self.bases.is_on
-            || content.size() > MAX_BYTES
-            || !self.index.entry(path).is_ok_and(|entry| entry.is_some_and(is_edit))
-        {
-            return;
-        }
-        let mut end = 0;
-        for chunk in content.refs() {
-            let at = end;
-            end += u64::from(chunk.len);
-            if self.recent.chunks.contains_key(&chunk.id) {
-                continue;
-            }
-            let mut bytes = vec![0; chunk.len as usize];
-            let is_text = file.read_at(at, &mut bytes) == Ok(bytes.len()) && !bytes.contains(&0);
-            if !is_text || self.options.chunk_key.id(&bytes) != chunk.id {
-                return;
-            }
-            self.recent.insert(chunk.id, bytes, unix_ms);
         }
     }
 }

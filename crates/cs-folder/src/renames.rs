@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::content::{Content, Version};
 use super::record::Entry;
 use super::vfs::{Kind, Stat, Vfs};
-use super::{Folder, FolderError, RelPath};
+use super::{FolderError, Index, RelPath};
 
 /// Two scans may each see one half of a rename. The first half is remembered for this long.
 const REMEMBERED_MS: u64 = 2_000;
@@ -112,51 +112,59 @@ impl Renames {
             (from, to) = dirs;
         }
     }
-}
 
-impl<F: Vfs> Folder<F> {
     /// Prepares the search for renames in a scan that begins now.
-    pub(crate) fn begin_renames(&mut self, unix_ms: u64) -> Result<(), FolderError> {
-        self.renames.forget_old(unix_ms);
+    pub(crate) fn begin_scan(
+        &mut self,
+        index: &mut Index,
+        is_copy: bool,
+        unix_ms: u64,
+    ) -> Result<(), FolderError> {
+        self.forget_old(unix_ms);
         // In a copy of the folder, all inodes are new.
-        self.renames.is_looking = !self.is_replaced && !self.index.page(&[], 1)?.is_empty();
+        self.is_looking = !is_copy && !index.page(&[], 1)?.is_empty();
         Ok(())
     }
 
     /// Returns the renames that scans have found since the last call.
-    pub(crate) fn take_renames(&mut self) -> Result<Vec<Renamed>, FolderError> {
-        let Renames { came, left, matched, .. } = &mut self.renames;
+    pub(crate) fn take(&mut self, vfs: &impl Vfs, index: &mut Index) -> Result<Vec<Renamed>, FolderError> {
+        let Self { came, left, matched, .. } = self;
         let halves = |inode| Some((left.remove(&inode)?, came.remove(&inode)?));
         let mut pairs: Vec<(Left, Came)> = std::mem::take(matched).into_iter().filter_map(halves).collect();
         pairs.sort_by_key(|(left, _)| left.stat.kind == Kind::Dir);
         let mut renames = Vec::new();
         for (Left { path: from, stat: was, versions, .. }, Came { path: to, is_save, .. }) in pairs {
-            let Some(Entry { stat: Some(is), content, .. }) = self.index.entry(&to)? else { continue };
+            let Some(Entry { stat: Some(is), content, .. }) = index.entry(&to)? else { continue };
             let is_saving = was.kind == Kind::File && (is_save || is_saving_name(&from, &to));
-            if !is_saving && self.is_same_inode((&from, &was), (&to, &is)) {
-                self.renames.note_carried(&from, &to);
+            if !is_saving && self.is_same_inode(vfs, (&from, &was), (&to, &is)) {
+                self.note_carried(&from, &to);
                 renames.push(Renamed { from, versions, to, content });
             }
         }
         Ok(renames)
     }
 
-    fn is_same_inode(&self, (from, was): (&RelPath, &Stat), (to, is): (&RelPath, &Stat)) -> bool {
+    fn is_same_inode(
+        &self,
+        vfs: &impl Vfs,
+        (from, was): (&RelPath, &Stat),
+        (to, is): (&RelPath, &Stat),
+    ) -> bool {
         let is_unchanged = match was.kind {
-            Kind::Dir => self.renames.carried.contains(&(from.clone(), to.clone())),
+            Kind::Dir => self.carried.contains(&(from.clone(), to.clone())),
             _ => was.may_be_copy(is),
         };
         (was.kind, was.inode) == (is.kind, is.inode)
-            && (is_unchanged || self.vfs.created_ns(to).is_some_and(|created| created <= was.ctime_ns))
+            && (is_unchanged || vfs.created_ns(to).is_some_and(|created| created <= was.ctime_ns))
     }
+}
 
-    /// Returns the stat that the index stores for a path. A directory has no `ctime_ns`, so it gets
-    /// the time of its creation there.
-    pub(crate) fn stat_to_store(&self, path: &RelPath, stat: Stat) -> Stat {
-        match stat.kind {
-            Kind::Dir => Stat { ctime_ns: self.vfs.created_ns(path).unwrap_or(0), ..stat },
-            _ => stat,
-        }
+/// Returns the stat that the index stores for a path. A directory has no `ctime_ns`, so it gets
+/// the time of its creation there.
+pub(crate) fn stat_to_store(vfs: &impl Vfs, path: &RelPath, stat: Stat) -> Stat {
+    match stat.kind {
+        Kind::Dir => Stat { ctime_ns: vfs.created_ns(path).unwrap_or(0), ..stat },
+        _ => stat,
     }
 }
 

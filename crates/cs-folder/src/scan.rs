@@ -7,6 +7,7 @@ use super::chunker::Chunker;
 use super::content::{ChunkRef, Content, LocalChange, Why};
 use super::ignore::{IGNORE_FILE, is_reserved};
 use super::record::{Entry, Place};
+use super::renames::stat_to_store;
 use super::source::FullList;
 use super::spelling::respell;
 use super::vfs::{Kind, Stat, Vfs, VfsError, VfsFile};
@@ -395,7 +396,7 @@ impl<F: Vfs> Folder<F> {
             Kind::Symlink if self.took_place_of_dir(&path, &stat)? => scan.note(path, Why::LinkedAway),
             Kind::Dir if self.is_left_over(&path)? => {}
             Kind::Dir => {
-                let stat = self.stat_to_store(&path, stat);
+                let stat = stat_to_store(&self.vfs, &path, stat);
                 self.found(scan, &path, stat, Content::Dir, FullList::default(), sink)?;
                 scan.work.push(Work::Dir(Some(path)));
             }

@@ -244,7 +244,7 @@ impl Together {
         for update in updates {
             let Update { path, content, versions, access, replaces, renamed_to } = update.clone();
             if let Some((to, versions)) = renamed_to {
-                folder.hand_over(&path, &to, &versions)?;
+                folder.handover().begin(&path, &to, &versions)?;
             }
             if is_file(update) {
                 self.release(folder, &path);

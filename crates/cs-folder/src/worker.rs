@@ -278,7 +278,8 @@ impl<F: Vfs> Worker<F> {
                 scan
             }
             (None, Some(scope)) => {
-                self.folder.begin_renames(unix_ms)?;
+                let Folder { renames, index, is_replaced, .. } = &mut self.folder;
+                renames.begin_scan(index, *is_replaced, unix_ms)?;
                 self.folder.begin_scan(scope)?
             }
             (None, None) => {
@@ -299,7 +300,7 @@ impl<F: Vfs> Worker<F> {
             .folder
             .scan_step(&mut scan, unix_ms, Budget::default(), &mut |change| changes.push(change))?;
         if !changes.is_empty() {
-            let renames = self.folder.take_renames()?;
+            let renames = self.folder.renames.take(&self.folder.vfs, &mut self.folder.index)?;
             self.flush(unix_ms, tell)?;
             if !renames.is_empty() {
                 tell(Event::Renamed { renames });
@@ -411,7 +412,7 @@ impl<F: Vfs> Worker<F> {
     ) -> Result<(), FolderError> {
         let Update { path, content, versions, access, replaces, renamed_to } = update;
         if let Some((to, versions)) = renamed_to {
-            self.folder.hand_over(&path, &to, &versions)?;
+            self.folder.handover().begin(&path, &to, &versions)?;
         }
         self.together.release(&mut self.folder, &path);
         if let Some(access) = access {

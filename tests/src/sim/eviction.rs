@@ -24,6 +24,8 @@ pub(crate) struct Stamps {
     written: BTreeMap<RelPath, BTreeSet<Stamp>>,
     /// The contents that a user has overwritten, deleted, renamed or decided against.
     replaced: BTreeSet<Stamp>,
+    /// The renames by users, each as its new and its old path.
+    renames: BTreeSet<(RelPath, RelPath)>,
     /// How far the time of removals is ahead of the clocks, in milliseconds. It grows with each.
     ahead_ms: u64,
 }
@@ -35,15 +37,26 @@ impl Stamps {
         edit(vfs);
         let after = in_folder(vfs);
         self.replaced.extend(before.difference(&after).map(|(_, stamp)| stamp.clone()));
+        for (to, stamp) in after.difference(&before) {
+            let old = before.difference(&after).filter(|(_, left)| left == stamp);
+            self.renames.extend(old.map(|(from, _)| (to.clone(), from.clone())));
+        }
         for (path, stamp) in after {
             self.written.entry(path).or_default().insert(stamp);
         }
     }
 
-    /// Notes that a user decided a conflict. That may replace any content that the path has had.
+    /// Notes that a user decided a conflict. That may replace any content that the path has had,
+    /// or that may have followed a rename of its file or directory.
     pub(crate) fn decided(&mut self, path: &str) {
-        let of_path = RelPath::new(path).ok().and_then(|path| self.written.get(&path));
-        self.replaced.extend(of_path.into_iter().flatten().cloned());
+        let (mut names, mut next) = (BTreeSet::new(), Vec::from_iter(RelPath::new(path).ok()));
+        while let Some(name) = next.pop() {
+            if names.insert(name.clone()) {
+                next.extend(self.renames.iter().filter(|(to, _)| *to == name).map(|(_, from)| from.clone()));
+                next.extend(self.written.keys().filter(|other| other.name() == name.name()).cloned());
+            }
+        }
+        self.replaced.extend(names.iter().filter_map(|name| self.written.get(name)).flatten().cloned());
     }
 }
 

@@ -152,9 +152,15 @@ fn a_rename_needs_the_same_inode_and_not_only_its_number() {
         fs::rename(root.join(name), root.join(format!("{name} 2"))).expect("a disk");
     }
     fs::write(root.join("edited 2"), "other").expect("a disk");
-    a.folder.begin_renames(unix_ms()).expect("an index");
+    a.folder.renames.begin_scan(&mut a.folder.index, false, unix_ms()).expect("an index");
     a.scan();
-    let found = a.folder.take_renames().expect("an index").into_iter().map(|it| (it.from, it.to));
+    let found = a
+        .folder
+        .renames
+        .take(&a.folder.vfs, &mut a.folder.index)
+        .expect("an index")
+        .into_iter()
+        .map(|it| (it.from, it.to));
     let has_creation = a.folder.vfs().created_ns(&path("plain 2")).is_some();
     let expected = if has_creation { &["edited", "empty", "plain"][..] } else { &["plain"] };
     let expected = expected.iter().map(|name| (path(name), path(&format!("{name} 2"))));
@@ -181,10 +187,10 @@ fn mode_and_attributes_go_to_the_new_name_and_not_to_the_next_file_of_the_old_on
     }
     fs::write(from.join("file"), "second").expect("a disk");
     b.scan();
-    b.folder.hand_over(&path("file"), &path("file 2"), &[]).expect("an index");
+    b.folder.handover().begin(&path("file"), &path("file 2"), &[]).expect("an index");
     let changes: Vec<LocalChange> = a.scan().into_iter().filter(|it| it.path != path("dir")).collect();
     b.take(&changes, &mut a);
-    b.folder.hand_over(&path("dir"), &path("dir 2"), &[]).expect("an index");
+    b.folder.handover().begin(&path("dir"), &path("dir 2"), &[]).expect("an index");
     let has_own = |name| {
         let is_tagged = rustix::fs::getxattr(to.join(name), "user.tag", [0; 8].as_mut_slice()).is_ok();
         (is_tagged, fs::metadata(to.join(name)).expect("it is there").mode() & 0o020 != 0)
