@@ -141,7 +141,7 @@ fn without_room_for_both_the_new_content_waits_for_a_decision() {
     assert!(world.spaces(1)[0].problems.iter().any(|it| it.why.contains("cosync overwrites accept")));
 
     assert_eq!(ask(&mut world, 1, true).len(), 1);
-    world.run_for(HOUR / 4).unwrap();
+    world.run_for(300 * SECOND).unwrap();
     assert_eq!(at_round(&world, 1), FILES);
     restart_on_day(&mut world, 0);
     assert_eq!(ask(&mut world, 1, false), []);

@@ -77,6 +77,8 @@ pub enum Command {
         /// those without a release.
         contents: Option<Vec<Content>>,
     },
+    /// The user has agreed that released versions of changed files make room without a warning.
+    WaiveWarning,
     /// The core refused a local change. It stays in the folder, and a later scan reports it again.
     Withdraw {
         /// The path of the refused change.

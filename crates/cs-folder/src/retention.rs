@@ -128,6 +128,12 @@ impl KeptRoom {
         self.warned.retain(|_, warning| warning.path != *path);
     }
 
+    /// Ends the wait before previous versions are removed, since the user has agreed.
+    pub(crate) fn waive_warning(&mut self, unix_ms: u64) {
+        self.previous = Some(Notice { since_ms: 0, asked_ms: unix_ms });
+        self.in_vain = None;
+    }
+
     /// Returns whether the user was warned long enough ago, or needs no warning. Warns otherwise.
     fn had_notice(&mut self, old: (Worth, SourceId, &RelPath), unix_ms: u64, notice_ms: u64) -> bool {
         let (worth, source, path) = old;

@@ -288,7 +288,14 @@ impl<F: Vfs> Worker<F> {
                 }
                 if let Some(path) = self.purging.pop_first() {
                     self.folder.recent = Recent::default();
-                    self.folder.purge(&path)?;
+                    match self.folder.purge(&path) {
+                        // Other versions in its packs need room. Each later step tries again.
+                        Err(FolderError::Disk(VfsError::Full)) => {
+                            self.purging.insert(path);
+                            return Ok(false);
+                        }
+                        purged => purged?,
+                    };
                     tell(Event::Purged { path });
                     return Ok(true);
                 }
@@ -351,6 +358,7 @@ impl<F: Vfs> Worker<F> {
     ) -> Result<(), FolderError> {
         match command {
             Command::Scan { .. } | Command::Release { .. } | Command::Retain { .. } => self.command(command),
+            Command::WaiveWarning => self.folder.room.waive_warning(unix_ms),
             Command::Purge { path } => {
                 self.want_scan(Some(path.clone()));
                 self.purging.insert(path);

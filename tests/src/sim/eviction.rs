@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cs_folder::{MemVfs, RelPath, Vfs};
+use cs_folder::{MemVfs, RelPath, Vfs, unpack_old_files};
 use cs_identity::SpaceId;
 
 use crate::sim::check::Violation;
@@ -102,6 +102,13 @@ fn in_folder(vfs: &MemVfs) -> BTreeSet<(RelPath, Stamp)> {
 }
 
 fn in_kept(vfs: &MemVfs) -> BTreeSet<Stamp> {
+    let mut vfs = vfs.clone();
+    if vfs.stat(&RelPath::new(".cosync/kept/packs").expect("a plain path")).is_ok() {
+        vfs = vfs.copy();
+        vfs.clear_faults();
+        vfs.set_capacity(u64::MAX);
+        unpack_old_files(&vfs).expect("the copy has room");
+    }
     let kept = RelPath::new(".cosync/kept").expect("a plain path");
     let names = vfs.list(Some(&kept)).unwrap_or_default().into_iter();
     names.filter_map(|(name, _)| stamp(&vfs.get(&RelPath::under(Some(&kept), &name).ok()?)?)).collect()

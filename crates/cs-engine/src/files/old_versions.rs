@@ -87,6 +87,7 @@ impl Files {
         if self.overwrites.spared().next().is_some() {
             self.overwrites.accept(cx, &self.space);
             self.old_versions.doubt();
+            self.send(cx, Command::WaiveWarning);
             at_the_latest(&mut self.retry_at, cx.now + QUIET);
         }
     }
