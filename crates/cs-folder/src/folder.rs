@@ -12,6 +12,7 @@ use crate::ignore::{IgnoreRules, take_over_stignore};
 use crate::index::SourceId;
 use crate::kept_list::Strays;
 use crate::kept_walk::KeptWalk;
+use crate::pacing::Pacing;
 use crate::packs::{self, Packs};
 use crate::place::Staged;
 use crate::recent::Recent;
@@ -112,6 +113,7 @@ pub struct Folder<F: Vfs> {
     /// The paths of files with several names (hard links), by inode.
     pub(crate) linked: BTreeMap<u64, BTreeSet<RelPath>>,
     pub(crate) busy: Busy,
+    pub(crate) pacing: Pacing,
     pub(crate) downloads: Downloads,
     pub(crate) staged: BTreeMap<RelPath, Staged>,
     /// Directories that are removed as soon as they are empty.
@@ -199,6 +201,7 @@ impl<F: Vfs> Folder<F> {
             lost: BTreeSet::new(),
             linked: BTreeMap::new(),
             busy: Busy::default(),
+            pacing: Pacing::default(),
             downloads: Downloads::default(),
             staged: BTreeMap::new(),
             emptying,

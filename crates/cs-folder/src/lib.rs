@@ -32,6 +32,7 @@ mod mem;
 mod mem_index;
 mod messages;
 mod missing;
+mod pacing;
 mod packs;
 mod path;
 mod place;

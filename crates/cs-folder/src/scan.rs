@@ -411,13 +411,18 @@ impl<F: Vfs> Folder<F> {
             Kind::File => {
                 // A complete edit that only waits to be reported is not read again.
                 let entry = self.index.entry(&path)?;
+                let is_edit = entry.as_ref().is_some_and(|it| it.is_present() && !it.still_has(&stat));
                 if let Some(entry) =
                     entry.filter(|entry| entry.pending && !entry.racy && entry.still_has(&stat))
                 {
                     self.report(scan, &path, entry, sink);
                     return Ok(());
                 }
-                if self.busy.rests(&path, scan.unix_ms) {
+                // A full scan reads everything, since a command may wait for it.
+                let is_paced = is_edit && scan.scope != Scope::All;
+                if self.busy.rests(&path, scan.unix_ms)
+                    || is_paced && self.pacing.puts_off(&path, &stat, scan.unix_ms)
+                {
                     self.dirty.insert(path);
                     return Ok(());
                 }

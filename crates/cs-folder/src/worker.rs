@@ -264,6 +264,7 @@ impl<F: Vfs> Worker<F> {
         }
         if self.scan.is_none() {
             for (ticket, scopes) in std::mem::take(&mut self.surveys) {
+                scopes.iter().for_each(|scope| self.folder.pacing.hurry(scope.as_ref()));
                 scopes.into_iter().for_each(|scope| self.want_scan(scope));
                 self.surveying.push(ticket);
             }
@@ -459,6 +460,7 @@ impl<F: Vfs> Worker<F> {
     /// Handles a path that a user edited first. A scan reports the edit, and the core decides
     /// again.
     fn edited(&mut self, path: RelPath, tell: &mut dyn FnMut(Event)) {
+        self.folder.pacing.hurry(Some(&path));
         tell(Event::Edited { path: path.clone() });
         self.want_scan(Some(path));
     }
@@ -527,14 +529,20 @@ impl<F: Vfs> Worker<F> {
         let _ = self.folder.index.close();
     }
 
+    /// Makes versions less often of files that change all the time. The driver must then call
+    /// [`Worker::look_again`] at the time that [`Worker::rests_until`] returns.
+    pub fn pace_versions(&mut self) {
+        self.folder.pacing.is_on = true;
+    }
+
     /// Returns when a file that changes all the time may be read again, in Unix milliseconds.
     pub fn rests_until(&self) -> Option<u64> {
-        self.folder.rests_until()
+        self.folder.rests_until().into_iter().chain(self.folder.pacing.due_ms()).min()
     }
 
     /// Scans the files that change all the time, if they may be read again.
     pub fn look_again(&mut self, unix_ms: u64) {
-        if self.folder.end_rests(unix_ms) {
+        if self.folder.end_rests(unix_ms) | self.folder.pacing.take_due(unix_ms) {
             self.scope.get_or_insert(Scope::Paths(BTreeSet::new()));
         }
     }

@@ -163,6 +163,7 @@ fn serve(
     };
     folder.set_kept_limit(kept_limit);
     let mut worker = Worker::new(folder, &mut |event| reporter.report(event));
+    worker.pace_versions();
     reporter.flush(&worker);
     let see = move |dirty| drop(own.send(Task::Seen(dirty)));
     let notices = Notices::default();

@@ -9,6 +9,7 @@ mod ignoring;
 mod like_git;
 mod names;
 mod old_versions;
+mod pacing;
 mod packs;
 mod real;
 mod releases;
