@@ -13,11 +13,10 @@
 use std::collections::BTreeSet;
 
 use super::content::{ChunkRef, Content, Version};
-use super::index::SourceId;
 use super::kept::unless_disk_fails;
 use super::kept_list::{append, line};
 use super::kept_walk::KeptWalk;
-use super::packs::{Batch, Queue, can_hold, shrinks};
+use super::packs::{Batch, Queue, Waiting, can_hold, shrinks};
 use super::record::{Entry, Kept};
 use super::source::kept_path;
 use super::vfs::{Vfs, VfsFile};
@@ -72,7 +71,7 @@ impl<F: Vfs> Folder<F> {
         let mut walk = KeptWalk::default();
         while let Some((source, kept)) = walk.next(&mut self.index)? {
             if !kept.is_packed() && kept.kept_unix_ms >= until.map_or(0, u64::from_be_bytes) {
-                self.bases.queue.add(source, &kept);
+                self.bases.queue.add(source, &kept, kept.stat.mtime_ns);
             }
         }
         Ok(())
@@ -163,11 +162,11 @@ impl<F: Vfs> Folder<F> {
         let (mut files, mut bytes) = (0, 0);
         while files < STEP_FILES
             && bytes < STEP_BYTES
-            && let Some(source) = self.bases.queue.next(unix_ms)
+            && let Some(waiting) = self.bases.queue.next(unix_ms)
         {
             files += 1;
-            let Some(kept) = self.index.kept(source)? else { continue };
-            let Some(read) = self.read_to_pack(source, &kept, unix_ms)? else { continue };
+            let Some(kept) = self.index.kept(waiting.source)? else { continue };
+            let Some(read) = self.read_to_pack(waiting, &kept, unix_ms)? else { continue };
             let row = Kept::packed(
                 kept.path.clone(),
                 kept.content.clone(),
@@ -175,10 +174,10 @@ impl<F: Vfs> Folder<F> {
                 kept.kept_unix_ms,
             );
             if !self.is_base(&row)? {
-                lines.extend(line(source, &row));
+                lines.extend(line(waiting.source, &row));
             }
             bytes += kept.stat.size;
-            plain.push((source, kept));
+            plain.push((waiting, kept));
             packed.push((row, read));
         }
         if !plain.is_empty() {
@@ -186,7 +185,7 @@ impl<F: Vfs> Folder<F> {
                 |vfs: &F| append(vfs, &lines).and_then(|()| vfs.sync()).map_err(FolderError::Disk);
             let written = self.write_packs(packed.iter()).and_then(|()| make_durable(&self.vfs));
             let is_durable = unless_disk_fails(written)?.is_some();
-            for ((source, kept), (row, _)) in plain.into_iter().zip(packed) {
+            for ((waiting @ Waiting { source, .. }, kept), (row, _)) in plain.into_iter().zip(packed) {
                 let file = kept_path(source);
                 let is_unchanged = || self.vfs.stat(&file).is_ok_and(|now| now.may_be_copy(&kept.stat));
                 if is_durable && is_unchanged() && self.vfs.remove_file(&file).is_ok() {
@@ -194,7 +193,7 @@ impl<F: Vfs> Folder<F> {
                     self.index.remove_source(source, kept.content.refs(), &[])?;
                     self.index.put_packed(source, &row)?;
                 } else {
-                    self.bases.queue.put_off(source, unix_ms);
+                    self.bases.queue.put_off(waiting, unix_ms);
                 }
             }
         }
@@ -210,7 +209,7 @@ impl<F: Vfs> Folder<F> {
     /// version: only its file gives access to it.
     fn read_to_pack(
         &mut self,
-        source: SourceId,
+        waiting: Waiting,
         kept: &Kept,
         unix_ms: u64,
     ) -> Result<Option<Vec<u8>>, FolderError> {
@@ -219,7 +218,8 @@ impl<F: Vfs> Folder<F> {
         {
             return Ok(None);
         }
-        if !self.vfs.stat(&kept_path(source)).is_ok_and(|stat| stat.may_be_copy(&kept.stat)) {
+        let file = kept_path(waiting.source);
+        if !self.vfs.stat(&file).is_ok_and(|stat| stat.may_be_copy(&kept.stat)) {
             // A program has written to it, so `expire` brings it back into the folder.
             return Ok(None);
         }
@@ -231,12 +231,12 @@ impl<F: Vfs> Folder<F> {
             }
         }
         // No program has ever opened a base.
-        if !self.is_base(kept)? && !self.bases.queue.is_closed(&self.vfs, source, kept, unix_ms) {
+        if !self.is_base(kept)? && !self.bases.queue.is_closed(&self.vfs, waiting, unix_ms) {
             return Ok(None);
         }
         let saves_room =
             |start: &[u8]| shared >= kept.stat.size.div_ceil(2) || is_text(start) || shrinks(start);
-        Ok(read_if(&self.vfs, &self.options.chunk_key, (&kept_path(source), &kept.content), saves_room))
+        Ok(read_if(&self.vfs, &self.options.chunk_key, (&file, &kept.content), saves_room))
     }
 
     /// Returns whether a kept file is a base: a copy of the content that its path still holds.
@@ -266,7 +266,9 @@ impl<F: Vfs> Folder<F> {
         if !self.bases.is_on {
             return Ok(());
         }
-        self.bases.queue.add(source, old);
+        // The index still has the file as it was in the folder.
+        let before = self.index.entry(&old.path)?.and_then(|entry| entry.stat).unwrap_or(old.stat);
+        self.bases.queue.add(source, old, before.ctime_ns.max(before.mtime_ns));
         for (other, kept) in self.index.kept_like(&old.content)? {
             if kept.path == old.path && other != source && kept.becomes.is_none() {
                 self.forget_kept(other, &kept)?;

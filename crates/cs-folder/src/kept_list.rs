@@ -224,7 +224,7 @@ impl<F: Vfs> Folder<F> {
         self.index.put_source(source, &Place::Kept, &full.list, &full.blobs)?;
         self.index.put_kept(source, &kept)?;
         self.releases.add(source);
-        self.bases.queue.add(source, &kept);
+        self.bases.queue.add(source, &kept, stat.mtime_ns);
         self.room.bytes = self.room.bytes.saturating_add(stat.size);
         self.unsynced = true;
         Ok(())

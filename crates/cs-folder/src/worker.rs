@@ -535,13 +535,16 @@ impl<F: Vfs> Worker<F> {
         self.folder.pacing.is_on = true;
     }
 
-    /// Returns when a file that changes all the time may be read again, in Unix milliseconds.
+    /// Returns when work that was put off is due, in Unix milliseconds: a file that changes all the
+    /// time may be read again, or an old version may be packed.
     pub fn rests_until(&self) -> Option<u64> {
-        self.folder.rests_until().into_iter().chain(self.folder.pacing.due_ms()).min()
+        let Folder { pacing, bases, .. } = &self.folder;
+        [self.folder.rests_until(), pacing.due_ms(), bases.queue.due_ms()].into_iter().flatten().min()
     }
 
     /// Scans the files that change all the time, if they may be read again.
     pub fn look_again(&mut self, unix_ms: u64) {
+        self.folder.bases.queue.woken_ms = unix_ms;
         if self.folder.end_rests(unix_ms) | self.folder.pacing.take_due(unix_ms) {
             self.scope.get_or_insert(Scope::Paths(BTreeSet::new()));
         }

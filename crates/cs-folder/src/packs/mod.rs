@@ -20,7 +20,7 @@ pub(crate) use collect::Sweep;
 pub use format::is_pack;
 use format::{Contents, FULL_BYTES};
 pub(crate) use format::{can_hold, shrinks};
-pub(crate) use queue::Queue;
+pub(crate) use queue::{Queue, Waiting};
 pub(crate) use rows::row_of;
 pub use unpack::unpack_old_files;
 pub(crate) use unpack::{count_packed, unpack_foreign};

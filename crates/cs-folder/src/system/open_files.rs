@@ -52,7 +52,8 @@ pub(crate) fn open_files() -> (Vec<PathBuf>, bool) {
     let Ok(entries) = fs::read_dir("/proc") else { return (paths, false) };
     for process in entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok()) {
         let added = add_files(process, &mut paths);
-        is_complete &= !added.is_err_and(|error| error.kind() == ErrorKind::PermissionDenied);
+        // Sandboxes hide the first process even from root. It only starts other ones.
+        is_complete &= process == 1 || !added.is_err_and(|error| error.kind() == ErrorKind::PermissionDenied);
     }
     (paths, is_complete)
 }

@@ -43,7 +43,7 @@ fn replace(peer: &mut Peer, name: &str, bytes: &[u8], n: u8) {
     while folder(peer).needs_flush() {
         peer.flush().expect("no fuse");
     }
-    peer.now_ms += DAY_MS;
+    peer.now_ms += DAY_MS + 2_000;
     peer.tick();
 }
 
@@ -130,7 +130,7 @@ fn plain_old_versions_are_packed_and_no_power_cut_or_lost_index_loses_one() {
         folder(&mut peer).keep_bases().expect("memory");
         // Each step packs one version, and the eighth pack makes the small ones join.
         for kept in before.iter().take(1 + seed as usize % 12) {
-            while folder(&mut peer).copy_bases(kept.kept_unix_ms + DAY_MS).expect("memory") {}
+            while folder(&mut peer).copy_bases(kept.kept_unix_ms + DAY_MS + 2_000).expect("memory") {}
             if seed % 5 == 0 {
                 peer.flush().expect("no fuse");
             }
