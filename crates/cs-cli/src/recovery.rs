@@ -21,7 +21,7 @@ use crate::words::{count, safe};
 use crate::{place, start};
 
 /// A recovery counts as failed after this time without progress.
-const PATIENCE: Duration = Duration::from_secs(30);
+const PATIENCE: Duration = Duration::from_secs(20);
 
 /// With `--from`, running keepers are looked for only this many seconds.
 const SEARCH_WITH_DISKS_S: u64 = 3;

@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cs_folder::is_within;
-use cs_proto::api::{LogEntry, Obstacle, Reply, Request};
+use cs_proto::api::{Call, CopiesQuery, LogEntry, Obstacle, Reply, Request};
+use cs_proto::build;
 
 use super::edits::file;
 use super::members::{Role, Then};
@@ -154,8 +155,10 @@ impl Stage {
         // The command scans first, as here.
         self.world.ask_now(node, Request::Scan { space: Some(id.clone()) });
         self.world.run_for(2 * SECOND)?;
-        let answer = self.world.ask_now(node, Request::Safe { space: Some(id.clone()), path: None });
-        if !matches!(answer, Some(Ok(Reply::Safe(safety))) if safety.is_safe()) {
+        // A device that is away counts for a week. So a user who has lost one asks with `--within`.
+        let query = build!(CopiesQuery { space: Some(id.clone()), within_s: (self.destroyed > 0).then_some(1) });
+        let answer = self.world.call_now(node, Call::Copies(query)).and_then(|it| it.ok()?.into_reply());
+        if !matches!(answer, Some(Reply::Safe(safety)) if safety.is_safe()) {
             return Ok(false);
         }
         let possessions = self.possessions(node, space, &id);
