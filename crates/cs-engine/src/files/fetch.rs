@@ -15,6 +15,8 @@
 //! When the queue is empty, each idle peer is asked for up to 1 MiB of the chunks that others have
 //! owed for 1 s (NODE-35).
 
+mod window;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -24,11 +26,15 @@ use crate::context::at_the_latest;
 use crate::holders::{Holders, Need};
 use cs_folder::ChunkRef;
 use cs_proto::wire::MAX_IDS;
+pub(crate) use window::MOST as MAX_WINDOW;
+use window::Window;
 
-/// The most bytes that one peer may owe, counting also the received bytes that are not on disk yet.
-/// It suffices for 100 Mbit/s at a round trip of 300 ms, and bounds the memory that a slow disk
-/// costs.
+/// The window of the keepers, and of the content that the core itself hands to the folder. Like the
+/// measured window of a device, it also counts received bytes that are not on disk yet.
 pub(crate) const WINDOW: u64 = 4 << 20;
+
+/// The most chunks that one peer may owe. It ends the session at twice as many.
+const MAX_OWED: usize = 2 * MAX_IDS;
 
 /// A peer that owes chunks and has sent none for this time is silent. Other peers are asked for
 /// what it owes.
@@ -151,6 +157,8 @@ impl Wanted {
 #[derive(Debug, Default)]
 struct Owing {
     bytes: u64,
+    chunks: usize,
+    window: Window,
     /// When the last chunk came from it.
     heard_at: Duration,
     /// The time of the latest request that it has answered.
@@ -161,6 +169,11 @@ struct Owing {
 }
 
 impl Owing {
+    fn add(&mut self, len: u32) {
+        self.bytes += u64::from(len);
+        self.chunks += 1;
+    }
+
     /// Returns when the request from `asked_at` is overdue. A slow peer gets more time with each
     /// chunk that it sends. But one that answers much later requests has lost this one.
     fn overdue_at(&self, asked_at: Duration) -> Duration {
@@ -216,6 +229,10 @@ impl Fetch {
         let Some(wanted) = self.wanted.remove(id) else { return false };
         if let State::Asked { at, .. } = wanted.state {
             peer.answered = peer.answered.max(at);
+            peer.window.arrived(now, at, wanted.len);
+        }
+        if self.wanted.is_empty() {
+            self.peers.values_mut().for_each(|peer| peer.window.rest());
         }
         self.bytes -= u64::from(wanted.len);
         self.unwritten += u64::from(wanted.len);
@@ -229,6 +246,11 @@ impl Fetch {
         self.unwritten += bytes;
     }
 
+    /// Returns how many bytes a peer must be asked for to fill the path to it.
+    pub(crate) fn window_of(&self, peer: &NodeId) -> u64 {
+        self.peers.get(peer).map_or_else(|| Window::default().bytes(), |owing| owing.window.bytes())
+    }
+
     /// Whether the folder can take more bytes.
     pub(crate) fn has_room(&self) -> bool {
         self.unwritten < WINDOW
@@ -237,7 +259,7 @@ impl Fetch {
     /// Whether to ask for more chunks now. Requests for single chunks are costly on both sides, so
     /// a window is filled again only when a quarter of it is free. Small edits do not wait for that.
     pub(crate) fn is_worth_asking(&self) -> bool {
-        let is_full = |peer: &Owing| peer.bytes + self.unwritten > WINDOW / 4 * 3;
+        let is_full = |peer: &Owing| peer.bytes + self.unwritten > peer.window.bytes() / 4 * 3;
         !self.small.is_empty() || self.peers.is_empty() || !self.peers.values().all(is_full)
     }
 
@@ -303,7 +325,7 @@ impl Fetch {
             return Vec::new();
         };
         wanted.second = Some(peer);
-        self.peers.entry(peer).or_default().bytes += u64::from(wanted.len);
+        self.peers.entry(peer).or_default().add(wanted.len);
         vec![(peer, vec![(wanted.version, id)], true)]
     }
 
@@ -350,6 +372,7 @@ impl Fetch {
     fn release(&mut self, of: NodeId, len: u32) {
         if let Some(peer) = self.peers.get_mut(&of) {
             peer.bytes = peer.bytes.saturating_sub(u64::from(len));
+            peer.chunks = peer.chunks.saturating_sub(1);
         }
     }
 
@@ -450,8 +473,9 @@ impl Fetch {
             let is_silent = |p: &NodeId| self.peers.get(p).is_some_and(|owing| owing.is_silent);
             let all_silent = able.iter().all(is_silent);
             let has_room = |p: &NodeId| {
-                let held = self.peers.get(p).map_or(0, |owing| owing.bytes) + self.unwritten;
-                held == 0 || held + len <= window(p)
+                let (bytes, chunks) = self.peers.get(p).map_or((0, 0), |owing| (owing.bytes, owing.chunks));
+                let held = bytes + self.unwritten;
+                held == 0 || held + len <= window(p) && chunks < MAX_OWED
             };
             let ready: Vec<NodeId> =
                 able.iter().filter(|p| has_room(p) && is_silent(p) == all_silent).copied().collect();
@@ -464,7 +488,7 @@ impl Fetch {
                 queue.push_front(id);
                 break;
             };
-            self.peers.entry(of).or_default().bytes += len;
+            self.peers.entry(of).or_default().add(wanted.len);
             wanted.state = State::Asked { of, at: now };
             at_the_latest(&mut self.expire_at, now + PATIENCE);
             let has_others = able.len() > 1 && !wanted.is_urgent;
@@ -502,9 +526,9 @@ impl Fetch {
                     continue;
                 }
                 wanted.second = Some(*peer);
-                owing.bytes += u64::from(wanted.len);
+                owing.add(wanted.len);
                 asks.entry((*peer, true)).or_default().push((wanted.version, *id));
-                if owing.bytes >= most {
+                if owing.bytes >= most || owing.chunks >= MAX_OWED {
                     break;
                 }
             }

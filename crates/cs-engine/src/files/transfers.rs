@@ -1,14 +1,14 @@
 //! Fetches the content of the paths that are being applied, from devices and keepers (NODE-5,
 //! NODE-35).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cs_folder::{ChunkId, RelPath};
 use cs_identity::{NodeId, OpId, Rights};
 
 use crate::context::Context;
-use crate::files::fetch::{Asks, Fetch};
+use crate::files::fetch::{Asks, Fetch, WINDOW};
 use crate::files::paths::Paths;
 use crate::files::tree::Tree;
 use crate::ports::Event;
@@ -44,7 +44,11 @@ impl Transfers {
         let peers: Vec<NodeId> =
             links.iter().filter(may_serve).map(|(peer, _)| *peer).chain(keepers).collect();
         self.fetch.holders.seed_with(|| cx.random());
-        Some(self.fetch.assign_within(cx.now, &peers, |peer| cx.window(peer, peers.len())))
+        // Keepers answer in bursts, which say little about the paths to them.
+        let needed = |peer: &NodeId| if Some(*peer) == keepers { WINDOW } else { self.fetch.window_of(peer) };
+        let windows: BTreeMap<NodeId, u64> =
+            peers.iter().map(|peer| (*peer, needed(peer).min(cx.window(peer, peers.len())))).collect();
+        Some(self.fetch.assign_within(cx.now, &peers, |peer| windows[peer]))
     }
 
     /// Whether peers are asked for chunks after the inputs that are ready. One request then serves

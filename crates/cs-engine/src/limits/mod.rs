@@ -18,7 +18,7 @@ use cs_transport::net::Rates;
 
 use crate::commands::{Answer, done};
 use crate::context::Context;
-use crate::files::fetch::WINDOW;
+use crate::files::fetch::MAX_WINDOW;
 use crate::people::trust;
 use crate::spaces::Spaces;
 use cs_proto::api::{self, Direction, Finding, Level, Problem, ProblemCode, Reply, Times};
@@ -75,7 +75,7 @@ impl Context {
     pub(crate) fn window(&self, peer: &NodeId, peers: usize) -> u64 {
         let share = self.receiving.all.map(|rate| rate / peers.max(1) as u64);
         let own = self.receiving.peers.get(peer).copied();
-        share.into_iter().chain(own).map(|rate| rate / 2).min().unwrap_or(WINDOW).clamp(1, WINDOW)
+        share.into_iter().chain(own).map(|rate| rate / 2).min().unwrap_or(MAX_WINDOW).clamp(1, MAX_WINDOW)
     }
 }
 
@@ -279,7 +279,7 @@ mod tests {
         let secret = SecretKey::from_bytes([1; 32]);
         let mut cx = Context::new(secret, store, Duration::ZERO, 0, Box::new(|| [7; 32]));
         let peer = SecretKey::from_bytes([2; 32]).node_id();
-        assert_eq!(cx.window(&peer, 3), WINDOW);
+        assert_eq!(cx.window(&peer, 3), MAX_WINDOW);
         cx.receiving.all = Some(3_000_000);
         assert_eq!((cx.window(&peer, 1), cx.window(&peer, 3)), (1_500_000, 500_000));
         cx.receiving.peers.insert(peer, 100_000);
