@@ -53,3 +53,23 @@ impl Storing {
         names.len() % 32 == 0 && names.len() <= 32 * MAX_NAMES
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::{DecodeError, Frame};
+
+    #[test]
+    fn a_list_must_have_whole_names_and_nothing_may_follow_it() {
+        let frame = |bytes| {
+            let what = Storing::Reserved { number: 1, taken: vec![2; bytes].into() };
+            Frame::Storing { space: Key32([3; 32]), what }
+        };
+        let bytes = frame(64).to_bytes();
+        assert_eq!((&bytes[..3], Frame::from_bytes(&bytes)), (&[0x82, 0x18, 64][..], Ok(frame(64))));
+        assert_eq!(Frame::from_bytes(&[&bytes[..], &[0]].concat()), Err(DecodeError::Leftover));
+        for wrong in [33, 32 * (MAX_NAMES + 1)] {
+            assert_eq!(Frame::from_bytes(&frame(wrong).to_bytes()), Err(DecodeError::TooMany));
+        }
+    }
+}

@@ -220,3 +220,18 @@ fn a_disk_that_fails_or_is_full_loses_nothing() {
     vault.put(&name(2), &[2; 5000]).unwrap();
     assert_eq!(vault.used(), 2 * 8192);
 }
+
+#[test]
+fn a_vault_that_is_only_read_needs_no_lock_and_changes_nothing() {
+    let (dir, missing) = (folder("read-only"), Some(VaultError::Failed(std::io::ErrorKind::NotFound)));
+    fs::create_dir_all(dir.join("01")).unwrap();
+    assert_eq!(Vault::open_read_only(&dir).err(), missing, "any disk may have a directory of that name");
+    let mut vault = Vault::open(&dir, 0).unwrap();
+    assert!(matches!(vault.put(&name(1), b"shard"), Err(VaultError::Full { .. })));
+    vault.put_beyond_room(&name(1), b"page").unwrap();
+    // A copy may lack the empty directories.
+    fs::remove_dir(dir.join("ff")).unwrap();
+    let mut reader = Vault::open_read_only(&dir).unwrap();
+    assert!(reader.remove(&name(1)).is_err() && reader.put_beyond_room(&name(1), b"other").is_err());
+    assert_eq!(reader.get(&name(1)), Ok(Some(b"page".to_vec())));
+}
