@@ -7,8 +7,8 @@ use cs_folder::{ChunkList, ChunkRef, Content, FileVersion, RelPath};
 use cs_identity::{OpId, Signed, SpaceId};
 use cs_proto::ticket::{RecoveryKey, RecoveryProof, Ticket};
 use cs_proto::wire::{
-    DeviceName, Fate, Frame, Freeing, HandOver, Keeping, Key32, Listed, Message, PurgeNote, PurgeSays,
-    PurgedSegments, Set, Storing,
+    Compressor, DeviceName, Fate, Frame, Freeing, HandOver, Keeping, Key32, Listed, Message, PurgeNote,
+    PurgeSays, PurgedSegments, Set, Storing,
 };
 use data_encoding::BASE32_NOPAD;
 
@@ -192,7 +192,14 @@ pub fn message_seeds() -> Vec<Vec<u8>> {
         Frame::PurgedSegments { space, list: vec![16; 8].into() },
         Frame::HandOver { space, what: HandOver::Ask { number: 17, others: 2 } },
     ];
-    messages.iter().map(Message::to_bytes).chain(frames.iter().map(Frame::to_bytes)).collect()
+    let chunk = Message::Chunk { space, id: space, data: Some(b"text ".repeat(40)), is_busy: None };
+    let compressed = Compressor::default().compress(chunk.to_bytes());
+    messages
+        .iter()
+        .map(Message::to_bytes)
+        .chain(frames.iter().map(Frame::to_bytes))
+        .chain([compressed])
+        .collect()
 }
 
 /// A file, a directory, a link and a removal.

@@ -105,7 +105,7 @@ pub(crate) fn values() -> ArgValueCompleter {
         let words = std::env::args().skip_while(|word| word != "--").skip(1);
         let values: &[&str] = match words.filter_map(|word| config::key(&word)).last() {
             Some("node.role") => &["auto", "member", "hub", "bootstrap"],
-            Some("node.lan" | "node.port-mapping") => &["true", "false"],
+            Some("node.lan" | "node.port-mapping" | "node.compression") => &["true", "false"],
             Some("node.old-versions") => &["auto"],
             _ => &[],
         };

@@ -61,7 +61,7 @@ impl Running {
                 let _ = sender.send(event.clone());
             }
         };
-        let Config { old_versions, relay_command, .. } = Config::read(&client.home.config())?;
+        let Config { old_versions, relay_command, compression, .. } = Config::read(&client.home.config())?;
         let turn_servers = start::turn_servers(client, node)?;
         let refused = |error| start::problem_of(client, &error);
         let (starting, handle) = Starting::new(&client.home, options).await.map_err(refused)?;
@@ -70,6 +70,7 @@ impl Running {
         let api = tokio::spawn(http::serve(listener, handle.clone()));
         let (mut driver, recovery) = starting.finish(Box::new(log)).await.map_err(refused)?;
         driver.set_kept_limit(old_versions.0);
+        driver.set_compression(compression);
         driver.follow(start::names(client, node)?);
         driver.set_turn_servers(turn_servers);
         if !relay_command.0.is_empty() {

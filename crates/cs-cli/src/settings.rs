@@ -158,7 +158,7 @@ fn value_of(name: &str, values: &[String]) -> Result<Value, Refused> {
         ("listen" | "bootstrap" | "relays", several) => {
             Value::Array(several.iter().map(String::as_str).collect::<Array>())
         }
-        ("lan" | "port-mapping", [one]) => {
+        ("lan" | "port-mapping" | "compression", [one]) => {
             Value::from(truth(one).ok_or(Refused::Unfit("expected `true` or `false`"))?)
         }
         (_, [one]) => Value::from(one.as_str()),

@@ -9,6 +9,7 @@ use std::time::Duration;
 use cs_folder::{Access, Content, Event, FolderCommand, FolderEvent, RelPath, shows_document};
 use cs_identity::{OpId, SpaceId};
 use cs_store::Disk;
+use cs_transport::wire::Lane;
 
 use crate::node::Node;
 use crate::replica::Replica;
@@ -32,6 +33,9 @@ impl<D: Disk> NodeCore<D> {
             Effect::Output(output) => Some(output),
             Effect::Folder { space, command } => {
                 Some(Output::Folder { space, command: command.try_into().ok()? })
+            }
+            Effect::SendCompressible { session, bytes } => {
+                Some(Output::Send { session, lane: Lane::Bulk, bytes })
             }
             // Such a driver makes no calls.
             Effect::Response { .. } | Effect::Work(_) => None,

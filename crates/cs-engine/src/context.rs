@@ -49,6 +49,8 @@ pub(crate) struct Context {
     pub(crate) sending: Rates,
     /// The limits that hold now for content that this device receives.
     pub(crate) receiving: Rates,
+    /// Whether content may travel compressed, to and from this device.
+    pub(crate) compresses: bool,
     /// Opens a keeper's vault. `None` until the driver has set it.
     pub(crate) open_vault: Option<OpenVault>,
     pub(crate) read_vault: Option<ReadVault>,
@@ -94,6 +96,7 @@ impl Context {
             names_heard: 0,
             sending: Rates::default(),
             receiving: Rates::default(),
+            compresses: true,
             open_vault: None,
             read_vault: None,
             entropy,

@@ -90,7 +90,7 @@ impl Node {
                     Output::Answer { .. } | Output::Event(_) | Output::Close { .. } | Output::Stop
                 )
             }
-            Effect::Folder { .. } | Effect::Work(_) => false,
+            Effect::Folder { .. } | Effect::Work(_) | Effect::SendCompressible { .. } => false,
             Effect::Response { .. } => true,
         };
         let at = self.cx.outbox.iter().position(leaves)?;

@@ -242,6 +242,12 @@ impl<D: Disk> NodeCore<D> {
         self.node.discovery.is_on_lan = is_on_lan;
     }
 
+    /// Sets whether content may travel compressed, to and from this node. The default is `true`.
+    /// Call this before the first session.
+    pub fn set_compression(&mut self, is_allowed: bool) {
+        self.node.cx.compresses = is_allowed;
+    }
+
     /// Sets whether the network is metered. Content then waits, unless the user allows it on such
     /// networks. By default the network is not metered.
     pub fn set_metered(&mut self, is_metered: bool) {

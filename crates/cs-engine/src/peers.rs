@@ -28,9 +28,10 @@ use crate::node::Node;
 use crate::ports::{Event, Output, SessionId};
 use crate::replication::credentials;
 use cs_proto::wire::{
-    ABILITY_FREEING, ABILITY_HANDOVER, ABILITY_HEALTH, ABILITY_INTEREST, ABILITY_KEEPING, ABILITY_LOGS,
-    ABILITY_PURGED_SEGMENTS, ABILITY_PURGING, ABILITY_RECOVERY, ABILITY_SHORTENING, ABILITY_SPARE_KEYS,
-    ABILITY_STORING_ONCE, Frame, Key32, MAX_ADDRS, Message, Purpose, Refusal, VERSION,
+    ABILITY_COMPRESSION, ABILITY_FREEING, ABILITY_HANDOVER, ABILITY_HEALTH, ABILITY_INTEREST,
+    ABILITY_KEEPING, ABILITY_LOGS, ABILITY_PURGED_SEGMENTS, ABILITY_PURGING, ABILITY_RECOVERY,
+    ABILITY_SHORTENING, ABILITY_SPARE_KEYS, ABILITY_STORING_ONCE, Frame, Key32, MAX_ADDRS, Message, Purpose,
+    Refusal, VERSION,
 };
 
 /// A connected peer.
@@ -143,6 +144,7 @@ impl Node {
                 | ABILITY_FREEING
                 | ABILITY_SPARE_KEYS
                 | ABILITY_LOGS
+                | if self.cx.compresses { ABILITY_COMPRESSION } else { 0 }
                 | ABILITY_PURGING
                 | ABILITY_HEALTH
                 | ABILITY_INTEREST

@@ -238,6 +238,14 @@ pub enum Effect {
     /// A computation to run on another thread. Pass its result to
     /// [`NodeCore::handle_worked`](crate::NodeCore::handle_worked).
     Work(Box<crate::Work>),
+    /// Send a message on the bulk lane. The peer also accepts its
+    /// [compressed](cs_proto::wire::Compressor) form.
+    SendCompressible {
+        /// The session with the peer.
+        session: SessionId,
+        /// The encoded message.
+        bytes: Vec<u8>,
+    },
     /// The answer to a call, if it is not an [`Output::Answer`].
     Response {
         /// The number of the call.

@@ -9,6 +9,7 @@ use cs_dht::Contact;
 use cs_engine::{CommandId, Effect, Event, Input, Output};
 use cs_identity::{NodeId, SecretKey, SpaceId};
 use cs_proto::api::{Call, Problem, Reply, Request, Response};
+use cs_proto::wire::Compressor;
 use cs_store::MemDisk;
 use cs_transport::wire::Lane;
 use std::collections::BTreeMap;
@@ -42,6 +43,7 @@ pub struct World {
     /// Commands without an answer, with the run of the process that got them.
     unanswered: BTreeMap<(usize, CommandId), u32>,
     next_number: u64,
+    compressor: Compressor,
     pub(crate) ledger: Ledger,
     /// Whether folders are driven by the first interface (see `compat`).
     pub(crate) has_first_driver: bool,
@@ -81,6 +83,7 @@ impl World {
             responses: BTreeMap::new(),
             unanswered: BTreeMap::new(),
             next_number: 0,
+            compressor: Compressor::default(),
             ledger: Ledger::default(),
             has_first_driver: false,
             violation: None,
@@ -396,6 +399,12 @@ impl World {
             match effect {
                 Some(Effect::Output(output)) => self.carry_out_one(node, output),
                 Some(Effect::Folder { space, command }) => self.tell_folder(node, space, command),
+                Some(Effect::SendCompressible { session, bytes }) => {
+                    // A test that changes messages must be able to read them.
+                    let is_read = self.machines[node].tamper.is_some();
+                    let bytes = if is_read { bytes } else { self.compressor.compress(bytes) };
+                    self.send(node, session, Lane::Bulk, bytes);
+                }
                 Some(Effect::Response { id, result }) => _ = self.responses.insert((node, id), result),
                 Some(Effect::Work(work)) => process.core.handle_worked(Duration::ZERO, work.run()),
                 Some(other) => unreachable!("the simulator does not know {other:?}"),

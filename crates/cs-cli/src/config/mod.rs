@@ -19,7 +19,7 @@ pub(crate) use values::{
 };
 
 /// The names of all settings.
-pub(crate) const KEYS: [&str; 8] = [
+pub(crate) const KEYS: [&str; 9] = [
     "node.listen",
     "node.bootstrap",
     "node.relays",
@@ -28,6 +28,7 @@ pub(crate) const KEYS: [&str; 8] = [
     "node.port-mapping",
     "node.role",
     "node.old-versions",
+    "node.compression",
 ];
 
 /// The text of a new file.
@@ -44,6 +45,7 @@ pub(crate) const TEMPLATE: &str = "\
 # role = \"auto\"                          # helps devices of your spaces to connect, if others can reach it; \"member\" (never),
 #                                        # \"hub\" (helps all devices) or \"bootstrap\" (also introduces new devices)
 # old-versions = \"auto\"                  # their room in each folder: a tenth of the free space, or a size such as \"20 GB\"
+# compression = true                     # compress content between devices
 ";
 
 /// The settings of the node.
@@ -65,6 +67,8 @@ pub(crate) struct Config {
     pub(crate) role: Role,
     /// Room for old versions in each folder.
     pub(crate) old_versions: OldVersions,
+    /// Whether content may travel compressed. Default: yes.
+    pub(crate) compression: bool,
 }
 
 impl Default for Config {
@@ -73,7 +77,17 @@ impl Default for Config {
         let old_versions = OldVersions(KeptLimit::Share);
         let relay_command = ShellCommand::default();
         let (lan, port_mapping, role) = (true, true, Role::Auto);
-        Self { listen, bootstrap, relays, relay_command, lan, port_mapping, role, old_versions }
+        Self {
+            listen,
+            bootstrap,
+            relays,
+            relay_command,
+            lan,
+            port_mapping,
+            role,
+            old_versions,
+            compression: true,
+        }
     }
 }
 
@@ -126,6 +140,7 @@ impl Config {
             Some("node.relay-command") => self.relay_command = setting.one(setting.value)?,
             Some("node.lan") => self.lan = setting.truth()?,
             Some("node.port-mapping") => self.port_mapping = setting.truth()?,
+            Some("node.compression") => self.compression = setting.truth()?,
             Some("node.role") => self.role = setting.one(setting.value)?,
             Some("node.old-versions") => self.old_versions = setting.one(setting.value)?,
             _ => {
@@ -147,6 +162,7 @@ impl Config {
             "node.relay-command" => self.relay_command.0.as_str().into(),
             "node.lan" => self.lan.into(),
             "node.port-mapping" => self.port_mapping.into(),
+            "node.compression" => self.compression.into(),
             "node.role" => self.role.to_string().into(),
             "node.old-versions" => self.old_versions.to_string().into(),
             _ => return None,

@@ -16,6 +16,7 @@
 //! | `clock`, `options` | provide the time, and the options of a node |
 
 mod clock;
+mod compression;
 mod folders;
 mod lan;
 mod metered;
@@ -37,6 +38,7 @@ use bytes::Bytes;
 use cs_identity::{NodeId, SpaceId};
 use cs_store::{DirDisk, StoreError};
 use cs_transport::net::{self, DialFault, Endpoint, Events, Rates, RpcToken};
+use cs_transport::wire::Lane;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -151,6 +153,7 @@ pub struct Driver {
     waiting_reads: BTreeMap<NodeId, Reads<(SpaceId, Command)>>,
     /// The limits for content that this node sends.
     sending: Rates,
+    compression: compression::Compression,
     lan: Option<lan::Link>,
     router: Router,
     names: Followed,
@@ -183,6 +186,12 @@ impl Driver {
     /// Call this before [`Driver::run`].
     pub fn set_kept_limit(&mut self, limit: KeptLimit) {
         self.folders.set_kept_limit(limit);
+    }
+
+    /// Sets whether content may travel compressed, to and from this node. The default is true. Call
+    /// this before [`Driver::run`].
+    pub fn set_compression(&mut self, is_allowed: bool) {
+        self.core.set_compression(is_allowed);
     }
 
     /// Looks these host names up again while the node runs, and uses their new addresses.
@@ -421,6 +430,10 @@ impl Driver {
                     tokio::task::spawn_blocking(move || drop(inbox.send(Arrived::Worked(work.run()))));
                 }
                 Effect::Folder { space, command } => self.tell_folder(space, command),
+                Effect::SendCompressible { session, bytes } => {
+                    let bytes = self.compression.compress(bytes);
+                    self.carry_out_one(Output::Send { session, lane: Lane::Bulk, bytes });
+                }
                 Effect::Response { id, result } => self.answer(id, result),
                 _ => {}
             }

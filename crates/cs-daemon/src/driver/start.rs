@@ -147,6 +147,7 @@ impl Starting {
             answers: BTreeMap::new(),
             waiting_reads: BTreeMap::new(),
             sending: Rates::default(),
+            compression: Default::default(),
             lan,
             router,
             names: Followed::default(),

@@ -8,10 +8,11 @@ use cs_transport::wire::Lane;
 
 use crate::context::Context;
 use crate::fault::Fault;
+use crate::ports::Effect;
 use crate::replica::Replica;
 use crate::replication::Links;
 use cs_folder::Command;
-use cs_proto::wire::{MAX_IDS, Message, split_pairs};
+use cs_proto::wire::{ABILITY_COMPRESSION, MAX_IDS, Message, split_pairs};
 
 /// Serves the chunks of a folder. Each link lists the reads for its peer.
 #[derive(Debug, Default)]
@@ -103,7 +104,12 @@ impl Uploads {
         let Some(data) = data else { return self.refuse(to, id, false) };
         self.bytes_sent += data.len() as u64;
         let message = Message::Chunk { space: space.into(), id: id.into(), data: Some(data), is_busy: None };
-        links.send(cx, to, Lane::Bulk, &message);
+        if cx.compresses && link.can(ABILITY_COMPRESSION) {
+            cx.outbox
+                .push_back(Effect::SendCompressible { session: link.session, bytes: message.to_bytes() });
+        } else {
+            cx.send(link.session, Lane::Bulk, &message);
+        }
     }
 
     fn refuse(&mut self, to: NodeId, id: [u8; 32], is_busy: bool) {

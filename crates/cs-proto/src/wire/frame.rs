@@ -3,6 +3,7 @@
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Decoder, Encode};
 
+use super::compression::decompress;
 use super::{DecodeError, HandOver, Key32, Message, Storing};
 
 /// The lowest number of a message that is not in the frozen set.
@@ -71,11 +72,12 @@ impl Frame {
         }
     }
 
-    /// Decodes one frame.
+    /// Decodes one frame, which may be compressed.
     ///
     /// # Errors
     /// [`DecodeError`]; nothing of the frame is kept.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
+        let bytes = &*decompress(bytes)?;
         let (mut head, mut decoder) = (Decoder::new(bytes), Decoder::new(bytes));
         if !head.array().and_then(|_| head.u32()).is_ok_and(|number| number >= FIRST_LATER) {
             return Message::from_bytes(bytes).map(Self::Message);

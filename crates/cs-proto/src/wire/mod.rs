@@ -4,6 +4,7 @@
 //! A message has at most `cs_transport::wire::MAX_MESSAGE` bytes. This also bounds the memory for
 //! decoding, since CBOR arrays grow item by item, whatever length they announce.
 
+mod compression;
 mod frame;
 mod freeing;
 mod joining;
@@ -21,6 +22,7 @@ use cs_identity::{OpId, SpaceId};
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
+pub use compression::{ABILITY_COMPRESSION, Compressor};
 pub use frame::Frame;
 pub use freeing::{Freeing, Promise};
 pub use joining::{Purpose, Refusal};

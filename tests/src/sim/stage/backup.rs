@@ -156,7 +156,8 @@ impl Stage {
         self.world.ask_now(node, Request::Scan { space: Some(id.clone()) });
         self.world.run_for(2 * SECOND)?;
         // A device that is away counts for a week. So a user who has lost one asks with `--within`.
-        let query = build!(CopiesQuery { space: Some(id.clone()), within_s: (self.destroyed > 0).then_some(1) });
+        let query =
+            build!(CopiesQuery { space: Some(id.clone()), within_s: (self.destroyed > 0).then_some(1) });
         let answer = self.world.call_now(node, Call::Copies(query)).and_then(|it| it.ok()?.into_reply());
         if !matches!(answer, Some(Reply::Safe(safety)) if safety.is_safe()) {
             return Ok(false);
