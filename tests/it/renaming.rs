@@ -117,6 +117,18 @@ fn an_edit_of_a_deleted_file_conflicts_with_a_new_one_of_its_name() {
 }
 
 #[test]
+fn a_slow_save_that_deletes_the_file_first_is_an_edit() {
+    let long = format!("{ADA}\n1\n2\n3\n");
+    let mut world = world_with(17, 1, "bill", &long);
+    world.partition(|node| node == 0);
+    world.edit(0, "/d", &["bill"], |vfs| vfs.remove_all(&path("bill")));
+    scan(&mut world);
+    put(&mut world, 0, "bill", long.replace("30", "60").as_bytes());
+    change(&mut world, 1, "bill", "open", "paid");
+    ends_with(&mut world, &[("bill", &long.replace("30", "60").replace("open", "paid"))]);
+}
+
+#[test]
 fn edits_follow_two_files_that_change_places_while_the_node_is_down() {
     let mut world = world_with(12, 1, "x", ADA);
     put(&mut world, 0, "y", BEN.as_bytes());

@@ -20,6 +20,9 @@ pub(super) const MAX_NAMES: usize = 16;
 /// count as one edit if they are less than this apart: half a second, in units of the hybrid clock.
 const SAVING: u64 = 500 << 16;
 
+/// Up to a minute apart, they count as an edit if most lines are the same.
+const SLOW_SAVING: u64 = 60_000 << 16;
+
 /// A stored version of a path.
 #[derive(Clone, Debug)]
 pub(super) struct Record {
@@ -85,17 +88,25 @@ impl History {
         self.up_to(self.up_to([version]).into_values().filter(arrives).map(|record| record.id))
     }
 
-    /// Whether a version begins another file under the name of one that was renamed or deleted. A
-    /// file that comes back unchanged is the same file.
-    fn takes_name(&self, record: &Record) -> bool {
-        let is_undone = |deletion: &Record| {
-            let is_save = deletion.departure.is_none() && record.clock.abs_diff(deletion.clock) < SAVING;
-            is_save || self.before(deletion).any(|old| old.has_data_of(record))
+    /// Returns how a version without an origin came from those before it.
+    fn kind(&self, record: &Record) -> Kind {
+        let after = |deletion: &Record| match record.clock.abs_diff(deletion.clock) {
+            _ if self.before(deletion).any(|old| old.has_data_of(record)) => Kind::Edit,
+            _ if deletion.departure.is_some() => Kind::OtherFile,
+            ..SAVING => Kind::Edit,
+            SAVING..SLOW_SAVING => Kind::Rewritten,
+            _ => Kind::OtherFile,
         };
-        let follows_deletion = self.before(record).next().is_some()
-            && self.before(record).all(Record::is_deletion)
-            && !self.before(record).any(is_undone);
-        !record.is_deletion() && (record.departure.is_some() || follows_deletion)
+        match self
+            .before(record)
+            .max_by_key(|last| (!last.is_deletion(), last.departure.is_some(), last.clock))
+        {
+            _ if record.is_merge => Kind::Merge,
+            _ if record.is_deletion() => Kind::Edit,
+            _ if record.departure.is_some() => Kind::OtherFile,
+            Some(last) if last.is_deletion() => after(last),
+            _ => Kind::Edit,
+        }
     }
 
     /// Returns the place of a version in the graph of its file.
@@ -104,18 +115,13 @@ impl History {
             let kind = Kind::Moved(rename.map(|[_, new]| new));
             return Seen { clock: record.clock, deps: parents.clone(), kind };
         }
-        let kind = match record.is_merge {
-            true => Kind::Merge,
-            false if self.takes_name(record) => Kind::OtherFile,
-            false => Kind::Edit,
-        };
         // A version also supersedes the deletions next to its own file. They may be of other files.
         let is_deletion = |dep: &OpId| self.get(dep).is_some_and(Record::is_deletion);
         let mut deps = record.deps.clone();
         if !deps.iter().all(is_deletion) {
             deps.retain(|dep| !is_deletion(dep));
         }
-        Seen { clock: record.clock, deps, kind }
+        Seen { clock: record.clock, deps, kind: self.kind(record) }
     }
 }
 

@@ -30,6 +30,8 @@ pub(crate) enum Kind {
     Edit,
     /// It only merges them. An author who had seen all of them had seen everything that is in it.
     Merge,
+    /// It came soon after their deletion. Only its content shows whether it is the same file.
+    Rewritten,
     /// It is another file, which took their name.
     OtherFile,
     /// It came from another name. If it followed a rename, this has the version that the rename made.
@@ -115,6 +117,13 @@ impl Past {
         !others.any(|(id, _)| {
             sides[0].contains(id) != sides[1].contains(id) && !self.within(*id).is_disjoint(&file)
         })
+    }
+
+    /// Whether a version is [`Kind::Rewritten`] in the past of `side`, and not in that of `other`.
+    pub(crate) fn was_rewritten(&self, side: OpId, other: OpId) -> bool {
+        let [own, shared] = [side, other].map(|side| LazyCell::new(move || self.within(side)));
+        let mut rewritten = self.versions.iter().filter(|(_, seen)| seen.kind == Kind::Rewritten);
+        rewritten.any(|(id, _)| own.contains(id) && !shared.contains(id))
     }
 
     /// Whether a version, or one in its past, is `renamed` or has followed the rename that made it.

@@ -1,5 +1,7 @@
 //! Finds the pairs of versions of a file that may merge, and computes the merged file.
 
+use std::collections::BTreeSet;
+
 use cs_identity::OpId;
 
 use crate::context::Context;
@@ -30,6 +32,8 @@ pub(super) struct Plan {
     base: Option<Vec<(OpId, Content)>>,
     left: Head,
     right: Head,
+    /// For `left` and `right`: whether it was deleted and written again, and so may be another file.
+    is_rewritten: [bool; 2],
     /// The versions that the merge replaces, sorted.
     pub(super) deps: Vec<OpId>,
 }
@@ -53,6 +57,14 @@ impl Plan {
         let name = &String::from_utf8_lossy(path.name());
         match reading.contents().as_slice() {
             [left, right] => cs_merge::fuller(name, left, right).ok().map(Vec::from),
+            [base, .., left, right]
+                if [left, right]
+                    .into_iter()
+                    .zip(self.is_rewritten)
+                    .any(|(side, is_rewritten)| is_rewritten && !keeps_most_lines(base, side)) =>
+            {
+                None
+            }
             [base, left, right] => rule.merge(name, base, left, right),
             [base, older, newer, left, right] => {
                 rule.merge(name, &rule.merge(name, base, older, newer)?, left, right)
@@ -74,6 +86,15 @@ impl Plan {
         let exec = if left == was { right } else { left };
         Some(Made::new(key, bytes, exec, left_ns.max(right_ns).saturating_add(LATER_NS)))
     }
+}
+
+/// Whether more than three quarters of the lines of `base` are in `side`. Blank lines do not count.
+fn keeps_most_lines(base: &[u8], side: &[u8]) -> bool {
+    let [base, side] = [base, side].map(|text| {
+        let lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
+        lines.filter(|line| !line.is_empty()).collect::<BTreeSet<_>>()
+    });
+    base.intersection(&side).count() * 4 > base.len() * 3
 }
 
 fn is_mergeable(content: &Content) -> bool {
@@ -118,7 +139,8 @@ impl View<'_> {
             };
             let mut deps: Vec<OpId> = node.heads().iter().filter(is_in_it).map(|head| head.id).collect();
             deps.sort_unstable();
-            Some(Plan { base, left, right, deps })
+            let is_rewritten = [past.was_rewritten(left.id, right.id), past.was_rewritten(right.id, left.id)];
+            Some(Plan { base, left, right, is_rewritten, deps })
         };
         let mut plans: Vec<Plan> = pairs.filter_map(plan).collect();
         plans.sort_by_key(|plan| !node.sides_on_disk().any(|side| plan.deps.contains(&side.id)));
