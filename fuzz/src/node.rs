@@ -25,6 +25,14 @@ pub fn message(bytes: &[u8]) -> bool {
 
 /// Decodes a version of a file or directory, as a sealed operation contains it.
 pub fn file_version(bytes: &[u8]) -> bool {
+    if let Ok(version) = FileVersion::from_bytes(bytes) {
+        if let Some((what, to)) = version.departure() {
+            assert_eq!(version.clone().with_departure(what, &to), version);
+        }
+        if let Some(origin) = version.origin() {
+            assert_eq!(version.clone().with_origin(&origin), version);
+        }
+    }
     one_encoding(bytes, FileVersion::from_bytes, |version| bytes_of(|out| version.encode(out)))
 }
 
