@@ -3,9 +3,9 @@
 use super::bases::MAX_BYTES;
 use super::content::{ChunkRef, Content, Version, Why};
 use super::download::{Fetch, tmp_path};
-use super::handover::Handover;
 use super::place::{Found, Staged, why};
 use super::record::{Entry, Kept, Place};
+use super::renames::handover::Handover;
 use super::renames::stat_to_store;
 use super::scan::is_racy;
 use super::source::{FullList, kept_path};

@@ -13,9 +13,9 @@
 use std::collections::BTreeSet;
 
 use super::content::{ChunkRef, Content, Version};
+use super::kept::list::{append, line};
 use super::kept::unless_disk_fails;
-use super::kept_list::{append, line};
-use super::kept_walk::KeptWalk;
+use super::kept::walk::KeptWalk;
 use super::packs::{Batch, Queue, Waiting, can_hold, shrinks};
 use super::record::{Entry, Kept};
 use super::source::kept_path;

@@ -7,19 +7,19 @@ use crate::apply::Emptying;
 use crate::bases::Bases;
 use crate::busy::Busy;
 use crate::download::Downloads;
-use crate::handover::Handovers;
 use crate::ignore::{IgnoreRules, take_over_stignore};
 use crate::index::SourceId;
-use crate::kept_list::Strays;
-use crate::kept_walk::KeptWalk;
+use crate::kept::list::Strays;
+use crate::kept::releases::Releases;
+use crate::kept::retention::KeptRoom;
+use crate::kept::walk::KeptWalk;
 use crate::pacing::Pacing;
 use crate::packs::{self, Packs};
 use crate::place::Staged;
 use crate::recent::Recent;
 use crate::record::Entry;
-use crate::releases::Releases;
 use crate::renames::Renames;
-use crate::retention::KeptRoom;
+use crate::renames::handover::Handovers;
 use crate::{
     Access, ChunkKey, Content, Index, IndexError, LocalChange, Materialised, RESERVED, RelPath, Version, Vfs,
     VfsError, Why, marker, recover,

@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 
 use super::content::{Content, Version};
 use super::index::{Index, SourceId};
+use super::kept::walk::{KeptFiles, KeptWalk};
 use super::kept::{keep_again, note_kept};
-use super::kept_walk::{KeptFiles, KeptWalk};
 use super::record::{Entry, Kept, Place};
 use super::source::kept_path;
 use super::vfs::{Kind, Rename, Stat, Vfs, VfsError};

@@ -3,6 +3,7 @@
 
 mod crash;
 mod file;
+mod index;
 mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,6 +13,7 @@ use super::RelPath;
 use super::vfs::{Kind, Rename, Stat, Vfs, VfsError, VfsFile};
 use crash::Unsynced;
 pub use file::MemFile;
+pub use index::MemIndexFile;
 
 /// A directory in memory. Clones share it, so a test can edit the files that a folder watches.
 ///

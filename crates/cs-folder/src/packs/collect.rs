@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::format::{self, Contents, FULL_BYTES};
 use super::{Packing, identity};
 use crate::index::SourceId;
-use crate::kept_walk::KeptWalk;
+use crate::kept::walk::KeptWalk;
 use crate::{ChunkId, ChunkRef, FolderError, KeptId, Vfs, VfsError};
 
 /// Packs with less than this many bytes on disk are joined, when there are `SMALL_MAX` of them.

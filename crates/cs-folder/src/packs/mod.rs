@@ -26,8 +26,8 @@ pub use unpack::unpack_old_files;
 pub(crate) use unpack::{count_packed, unpack_foreign};
 
 use crate::index::SourceId;
-use crate::kept_list::{Name, packed_lines};
-use crate::kept_walk::KeptWalk;
+use crate::kept::list::{Name, packed_lines};
+use crate::kept::walk::KeptWalk;
 use crate::record::Kept;
 use crate::{ChunkId, ChunkKey, FolderError, Index, RelPath, Vfs, VfsError, VfsFile, make_dir_if_missing};
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::format;
-use crate::kept_list::{Name, append, line, packed_lines, plain_names};
-use crate::kept_walk::KeptFiles;
+use crate::kept::list::{Name, append, line, packed_lines, plain_names};
+use crate::kept::walk::KeptFiles;
 use crate::record::Kept;
 use crate::source::kept_path;
 use crate::{ChunkId, ChunkKey, RelPath, Vfs, VfsError, VfsFile, shows_document};

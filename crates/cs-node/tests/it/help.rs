@@ -4,7 +4,7 @@ use std::process::Stdio;
 
 use crate::harness::{Done, Lab, bare, object, until};
 
-const COMMANDS: [&str; 38] = [
+const COMMANDS: [&str; 39] = [
     "share",
     "join",
     "up",

@@ -2,10 +2,10 @@
 
 use std::ops::Bound;
 
-use super::index::{Index, IndexError, SourceId};
-use super::record::Kept;
-use super::vfs::{Kind, Stat, Vfs, VfsError};
-use super::{KEPT, own};
+use crate::index::{Index, IndexError, SourceId};
+use crate::record::Kept;
+use crate::vfs::{Kind, Stat, Vfs, VfsError};
+use crate::{KEPT, own};
 
 /// The rows that are read at a time.
 const PAGE: usize = if cfg!(test) { 2 } else { 256 };

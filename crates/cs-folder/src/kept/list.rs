@@ -17,16 +17,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use data_encoding::{HEXLOWER, HEXUPPER_PERMISSIVE};
 
-use super::chunker::Chunker;
-use super::content::Version;
-use super::index::SourceId;
-use super::kept_walk::{KeptFiles, KeptWalk, number};
-use super::packs::count_packed;
-use super::record::{Kept, Place};
-use super::recover::forget_base;
-use super::source::kept_path;
-use super::vfs::{Rename, Stat, Vfs, VfsError, VfsFile};
-use super::{Folder, FolderError, KEPT, RelPath, own, shows_document};
+use crate::chunker::Chunker;
+use crate::content::Version;
+use crate::index::SourceId;
+use crate::kept::walk::{KeptFiles, KeptWalk, number};
+use crate::packs::count_packed;
+use crate::record::{Kept, Place};
+use crate::recover::forget_base;
+use crate::source::kept_path;
+use crate::vfs::{Rename, Stat, Vfs, VfsError, VfsFile};
+use crate::{Folder, FolderError, KEPT, RelPath, own, shows_document};
 
 /// The list is rewritten if more than this many bytes are about files that are gone.
 const MAX_SLACK: u64 = 1 << 20;
@@ -204,7 +204,7 @@ impl<F: Vfs> Folder<F> {
         &mut self,
         former: SourceId,
         stat: Stat,
-        list: Vec<super::ChunkRef>,
+        list: Vec<crate::ChunkRef>,
     ) -> Result<(), FolderError> {
         let (content, full) = self.file_content(&stat, list);
         let (kept_unix_ms, versions, path) = self.strays.lines.remove(&former).unwrap_or_else(|| {

@@ -7,9 +7,9 @@
 
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]
 
-use super::content::{FileVersion, Version};
-use super::path::RelPath;
-use super::wire::MAX_EXTENSION_BYTES;
+use crate::content::{FileVersion, Version};
+use crate::path::RelPath;
+use crate::wire::MAX_EXTENSION_BYTES;
 
 const MOVED: u16 = 5;
 const ORIGIN: u16 = 10;

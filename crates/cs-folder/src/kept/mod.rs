@@ -1,18 +1,23 @@
 //! Old versions: files that were replaced or removed. They provide chunks and can be restored for a
 //! while.
 
+pub(crate) mod list;
+pub(crate) mod releases;
+pub(crate) mod retention;
+pub(crate) mod walk;
+
 use std::collections::BTreeSet;
 
 use super::content::{Content, Version};
 use super::index::{Index, IndexError, SourceId};
-use super::kept_list::kept_list;
-use super::kept_walk::{KeptWalk, number};
 use super::packs::{Packing, Sweep, row_of};
 use super::record::{Kept, Place};
-use super::retention::KeptLimit;
 use super::source::kept_path;
 use super::vfs::{Rename, Stat, Vfs, VfsError};
 use super::{Folder, FolderError, KEPT, RelPath, TMP, own};
+use list::kept_list;
+use retention::KeptLimit;
+use walk::{KeptWalk, number};
 
 /// An old version that is still on this disk. [`Folder::read_chunk`] can read its chunks.
 #[derive(Clone, PartialEq, Eq, Debug)]

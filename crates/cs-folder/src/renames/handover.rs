@@ -6,13 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::access::inherited_mode;
-use super::content::{Content, Version};
-use super::ignore::IgnoreRules;
-use super::index::SourceId;
-use super::source::kept_path;
-use super::vfs::{Kind, Rename, Stat, Vfs, VfsError, VfsFile};
-use super::{Access, FolderError, Index, RelPath};
+use crate::access::inherited_mode;
+use crate::content::{Content, Version};
+use crate::ignore::IgnoreRules;
+use crate::index::SourceId;
+use crate::source::kept_path;
+use crate::vfs::{Kind, Rename, Stat, Vfs, VfsError, VfsFile};
+use crate::{Access, FolderError, Index, RelPath};
 
 /// The renamed files whose names are being updated.
 #[derive(Debug, Default)]

@@ -10,6 +10,9 @@
 //! Many programs save a file by renaming: the old text to a backup, or a new text over the file.
 //! That is an edit, and no rename.
 
+pub(crate) mod handover;
+pub(crate) mod lineage;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::content::{Content, Version};

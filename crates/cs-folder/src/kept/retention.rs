@@ -4,20 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cs_identity::OpId;
 
-use super::ignore::is_reserved;
-use super::index::SourceId;
-use super::kept::unless_disk_fails;
-use super::kept_walk::KeptWalk;
-use super::packs::Sweep;
-use super::record::{Entry, Kept, Place};
-use super::vfs::Vfs;
-use super::{Folder, FolderError, RelPath, Why};
+use crate::ignore::is_reserved;
+use crate::index::SourceId;
+use crate::kept::unless_disk_fails;
+use crate::kept::walk::KeptWalk;
+use crate::packs::Sweep;
+use crate::record::{Entry, Kept, Place};
+use crate::vfs::Vfs;
+use crate::{Folder, FolderError, RelPath, Why};
 
 /// Limit for the size of the old versions that may be removed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub enum KeptLimit {
-    /// [`Retention::bytes_max`](super::Retention). The oldest are removed first, without a warning.
+    /// [`Retention::bytes_max`](crate::Retention). The oldest are removed first, without a warning.
     #[default]
     Retention,
     /// A tenth of the disk space that would be free without old versions. If that is less than 1

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Kind, RelPath, Rename, TMP, Vfs, VfsError, VfsFile, own};
+use crate::{Kind, RelPath, Rename, TMP, Vfs, VfsError, VfsFile, own};
 
 /// The paths that are about to change, each with the file that has its new content. `None` if the
 /// path will not be a file.

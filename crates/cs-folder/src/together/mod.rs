@@ -1,13 +1,13 @@
 //! Changes files that belong together. All content is fetched first, and waits in `.cosync/tmp/`.
 //! The files then take their places in one step of the worker, in the order that the core chose.
 
+mod git_refs;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::download::Fetch;
 use super::place::{Found, Staged};
-use super::{
-    Applied, Content, Event, Folder, FolderError, Placed, RelPath, Update, Vfs, VfsFile, Why, git_refs,
-};
+use super::{Applied, Content, Event, Folder, FolderError, Placed, RelPath, Update, Vfs, VfsFile, Why};
 
 /// The most files of one group that are fetched at once. It bounds the memory for their chunk lists.
 const FETCHING_MAX: usize = 256;
