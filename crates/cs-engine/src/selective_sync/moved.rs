@@ -170,9 +170,14 @@ fn former_names(
     found
 }
 
-/// Returns what a path held before this version.
+/// Returns what a path held before this deletion, which may repeat an earlier one.
 fn content_before(cx: &Context, replica: &Replica, version: &OpId) -> Option<Content> {
-    replica.stored_operation(cx, version)?.deps.iter().find_map(|before| replica.content_of(cx, before))
+    let deletion = replica.stored_operation(cx, version)?;
+    deletion
+        .deps
+        .iter()
+        .filter_map(|before| replica.content_of(cx, before))
+        .find(|it| *it != Content::Deleted)
 }
 
 /// Returns the path that is no longer kept after `from` was renamed to `path`. It is the whole
