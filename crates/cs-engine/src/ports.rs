@@ -131,6 +131,7 @@ pub enum Input<'a> {
 
 /// Something to be done outside.
 #[derive(Debug)]
+#[allow(clippy::large_enum_variant, reason = "the type is frozen, so an answer cannot get a box")]
 pub enum Output {
     /// Connect with a peer. `SessionUp` or `DialFailed` follows. A second `Dial` to the same peer
     /// adds its addresses to the attempt that runs.

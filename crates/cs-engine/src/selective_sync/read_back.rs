@@ -10,6 +10,9 @@ use cs_folder::{ChunkId, ChunkList, ChunkRef, Content};
 
 use crate::files::fetch::WINDOW;
 
+/// A chunk of a list of chunks, with its bytes.
+type ListPart = (ChunkId, Vec<u8>);
+
 #[derive(Debug)]
 pub(super) struct ReadBack {
     /// The chunks that were not asked for yet.
@@ -17,7 +20,7 @@ pub(super) struct ReadBack {
     /// The lengths of the chunks that were asked for.
     asked: BTreeMap<ChunkId, u32>,
     /// While the list of a large file's chunks is read: the size of the file, and the parts.
-    list: Option<(u64, Vec<(ChunkId, Vec<u8>)>)>,
+    list: Option<(u64, Vec<ListPart>)>,
     has_failed: bool,
 }
 
