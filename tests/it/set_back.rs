@@ -90,7 +90,7 @@ fn a_state_directory_from_a_backup_decides_no_conflict() {
         if loser_is == Loser::Removed {
             let (vfs, kept) = (world.directory(1, "/d").unwrap(), path(".cosync/kept"));
             for (name, _) in vfs.list(Some(&kept)).unwrap() {
-                vfs.remove_file(&RelPath::under(Some(&kept), &name).unwrap()).unwrap();
+                vfs.remove_all(&RelPath::under(Some(&kept), &name).unwrap());
             }
         }
         edit.inspect(|edit| put(&mut world, 1, "f", *edit));
