@@ -433,7 +433,8 @@ impl Merging {
         let lost = self.readings().filter(|(_, reading)| reading.is_lost(links, fetch));
         // The folder cannot get a winner that is missing. When that arrives, it must merge first.
         let keeps_side = |node: &PathNode, reading: &Reading| {
-            node.sides_on_disk().next().is_some() && node.winner().is_some_and(|it| reading.lacks(&it.id))
+            node.sides_on_disk().next().is_some()
+                && node.winner().is_some_and(|it| reading.lost(links, fetch).any(|lost| lost == it.id))
         };
         let lost =
             lost.map(|(path, it)| (path.clone(), tree.node(path).is_some_and(|node| keeps_side(node, it))));

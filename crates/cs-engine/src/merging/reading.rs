@@ -57,13 +57,13 @@ impl Reading {
 
     /// Whether a chunk is missing that no connected device has.
     pub(super) fn is_lost(&self, links: &Links, fetch: &Fetch) -> bool {
-        self.asked().any(|(_, chunk)| links.is_empty() || !fetch.is_coming(&chunk.id))
+        self.lost(links, fetch).next().is_some()
     }
 
-    /// Whether a chunk of this version is missing.
-    pub(super) fn lacks(&self, version: &OpId) -> bool {
-        let mut refs = self.versions.iter().filter(|(id, _)| id == version).flat_map(|(_, it)| it.refs());
-        refs.any(|chunk| self.waits_for(&chunk.id))
+    /// Returns the versions with such a chunk. One whose chunks are still on their way is not lost.
+    pub(super) fn lost(&self, links: &Links, fetch: &Fetch) -> impl Iterator<Item = OpId> {
+        let lost = self.asked().filter(|(_, chunk)| links.is_empty() || !fetch.is_coming(&chunk.id));
+        lost.map(|(version, _)| version)
     }
 
     pub(crate) fn waits_for(&self, id: &ChunkId) -> bool {
