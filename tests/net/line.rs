@@ -22,7 +22,9 @@ fn a_folder_arrives_over_a_line_with_long_delays_and_losses() {
         let setup = Setup::within(hosts[end].netns().name(), lab.path(["a", "b"][end]));
         setup.with(&["--no-lan", "--listen", &listen]).up().unwrap()
     });
-    let text: String = (0..400_000).map(|number| format!("{number}\n")).collect();
+    // Compression only halves this text, so it takes many packets.
+    let text: String =
+        (0..80_000u32).map(|number| format!("{}\n", blake3::hash(&number.to_le_bytes()))).collect();
     let (from, to) = (lab.folder("from", &[("numbers.txt", &text)]), lab.folder("to", &[]));
     let invited = nodes[0].share(&from, Access::Write).unwrap();
     nodes[1].join(&invited.invitation, &to).unwrap();

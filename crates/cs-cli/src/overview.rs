@@ -5,8 +5,8 @@ pub(crate) const OVERVIEW: &str = "\
 cosync keeps folders and documents in sync between devices, with no server.
 
   See what there is      status  ls  log  cat  diff  who  watch  web
-  Get something back     restore  revert  recover
-  Decide what to keep    conflicts  deletions  overwrites  ignore  want  skip  policy
+  Get something back     restore  overwrites  revert  recover
+  Decide what to keep    conflicts  deletions  ignore  want  skip  policy
   Make room, and delete  free  fetch  mount  rm  purge
   Invite, name, remove   invite  invitations  name  trust  revoke  device
   Change a space         rename  move  pause  resume  leave
