@@ -167,6 +167,20 @@ fn commits_on_two_devices_are_one_conflict_and_both_stay_reachable() {
 }
 
 #[test]
+fn a_decision_holds_for_a_side_that_changes_again_before_it_has_arrived() {
+    let mut world = devices(31, &[Access::Write]);
+    apart(&mut world, |it| it.commit(2), |it| it.commit(3));
+    apart(&mut world, |it| assert!(it.resolve("p/.git", "theirs").is_some()), |it| it.commit(4));
+    converge(&mut world);
+    for node in 0..2 {
+        let mut device = Device(&mut world, node);
+        assert_eq!(device.conflicts(), [""; 0]);
+        assert_eq!(device.reachable("p/.git/refs/heads"), [1, 3, 4].into());
+        assert_eq!(device.reachable("p/.git/refs"), [1, 2, 3, 4].into());
+    }
+}
+
+#[test]
 fn the_commits_that_lost_survive_a_cleanup_on_the_other_device() {
     let mut world = devices(11, &[Access::Write]);
     apart(&mut world, |device| device.commit(2), |device| device.commit(3));

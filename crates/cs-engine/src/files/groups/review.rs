@@ -217,6 +217,11 @@ impl Review<'_> {
             return;
         }
         self.progress.wait(cx.now, Hold::Decision);
+        if let Some(kept) = self.overtaking(cx, sides).filter(|_| unfinished.is_none() && is_sealable) {
+            let ((writes, state), root) = (self.members.decide(cx, sides, kept), self.members.root.clone());
+            self.actions.extend(writes.into_iter().map(Action::Write));
+            return self.actions.push(Action::Seal(Sealing { root, state, is_major: true, is_here: false }));
+        }
         // Every decision keeps the objects of all sides. Their device may be gone by then.
         let object = |(path, node, (role, _)): (RelPath, PathNode, _)| {
             let head = node.winner().filter(|head| role == Role::Object && head.content.size() > 0)?;
@@ -226,6 +231,20 @@ impl Review<'_> {
         if objects != self.progress.staged {
             self.stage(cx, objects);
         }
+    }
+
+    /// Returns the side that a decision of this device kept, if that side has changed again before
+    /// the folder got it. The decision then holds for its new state: the old one may be nowhere.
+    fn overtaking<'s>(&self, cx: &Context, sides: &[&'s Sealed]) -> Option<&'s Sealed> {
+        let (own, other) = match *sides {
+            [own, other] | [other, own] if own.author == cx.me => (own.state(), other),
+            _ => return None,
+        };
+        let me = device(&cx.me);
+        let is_unapplied = own.changes.of(me) > self.progress.here()?.changes.of(me);
+        let mut kept = own.changes.iter().filter(|(by, clock)| *by != me && *clock > own.overruled.of(*by));
+        let follows = kept.all(|(by, clock)| other.state().changes.of(by) >= clock);
+        (is_unapplied && follows).then_some(other)
     }
 
     /// Takes the next step towards the newest versions. Returns whether the folder has them.
