@@ -249,15 +249,17 @@ impl Node {
                     known.need.is_spare_there = is_spare == Some(true);
                 }
                 self.on_hello(peer, version, &addrs, &tags);
-                if self.spaces.values().any(|space| space.replica.members.is_member(&peer)) {
+                let is_member = self.spaces.values().any(|space| space.replica.members.is_member(&peer));
+                if let Some(known) = self.peers.get_mut(&peer) {
+                    // The clock of a revoked device counts no more.
+                    known.clock = unix_ms.filter(|_| is_member).map(|it| TheirClock::new(&self.cx, it));
+                }
+                clocks::compare_clocks(&mut self.cx, &mut self.spaces, &self.peers);
+                if is_member {
                     self.cx.hear_name(&peer, &name.unwrap_or_default());
                     self.report_newcomer(peer);
                     let places = if serves == Some(true) { places(&addrs) } else { Vec::new() };
                     self.discovery.served_by(&mut self.cx, peer, places);
-                    if let Some(known) = self.peers.get_mut(&peer) {
-                        known.clock = unix_ms.map(|unix_ms| TheirClock::new(&self.cx, unix_ms));
-                    }
-                    clocks::compare_clocks(&mut self.cx, &mut self.spaces, &self.peers);
                     let [claim, heard] = [&claim, &heard].map(|bytes| bytes.as_ref().map(|bytes| &bytes[..]));
                     if self.claims.hear(&mut self.cx, peer, claim, heard)? {
                         let peers: Vec<NodeId> = self.peers.keys().copied().collect();
