@@ -399,8 +399,14 @@ impl World {
                 it.files_elsewhere == 0 && !self.ledger.late.contains(&(id.clone(), *node))
             };
             let is_whole = members.iter().all(lacks_nothing);
+            // Guests see a rewind of the outer space as old versions that a program wrote, and say so.
+            let is_part =
+                members.iter().any(|(_, it)| it.folder.as_ref().is_some_and(|dir| dir.ends_with("0/g")));
+            let may_have_notice = is_part && self.ledger.rewound.iter().any(|path| path.starts_with("g/"));
             for (node, space) in &members {
-                if let Some(what) = unrest(space, &members, is_whole) {
+                let problem = space.problems.iter().find(|it| !(may_have_notice && it.path.is_empty()));
+                let problem = problem.map(|it| format!("{}: {}", it.path, it.why));
+                if let Some(what) = unrest(space, &members, is_whole).or(problem) {
                     let pending = self.pending(*node, &id);
                     return Some(format!(
                         "n{node}, {name}: {what}; {pending:?}; {}",
@@ -518,9 +524,5 @@ fn unrest(space: &api::Space, members: &[(usize, api::Space)], is_whole: bool) -
             space.connected, space.in_sync_with
         ));
     }
-    if space.bytes_wanted > 0 {
-        return Some(format!("waits for {} bytes that no file needs", space.bytes_wanted));
-    }
-    let problem = space.problems.first()?;
-    Some(format!("{}: {}", problem.path, problem.why))
+    (space.bytes_wanted > 0).then(|| format!("waits for {} bytes that no file needs", space.bytes_wanted))
 }

@@ -1,6 +1,7 @@
 //! What one member has of a space, for comparison with another member or an earlier time.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use serde_json::Value;
 
@@ -12,7 +13,7 @@ pub(crate) struct Picture {
     conflicts: u64,
     /// `None` for a member without a folder.
     files: Option<BTreeMap<String, String>>,
-    /// The paths whose content the member does not keep.
+    /// The paths whose content the member does not keep. It need not have their directories.
     elsewhere: BTreeSet<String>,
     documents: BTreeMap<String, Option<Value>>,
 }
@@ -28,7 +29,8 @@ impl World {
             if entry.kind == "document" {
                 picture.documents.insert(entry.path.clone(), self.document(node, id, &entry.path));
             }
-            picture.elsewhere.extend(entry.elsewhere.then_some(entry.path));
+            let places = Path::new(&entry.path).ancestors().filter(|_| entry.elsewhere);
+            picture.elsewhere.extend(places.map(|place| place.display().to_string()));
         }
         picture.files = space.folder.and_then(|dir| self.directory(node, &dir)).map(|vfs| {
             let contents = vfs.contents().into_iter().map(|(path, content)| {

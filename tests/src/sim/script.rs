@@ -59,6 +59,8 @@ pub enum Action {
     MakePaperKey { node: usize },
     /// A program writes all files.
     Overwrite { node: usize, space: usize },
+    /// A user gives up the versions from before mass overwrites.
+    AcceptOverwrites { node: usize, space: usize },
     /// A user removes the content of a file or directory from one device.
     Free { node: usize, space: usize, file: usize },
     /// A user brings that content back.

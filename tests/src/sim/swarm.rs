@@ -169,6 +169,14 @@ pub fn backups(seed: u64, nodes: usize, actions: usize) -> Script {
                 other => other,
             },
         };
+        // Content spreads within seconds. So a wrong yes shows only if an edit cannot leave.
+        if let Action::Destroy { node, space } = action
+            && chance.one_in(3)
+        {
+            let write = Action::Write { node, space, file: chance.index(FILES), len: 100 };
+            let cut_off = [Action::Partition { sides: 1 << node }, write];
+            steps.extend(cut_off.map(|action| Step { after_ms: 0, action }));
+        }
         steps.push(Step { after_ms, action });
     }
     Script { seed, nodes, steps }
@@ -193,7 +201,8 @@ fn around_backups(chance: &mut Chance, nodes: usize) -> Action {
         0..22 => Action::Free { node, space, file },
         22..30 => Action::Fetch { node, space, file },
         30..36 => Action::Purge { node, space, file },
-        36..44 => Action::Overwrite { node, space },
+        36..43 => Action::Overwrite { node, space },
+        43..44 => Action::AcceptOverwrites { node, space },
         44..52 => Action::Write { node, space, file: OF_GUESTS + chance.index(3), len: 100 },
         52..58 => Action::Write { node: 6, space: PART, file: 1 + chance.index(2), len: 100 },
         58..63 => Action::Revoke { node, space, who: chance.index(nodes) },

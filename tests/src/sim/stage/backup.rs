@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cs_folder::is_within;
-use cs_proto::api::{Call, CopiesQuery, LogEntry, Obstacle, Reply, Request};
+use cs_proto::api::{Call, CopiesQuery, LogEntry, Obstacle, OverwritesQuery, Reply, Request};
 use cs_proto::build;
 
 use super::edits::file;
@@ -47,6 +47,11 @@ impl Stage {
         let Some(Ok(Reply::RecoveryKey { key, .. })) = answer else { return false };
         self.paper_key = Some(key);
         true
+    }
+
+    pub(super) fn accept_overwrites(&mut self, node: usize, space: usize) -> bool {
+        let query = build!(OverwritesQuery { space: self.space_of(node, space), accept: true });
+        matches!(self.world.call_now(node, Call::Overwrites(query)), Some(Ok(_)))
     }
 
     pub(super) fn free(&mut self, node: usize, space: usize, number: usize) -> bool {

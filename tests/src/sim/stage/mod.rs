@@ -109,6 +109,7 @@ impl Stage {
             Action::Overwrite { node, space } => {
                 (0..FILES).filter(|file| self.write(node % nodes, space, *file, 100)).count() > 0
             }
+            Action::AcceptOverwrites { node, space } => self.accept_overwrites(node % nodes, space),
             Action::Free { node, space, file } => self.free(node % nodes, space, file),
             Action::Fetch { node, space, file } => self.fetch(node % nodes, space, file),
             Action::Purge { node, space, file } => self.purge(node % nodes, space, file),
