@@ -126,6 +126,7 @@ impl Stage {
             return Ok(false);
         };
         let before = self.world.entries(node, &id);
+        let contested = self.contested_by_guests(&id);
         let Some(skipped) = self.world.rewind(node, &preview) else { return Ok(false) };
         self.rest()?;
         let Moment { picture, departures, .. } = &self.moments[at];
@@ -142,7 +143,7 @@ impl Stage {
         };
         let unjustified =
             skipped.iter().find(|it| !is_justified(it)).map(|(path, why)| format!("{path}: {why}"));
-        let skipped: BTreeSet<String> = skipped.into_iter().map(|(path, _)| path).collect();
+        let skipped: BTreeSet<String> = skipped.into_iter().map(|(path, _)| path).chain(contested).collect();
         let now = self.world.picture(node, &id);
         match unjustified.or_else(|| picture.unlike_in_content(&now, &skipped)) {
             Some(what) => Err(Violation::NotRewound { node, what }),
@@ -151,6 +152,14 @@ impl Stage {
                 Ok(true)
             }
         }
+    }
+
+    /// Returns the paths of a space that are in conflict in the space of its guests. If a rewind
+    /// removes one side there, the other takes its place.
+    fn contested_by_guests(&mut self, id: &str) -> Vec<String> {
+        let parts = self.world.members().into_iter().filter(|(part, _)| part != id);
+        let entries = parts.flat_map(|(part, members)| self.world.entries(members[0].0, &part));
+        entries.filter(|entry| entry.conflict).map(|entry| format!("g/{}", entry.path)).collect()
     }
 
     pub(super) fn destroy(&mut self, node: usize, space: usize) -> Result<bool, Violation> {
