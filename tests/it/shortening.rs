@@ -150,6 +150,8 @@ fn world_with_latecomer(seed: u64, then: impl FnOnce(&mut World)) -> World {
         world.run_for(5 * SECOND).unwrap();
         world.kill(2);
     }
+    // The files must be too old to count as short-lived.
+    world.run_for(20 * SECOND).unwrap();
     then(&mut world);
     world.run_for(5 * SECOND).unwrap();
     go_to_day(&mut world, 31);
