@@ -36,6 +36,8 @@ fn two_of_three_keepers_bring_back_a_folder_that_they_cannot_read() {
     let text: String = (0..50_000).map(|line| format!("{CANARY} {line}\n")).collect();
     fs::write(folder.join(CANARY), &text).unwrap();
     until("all keepers have a shard", || (safety()["each"][0]["keepers"] == 3).then_some(()));
+    // The shards may arrive before the operation and the recovery key.
+    until_safe(&device);
     let shown = device.run(&["safe", "--each"]);
     let row: Vec<&str> = shown.out.lines().nth(1).unwrap().split_whitespace().collect();
     assert_eq!((shown.code, &row[..3], row.last()), (0, &["here", "3", "1"][..], Some(&CANARY)));
@@ -107,6 +109,7 @@ fn two_of_three_disks_and_the_key_bring_everything_back() {
     fs::write(folder.join(CANARY), &text).unwrap();
     device.json(&["put", "list.json", "[7]"]);
     until("all keepers have both", || (0..2).all(|at| safety()["each"][at]["keepers"] == 3).then_some(()));
+    until_safe(&device);
     device.json(&["down"]);
     keepers.iter().for_each(|(keeper, _)| _ = keeper.json(&["down"]));
 
