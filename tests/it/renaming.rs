@@ -3,6 +3,7 @@
 use crate::merging::{change, text, world_with};
 use crate::stories::{conflicts, path, put};
 use cs_folder::{Kind, Rename, Vfs, VfsFile};
+use cs_proto::wire::Message;
 use cs_tests::sim::{Chance, World};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -102,6 +103,25 @@ fn an_edit_does_not_merge_into_the_file_that_took_the_name() {
         put(&mut world, 0, "bills/bill", BEN.as_bytes());
         put(&mut world, 1, "bills/bill", PAID.as_bytes());
         ends_with(&mut world, &[("17", PAID), ("bills/bill", BEN)]);
+    }
+}
+
+#[test]
+fn an_edit_stays_if_the_folder_shows_the_file_under_both_names() {
+    let mut world = world_with(18, 2, "bills/bill", ADA);
+    world.tamper(2, |message| Some(message).filter(|it| !matches!(it, Message::Chunk { .. })));
+    rename(&mut world, 2, "bills/bill", "17");
+    put(&mut world, 2, "bills/bill", BEN.as_bytes());
+    scan(&mut world);
+    world.destroy(2);
+    world.run_for(LIMIT).unwrap();
+    assert_eq!([text(&world, 0, "17"), text(&world, 0, "bills/bill")], [ADA, ADA]);
+
+    put(&mut world, 0, "bills/bill", PAID.as_bytes());
+    world.run_for(LIMIT).unwrap();
+    for node in 0..2 {
+        assert_eq!([text(&world, node, "17"), text(&world, node, "bills/bill")], [ADA, PAID]);
+        assert_eq!((world.spaces(node)[0].files_wanted, conflicts(&mut world, node).len()), (0, 1));
     }
 }
 

@@ -3,7 +3,7 @@
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use cs_folder::{Departure, FileVersion, Origin, RelPath};
+use cs_folder::{Content, Departure, FileVersion, LocalChange, Origin, RelPath};
 use cs_identity::OpId;
 
 use crate::context::Context;
@@ -221,6 +221,20 @@ impl View<'_> {
             }
         }
         None
+    }
+
+    /// Turns an edit into a new file, if the edited file is also in the folder under a new name.
+    /// The old name shows it for as long as its next content cannot be fetched. So the user has
+    /// seen two files, and meant this one.
+    pub(crate) fn part_from_renamed(&self, cx: &Context, edit: &mut LocalChange) {
+        let heads = self.tree.node(&edit.path).map(PathNode::heads).unwrap_or_default();
+        if edit.content == Content::Deleted || heads.iter().any(|head| edit.base.contains(&head.id)) {
+            return;
+        }
+        let new = self.new_name_of_held(cx, &edit.path).and_then(|(name, _)| self.tree.node(&name));
+        if new.is_some_and(|node| !node.on_disk.is_empty()) {
+            edit.base = heads.iter().filter(|it| it.content == Content::Deleted).map(|it| it.id).collect();
+        }
     }
 
     /// Returns the time and the new name of the first rename of a path after a hybrid time.

@@ -39,21 +39,23 @@ impl Space {
         }
         self.files.groups.note_edits(cx, View::new(&self.tree, &self.replica), &changes);
         let mut confirmed = Vec::with_capacity(changes.len());
-        for change in changes {
+        for mut change in changes {
             self.moved.note_deleted(&self.tree, &change);
+            let is_stranded = self.files.paths.is_stranded(&change.path);
             // The version for this path is determined again after the edit.
             self.files.take_back(&change.path);
             self.files.paths.clear_refused(&change.path);
             self.files.paths.clear_unwritten(&change.path);
-            let versions = match self.file_view().known_as(cx, &self.files, &change) {
-                Some(versions) => versions,
-                None => match self.write_edit(cx, &change) {
-                    Ok(id) => vec![id],
-                    Err(fault) => {
-                        self.files.withdraw(cx, change.path, &change.content, fault);
-                        continue;
-                    }
-                },
+            let known = self.file_view().known_as(cx, &self.files, &change);
+            if known.is_none() && is_stranded {
+                merging::View { replica: &self.replica, tree: &self.tree }.part_from_renamed(cx, &mut change);
+            }
+            let versions = match known.map_or_else(|| self.write_edit(cx, &change).map(|id| vec![id]), Ok) {
+                Ok(versions) => versions,
+                Err(fault) => {
+                    self.files.withdraw(cx, change.path, &change.content, fault);
+                    continue;
+                }
             };
             let LocalChange { path, content, .. } = change;
             self.files.paths.clear_failure(&path);
