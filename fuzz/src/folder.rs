@@ -1,10 +1,10 @@
-//! The files of cs-folder that users and crashes can change: ignore rules, and the list and the
-//! packs of old versions.
+//! The files of cs-folder that users and crashes can change: ignore rules, the list and the packs
+//! of old versions, and the refs of a git repository.
 
 use cs_folder::ignore::{LOCAL_IGNORE_FILE, Patterns, take_over_stignore};
 use cs_folder::{
     ChunkKey, Folder, Index, MemVfs, Options, RelPath, Retention, Scope, Version, Vfs, count_old_files,
-    is_pack, version_of_document,
+    is_pack, packed_refs, version_of_document,
 };
 use data_encoding::HEXLOWER;
 
@@ -77,4 +77,17 @@ pub fn kept_list_seeds() -> Vec<Vec<u8>> {
     vec![
         format!("0000000000000001 5 - a\n000000000000002a 1790000000000 {id},{id} b/100%25 c\n").into_bytes(),
     ]
+}
+
+/// Reads the `packed-refs` of a repository. Each name becomes a path, which must stay below `refs`.
+pub fn git_refs(bytes: &[u8]) -> bool {
+    let (refs, top) = (packed_refs(bytes), RelPath::new("refs").expect("a plain name"));
+    assert!(refs.keys().all(|name| RelPath::new(name.as_slice()).is_ok_and(|path| top.holds(&path))));
+    !refs.is_empty()
+}
+
+/// A header, and a tag with its target.
+pub fn git_refs_seeds() -> Vec<Vec<u8>> {
+    let id = "1f".repeat(20);
+    vec![format!("# pack-refs with: peeled\n{id} refs/tags/a/b\n^{id}\n").into_bytes()]
 }

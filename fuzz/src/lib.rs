@@ -1,5 +1,6 @@
 #![doc = include_str!("../README.md")]
 
+pub mod cli;
 pub mod conversation;
 pub mod crdt;
 pub mod crypto;
@@ -29,6 +30,7 @@ pub struct Target {
 
 /// All targets, sorted by name.
 pub const TARGETS: &[Target] = &[
+    Target { name: "cli_moment", run: cli::moment, seeds: cli::moment_seeds },
     Target { name: "crdt_change", run: crdt::change, seeds: crdt::change_seeds },
     Target { name: "crdt_changes", run: crdt::changes, seeds: crdt::changes_seeds },
     Target { name: "crdt_history", run: crdt::history, seeds: crdt::history_seeds },
@@ -57,6 +59,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "folder_ignore", run: folder::ignore, seeds: folder::ignore_seeds },
     Target { name: "folder_kept_list", run: folder::kept_list, seeds: folder::kept_list_seeds },
     Target { name: "folder_pack", run: folder::pack, seeds: folder::pack_seeds },
+    Target { name: "folder_packed_refs", run: folder::git_refs, seeds: folder::git_refs_seeds },
     Target { name: "gossip_machine", run: gossip::machine, seeds: gossip::machine_seeds },
     Target { name: "gossip_message", run: gossip::message, seeds: gossip::message_seeds },
     Target { name: "gossip_reconcile", run: gossip::reconcile, seeds: gossip::reconcile_seeds },

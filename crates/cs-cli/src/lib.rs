@@ -52,3 +52,4 @@ mod web;
 mod words;
 
 pub use dispatch::run;
+pub use input::moment::moment_twice;

@@ -71,7 +71,7 @@ pub use packs::{is_pack, unpack_old_files};
 pub use path::{RelPath, is_within};
 pub use renames::{Renamed, lineage::Departure, lineage::Origin};
 pub use scan::{Budget, Scan, Scope, Step, Summary};
-pub use together::Terms;
+pub use together::{Terms, packed_refs};
 pub use vfs::{Kind, OpenNames, Rename, Stat, Vfs, VfsError, VfsFile};
 pub use watch::{Debounce, Dirty, WatchError, Watcher};
 pub use wire::DecodeError;

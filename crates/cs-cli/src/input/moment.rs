@@ -11,6 +11,14 @@ pub(crate) fn moment(typed: &str) -> Result<u64, String> {
     moment_from(typed.trim(), &ZonedDateTime::now())
 }
 
+/// Reads a past time on a fixed day, and the text for it that an undo prints. For the fuzzer.
+#[doc(hidden)]
+pub fn moment_twice(typed: &str) -> Option<[Result<u64, String>; 2]> {
+    let now = "2026-12-24T17:30:00[+02:00]".parse().ok()?;
+    let first = moment_from(typed.trim(), &now).ok()?;
+    Some([Ok(first), moment_from(&exact(first).to_string(), &now)])
+}
+
 /// Formats a time for people, in their zone.
 pub(crate) fn local(unix_ms: u64) -> String {
     exact(unix_ms).to_zoned_datetime(TimeZone::system()).strftime("%Y-%m-%d %H:%M:%S").to_string()

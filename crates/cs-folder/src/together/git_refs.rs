@@ -68,7 +68,8 @@ fn refs(vfs: &impl Vfs, dir: &RelPath, loose: &[Vec<u8>], coming: &Coming) -> Re
 }
 
 /// Reads the text of `packed-refs`. Skips its header, and the lines with the targets of tags.
-fn packed_refs(text: &[u8]) -> Refs {
+#[doc(hidden)]
+pub fn packed_refs(text: &[u8]) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let entry = |line: &[u8]| {
         let (object, name) = line.split_at(line.iter().position(|byte| *byte == b' ')?);
         let name = name.trim_ascii();

@@ -5,6 +5,8 @@ mod git_refs;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use git_refs::packed_refs;
+
 use super::download::Fetch;
 use super::place::{Found, Staged};
 use super::{Applied, Content, Event, Folder, FolderError, Placed, RelPath, Update, Vfs, VfsFile, Why};
