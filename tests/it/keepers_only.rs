@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use cs_proto::api::Request;
+use cs_proto::api::{Access, Reply, Request};
 use cs_store::{Disk, DiskFile};
 use cs_tests::sim::World;
 
 use crate::freeing::free;
 use crate::keeper_faults::add_machine;
 use crate::keeping::{content, days_later, keep, safety, until_kept, used};
-use crate::stories::{file, path, put, world_of};
+use crate::stories::{file, join, path, put, world_of};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -47,6 +47,25 @@ fn keepers_count_as_one_copy_if_somebody_else_could_read_them() {
     assert_eq!(free(&mut world, 0, "film", 1).bytes, FILM as u64);
     assert!(safety(&mut world, None).is_safe());
     assert!(fetch(&mut world, "film") == Some(content(0, FILM)));
+}
+
+#[test]
+fn a_file_stays_until_a_device_that_cannot_read_the_keepers_has_it() {
+    let mut world = laptop(9, &[]);
+    make_key(&mut world);
+    let (late, folder, access) = (add_machine(&mut world), "/d".to_owned(), Access::Write);
+    let share = Request::Share { folder, name: None, access, expires_s: 3_600, history: Some(false) };
+    let Ok(Reply::Invited(invited)) = world.ask(0, share).unwrap() else { panic!("no invitation") };
+    world.ask(late, join(invited.invitation)).unwrap().unwrap();
+    world.run_for(30 * SECOND).unwrap();
+    world.partition(|node| node == late);
+    put(&mut world, 0, "film", &content(0, 100_000));
+    until_kept(&mut world, "film");
+    assert!(free(&mut world, 0, "film", 1).stays[0].why.contains("without the history"));
+    world.heal();
+    world.run_for(120 * SECOND).unwrap();
+    assert!(file(&world, late, "film") == Some(content(0, 100_000)));
+    assert_eq!(free(&mut world, 0, "film", 2).files, 1);
 }
 
 #[test]

@@ -33,6 +33,8 @@ pub(super) struct Member {
     until: Option<u64>,
     /// How many files it lacks, if it has all operations. It does not report which ones.
     pub(super) lacking: Option<u64>,
+    /// Whether it may still fetch content.
+    may_fetch: bool,
     pub(super) missing_epochs: BTreeSet<u64>,
 }
 
@@ -109,6 +111,7 @@ impl Account {
                 id,
                 until: seen.and_then(|seen| seen.has_until),
                 lacking: in_sync.map(|it| it.lacking().max(it.pending)),
+                may_fetch: in_sync.is_none_or(|it| it.pending > 0),
                 missing_epochs: missing_of(&id),
             }
         };
@@ -167,13 +170,26 @@ impl Account {
 
     /// Whether one reader can open both the operations of an item and its chunks on keepers.
     fn has_reader(&self, view: &View<'_>, item: &Item, epochs: &BTreeSet<u64>) -> bool {
-        let of_chunks = match epochs.first() {
-            Some(epoch) if item.size > 0 => view.replica.keys.storage_epochs(*epoch),
-            _ => Some(BTreeSet::new()),
-        };
-        of_chunks.is_some_and(|of_chunks| {
+        epochs_of_chunks(view, item, epochs).is_some_and(|of_chunks| {
             self.readers.iter().any(|missing| missing.is_disjoint(epochs) && missing.is_disjoint(&of_chunks))
         })
+    }
+
+    /// Whether a device may still want an item, and cannot open its chunks on keepers.
+    pub(super) fn is_needed_from_devices(&self, cx: &Context, view: &View<'_>, item: &Item) -> bool {
+        let epochs = item.epochs(cx, view.replica).unwrap_or_default();
+        let of_chunks = epochs_of_chunks(view, item, &epochs).unwrap_or_default();
+        self.devices.iter().filter(|it| it.may_fetch && !it.has(item.clock, item.size)).any(|device| {
+            device.missing_epochs.is_disjoint(&epochs) && !device.missing_epochs.is_disjoint(&of_chunks)
+        })
+    }
+}
+
+/// Returns the epochs that a reader needs for the chunks of an item whose operations have `epochs`.
+fn epochs_of_chunks(view: &View<'_>, item: &Item, epochs: &BTreeSet<u64>) -> Option<BTreeSet<u64>> {
+    match epochs.first() {
+        Some(epoch) if item.size > 0 => view.replica.keys.storage_epochs(*epoch),
+        _ => Some(BTreeSet::new()),
     }
 }
 

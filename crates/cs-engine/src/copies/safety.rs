@@ -143,18 +143,26 @@ impl View<'_> {
     }
 
     fn copies_of(&self, cx: &Context, path: &RelPath) -> Copies {
-        let item = self.tree.node(path).and_then(|node| Item::of(self.replica, path.clone(), node));
-        item.map(|item| Account::without(cx, self, Some(cx.me)).copies(cx, self, &item)).unwrap_or_default()
+        let copies = |item| Account::without(cx, self, Some(cx.me)).copies(cx, self, &item);
+        self.item_at(path).map(copies).unwrap_or_default()
     }
 
-    /// Whether the keepers' copy of a file would outlive this device.
+    fn item_at(&self, path: &RelPath) -> Option<Item> {
+        Item::of(self.replica, path.clone(), self.tree.node(path)?)
+    }
+
+    /// Whether the keepers' copy of a file can replace the one on this device.
     pub(crate) fn is_kept(&self, cx: &Context, path: &RelPath) -> bool {
         self.why_not_kept(cx, path).is_none()
     }
 
-    /// Returns why the keepers' copy of a file does not count, as a part of a sentence.
+    /// Returns why the keepers' copy of a file cannot replace this one, as a part of a sentence.
     pub(crate) fn why_not_kept(&self, cx: &Context, path: &RelPath) -> Option<&'static str> {
-        let kept = self.copies_of(cx, path).kept;
+        let (account, item) = (Account::without(cx, self, Some(cx.me)), self.item_at(path));
+        if item.as_ref().is_some_and(|item| account.is_needed_from_devices(cx, self, item)) {
+            return Some("a device without the history may still need it, and cannot read it from keepers");
+        }
+        let kept = item.and_then(|item| account.copies(cx, self, &item).kept);
         Some(match kept.map_or(Some(Doubt::NoOperation), |kept| kept.doubt)? {
             Doubt::NoOperation | Doubt::TooOld => {
                 "keepers have not confirmed it yet: `cosync safe` shows when they have"
