@@ -78,7 +78,8 @@ fn nodes_converge_after_rewinds_among_random_faults() {
 #[test]
 fn what_is_called_safe_comes_back_and_rewinds_give_their_moment_among_all_actions() {
     let (seeds, mut destroyed, mut returns) = (sample_or_full(16, 200), 0, 0);
-    for seed in 1..=seeds {
+    // In world 304, a device that is alone rewinds to content that it no longer has.
+    for seed in (1..=seeds).chain([304]) {
         let outcome = run(&backups(seed, 8, 80), LIMIT, false).unwrap_or_else(|violation| {
             panic!(
                 "{violation}\nreplay: cargo xtask sim --seed {seed} --nodes 8 --steps 80 --backups --trace"

@@ -116,6 +116,8 @@ pub(crate) struct Fetch {
     parked: BTreeSet<OpId>,
     /// When the first open request may be overdue, or the first parked chunk is asked for again.
     expire_at: Option<Duration>,
+    /// Whether the last round of requests had no peers. Nothing gets parked then.
+    is_alone: bool,
 }
 
 impl Wanted {
@@ -381,11 +383,16 @@ impl Fetch {
         std::mem::take(&mut self.parked)
     }
 
-    /// Drops parked chunks that no version needs any more.
+    /// Whether chunks are wanted, and there was no peer to ask for them.
+    pub(crate) fn waits_alone(&self) -> bool {
+        self.is_alone && self.bytes > 0
+    }
+
+    /// Drops the chunks that no peer can send, if no version needs them any more.
     pub(crate) fn forget(&mut self, is_needed: impl Fn(&OpId) -> bool) {
-        let bytes = &mut self.bytes;
+        let (bytes, is_alone) = (&mut self.bytes, self.is_alone);
         self.wanted.retain(|_, wanted| {
-            if !wanted.is_parked() {
+            if !(wanted.is_parked() || is_alone && wanted.state == State::Queued) {
                 return true;
             }
             wanted.others.retain(&is_needed);
@@ -448,6 +455,7 @@ impl Fetch {
         window: impl Fn(&NodeId) -> u64,
     ) -> Asks {
         let mut asks: Grouped = BTreeMap::new();
+        self.is_alone = peers.is_empty();
         let mut looked_at = self.small.len() + self.queue.len();
         while looked_at > 0 && !peers.is_empty() {
             looked_at -= 1;

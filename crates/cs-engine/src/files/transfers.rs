@@ -118,7 +118,8 @@ impl Transfers {
                 }
             }
         }
-        if std::mem::take(&mut paths.has_leftovers) || !parked.is_empty() {
+        let is_idle = self.fetch.waits_alone() && !paths.has_downloads();
+        if std::mem::take(&mut paths.has_leftovers) || !parked.is_empty() || is_idle {
             let under_way: BTreeSet<&OpId> = paths.transfers().flat_map(|(_, versions)| versions).collect();
             self.fetch.forget(|version| under_way.contains(version));
         }
