@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_folder::{Kind, Vfs};
+use cs_folder::{Kind, MemVfs, Rename, Vfs};
 use cs_proto::api::{Access, Reply, Request, SpaceState};
 use cs_proto::wire::Message;
 use cs_tests::sim::{Chance, Weather, World};
@@ -163,6 +163,34 @@ fn commits_on_two_devices_are_one_conflict_and_both_stay_reachable() {
         assert_eq!(device.text("p/text").as_deref(), Some(texts[kept as usize - 2]));
         assert_eq!(device.text(&format!("p/file{}", 5 - kept)), None);
         assert!(device.text("p/later").is_some());
+    }
+}
+
+#[test]
+fn a_repository_and_a_database_that_are_renamed_during_work_elsewhere_stay_whole() {
+    let mut world = devices(21, &[Access::Write]);
+    let rename = |device: &mut Device<'_>| {
+        for (from, to) in [("p", "q"), ("db", "base")] {
+            let rename = |vfs: &MemVfs| vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap();
+            device.0.edit(0, "/d", &[from, to], rename);
+        }
+    };
+    apart(&mut world, rename, |device| {
+        device.commit(2);
+        device.log(2);
+    });
+    for root in Device(&mut world, 0).conflicts() {
+        Device(&mut world, 1).resolve(&root, "mine").unwrap();
+    }
+    converge(&mut world);
+    for node in 0..2 {
+        let device = Device(&mut world, node);
+        assert_eq!((device.reachable("p/.git/refs"), device.database("db")), ([1, 2].into(), (1, Some(2))));
+        assert_eq!(device.text("p/file2").as_deref(), Some("of commit 2"));
+        assert_eq!(
+            (device.text("q/.git/refs/heads/main"), device.database("base")),
+            (Some(format!("{:040}", 1)), (1, None))
+        );
     }
 }
 

@@ -42,6 +42,7 @@ use crate::people::devices;
 use crate::people::trust;
 use crate::ports::{CommandId, Output};
 use crate::projection::{Ask, Change};
+pub(crate) use crate::reports::show;
 use crate::restored;
 use crate::selective_sync::Parts;
 use crate::space::Space;
@@ -537,10 +538,6 @@ pub(crate) fn rel_path(path: String) -> Result<RelPath, Problem> {
             "Use names separated by `/`, none of them empty, `.`, `..` or longer than 255 bytes.",
         )
     })
-}
-
-pub(crate) fn show(path: &RelPath) -> String {
-    String::from_utf8_lossy(path.as_bytes()).into_owned()
 }
 
 /// Returns a number with its noun: `1 file`, `2 files`.

@@ -169,13 +169,18 @@ fn a_rename_needs_the_same_inode_and_not_only_its_number() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn mode_and_attributes_go_to_the_new_name_and_not_to_the_next_file_of_the_old_one() {
+fn mode_group_and_attributes_go_to_the_new_name_and_not_to_the_next_file_of_the_old_one() {
     let (mut a, mut b) = (Real::new(), Real::new());
     let (from, to) = (a.root(), b.root());
     fs::create_dir(from.join("dir")).expect("a disk");
     fs::write(from.join("file"), "first").expect("a disk");
     b.take(&a.scan(), &mut a);
+    // Only root may choose any group. Other users take one of their own.
+    let groups = std::process::Command::new("id").arg("-G").output().expect("`id` is installed").stdout;
+    let own = String::from_utf8_lossy(&groups).split_whitespace().last().and_then(|it| it.parse().ok());
+    let group = if own == Some(0) { Some(4242) } else { own };
     for name in ["dir", "file"] {
+        std::os::unix::fs::chown(to.join(name), None, group).expect("the user may choose it");
         rustix::fs::setxattr(to.join(name), "user.tag", b"red", rustix::fs::XattrFlags::empty())
             .expect("a disk");
         fs::set_permissions(
@@ -193,9 +198,10 @@ fn mode_and_attributes_go_to_the_new_name_and_not_to_the_next_file_of_the_old_on
     b.folder.handover().begin(&path("dir"), &path("dir 2"), &[]).expect("an index");
     let has_own = |name| {
         let is_tagged = rustix::fs::getxattr(to.join(name), "user.tag", [0; 8].as_mut_slice()).is_ok();
-        (is_tagged, fs::metadata(to.join(name)).expect("it is there").mode() & 0o020 != 0)
+        let found = fs::metadata(to.join(name)).expect("it is there");
+        (is_tagged, found.mode() & 0o020 != 0, Some(found.gid()))
     };
-    assert_eq!([has_own("dir 2"), has_own("file 2")], [(true, true); 2]);
+    assert_eq!([has_own("dir 2"), has_own("file 2")], [(true, true, group); 2]);
     assert!(!has_own("file").0 && b.scan().is_empty());
 }
 
