@@ -6,14 +6,14 @@ use clap::{CommandFactory, Parser};
 use cs_daemon::Home;
 use cs_proto::api::{Indicator, Problem, ProblemCode, Reply};
 
-use crate::args::{Args, Command, ConflictsCommand, InSpace, OverwritesCommand};
+use crate::args::{Args, Command, ConflictsCommand, DeviceCommand, InSpace, OverwritesCommand};
 use crate::client::Client;
 use crate::input::values::with_units;
 use crate::text::Output;
 use crate::{
-    background, complete, copies, demo, each, habits, ignoring, invited, keeping, locate, moving, overview,
-    overwrites, parts, past, pausing, purging, recovery, request, resolving, restore, service, settings,
-    start, versions, watch, web, words,
+    background, complete, copies, demo, each, habits, ignoring, invited, keeping, locate, lost, moving,
+    overview, overwrites, parts, past, pausing, purging, recovery, request, resolving, restore, service,
+    settings, start, versions, watch, web, words,
 };
 
 /// Runs the command that the arguments of this process name. Returns the exit code of
@@ -141,7 +141,13 @@ async fn dispatch(command: Command, client: &Client) -> Result<(), Problem> {
         )),
         Command::Fetch { space, paths } => parts::fetch(client, space.space, paths).await,
         Command::Safe(asked) => copies::safe(client, asked).await,
-        Command::Revoke(asked) => copies::revoke(client, asked).await,
+        Command::Revoke(asked) => lost::revoke(client, asked).await,
+        Command::Device { command: Some(DeviceCommand::Remove { node, end }) } => {
+            lost::remove(client, node, end).await
+        }
+        Command::Device { command: Some(DeviceCommand::Recover { person, key, end }) } => {
+            lost::recover(client, person, key, end).await
+        }
         Command::Status { .. } => pausing::status(client).await,
         Command::Up(up) => start::up(client, up).await,
         Command::Down => background::down(client).await,

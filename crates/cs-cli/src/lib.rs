@@ -21,6 +21,7 @@ mod keeping;
 mod limits;
 mod live;
 mod locate;
+mod lost;
 #[cfg(all(feature = "mount", target_os = "linux"))]
 mod mount;
 mod moved;

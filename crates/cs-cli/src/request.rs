@@ -132,14 +132,11 @@ fn device(command: DeviceCommand) -> Request {
         DeviceCommand::List => Request::Devices,
         DeviceCommand::Consent { person } => Request::DeviceConsent { person },
         DeviceCommand::Add { node, consent, label } => Request::DeviceAdd { node, label, consent },
-        DeviceCommand::Remove { node } => Request::DeviceRemove { node },
         DeviceCommand::RecoveryKey => Request::RecoveryKey,
         DeviceCommand::TakeOver => Request::TakeOver,
-        DeviceCommand::Recover { person, key } if key == "-" => {
-            let key = std::io::read_to_string(std::io::stdin()).unwrap_or_default();
-            Request::DeviceRecover { person, key }
+        DeviceCommand::Remove { .. } | DeviceCommand::Recover { .. } => {
+            unreachable!("these do more than ask, and are taken before")
         }
-        DeviceCommand::Recover { person, key } => Request::DeviceRecover { person, key },
     }
 }
 

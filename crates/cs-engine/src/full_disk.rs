@@ -18,7 +18,12 @@ pub(crate) fn is_question(call: &Call) -> bool {
     let Call::Request(request) = call else {
         return matches!(
             call,
-            Call::Copies(_) | Call::Check(_) | Call::ContinueCheck(_) | Call::LastCopies(_) | Call::Past(_)
+            Call::Access(_)
+                | Call::Copies(_)
+                | Call::Check(_)
+                | Call::ContinueCheck(_)
+                | Call::LastCopies(_)
+                | Call::Past(_)
         );
     };
     match request {

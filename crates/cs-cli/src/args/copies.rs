@@ -43,6 +43,12 @@ pub(crate) struct Revoke {
     /// Do not wait until a keeper has handed over its pieces to the other keepers
     #[arg(long)]
     pub(crate) now: bool,
+    /// Also revoke the devices and guests that it has admitted
+    #[arg(long)]
+    pub(crate) admitted: bool,
+    /// Revoke it in all spaces of this device
+    #[arg(long)]
+    pub(crate) all_spaces: bool,
 }
 
 /// Reads a share such as `5%` or `0,5 %`.

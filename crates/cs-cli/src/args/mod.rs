@@ -25,7 +25,7 @@ pub(crate) use decisions::{ConflictsCommand, DeletionsCommand, OverwritesCommand
 pub(crate) use limits::{LimitCommand, LimitTo};
 pub(crate) use node::{ConfigCommand, Demo, DhtCommand, Web};
 pub(crate) use past::Restore;
-pub(crate) use people::{DeviceCommand, Invite};
+pub(crate) use people::{DeviceCommand, EndAccess, Invite};
 pub(crate) use space::{InSpace, SpaceFirst};
 pub(crate) use start::{Join, Keep, Mount, Node, Recover, Share, Up};
 
@@ -405,7 +405,10 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: Option<PolicyCommand>,
     },
-    /// Remove all rights of a device or keeper in a space
+    /// Remove all rights of a device, guest or keeper in a space
+    ///
+    /// Lists the devices, guests and recovery keys that the device has admitted, and offers to end
+    /// their access too.
     Revoke(Revoke),
     /// Stop syncing one space, or all, until `resume` or for some time
     Pause {

@@ -58,6 +58,17 @@ impl Invitation {
     }
 }
 
+/// What becomes of the access of a lost device.
+#[derive(Clone, Copy, Debug, ClapArgs)]
+pub(crate) struct EndAccess {
+    /// End the lost device's access to all spaces, without asking
+    #[arg(long)]
+    pub(crate) revoke: bool,
+    /// Also revoke the devices and guests that it has admitted
+    #[arg(long, requires = "revoke")]
+    pub(crate) admitted: bool,
+}
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum DeviceCommand {
     /// List your devices
@@ -78,11 +89,13 @@ pub(crate) enum DeviceCommand {
         #[arg(long, default_value = "device")]
         label: String,
     },
-    /// Remove one of your own devices
+    /// Remove one of your own devices, and offer to end its access to all spaces
     Remove {
         /// ID of the device, the beginning of it, or its label
         #[arg(value_name = "DEVICE", add = complete::devices())]
         node: String,
+        #[command(flatten)]
+        end: EndAccess,
     },
     /// Print a key that brings everything back from keepers when all devices are gone
     ///
@@ -96,6 +109,8 @@ pub(crate) enum DeviceCommand {
     TakeOver,
     /// Replace your lost or stolen first device with this device
     ///
+    /// It offers to end the access of that device to all spaces.
+    ///
     /// With a key of `device recovery-key`, `device recover KEY DIR` is the same as `recover`.
     Recover {
         /// Full ID of the device on which you first ran `device add`
@@ -103,5 +118,7 @@ pub(crate) enum DeviceCommand {
         /// The key that `device add` or the last `device recover` printed, or `-` to read it from
         /// standard input
         key: String,
+        #[command(flatten)]
+        end: EndAccess,
     },
 }

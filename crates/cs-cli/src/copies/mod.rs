@@ -12,7 +12,7 @@ use cs_proto::api::{
 use cs_proto::build;
 
 pub(crate) use report::text;
-pub(crate) use revoke::revoke;
+pub(crate) use revoke::{Haste, check_copies};
 
 use crate::args::Safe;
 use crate::client::Client;

@@ -1,15 +1,14 @@
-//! `cosync revoke`.
+//! The steps before `cosync revoke` that keep content from being lost.
 
 use std::time::{Duration, Instant};
 
 use cs_proto::api::{
     Call, CheckQuery, CopiesQuery, HandOverProgress, HandOverQuery, LastCopies, LastCopiesQuery, Problem,
-    ProblemCode, Request, Response,
+    ProblemCode, Response,
 };
 use cs_proto::build;
 
 use super::{Waiting, check};
-use crate::args::Revoke;
 use crate::client::Client;
 use crate::input;
 use crate::words::{now_ms, safe as printable, size};
@@ -17,18 +16,32 @@ use crate::words::{now_ms, safe as printable, size};
 /// A keeper that reports no progress for this time is not waited for.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Runs `cosync revoke`. On a terminal, it asks first if files may be lost.
-pub(crate) async fn revoke(client: &Client, asked: Revoke) -> Result<(), Problem> {
-    let (space, node) = (asked.space.space, asked.node);
-    if !asked.now {
+/// The steps before a revocation that the user wants to leave out.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Haste {
+    /// Ask no questions.
+    pub(crate) yes: bool,
+    /// Do not wait for the handover of a keeper.
+    pub(crate) now: bool,
+}
+
+/// Prepares the revocation of a member. On a terminal, it asks if files may be lost.
+pub(crate) async fn check_copies(
+    client: &Client,
+    space: &str,
+    node: &str,
+    haste: Haste,
+) -> Result<(), Problem> {
+    let (space, node) = (Some(space.to_owned()), node.to_owned());
+    if !haste.now {
         hand_over(
             client,
             build!(HandOverQuery { space: space.clone(), node: node.clone(), number: now_ms() }),
         )
         .await?;
     }
-    let query = build!(LastCopiesQuery { space: space.clone(), node: node.clone() });
-    if !asked.yes
+    let query = build!(LastCopiesQuery { space, node });
+    if !haste.yes
         && let Ok(Response::LastCopies(LastCopies { warning: Some(warning), .. })) =
             client.call(Call::LastCopies(query)).await
         && input::confirm(&format!("{} Revoke it all the same?", printable(&warning))) == Some(false)
@@ -39,7 +52,7 @@ pub(crate) async fn revoke(client: &Client, asked: Revoke) -> Result<(), Problem
             "`cosync fetch PATH` gets the files first. `cosync invite --keeper` adds a keeper for the pieces.",
         ));
     }
-    client.out.reply(&client.ask(Request::Revoke { space, node }).await?)
+    Ok(())
 }
 
 /// Waits until a running keeper has copied its pieces to the other keepers.

@@ -16,6 +16,7 @@ mod past;
 mod places;
 mod policy;
 mod purging;
+mod revoking;
 pub(crate) mod sharing;
 mod widening;
 
@@ -26,7 +27,7 @@ pub(crate) use widening::Deferred;
 use std::path::PathBuf;
 
 use cs_crypto::invite::{Code, CodeError};
-use cs_identity::{Rights, SpaceId};
+use cs_identity::SpaceId;
 
 use crate::changes;
 use crate::clocks;
@@ -73,6 +74,7 @@ impl Node {
             Call::Overwrites(query) => {
                 overwrites::answer(&mut self.cx, &mut self.spaces, &query).map(Response::Overwrites)
             }
+            Call::Access(query) => revoking::access(&self.cx, &self.spaces, &query).map(Response::Access),
             Call::Past(query) => past::list(&self.cx, &self.spaces, query).map(Response::Past),
             Call::Rewind(asked) => {
                 past::rewind(&mut self.cx, &mut self.spaces, &asked).map(Response::Rewound)
@@ -284,7 +286,7 @@ impl Node {
             Request::Trust { space, node, trust, name } => {
                 trust::attest(cx, spaces, space.as_deref(), &node, trust, name)
             }
-            Request::Revoke { space, node } => self.revoke(space.as_deref(), &node),
+            Request::Revoke { space, node } => revoking::revoke(cx, spaces, space.as_deref(), &node),
             Request::Pause { space } => self.pause(space.as_deref(), true),
             Request::PauseFor { space, seconds } => self.pause_for(space.as_deref(), seconds),
             Request::Pauses => Ok(pausing::pauses(spaces)),
@@ -446,45 +448,6 @@ impl Node {
             (1, false) => done("1 file is back on all devices.".to_owned()),
             (n, false) => done(format!("{n} files are back on all devices.")),
         }
-    }
-
-    fn revoke(&mut self, named: Option<&str>, node: &str) -> Answer {
-        let id = self.spaces.find(named)?;
-        let who =
-            trust::find_device(&self.cx, &self.spaces, Some(&id.to_string()), node, &self.cx.petnames())?;
-        if who == self.cx.me {
-            return Err(Problem::new(
-                ProblemCode::Usage,
-                "This is the device itself, and it cannot revoke its own rights.",
-                "`cosync leave` leaves the space.",
-            ));
-        }
-        let name = self.cx.called(&who);
-        let space = self.spaces.get_mut(&id).expect("find returns spaces that are here");
-        if !space.replica.members.ever_had(&who, Rights::NONE) {
-            return Err(not_found(
-                format!("{name} is not known here as a member of `{}`, so nothing was revoked.", space.name),
-                "`cosync who` lists the members. If another device has just invited it, revoke it there, or wait \
-                 until this device is up to date.",
-            ));
-        }
-        let loss = space.copies().last_copies_on(&self.cx, who);
-        let loss =
-            loss.map(|it| format!(" {it} Do not erase it yet: it can be invited again.")).unwrap_or_default();
-        space.revoke(&mut self.cx, who)?;
-        let keys = space.replica.members.recovery_keys_of(&who);
-        keys.iter().try_for_each(|key| space.revoke(&mut self.cx, *key))?;
-        let of_keys = if !keys.is_empty() {
-            " Its recovery key no longer opens the space. If that was yours, make a new one: `cosync device \
-             recovery-key`."
-        } else {
-            ""
-        };
-        done(format!(
-            "{name} ({}) no longer has access. It keeps the files that it has, and gets no changes from now \
-             on.{of_keys}{loss}",
-            who.short()
-        ))
     }
 }
 

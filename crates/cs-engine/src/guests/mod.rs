@@ -74,6 +74,21 @@ pub(crate) fn invited_part(
     Ok(dir)
 }
 
+/// Returns the space whose folder is nearest around the folder of `inner`.
+pub(crate) fn outer_of<'a>(spaces: &'a Spaces, inner: &Space) -> Option<&'a Space> {
+    let dir = inner.files.dir.as_deref()?;
+    let is_around =
+        |outer: &&Space| outer.files.dir.as_deref().is_some_and(|top| top != dir && dir.starts_with(top));
+    spaces.values().filter(is_around).max_by_key(|outer| &outer.files.dir)
+}
+
+/// Returns a space, and then the spaces of the directories that it shares with guests.
+pub(crate) fn with_parts(spaces: &Spaces, id: SpaceId) -> Vec<&Space> {
+    let is_part = |inner: &&Space| outer_of(spaces, inner).is_some_and(|outer| outer.id == id);
+    let parts = spaces.values().filter(is_part).flat_map(|part| with_parts(spaces, part.id));
+    spaces.get(&id).into_iter().chain(parts).collect()
+}
+
 /// Returns a problem if the folder for a joined space is inside or around the folder of another
 /// space. A folder that has failed, or in whose space this device may not write, may be used
 /// again: the invitation may give it more rights there.

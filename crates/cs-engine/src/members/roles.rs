@@ -60,6 +60,24 @@ impl Members {
         grants.filter_map(|(grant, _)| Some(self.graph.get(&grant)?.author)).collect()
     }
 
+    /// Returns the readers whose access comes from a device, also through members that it admitted.
+    /// This device is left out, and so are those that it admitted.
+    pub(crate) fn admitted_by(&self, cx: &Context, device: NodeId) -> BTreeSet<NodeId> {
+        let mut found = BTreeSet::from([device]);
+        for statement in self.graph.statements().filter(|it| it.author != self.me) {
+            if let Some(grant) = statement.action.as_grant().filter(|_| found.contains(&statement.author)) {
+                found.insert(grant.holder);
+            }
+        }
+        let is_listed = |who: &NodeId| {
+            ![device, self.me].contains(who)
+                && self.graph.root() != Some(*who)
+                && self.rights_of(cx, who).contains(Rights::READ)
+                && self.granters_of(who).iter().any(|by| *by != self.me && found.contains(by))
+        };
+        found.iter().copied().filter(is_listed).collect()
+    }
+
     /// Returns the members that have left, unless they were admitted again since.
     pub(crate) fn departed(&self) -> Vec<NodeId> {
         let said =

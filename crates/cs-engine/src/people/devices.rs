@@ -39,6 +39,11 @@ pub(crate) fn own_devices(cx: &Context, spaces: &Spaces) -> (NodeId, BTreeSet<No
     (person, devices.collect())
 }
 
+/// Returns the device that speaks for a person.
+pub(crate) fn speaker_of(cx: &Context, spaces: &Spaces, person: NodeId) -> NodeId {
+    log_of(cx, spaces, &person).map_or(person, |log| log.state().primary)
+}
+
 fn own_person(cx: &Context, spaces: &Spaces) -> (NodeId, Option<PersonState>) {
     let person = trust::web_of_trust(cx, spaces).people().speaks_for(&cx.me, cx.unix_ms());
     let person = person.unwrap_or(cx.me);
@@ -116,10 +121,7 @@ pub(crate) fn remove_device(cx: &mut Context, spaces: &mut Spaces, node: &str) -
     let draft = log.next_draft(PersonAction::Withdraw { device: one.device }, cx.unix_ms());
     say(cx, &mut log, draft)?;
     keep_and_tell(cx, spaces, &log)?;
-    done(format!(
-        "{} is no longer your device. `cosync revoke` takes away its access.",
-        cx.called(&one.device)
-    ))
+    done(format!("{} is no longer your device.", cx.called(&one.device)))
 }
 
 /// Makes this device speak for a person, for `device recover`. The device that did so before

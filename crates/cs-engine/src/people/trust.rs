@@ -15,6 +15,7 @@ use cs_identity::{NodeId, Rights, SpaceId};
 
 use crate::commands::{Answer, done, not_found};
 use crate::context::Context;
+use crate::guests;
 use crate::members::Members;
 use crate::people::claims::Claims;
 use crate::people::devices;
@@ -263,9 +264,9 @@ pub(crate) fn find_device(
         return Ok(who);
     }
     let only = named.map(|_| spaces.find(named)).transpose()?;
-    let spaces = spaces.values().filter(|space| only.is_none_or(|only| only == space.id));
+    let spaces = only.map_or_else(|| spaces.values().collect(), |id| guests::with_parts(spaces, id));
     let fits = |who: &NodeId| !node.is_empty() && who.to_string().starts_with(node);
-    let all = spaces.flat_map(|space| space.replica.members.graph.members()).map(|(who, _)| who);
+    let all = spaces.iter().flat_map(|space| space.replica.members.graph.members()).map(|(who, _)| who);
     let (called, others): (Vec<NodeId>, Vec<NodeId>) =
         all.partition(|who| cx.names_of(who).any(|name| name.eq_ignore_ascii_case(node)));
     let mut members = if called.is_empty() { others.into_iter().filter(fits).collect() } else { called };

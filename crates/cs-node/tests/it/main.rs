@@ -11,6 +11,7 @@ mod help;
 mod ignoring;
 mod keepers;
 mod limits;
+mod lost;
 mod mistakes;
 #[cfg(feature = "mount")]
 mod mount;

@@ -4,9 +4,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    CheckProgress, CheckQuery, CheckTicket, CopiesQuery, HandOverProgress, HandOverQuery, LastCopies,
-    LastCopiesQuery, MassOverwrites, OverwritesQuery, PastPage, PastQuery, RecoverWith, Reply, Request,
-    Rewind, Rewound,
+    AccessQuery, AccessReport, CheckProgress, CheckQuery, CheckTicket, CopiesQuery, HandOverProgress,
+    HandOverQuery, LastCopies, LastCopiesQuery, MassOverwrites, OverwritesQuery, PastPage, PastQuery,
+    RecoverWith, Reply, Request, Rewind, Rewound,
 };
 
 /// Any request to a node. All of them use the same route, and name their kind in the field
@@ -30,6 +30,8 @@ pub enum Call {
     HandOver(HandOverQuery),
     /// Asks what the space may lose with a member. A [`Response::LastCopies`] answers it.
     LastCopies(LastCopiesQuery),
+    /// Asks where a device has access, and whom it has admitted. A [`Response::Access`] answers it.
+    Access(AccessQuery),
     /// Lists paths as they were at an earlier time. A [`Response::Past`] answers it.
     Past(PastQuery),
     /// Puts paths back as they were. A [`Response::Rewound`] answers it.
@@ -55,6 +57,8 @@ pub enum Response {
     HandOver(HandOverProgress),
     /// What the space may lose with a member.
     LastCopies(LastCopies),
+    /// The access of a device.
+    Access(AccessReport),
     /// Some paths of an earlier time.
     Past(PastPage),
     /// The result of a rewind.

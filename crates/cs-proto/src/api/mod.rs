@@ -26,6 +26,7 @@ mod problem;
 mod purging;
 mod reply;
 mod request;
+mod revoking;
 mod status;
 mod versions;
 
@@ -54,6 +55,7 @@ pub use problem::{Problem, ProblemCode};
 pub use purging::{Purge, PurgeMember};
 pub use reply::Reply;
 pub use request::Request;
+pub use revoking::{AccessQuery, AccessReport, Admitted, AdmittedKind, SpaceAccess};
 pub use status::{DeviceHolding, Keeps, PathProblem, Peer, Space, SpaceState, Status};
 pub use versions::{COMMON_VERSION, Difference, DifferentPlace, FileContent};
 
