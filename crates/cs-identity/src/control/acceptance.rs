@@ -18,8 +18,8 @@ use crate::path::BlindPath;
 /// cuts can narrow its frontier. Each cut adds to the cost of every later verdict under the grant.
 pub const MAX_CUTS_OF_A_GRANT: usize = 64;
 
-/// Maximum number of policies of one prefix in a statement's past. Every grant below the prefix is
-/// checked against them.
+/// Maximum number of policies of one prefix in a statement's past and era. Every grant below the
+/// prefix is checked against them.
 pub const MAX_POLICIES_OF_A_PREFIX: usize = 1024;
 
 /// Why a statement is refused. Only its past decides, so every replica refuses it, at any time.
@@ -76,6 +76,9 @@ pub enum StatementFault {
     /// The recovery has too few co-signatures, or a co-signature is invalid or not a guardian's.
     #[error("too few guardians agreed")]
     TooFewGuardians,
+    /// It is a succession, or it does not build on the succession that this graph follows.
+    #[error("it belongs to another era of the space")]
+    OtherEra,
 }
 
 impl Standing {
@@ -83,13 +86,17 @@ impl Standing {
         let Candidate { statement, past } = candidate;
         let (view, author) = (View::Past(past), statement.author);
         let forked = self.history.is_taken(&author, statement.seq, view)
-            || self.history.fork_of(&author, view).is_some_and(|fork| fork <= statement.seq);
+            || self
+                .history
+                .fork_of(&author, self.history.era(), view)
+                .is_some_and(|fork| fork <= statement.seq);
         if forked {
             return Err(StatementFault::Forked);
         }
         let root = BlindPath::root();
         let (right, prefix) = match &statement.value().action {
             Action::Grant { .. } => return self.judge_grant(candidate),
+            Action::Cut { grant, .. } if self.is_closing(&author, grant) => return Ok(()),
             Action::Cut { grant, frontier, .. } => return self.judge_cut(candidate, grant, frontier),
             Action::Recover { .. } => return self.judge_recovery(statement, past),
             Action::Guardians { .. } if self.root() == Some(author) => return Ok(()),
@@ -97,6 +104,7 @@ impl Standing {
             // The graph accepts the genesis of its own space without this check. Any other genesis
             // belongs to another space.
             Action::Genesis { .. } => return Err(StatementFault::WrongSpace),
+            Action::Succeed { .. } => return Err(StatementFault::OtherEra),
             Action::Endorse { .. } => (Rights::WRITE, None),
             Action::Policy { prefix, .. } => (Rights::MANAGE, Some(prefix)),
             Action::Epoch { .. } => (Rights::MANAGE, Some(&root)),
@@ -115,7 +123,8 @@ impl Standing {
 
     fn is_full_of_policies(&self, past: &Past, prefix: &BlindPath) -> bool {
         let policies = self.policies.get(prefix).map_or(&[][..], Vec::as_slice);
-        let seen = policies.iter().filter(|(at, _)| past.contains(self.history.entry(*at).position));
+        let of_era = policies.iter().filter(|(at, _)| *at >= self.history.era());
+        let seen = of_era.filter(|(at, _)| past.contains(self.history.entry(*at).position));
         seen.count() >= MAX_POLICIES_OF_A_PREFIX
     }
 

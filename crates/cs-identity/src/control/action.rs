@@ -40,6 +40,7 @@ const POLICY: u8 = 4;
 const EPOCH: u8 = 5;
 const GUARDIANS: u8 = 6;
 const RECOVER: u8 = 7;
+const SUCCEED: u8 = 8;
 /// The first optional kind. Unknown kinds from this number on are kept, and lower ones are refused
 /// (rule ID-11).
 const FIRST_OPTIONAL: u8 = 128;
@@ -119,6 +120,15 @@ pub enum Action {
         /// Results of [`super::Statement::cosign`] by guardians other than the author, ascending.
         cosigned: Vec<(NodeId, Signature)>,
     },
+    /// Begins an era whose root is the author (rule ID-40). No right entitles anybody to this, so
+    /// only [`super::ControlGraph::in_era`] accepts it.
+    Succeed {
+        /// The devices that the author means to shut out. Ascending, at most
+        /// [`MAX_FRONTIER_AUTHORS`]. Only cuts end their grants.
+        without: Vec<NodeId>,
+        /// How many of the author's next statements belong to the succession.
+        parts: u64,
+    },
     /// An optional kind. Replicas that do not know it keep and forward it.
     Extension {
         /// 128 and above.
@@ -193,6 +203,7 @@ impl Action {
             Self::Epoch { .. } => EPOCH,
             Self::Guardians { .. } => GUARDIANS,
             Self::Recover { .. } => RECOVER,
+            Self::Succeed { .. } => SUCCEED,
             Self::Extension { kind, .. } => *kind,
         }
     }
@@ -231,7 +242,9 @@ impl Action {
                 }
             }
             Self::Epoch { boxes, .. } => boxes.sort_by_key(|(device, _)| *device),
-            Self::Guardians { guardians, .. } => guardians.sort_unstable(),
+            Self::Guardians { guardians: devices, .. } | Self::Succeed { without: devices, .. } => {
+                devices.sort_unstable();
+            }
             Self::Recover { cosigned, .. } => cosigned.sort_by_key(|(guardian, _)| *guardian),
             _ => {}
         }
@@ -272,8 +285,11 @@ impl Action {
             }
             Self::Guardians { threshold, guardians } => {
                 out.push(*threshold);
-                wire::put_varint(out, guardians.len() as u64);
-                guardians.iter().for_each(|guardian| out.extend_from_slice(guardian.as_bytes()));
+                put_devices(out, guardians);
+            }
+            Self::Succeed { without, parts } => {
+                put_devices(out, without);
+                wire::put_varint(out, *parts);
             }
             Self::Recover { guardians, holder, cosigned } => {
                 out.extend_from_slice(guardians.as_bytes());
@@ -302,6 +318,10 @@ impl Action {
             EPOCH => decode_epoch(input),
             GUARDIANS => decode_guardians(input),
             RECOVER => decode_recovery(input),
+            SUCCEED => Ok(Self::Succeed {
+                without: take_devices(input, MAX_FRONTIER_AUTHORS)?,
+                parts: wire::take_varint(input)?,
+            }),
             FIRST_OPTIONAL.. if input.len() > MAX_OPAQUE_BYTES => Err(DecodeError::TooLong),
             FIRST_OPTIONAL.. => Ok(Self::Extension { kind, body: core::mem::take(input).to_vec() }),
             _ => Err(DecodeError::Unsupported),
@@ -349,15 +369,25 @@ fn decode_epoch(input: &mut &[u8]) -> Result<Action, DecodeError> {
 
 fn decode_guardians(input: &mut &[u8]) -> Result<Action, DecodeError> {
     let threshold = wire::take_u8(input)?;
-    let count = wire::take_count(input, MAX_GUARDIANS, 32)?;
-    let mut guardians: Vec<NodeId> = Vec::with_capacity(count);
-    for _ in 0..count {
-        let guardian = wire::take_node_id(input)?;
-        ascending(guardians.last(), &guardian)?;
-        guardians.push(guardian);
-    }
-    let met = (1..=count).contains(&usize::from(threshold));
+    let guardians = take_devices(input, MAX_GUARDIANS)?;
+    let met = (1..=guardians.len()).contains(&usize::from(threshold));
     if met { Ok(Action::Guardians { threshold, guardians }) } else { Err(DecodeError::OutOfRange) }
+}
+
+fn take_devices(input: &mut &[u8], most: usize) -> Result<Vec<NodeId>, DecodeError> {
+    let count = wire::take_count(input, most, 32)?;
+    let mut devices: Vec<NodeId> = Vec::with_capacity(count);
+    for _ in 0..count {
+        let device = wire::take_node_id(input)?;
+        ascending(devices.last(), &device)?;
+        devices.push(device);
+    }
+    Ok(devices)
+}
+
+fn put_devices(out: &mut Vec<u8>, devices: &[NodeId]) {
+    wire::put_varint(out, devices.len() as u64);
+    devices.iter().for_each(|device| out.extend_from_slice(device.as_bytes()));
 }
 
 fn decode_recovery(input: &mut &[u8]) -> Result<Action, DecodeError> {

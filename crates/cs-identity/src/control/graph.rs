@@ -20,7 +20,7 @@ use crate::path::BlindPath;
 use crate::signed::Signed;
 use crate::wire;
 
-/// Maximum number of statements in a space. They are not compacted.
+/// Maximum number of statements in one era of a space. They are not compacted.
 pub const MAX_STATEMENTS: usize = 65_536;
 /// Maximum total memory for recording the past of each statement, in units of 8 bytes. Only authors
 /// that fork their logs thousands of times can reach it.
@@ -53,8 +53,8 @@ const RESERVED: usize = 4;
 #[derive(Clone, Debug)]
 pub struct ControlGraph {
     space: SpaceId,
-    standing: Standing,
-    early: Buffer,
+    pub(super) standing: Standing,
+    pub(super) early: Buffer,
 }
 
 /// The result of [`ControlGraph::insert`].
@@ -136,6 +136,9 @@ impl ControlGraph {
             self.early.put(missing, statement);
             return Ok(Inserted::Buffered);
         }
+        if !self.is_of_present_era(&statement) {
+            return Err(StatementFault::OtherEra.into());
+        }
         if !self.has_room_for(&statement.author) {
             return Err(InsertError::Full);
         }
@@ -154,7 +157,7 @@ impl ControlGraph {
     fn has_room_for(&self, author: &NodeId) -> bool {
         let history = &self.standing.history;
         let is_below = |part: usize| {
-            history.entries().len() < part * (MAX_STATEMENTS / RESERVED)
+            self.len_of_era() < part * (MAX_STATEMENTS / RESERVED)
                 && history.past_entries() < part * (MAX_PAST_ENTRIES / RESERVED)
         };
         let manages = || {
@@ -164,7 +167,7 @@ impl ControlGraph {
         is_below(RESERVED - 1) || is_below(RESERVED) && manages()
     }
 
-    fn admit_waiting(&mut self, accepted: OpId) {
+    pub(super) fn admit_waiting(&mut self, accepted: OpId) {
         let mut open = Vec::from([accepted]);
         while let Some(id) = open.pop() {
             for statement in self.early.release(&id) {
@@ -223,7 +226,7 @@ impl ControlGraph {
         self.standing.history.find(id).map(|at| self.standing.history.statement(at))
     }
 
-    /// The author of the genesis; `None` until the genesis arrives.
+    /// The author of the last succession, or else of the genesis; `None` until the genesis arrives.
     pub fn root(&self) -> Option<NodeId> {
         self.standing.root()
     }
@@ -249,10 +252,11 @@ impl ControlGraph {
     }
 
     /// The grant under which `holder` has all of `rights` at `path`. If there are several, the
-    /// deepest path wins, then the lowest ID. For the root, the result is the genesis.
+    /// deepest path wins, then the lowest ID. For the root, the result is the first statement of its
+    /// era.
     pub fn grant_for(&self, holder: &NodeId, path: &BlindPath, unix_ms: u64, rights: Rights) -> Option<OpId> {
         if self.root() == Some(*holder) {
-            return Some(self.space.genesis());
+            return Some(self.succession().map_or(self.space.genesis(), Signed::id));
         }
         let fitting = self
             .live_grants(holder)
@@ -269,8 +273,8 @@ impl ControlGraph {
         self.standing.guardians()
     }
 
-    /// The authors with forked logs, ascending, each with the first sequence number that has two
-    /// statements (rule ID-14).
+    /// The authors with forked logs in the present era, ascending, each with the first sequence
+    /// number that has two statements (rule ID-14).
     pub fn forks(&self) -> impl Iterator<Item = (NodeId, u64)> {
         self.standing.history.forks()
     }
@@ -346,7 +350,8 @@ impl ControlGraph {
     /// If there are more than [`MAX_HEADS`] heads, the draft names those with the lowest IDs.
     /// Insert the signed statement before you draft the next one, or the author's log forks.
     pub fn next_draft(&self, author: NodeId, action: Action, unix_ms: u64) -> Draft {
-        let last = self.standing.history.last_of(&author).map(|at| self.standing.history.statement(at));
+        let history = &self.standing.history;
+        let last = history.last_of(&author).filter(|at| *at >= history.era()).map(|at| history.statement(at));
         let backlink = last.map(Signed::id);
         let heads =
             self.standing.history.heads().filter(|head| Some(**head) != backlink).take(MAX_HEADS).copied();

@@ -22,7 +22,7 @@ impl Standing {
             return Err(StatementFault::NotGuardians);
         };
         let seen = self.history.find(guardians).filter(|&at| past.contains(self.history.entry(at).position));
-        let named = seen.ok_or(StatementFault::NotGuardians)?;
+        let named = seen.filter(|at| *at >= self.history.era()).ok_or(StatementFault::NotGuardians)?;
         let position = self.history.entry(named).position;
         let replaced = |&later: &usize| {
             let entry = self.history.entry(later);

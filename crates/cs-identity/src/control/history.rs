@@ -12,6 +12,10 @@ use crate::signed::Signed;
 /// may depend on it.
 pub(crate) type At = usize;
 
+/// The first statement of an era: the genesis or a succession. All statements of an era are accepted
+/// before those of the next one.
+pub(crate) type Era = At;
+
 /// The past of a statement: every statement that it builds on, directly or indirectly.
 ///
 /// A *lane* is an unforked part of one author's log. The past stores how many statements of each
@@ -84,8 +88,11 @@ pub(crate) struct History {
     by_id: BTreeMap<OpId, At>,
     /// The number of statements in each lane.
     lanes: Vec<u32>,
-    /// The statements of each author by sequence number; more than one where the log forks.
-    logs: BTreeMap<NodeId, Log>,
+    /// The statements of each author in each era by sequence number; more than one where the log
+    /// forks.
+    logs: BTreeMap<(NodeId, Era), Log>,
+    /// The successions, ascending.
+    successions: Vec<Era>,
     heads: BTreeSet<OpId>,
     past_entries: usize,
 }
@@ -133,16 +140,36 @@ impl History {
         self.heads.iter()
     }
 
-    /// Memory that all pasts take, in units of 8 bytes.
+    /// All eras, the oldest first.
+    pub(crate) fn eras(&self) -> impl DoubleEndedIterator<Item = Era> {
+        (!self.entries.is_empty()).then_some(0).into_iter().chain(self.successions.iter().copied())
+    }
+
+    /// The present era.
+    pub(crate) fn era(&self) -> Era {
+        self.successions.last().copied().unwrap_or(0)
+    }
+
+    pub(crate) fn era_of(&self, at: At) -> Era {
+        self.successions.iter().copied().rfind(|era| *era <= at).unwrap_or(0)
+    }
+
+    /// Lets the next statement begin an era.
+    pub(crate) fn begin_era(&mut self) {
+        self.successions.push(self.entries.len());
+        self.past_entries = 0;
+    }
+
+    /// Memory that the pasts of the present era take, in units of 8 bytes.
     pub(crate) fn past_entries(&self) -> usize {
         self.past_entries
     }
 
-    /// The last statement of an author's log. If several statements have the last number, returns
-    /// the one that was accepted first.
+    /// The last statement of an author, in any era. If several statements have the last number,
+    /// returns the one that was accepted first.
     pub(crate) fn last_of(&self, author: &NodeId) -> Option<At> {
-        let (_, last) = self.logs.get(author)?.by_seq.last_key_value()?;
-        last.first().copied()
+        let (_, log) = self.logs.range((*author, 0)..=(*author, Era::MAX)).next_back()?;
+        log.by_seq.last_key_value()?.1.first().copied()
     }
 
     /// The past that these heads lead to; `None` if one of them is unknown.
@@ -155,23 +182,25 @@ impl History {
     }
 
     /// The lowest sequence number at which a view shows two statements of one author (rule ID-14).
-    pub(crate) fn fork_of(&self, author: &NodeId, view: View<'_>) -> Option<u64> {
-        let log = self.logs.get(author)?;
+    pub(crate) fn fork_of(&self, author: &NodeId, era: Era, view: View<'_>) -> Option<u64> {
+        let log = self.logs.get(&(*author, era))?;
         log.forks.iter().copied().find(|seq| {
             let contenders = log.by_seq.get(seq).map_or(&[][..], Vec::as_slice);
             contenders.iter().filter(|&&at| view.contains(self.entries[at].position)).nth(1).is_some()
         })
     }
 
-    /// The authors whose logs fork, ascending, each with the sequence number of its first fork.
+    /// The authors whose logs fork in the present era, ascending, each with the sequence number of
+    /// its first fork.
     pub(crate) fn forks(&self) -> impl Iterator<Item = (NodeId, u64)> {
-        self.logs.iter().filter_map(|(author, log)| Some((*author, *log.forks.first()?)))
+        let present = self.logs.iter().filter(|((_, era), _)| *era == self.era());
+        present.filter_map(|((author, _), log)| Some((*author, *log.forks.first()?)))
     }
 
     /// Whether the view has a statement of the author with this number. A second such statement is
     /// a fork.
     pub(crate) fn is_taken(&self, author: &NodeId, seq: u64, view: View<'_>) -> bool {
-        let contenders = self.logs.get(author).and_then(|log| log.by_seq.get(&seq));
+        let contenders = self.logs.get(&(*author, self.era())).and_then(|log| log.by_seq.get(&seq));
         contenders.is_some_and(|all| all.iter().any(|&at| view.contains(self.entries[at].position)))
     }
 
@@ -189,7 +218,7 @@ impl History {
         }
         self.heads.insert(statement.id());
         self.by_id.insert(statement.id(), at);
-        let log = self.logs.entry(statement.author).or_default();
+        let log = self.logs.entry((statement.author, self.era())).or_default();
         let contenders = log.by_seq.entry(statement.seq).or_default();
         contenders.push(at);
         let forks = contenders.len() > 1;
@@ -204,7 +233,7 @@ impl History {
     /// Every statement of an author from a sequence number on.
     pub(crate) fn of_author_from(&self, author: &NodeId, seq: u64) -> impl Iterator<Item = At> {
         self.logs
-            .get(author)
+            .get(&(*author, self.era()))
             .into_iter()
             .flat_map(move |log| log.by_seq.range(seq..))
             .flat_map(|(_, all)| all)

@@ -53,6 +53,10 @@
 //! the right to write at the operation's path. An endorsement overrides only cuts and forks in its
 //! own past. If the operation's own log forks, its author cannot endorse it; another writer must.
 //!
+//! **Successions** replace the root (rules ID-40, ID-41). No right allows one, since a root could
+//! void any right. So each replica's user chooses an *era*, with [`ControlGraph::in_era`]. The graph
+//! then holds only the past of that succession, and the statements that build on it.
+//!
 //! [`ControlGraph::verdict`] judges operations by these rules. [`ControlGraph::rights`] decides
 //! about reads, and ignores frontiers: a revoked grant gives no rights.
 
@@ -62,6 +66,7 @@ mod author_log;
 mod buffer;
 mod chain;
 mod credential;
+mod eras;
 mod graph;
 mod guardians;
 mod history;

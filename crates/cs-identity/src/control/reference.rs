@@ -105,7 +105,7 @@ impl<'a> Model<'a> {
         }
         let root = BlindPath::root();
         match &statement.value().action {
-            Action::Genesis { .. } => false,
+            Action::Genesis { .. } | Action::Succeed { .. } => false,
             Action::Grant { parent: None, .. } => self.root() == Some(author),
             Action::Grant { parent: Some(parent), .. } => {
                 let above = self.grant(parent).filter(|_| past.contains(parent));

@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::action::{Action, Frontier, Grant};
-use super::history::{At, Candidate, History, Past, View};
+use super::history::{At, Candidate, Era, History, Past, View};
 use super::policy::{Grantors, grantors_of};
 use crate::id::OpId;
 use crate::node_id::NodeId;
@@ -23,6 +23,8 @@ pub(crate) struct Standing {
     pub(crate) policies: BTreeMap<BlindPath, Vec<(At, Option<Grantors>)>>,
     /// The guardians statements, in order of acceptance.
     pub(crate) guardians: Vec<At>,
+    /// For each former era, the cuts that list which operations of its root count (rule ID-41).
+    pub(crate) closings: BTreeMap<Era, Vec<At>>,
 }
 
 /// A grant, with its place in the tree of grants.
@@ -47,7 +49,13 @@ pub(crate) struct Bonds {
 
 impl Standing {
     pub(crate) fn root(&self) -> Option<NodeId> {
-        self.history.entries().first().map(|genesis| genesis.statement.author)
+        self.history.entries().get(self.history.era()).map(|first| first.statement.author)
+    }
+
+    /// Whether a cut of `target` by `author` lists operations of the previous root (rule ID-41).
+    pub(crate) fn is_closing(&self, author: &NodeId, target: &OpId) -> bool {
+        let previous = self.history.eras().nth_back(1);
+        self.root() == Some(*author) && previous.is_some() && previous == self.history.find(target)
     }
 
     pub(crate) fn grant(&self, at: At) -> Option<Grant<'_>> {
@@ -107,6 +115,12 @@ impl Standing {
                 }
             }
             Action::Guardians { .. } => self.guardians.push(at),
+            Action::Succeed { .. } => self.guardians.clear(),
+            Action::Cut { grant, .. } if self.is_closing(&author, grant) => {
+                if let Some(era) = self.history.find(grant) {
+                    self.closings.entry(era).or_default().push(at);
+                }
+            }
             Action::Cut { grant, .. } => {
                 if let Some(target) = self.history.find(grant)
                     && let Some(link) = self.grants.get_mut(&target)
@@ -238,10 +252,10 @@ impl Standing {
     }
 
     /// Whether a fork voids a statement (rule ID-14). The statement stays valid if it is inside the
-    /// frontier of a cut in `binding`.
+    /// frontier of a cut in `binding` from the same era.
     pub(crate) fn is_frozen(&self, view: View<'_>, at: At, binding: &[At]) -> bool {
-        let statement = self.history.statement(at);
-        self.history.fork_of(&statement.author, view).is_some_and(|fork| fork <= statement.seq)
-            && !binding.iter().any(|&cut| self.is_inside(cut, at))
+        let (statement, era) = (self.history.statement(at), self.history.era_of(at));
+        self.history.fork_of(&statement.author, era, view).is_some_and(|fork| fork <= statement.seq)
+            && !binding.iter().any(|&cut| self.history.era_of(cut) == era && self.is_inside(cut, at))
     }
 }

@@ -4,12 +4,11 @@
 use alloc::vec::Vec;
 
 use super::action::{DataFrontier, Mark};
-use super::history::{At, View};
+use super::history::{At, Era, View};
 use super::standing::Standing;
 use super::verdict::{OpFacts, Reason, Verdict};
 use crate::area::Rights;
 use crate::id::OpId;
-use crate::node_id::NodeId;
 use crate::path::BlindPath;
 
 /// A cut or fork that excludes an operation. An endorsement overrides the blockers that are in its
@@ -17,7 +16,8 @@ use crate::path::BlindPath;
 #[derive(Clone, Copy, Debug)]
 enum Blocker {
     Cut(At),
-    Fork(NodeId, u64),
+    /// The statement that the fork of its author's log makes void.
+    Fork(At),
 }
 
 /// Returns the operation with a given sequence number on the branch that leads to a mark, if it is
@@ -30,7 +30,7 @@ impl Standing {
     pub(crate) fn stands(&self, at: At, right: Rights, prefix: &BlindPath) -> bool {
         let entry = self.history.entry(at);
         let author = entry.statement.author;
-        if self.root() == Some(author) {
+        if self.history.statement(self.history.era_of(at)).author == author {
             return !self.is_frozen(View::All, at, &[]);
         }
         self.entitling(&entry.past, &author, right, Some(prefix), entry.statement.unix_ms).any(|grant| {
@@ -47,8 +47,8 @@ impl Standing {
             return Verdict::Pending;
         }
         let grant = match self.grant_for(op) {
-            Ok(Some(grant)) => grant,
-            Ok(None) => return Verdict::Valid,
+            Ok(era) if self.history.era_of(era) == era => return self.verdict_on_root(era, op, branch),
+            Ok(grant) => grant,
             Err(reason) => return Verdict::Quarantined(reason),
         };
         let Some(link) = self.grants.get(&grant) else { return Verdict::Quarantined(Reason::NoSuchGrant) };
@@ -62,15 +62,28 @@ impl Standing {
         if self.is_endorsed(grant, op, branch) { Verdict::Valid } else { Verdict::Quarantined(reason) }
     }
 
-    /// The grant of an operation, or `None` if its author is the root. Fails if the grant does not
-    /// cover the operation; no later statement can change that.
-    fn grant_for(&self, op: &OpFacts) -> Result<Option<At>, Reason> {
+    /// Judges an operation that the root of an era signed as such (rule ID-41).
+    fn verdict_on_root(&self, era: Era, op: &OpFacts, branch: &Branch<'_>) -> Verdict {
+        let mut closings = self.closings.get(&era).into_iter().flatten();
+        let counts = era == self.history.era()
+            || closings.any(|&cut| !self.blocks(cut, op, branch))
+            || self.is_adopted(op);
+        if counts { Verdict::Valid } else { Verdict::Quarantined(Reason::Revoked) }
+    }
+
+    /// The grant of an operation, or the era if its author signed as the root. Fails if the grant
+    /// does not cover the operation; no later statement can change that.
+    fn grant_for(&self, op: &OpFacts) -> Result<At, Reason> {
         let at = self.history.find(&op.grant).ok_or(Reason::NoSuchGrant)?;
         if !self.has_seen(op, at) {
             return Err(Reason::NoSuchGrant);
         }
-        if at == 0 {
-            return if self.root() == Some(op.author) { Ok(None) } else { Err(Reason::NotHolder) };
+        if self.history.era_of(at) == at {
+            return if self.history.statement(at).author == op.author {
+                Ok(at)
+            } else {
+                Err(Reason::NotHolder)
+            };
         }
         let grant = self.grant(at).ok_or(Reason::NoSuchGrant)?;
         if grant.holder != op.author {
@@ -82,7 +95,7 @@ impl Standing {
         } else if !grant.rights.contains(Rights::WRITE) {
             Err(Reason::NoWriteRight)
         } else {
-            Ok(Some(at))
+            Ok(at)
         }
     }
 
@@ -116,10 +129,10 @@ impl Standing {
     /// Whether a cut of the operation's grant marks this operation, or a later one whose backlinks
     /// lead to it.
     pub(crate) fn is_sealed(&self, op: &OpFacts, branch: &Branch<'_>) -> bool {
-        let Some(link) = self.history.find(&op.grant).and_then(|at| self.grants.get(&at)) else {
-            return false;
-        };
-        let mut binding = link.cuts.iter().chain(link.bonds.cascading.iter());
+        let Some(at) = self.history.find(&op.grant) else { return false };
+        let link = self.grants.get(&at).into_iter();
+        let cuts = link.flat_map(|link| link.cuts.iter().chain(link.bonds.cascading.iter()));
+        let mut binding = cuts.chain(self.closings.get(&at).into_iter().flatten());
         binding.any(|&cut| {
             let Some(DataFrontier::Listed(documents)) =
                 self.frontier(cut, &op.author).map(|frontier| &frontier.data)
@@ -152,9 +165,7 @@ impl Standing {
                 let past = &self.history.entry(at).past;
                 match blocker {
                     Blocker::Cut(cut) => past.contains(self.history.entry(*cut).position),
-                    Blocker::Fork(author, seq) => {
-                        self.history.fork_of(author, View::Past(past)).is_some_and(|fork| fork <= *seq)
-                    }
+                    Blocker::Fork(frozen) => self.is_frozen(View::Past(past), *frozen, &[]),
                 }
             })
         };
@@ -162,7 +173,9 @@ impl Standing {
     }
 
     pub(crate) fn is_void_by_fork(&self, op: &OpFacts) -> bool {
-        let Ok(Some(grant)) = self.grant_for(op) else { return false };
+        let Some(grant) = self.grant_for(op).ok().filter(|at| self.grants.contains_key(at)) else {
+            return false;
+        };
         let blockers = self.blockers(grant, op, &|_, _| None);
         !blockers.is_empty() && blockers.iter().all(|blocker| matches!(blocker, Blocker::Fork(..)))
     }
@@ -170,16 +183,28 @@ impl Standing {
     /// All cuts and forks that exclude an operation.
     fn blockers(&self, grant: At, op: &OpFacts, branch: &Branch<'_>) -> Vec<Blocker> {
         let own = self.binding(View::All, grant, &self.bonds(View::All, grant));
-        let mut blockers: Vec<Blocker> =
-            own.into_iter().filter(|&cut| self.blocks(cut, op, branch)).map(Blocker::Cut).collect();
+        let own = own.into_iter().filter(|&cut| self.blocks(cut, op, branch)).map(Blocker::Cut);
+        own.chain(self.blockers_of_chain(grant)).collect()
+    }
+
+    /// Whether a grant would give rights if no log had forked.
+    pub(crate) fn is_grant_void_by_fork(&self, grant: At) -> bool {
+        let bonds = self.bonds(View::All, grant);
+        bonds.void
+            && self.binding(View::All, grant, &bonds).is_empty()
+            && self.blockers_of_chain(grant).iter().all(|blocker| matches!(blocker, Blocker::Fork(_)))
+    }
+
+    /// All cuts and forks that make the chain of a grant void.
+    fn blockers_of_chain(&self, grant: At) -> Vec<Blocker> {
+        let mut blockers = Vec::new();
         for at in self.chain(grant) {
             let parent = self.grants.get(&at).and_then(|link| link.parent);
             let binding = parent.map_or_else(Vec::new, |parent| {
                 self.binding(View::All, parent, &self.bonds(View::All, parent))
             });
             if self.is_frozen(View::All, at, &binding) {
-                let statement = self.history.statement(at);
-                blockers.push(Blocker::Fork(statement.author, statement.seq));
+                blockers.push(Blocker::Fork(at));
             }
             blockers.extend(binding.into_iter().filter(|&cut| !self.is_inside(cut, at)).map(Blocker::Cut));
         }

@@ -1,6 +1,7 @@
 //! The integration tests of cs-identity.
 
 mod chains;
+mod eras;
 mod exhaustive;
 mod guardians;
 mod laws;
