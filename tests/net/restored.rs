@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use cs_proto::api::{Access, Problem, Reply, Request};
-use cs_tests::real::{Node, until};
+use cs_tests::real::{Node, Setup, SmallDisk, skipped, until};
 
 use crate::lab::{LIMIT, Lab, Pair};
 
@@ -89,4 +89,52 @@ fn a_manager_revokes_its_only_other_device_after_a_restart_or_after_it_takes_ove
         }
         a.ask(&revoke).unwrap();
     }
+}
+
+fn run(command: &mut Command) {
+    assert!(command.status().unwrap().success(), "{command:?}");
+}
+
+/// Returns a running manager whose only other device is off.
+fn manager_alone(lab: &Lab, setup: &Setup) -> Node {
+    let (a, b) = (setup.up().unwrap(), lab.setup("b").up().unwrap());
+    let invited = a.share(&lab.folder("one", &[]), Access::Write).unwrap();
+    b.join(&invited.invitation, &lab.folder("two", &[])).unwrap();
+    b.stop().unwrap();
+    a
+}
+
+#[test]
+fn new_permissions_are_no_restore_and_a_backup_of_the_same_run_is_one() {
+    let lab = Lab::new();
+    let setup = lab.setup("a");
+    manager_alone(&lab, &setup).stop().unwrap();
+    run(Command::new("chown").arg("-R").arg("--reference").args([setup.home(); 2]));
+    run(Command::new("chmod").args(["-R", "u+w"]).arg(setup.home()));
+    let a = setup.up().unwrap();
+    invite(&a).unwrap();
+
+    copy_changed(setup.home(), &lab.path("backup"));
+    set_policy(&a, "2+1").unwrap();
+    a.kill().unwrap();
+    copy_changed(&lab.path("backup"), setup.home());
+    assert!(is_told_to_wait(invite(&setup.up().unwrap())));
+}
+
+#[test]
+fn a_btrfs_snapshot_that_was_rolled_back_is_a_restore() {
+    let lab = Lab::new();
+    let Some(disk) = SmallDisk::btrfs(lab.path("btrfs")).unwrap() else {
+        return skipped("needs root, btrfs-progs and a kernel with Btrfs");
+    };
+    let [live, snapshot, later] = ["live", "snapshot", "later"].map(|name| disk.path().join(name));
+    run(Command::new("btrfs").args(["-q", "subvolume", "create"]).arg(&live));
+    let setup = lab.setup("btrfs/live/a");
+    manager_alone(&lab, &setup).stop().unwrap();
+    run(Command::new("btrfs").args(["-q", "subvolume", "snapshot"]).args([&live, &snapshot]));
+    let a = setup.up().unwrap();
+    set_policy(&a, "2+1").unwrap();
+    a.stop().unwrap();
+    fs::rename(&live, later).and_then(|()| fs::rename(snapshot, &live)).unwrap();
+    assert!(is_told_to_wait(invite(&setup.up().unwrap())));
 }

@@ -4,6 +4,7 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 use cs_identity::SecretKey;
 use etcetera::BaseStrategy;
@@ -16,7 +17,7 @@ const KEY: &str = "identity.key";
 /// The file with the ID that belongs to the key.
 const NAMED: &str = "identity.id";
 
-/// An empty file whose ctime shows whether the directory is a copy.
+/// A file whose time of birth shows whether the directory is a copy.
 const STAMP: &str = "stamp";
 
 /// A state directory. One node at a time uses it.
@@ -77,17 +78,31 @@ impl Home {
         self.0.join("folders").join(format!("{space}.redb"))
     }
 
-    /// Returns bytes that differ in any copy of the directory, since no program can set a ctime.
+    /// Returns bytes that differ in any copy of the directory, and stay when only its owner or its
+    /// permissions are set.
     pub(crate) fn stamp(&self) -> Vec<u8> {
-        let time = fs::metadata(self.0.join(STAMP)).map(|file| [file.ctime(), file.ctime_nsec()]);
-        time.into_iter().flatten().flat_map(i64::to_be_bytes).collect()
+        let Ok(file) = fs::metadata(self.0.join(STAMP)) else { return Vec::new() };
+        let changed = [file.ctime(), file.ctime_nsec()].map(i64::to_be_bytes).concat();
+        if file.len() == 0 {
+            // An earlier version wrote this stamp, and stored its ctime.
+            return changed;
+        }
+        // No program can set either time. Some file systems have no time of birth.
+        let born = file.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+        let time =
+            born.filter(|born| !born.is_zero()).map_or(changed, |born| born.as_nanos().to_be_bytes().into());
+        time.into_iter().chain(subvolume(&self.0).into_iter().flat_map(u64::to_be_bytes)).collect()
     }
 
-    /// Changes the stamp and returns it. A program that restores only changed files then restores
-    /// the stamp too.
+    /// Replaces the stamp by a new file, and returns it. So it differs from that of every backup,
+    /// even if a program restores files in place.
     pub(crate) fn renew_stamp(&self) -> Vec<u8> {
+        let fresh = self.0.join(format!("{STAMP}.new"));
+        let _ = fs::remove_file(&fresh);
         // If this fails, the stamp stays as it is.
-        let _ = write_private(&self.0.join(STAMP), &[]);
+        let _ = write_private(&fresh, b"cosync notices by this file that it was restored.\n")
+            .and_then(|()| fs::rename(&fresh, self.0.join(STAMP)))
+            .and_then(|()| fs::File::open(&self.0)?.sync_all());
         self.stamp()
     }
 
@@ -145,6 +160,15 @@ impl Home {
         fs::File::open(&self.0)?.sync_all()?;
         Ok(SecretKey::from_bytes(*bytes))
     }
+}
+
+/// Returns a number for the Btrfs subvolume of a directory. A snapshot keeps all times of its files,
+/// but is another subvolume. Other file systems are left out: on XFS, `f_fsid` is the number of the
+/// device, which can change at each boot.
+fn subvolume(dir: &Path) -> Option<u64> {
+    const BTRFS: u32 = 0x9123_683e;
+    let is_btrfs = rustix::fs::statfs(dir).ok()?.f_type as u32 == BTRFS;
+    rustix::fs::statvfs(dir).ok().filter(|_| is_btrfs).map(|found| found.f_fsid)
 }
 
 /// Content of `identity.id`: an ID and its checksum, so that damage to this file does not look like

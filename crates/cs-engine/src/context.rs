@@ -69,6 +69,8 @@ pub(crate) struct Context {
     agreed_ms: u64,
     /// Whether this device's clock is ahead of those of all connected members.
     pub(crate) is_ahead: bool,
+    /// Whether this device has signed a statement since the stamp was renewed (NODE-43).
+    pub(crate) is_stamp_due: bool,
     pub(crate) journal: Journal,
     /// The errors and the faults of peers in this hour.
     pub(crate) errors: u64,
@@ -106,6 +108,7 @@ impl Context {
             latest_of_others: 0,
             agreed_ms,
             is_ahead: false,
+            is_stamp_due: false,
             journal,
             errors: 0,
             changes: Changes::default(),

@@ -216,6 +216,13 @@ impl<D: Disk> NodeCore<D> {
         restored::check_stamp(&mut self.node.cx, &mut self.node.spaces, found);
     }
 
+    /// Whether [`NodeCore::keep_stamp`] should be called before the next output. A backup that
+    /// lacks a statement of this device then has an older stamp.
+    #[must_use]
+    pub fn is_stamp_due(&self) -> bool {
+        self.node.cx.is_stamp_due
+    }
+
     /// Gives the state directory a new stamp by `renew`, and stores it.
     pub fn keep_stamp(&mut self, renew: impl FnOnce() -> Vec<u8>) {
         restored::keep_stamp(&mut self.node.cx, renew);

@@ -29,6 +29,7 @@ pub(crate) fn check_stamp(cx: &mut Context, spaces: &mut Spaces, found: &[u8]) {
 /// Renews the stamp and stores it at once, or the next start would take the directory for a
 /// copy. So the stamp stays as it is while the store cannot be written.
 pub(crate) fn keep_stamp(cx: &mut Context, renew: impl FnOnce() -> Vec<u8>) {
+    cx.is_stamp_due = false;
     if cx.store.broken().is_none() && cx.store.commit().is_ok() {
         cx.store.put_local(STAMP, &renew());
         // If this fails, it is tried again before the next output.

@@ -422,6 +422,9 @@ impl Driver {
     }
 
     fn carry_out(&mut self) {
+        if self.core.is_stamp_due() {
+            self.core.keep_stamp(|| self.home.renew_stamp());
+        }
         while let Some(effect) = self.core.poll_effect() {
             match effect {
                 Effect::Output(output) => self.carry_out_one(output),
