@@ -89,6 +89,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "identity_trust", run: identity::trust, seeds: identity::trust_seeds },
     Target { name: "merge_commented", run: merge::commented, seeds: merge::commented_seeds },
     Target { name: "merge_file", run: merge::file, seeds: merge::file_seeds },
+    Target { name: "node_bundle", run: node::bundle, seeds: node::bundle_seeds },
     Target { name: "node_file_version", run: node::file_version, seeds: node::file_version_seeds },
     Target { name: "node_json_text", run: node::json_text, seeds: node::json_text_seeds },
     Target { name: "node_message", run: node::message, seeds: node::message_seeds },

@@ -7,8 +7,8 @@ use cs_folder::{ChunkList, ChunkRef, Content, FileVersion, RelPath};
 use cs_identity::{OpId, Signed, SpaceId};
 use cs_proto::ticket::{RecoveryKey, RecoveryProof, Ticket};
 use cs_proto::wire::{
-    Compressor, DeviceName, Fate, Frame, Freeing, HandOver, Keeping, Key32, Listed, Message, PurgeNote,
-    PurgeSays, PurgedSegments, Set, Storing,
+    Bundle, Compressor, DeviceName, Fate, Frame, Freeing, HandOver, Keeping, Key32, Listed, Message,
+    PurgeNote, PurgeSays, PurgedSegments, Set, Storing,
 };
 use data_encoding::BASE32_NOPAD;
 
@@ -98,6 +98,21 @@ pub fn shortening(bytes: &[u8]) -> bool {
 pub fn shortening_seeds() -> Vec<Vec<u8>> {
     let list = [Fate::Removed, Fate::LogEnd, Fate::First].map(|fate| Listed { version: 1 << 40, fate });
     vec![Listed::encode_all(&list)]
+}
+
+/// Decodes a bundle with the keys of earlier epochs.
+pub fn bundle(bytes: &[u8]) -> bool {
+    let Some(bundle) = Bundle::from_bytes(bytes) else { return false };
+    assert_eq!(Bundle::from_bytes(&bundle.to_bytes()), Some(bundle), "an encoded bundle differs");
+    true
+}
+
+/// A bundle with a parent, an epoch and a reader.
+pub fn bundle_seeds() -> Vec<Vec<u8>> {
+    let mut bundle =
+        Bundle::new([1; 32].into(), Some([2; 32].into()), vec![(7, [3; 32].into())], vec![4; 104].into());
+    bundle.reader = Some(([5; 32].into(), vec![6; 144].into()));
+    vec![bundle.to_bytes()]
 }
 
 /// Reads an invitation as text.

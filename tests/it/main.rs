@@ -1,6 +1,7 @@
 //! Laws, scenarios and regressions that need more than one crate.
 
 mod absences;
+mod ageing;
 mod byzantine;
 mod catching_up;
 mod clocks;

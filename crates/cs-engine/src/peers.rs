@@ -28,10 +28,10 @@ use crate::node::Node;
 use crate::ports::{Event, Output, SessionId};
 use crate::replication::credentials;
 use cs_proto::wire::{
-    ABILITY_COMPRESSION, ABILITY_FREEING, ABILITY_HANDOVER, ABILITY_HEALTH, ABILITY_INTEREST,
-    ABILITY_KEEPING, ABILITY_LOGS, ABILITY_PURGED_SEGMENTS, ABILITY_PURGING, ABILITY_RECOVERY,
-    ABILITY_SHORTENING, ABILITY_SPARE_KEYS, ABILITY_STORING_ONCE, Frame, Key32, MAX_ADDRS, Message, Purpose,
-    Refusal, VERSION,
+    ABILITY_BUNDLES, ABILITY_COMPRESSION, ABILITY_FREEING, ABILITY_HANDOVER, ABILITY_HEALTH,
+    ABILITY_INTEREST, ABILITY_KEEPING, ABILITY_LOGS, ABILITY_PURGED_SEGMENTS, ABILITY_PURGING,
+    ABILITY_RECOVERY, ABILITY_SHORTENING, ABILITY_SPARE_KEYS, ABILITY_STORING_ONCE, Frame, Key32, MAX_ADDRS,
+    Message, Purpose, Refusal, VERSION,
 };
 
 /// A connected peer.
@@ -141,6 +141,7 @@ impl Node {
         let unix_ms = is_member.then(|| self.cx.unix_ms());
         let abilities = Some(
             ABILITY_KEEPING
+                | ABILITY_BUNDLES
                 | ABILITY_FREEING
                 | ABILITY_SPARE_KEYS
                 | ABILITY_LOGS
@@ -419,7 +420,12 @@ impl Node {
             invitation.history,
             invitation.until_unix_ms,
         );
-        if admitted.is_err() {
+        let boxes = match abilities & ABILITY_BUNDLES {
+            0 => space.replica.boxes_for_older_node(&mut self.cx, peer),
+            _ => Vec::new(),
+        };
+        let key = self.cx.secret.clone();
+        if admitted.and_then(|()| space.state_all(&mut self.cx, &key, boxes.into_iter())).is_err() {
             return self.refuse(peer, Refusal::Unknown);
         }
         // A keeper does not learn the name of the space.

@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::guests;
 use crate::joining::invitations::Invitation;
 use crate::joining::recovery_keys;
-use crate::members::{access_name, admission};
+use crate::members::{access_name, admission, room};
 use crate::network::discovery::Discovery;
 use crate::node::Node;
 use crate::ports::{CommandId, Output};
@@ -168,7 +168,12 @@ impl Node {
     }
 
     pub(crate) fn invite(&mut self, id: SpaceId, terms: Terms) -> Answer {
-        self.spaces[&id].replica.members.may_invite(&self.cx)?;
+        let (_, depth) = self.spaces[&id].replica.members.managing_grant_of(&self.cx.me)?;
+        if terms.access == Some(Access::Manage) && depth < 2 {
+            let what =
+                "The right to manage was passed on too often, so this device cannot give it to another.";
+            return Err(Problem::new(ProblemCode::Forbidden, what, room::RENEW));
+        }
         self.spaces[&id].signer.check_not_restored()?;
         let (secret, code) = self.invitations.make(&mut self.cx, id, terms);
         let expires_unix_ms = terms.expires_unix_ms(&self.cx);

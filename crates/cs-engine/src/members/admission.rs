@@ -32,7 +32,11 @@ pub(crate) fn admit_device(
     history: Option<bool>,
     until: Option<u64>,
 ) -> Result<Vec<Action>, Fault> {
-    if replica.members.rights_of(cx, &who).contains(access.rights())
+    // A manager joins again to get a grant that can be passed on more often.
+    let offered = replica.members.depth_of(&cx.me).and_then(|own| own.checked_sub(1));
+    let is_renewal = access == Access::Manage && replica.members.depth_of(&who) < offered;
+    if !is_renewal
+        && replica.members.rights_of(cx, &who).contains(access.rights())
         && replica.members.has_until(&who, access.rights(), until)
     {
         return Ok(Vec::new());
@@ -47,14 +51,18 @@ pub(crate) fn admit_device(
         }
     };
     let mut readers = replica.members.readers();
-    if !history.unwrap_or_else(|| replica.members.gives_history()) && !readers.contains(&who) {
+    if !history.unwrap_or_else(|| replica.members.gives_history()) {
+        if readers.contains(&who) {
+            return Ok(vec![grant]);
+        }
         // The epoch comes before the grant. So every device that knows the newcomer also knows
         // the epoch, and gives the newcomer no older key.
         readers.push(who);
         let epoch = replica.keys.next_epoch(cx, replica.id, &readers);
         return Ok(vec![epoch, grant]);
     }
-    Ok(std::iter::once(grant).chain(replica.keys.boxes_for(cx, replica.id, &[who])).collect())
+    let keys = replica.keys.hand_over(cx, replica.id, &replica.epochs.bundles, who);
+    Ok(std::iter::once(grant).chain(keys).collect())
 }
 
 /// Admits a machine that stores the space for others. It takes part in the sync, and gets no
@@ -82,14 +90,17 @@ pub(crate) fn admit_by_recovery_key(
     key: &SecretKey,
 ) -> Result<Vec<Action>, Fault> {
     let (mut keys, id) = (Keyring::default(), key.node_id());
-    for statement in
-        replica.members.graph.statements().filter(|it| replica.keys.lacks_epoch_of(&id, &it.action))
-    {
+    for statement in replica.members.graph.statements() {
         keys.take(key, replica.id, &statement.action);
     }
+    keys.take_bundles(key, replica.id, &replica.epochs.bundles);
     let grant = replica.members.grant_of_manager(&id, cx.me)?;
     let is_manager = replica.members.rights_of(cx, &cx.me).contains(Rights::MANAGE);
-    Ok((!is_manager).then_some(grant).into_iter().chain(keys.boxes_for(cx, replica.id, &[cx.me])).collect())
+    let mut actions = Vec::from_iter((!is_manager).then_some(grant));
+    if !replica.keys.has_all_of(&keys) {
+        actions.extend(keys.hand_over(cx, replica.id, &replica.epochs.bundles, cx.me));
+    }
+    Ok(actions)
 }
 
 /// Sets whether newcomers may read what was written before they came. `None` if nothing changes.

@@ -1,13 +1,14 @@
 //! The members of a space and their rights, as the control statements give them.
 //!
 //! `rights`, `roles` and `ending` read the statements. `admission` and `epochs` compute new ones,
-//! which the caller signs.
+//! which the caller signs. `room` has the limits that statements reach over the years.
 
 pub(crate) mod admission;
 pub(crate) mod ending;
 pub(crate) mod epochs;
 mod rights;
 mod roles;
+pub(crate) mod room;
 
 use std::collections::{BTreeMap, BTreeSet};
 

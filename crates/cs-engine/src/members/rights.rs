@@ -11,9 +11,6 @@ use crate::context::Context;
 use crate::fault::Fault;
 use crate::members::Members;
 
-/// The longest chain of delegated grants below a manager's own grant.
-const MANAGER_DEPTH: u8 = 8;
-
 impl Members {
     /// Returns the rights of a device over the whole space, as far as this node knows.
     pub(crate) fn rights_of(&self, cx: &Context, who: &NodeId) -> Rights {
@@ -67,12 +64,19 @@ impl Members {
             return Err(Fault::Forbidden);
         }
         if self.graph.root() == Some(*who) {
-            return Ok((None, MANAGER_DEPTH + 1));
+            return Ok((None, u8::MAX));
         }
         let held = self.graph.grants_of(who).into_iter();
         let managing = held.filter(|(_, held)| held.rights.contains(Rights::MANAGE) && held.depth > 0);
         let best = managing.max_by_key(|(_, held)| held.depth).ok_or(Fault::Forbidden)?;
         Ok((Some(best.0), best.1.depth))
+    }
+
+    /// Returns how long a chain of grants below a manager may be. `None` for other members.
+    pub(crate) fn depth_of(&self, who: &NodeId) -> Option<u8> {
+        let held =
+            self.graph.grants_of(who).into_iter().filter(|(_, held)| held.rights.contains(Rights::MANAGE));
+        held.map(|(_, held)| held.depth).chain((self.graph.root() == Some(*who)).then_some(u8::MAX)).max()
     }
 
     /// Returns the grant by which one manager appoints another manager.

@@ -19,7 +19,7 @@ mod remains;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cs_identity::control::{Action, DocumentId, MAX_STATEMENTS, Verdict};
+use cs_identity::control::{Action, DocumentId, Verdict};
 use cs_identity::{BlindPath, NodeId, Signed};
 use cs_store::Operation;
 
@@ -30,6 +30,7 @@ pub(crate) use remains::{is_expired, kept_if_replaced, removed_in_use, removed_o
 use crate::context::{Context, at_the_latest};
 use crate::documents::Documents;
 use crate::files::tree::Tree;
+use crate::members::room;
 use crate::replica::body::KIND_FILE;
 use crate::replica::keys::document_id;
 use crate::replica::{Body, Replica};
@@ -58,9 +59,6 @@ const SHARE: usize = 16;
 
 /// The most entries of one round.
 const MOST_ENTRIES: usize = 16 * MAX_LISTED;
-
-/// The most versions that are ever removed. Their lists must fit into a welcome (NODE-6).
-const MOST_GONE: usize = 4_000_000;
 
 /// `doctor` suggests a retention time if a space has this many more operations than paths.
 const MANY: usize = 100_000;
@@ -152,9 +150,7 @@ impl View<'_> {
     /// stay. Otherwise the members could remove the last version that they have.
     fn may_prune(&self, cx: &Context, mine: &Summary) -> bool {
         let is_shared = self.has_witness(cx, |link| link.is_in_sync(mine));
-        let has_room =
-            self.replica.members.graph.len() < MAX_STATEMENTS / 8 && self.replica.fates.gone() < MOST_GONE;
-        is_shared && has_room && self.too_old_to_prune().next().is_none()
+        is_shared && room::may_list_versions(self.replica) && self.too_old_to_prune().next().is_none()
     }
 
     /// Returns the members that ran a version without pruning when they were last connected.

@@ -19,7 +19,9 @@ use cs_identity::control::Action;
 use cs_identity::{BlindPath, NodeId, PathError, SecretKey, SpaceId, Tag};
 
 use crate::context::Context;
+use crate::replica::bundles::{BOX_NUMBER, Bundles};
 use cs_folder::RelPath;
+use cs_proto::wire::BUNDLE;
 
 /// The age at which an epoch is replaced: 30 days. A root that leaked unnoticed decrypts only what
 /// was written in that time.
@@ -39,6 +41,10 @@ pub(crate) struct Keyring {
     roots: BTreeMap<EpochId, EpochRoot>,
     /// All epochs, as the statements describe them.
     known: Epochs,
+    /// The first epoch after each revocation. See [`Keyring::storage`].
+    generations: Vec<EpochId>,
+    /// The bundles whose whole chains were opened.
+    opened: BTreeSet<[u8; 32]>,
     /// The epoch to write with. No revoked device has its key or can still get it.
     writing: Option<EpochId>,
     /// When `writing` last changed to another epoch, in this run of the node.
@@ -56,12 +62,9 @@ impl Keyring {
         let id = EpochId { number: 0, commitment: root.commitment() };
         Self {
             roots: BTreeMap::from([(id, root)]),
-            known: Epochs::default(),
-            writing: None,
-            changed_at: None,
             blind: Some(BlindKey::generate(cx.random())),
             chunk: Some(ChunkKey::generate(cx.random())),
-            cutting: OnceLock::new(),
+            ..Self::default()
         }
     }
 
@@ -81,6 +84,7 @@ impl Keyring {
             self.changed_at = Some(now);
         }
         self.writing = writing;
+        self.generations = known.generations();
         self.known = known;
     }
 
@@ -100,9 +104,62 @@ impl Keyring {
 
     /// Returns the statement that gives the key of the present epoch to `readers`.
     pub(crate) fn box_for(&self, cx: &mut Context, space: SpaceId, readers: &[NodeId]) -> Option<Action> {
-        let id = self.writing?;
-        let root = self.roots.get(&id)?.clone();
-        Some(self.seal(cx, space, id.number, root, readers))
+        self.box_of(cx, space, self.writing?, readers)
+    }
+
+    pub(super) fn box_of(
+        &self,
+        cx: &mut Context,
+        space: SpaceId,
+        id: EpochId,
+        readers: &[NodeId],
+    ) -> Option<Action> {
+        Some(self.seal(cx, space, id.number, self.roots.get(&id)?.clone(), readers))
+    }
+
+    /// Returns the statements that give a reader the keys of all epochs known here: a box of the
+    /// newest, and a bundle if there are more (NODE-81).
+    pub(crate) fn hand_over(
+        &self,
+        cx: &mut Context,
+        space: SpaceId,
+        bundles: &Bundles,
+        reader: NodeId,
+    ) -> Vec<Action> {
+        let present = self.writing.filter(|id| self.roots.contains_key(id));
+        let newest = present.or(self.roots.last_key_value().map(|(id, _)| *id));
+        let mut actions = Vec::from_iter(newest.and_then(|id| self.box_of(cx, space, id, &[reader])));
+        if self.roots.len() > 1
+            && let Some((mut new, key)) = bundles.extend(space, &self.roots)
+            && let (Some(last), Some((_, sealed))) =
+                (new.last_mut(), self.boxes(cx, space, BOX_NUMBER, key, &[reader]).pop())
+        {
+            last.reader = Some(((*reader.as_bytes()).into(), sealed.into()));
+            actions
+                .extend(new.iter().map(|bundle| Action::Extension { kind: BUNDLE, body: bundle.to_bytes() }));
+        }
+        actions
+    }
+
+    /// Takes the keys in the bundles that were given to the owner of `secret`. Returns whether one
+    /// was new.
+    pub(crate) fn take_bundles(&mut self, secret: &SecretKey, space: SpaceId, bundles: &Bundles) -> bool {
+        let before = self.roots.len();
+        for (id, sealed) in bundles.given_to(&secret.node_id()) {
+            if !self.opened.contains(id)
+                && let Ok(key) =
+                    EpochSecrets::open(&secret.to_x25519(), space.as_bytes(), BOX_NUMBER, id, sealed)
+                && bundles.open(space, key.root, &mut self.roots)
+            {
+                self.opened.insert(*id);
+            }
+        }
+        self.roots.len() > before
+    }
+
+    /// Whether this keyring has all keys of another.
+    pub(crate) fn has_all_of(&self, other: &Self) -> bool {
+        other.roots.keys().all(|id| self.roots.contains_key(id))
     }
 
     /// Takes the keys in an epoch statement, if it has a box for this device. Returns whether one
@@ -110,11 +167,11 @@ impl Keyring {
     pub(crate) fn take(&mut self, secret: &SecretKey, space: SpaceId, action: &Action) -> bool {
         let Action::Epoch { number, root_commitment, boxes } = action else { return false };
         let id = EpochId { number: *number, commitment: *root_commitment };
-        let me = secret.node_id();
-        let Some((_, sealed)) = boxes.iter().find(|(who, _)| *who == me) else { return false };
         if self.roots.contains_key(&id) {
             return false;
         }
+        let me = secret.node_id();
+        let Some((_, sealed)) = boxes.iter().find(|(who, _)| *who == me) else { return false };
         let secret = secret.to_x25519();
         let opened = EpochSecrets::open(&secret, space.as_bytes(), *number, root_commitment, sealed);
         let Ok(secrets) = opened else { return false };
@@ -145,20 +202,19 @@ impl Keyring {
     /// of its first epoch. So equal chunks are stored once until somebody is revoked. A device that
     /// does not have the first epoch uses the present one.
     pub(crate) fn storage(&self) -> Option<(StorageSecret, ChunkKey)> {
-        let root = self.roots.get(&self.storage_epoch(&self.known.generations())?)?;
+        let root = self.roots.get(&self.storage_epoch()?)?;
         Some((storage_secret(root), self.chunk.clone()?))
     }
 
-    fn storage_epoch(&self, generations: &[EpochId]) -> Option<EpochId> {
-        generations.iter().rfind(|id| self.roots.contains_key(id)).copied().or(self.writing)
+    fn storage_epoch(&self) -> Option<EpochId> {
+        self.generations.iter().rfind(|id| self.roots.contains_key(id)).copied().or(self.writing)
     }
 
     /// Returns the epochs of [`Keyring::storage_secrets_since`]. `None` if a reader of a version
     /// from `epoch` would not try all of these secrets.
     pub(crate) fn storage_epochs(&self, epoch: u64) -> Option<BTreeSet<u64>> {
-        let generations = self.known.generations();
-        let present =
-            self.storage_epoch(&generations).filter(|id| generations.contains(id) || id.number == epoch)?;
+        let generations = &self.generations;
+        let present = self.storage_epoch().filter(|id| generations.contains(id) || id.number == epoch)?;
         let former = generations.windows(2).filter(|pair| epoch < pair[1].number);
         Some(former.map(|pair| pair[0].number).chain([present.number]).collect())
     }
@@ -178,23 +234,21 @@ impl Keyring {
     /// most likely one first.
     pub(crate) fn storage_secrets(&self, epoch: Option<u64>) -> Vec<StorageSecret> {
         let is_of_epoch = |id: &&EpochId| epoch == Some(id.number);
-        let own = self.roots.keys().filter(is_of_epoch).copied();
-        let ids: Vec<EpochId> = self.known.generations().into_iter().rev().chain(own).collect();
-        let is_new = |(at, id): &(usize, &EpochId)| !ids[..*at].contains(id);
-        let ids = ids.iter().enumerate().filter(is_new).map(|(_, id)| id);
+        let own = self.roots.keys().filter(is_of_epoch);
+        let ids = self.generations.iter().rev().chain(own.filter(|id| !self.generations.contains(id)));
         ids.filter_map(|id| self.roots.get(id)).map(storage_secret).collect()
     }
 
     /// Whether a revocation has replaced a secret for keepers.
     pub(crate) fn has_former_storage(&self) -> bool {
-        self.known.generations().len() > 1
+        self.generations.len() > 1
     }
 
     /// Returns the present secret for keepers, and those that were in use since `epoch`. Older
     /// secrets are left out. With the help of a keeper, a revoked device could guess content from
     /// chunk names made with them.
     pub(crate) fn storage_secrets_since(&self, epoch: u64) -> Vec<StorageSecret> {
-        let generations = self.known.generations();
+        let generations = &self.generations;
         let former = generations.windows(2).filter(|pair| epoch < pair[1].number);
         let former = former.filter_map(|pair| self.roots.get(&pair[0])).map(storage_secret);
         self.storage().map(|(secret, _)| secret).into_iter().chain(former).collect()
@@ -269,9 +323,18 @@ impl Keyring {
         readers: &[NodeId],
     ) -> Action {
         let root_commitment = root.commitment();
-        let (Some(blind), Some(chunk)) = (self.blind.clone(), self.chunk.clone()) else {
-            return Action::Epoch { number, root_commitment, boxes: Vec::new() };
-        };
+        Action::Epoch { number, root_commitment, boxes: self.boxes(cx, space, number, root, readers) }
+    }
+
+    fn boxes(
+        &self,
+        cx: &mut Context,
+        space: SpaceId,
+        number: u64,
+        root: EpochRoot,
+        readers: &[NodeId],
+    ) -> Vec<(NodeId, Vec<u8>)> {
+        let (Some(blind), Some(chunk)) = (self.blind.clone(), self.chunk.clone()) else { return Vec::new() };
         let secrets = EpochSecrets { root, blind, chunk };
         let sealed = readers.iter().filter_map(|reader| {
             let entropy = cx.random();
@@ -279,7 +342,7 @@ impl Keyring {
             let sealed = secrets.seal_to(&reader.to_x25519(), space.as_bytes(), number, entropy).ok()?;
             Some((*reader, sealed))
         });
-        Action::Epoch { number, root_commitment, boxes: sealed.collect() }
+        sealed.collect()
     }
 }
 

@@ -3,6 +3,7 @@
 //! - `statements` and `operations` check what arrives. `waiting` holds operations that came before
 //!   something that they name. `logs` finds forked logs, and judges their operations.
 //! - `keys` decrypts an operation to its `body`. `versions` and `history` find and list them.
+//! - `epochs` reads who has which keys, and `bundles` gives the earlier ones to a new reader.
 //! - `drafts` has the edits that are not signed yet, and `signed_drafts` what they became.
 //! - `scope` has the paths whose operations this device wants.
 //!
@@ -10,7 +11,9 @@
 //! the operations and statements whose IDs it contains. `PROTOCOL.md` defines the other terms.
 
 pub(crate) mod body;
+mod bundles;
 pub(crate) mod drafts;
+mod epochs;
 pub(crate) mod history;
 pub(crate) mod keys;
 pub(crate) mod logs;
@@ -32,6 +35,7 @@ use crate::files::orphans::Orphans;
 use crate::members::Members;
 use crate::pruning::Fates;
 use crate::replica::drafts::Drafts;
+use crate::replica::epochs::EpochLog;
 use crate::replica::keys::Keyring;
 use crate::replica::logs::Logs;
 use crate::replica::scope::Scope;
@@ -42,6 +46,7 @@ pub(crate) struct Replica {
     pub(crate) id: SpaceId,
     pub(crate) members: Members,
     pub(crate) keys: Keyring,
+    pub(crate) epochs: EpochLog,
     pub(crate) control: reconcile::Index,
     pub(crate) operations: reconcile::Index,
     pub(crate) logs: Logs,
@@ -66,6 +71,7 @@ impl Replica {
             id,
             members: Members::new(id, me),
             keys,
+            epochs: EpochLog::default(),
             control: reconcile::Index::default(),
             operations: reconcile::Index::default(),
             logs: Logs::default(),

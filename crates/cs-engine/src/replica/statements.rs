@@ -8,13 +8,11 @@
 //! whatever rights the peer has. Only a damaged log lacks statements, and the missing ones may give
 //! the peer its rights.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
+use std::collections::BTreeSet;
 
-use cs_crypto::epoch::{Announcement, EpochId, Epochs};
 use cs_identity::control::{Action, Statement};
 use cs_identity::{NodeId, OpId, Signed, Unverified};
-use cs_proto::wire::SHORTENING;
+use cs_proto::wire::{BUNDLE, SHORTENING};
 
 use crate::context::Context;
 use crate::fault::Fault;
@@ -87,7 +85,7 @@ impl Replica {
         let effect = |statement: &Signed<Statement>| match statement.action {
             _ if forked.contains(&statement.author) => Effect::Any,
             Action::Genesis { .. } | Action::Grant { .. } | Action::Epoch { .. } => Effect::None,
-            Action::Extension { kind: SHORTENING, .. } => Effect::None,
+            Action::Extension { kind: SHORTENING | BUNDLE, .. } => Effect::None,
             Action::Endorse { .. } => Effect::Adds,
             _ => Effect::Any,
         };
@@ -96,9 +94,12 @@ impl Replica {
 
     /// Takes the keys that statements hold for this device. Returns whether one was new.
     pub(crate) fn take_keys(&mut self, cx: &Context) -> bool {
+        self.epochs.read(&self.members.graph);
         let mut opens_more = false;
-        for (_, statement) in self.members.graph.epochs() {
-            opens_more |= self.keys.take(&cx.secret, self.id, &statement.action);
+        if self.keys.is_empty() {
+            for (_, statement) in self.members.graph.epochs() {
+                opens_more |= self.keys.take(&cx.secret, self.id, &statement.action);
+            }
         }
         if !self.keys.is_empty() {
             // Epochs of a revoked author do not count. Their keys are still needed: other members
@@ -106,49 +107,19 @@ impl Replica {
             for statement in self.members.graph.statements() {
                 opens_more |= self.keys.take(&cx.secret, self.id, &statement.action);
             }
+            opens_more |= self.keys.take_bundles(&cx.secret, self.id, &self.epochs.bundles);
         }
         let readers = self.members.readers().iter().map(|reader| *reader.as_bytes()).collect();
-        let (known, revoked) = self.known_epochs();
+        let (known, revoked) = self.epochs.known(&self.members.graph);
         self.keys.review(cx.now, known, &readers, &revoked);
         self.members.look_at_ends(cx);
         opens_more
     }
 
-    /// Returns all epochs, each with the revocations that its author knew, and all revocations.
-    fn known_epochs(&self) -> (Epochs, BTreeSet<[u8; 32]>) {
-        let standing: BTreeSet<OpId> = self.members.graph.epochs().map(|(id, _)| id).collect();
-        let (mut known, mut all) = (Epochs::default(), Rc::default());
-        let mut seen: BTreeMap<OpId, Rc<BTreeSet<[u8; 32]>>> = BTreeMap::new();
-        for statement in self.members.graph.statements() {
-            let mut revoked = Rc::new(BTreeSet::new());
-            for past in statement.heads.iter().chain(&statement.backlink).filter_map(|id| seen.get(id)) {
-                unite(&mut revoked, past);
-            }
-            match &statement.action {
-                Action::Cut { .. } => {
-                    Rc::make_mut(&mut revoked).insert(*statement.id().as_bytes());
-                    unite(&mut all, &revoked);
-                }
-                Action::Epoch { number, root_commitment, boxes } => known.announce(&Announcement {
-                    id: EpochId { number: *number, commitment: *root_commitment },
-                    readers: &boxes.iter().map(|(reader, _)| *reader.as_bytes()).collect(),
-                    revoked: &revoked,
-                    unix_ms: statement.unix_ms,
-                    stands: standing.contains(&statement.id()),
-                }),
-                _ => {}
-            }
-            seen.insert(statement.id(), revoked);
-        }
-        (known, Rc::unwrap_or_clone(all))
-    }
-}
-
-/// Adds `from` to `into`. Copies nothing if `into` is empty, or has everything already.
-fn unite(into: &mut Rc<BTreeSet<[u8; 32]>>, from: &Rc<BTreeSet<[u8; 32]>>) {
-    if into.is_empty() {
-        *into = Rc::clone(from);
-    } else if !Rc::ptr_eq(into, from) && !from.is_subset(into) {
-        Rc::make_mut(into).extend(from.iter());
+    /// Returns the statements that give a reader in boxes what it got only in bundles. An older
+    /// node needs them.
+    pub(crate) fn boxes_for_older_node(&self, cx: &mut Context, reader: NodeId) -> Vec<Action> {
+        let epochs = self.epochs.only_bundled(&reader).into_iter();
+        epochs.filter_map(|id| self.keys.box_of(cx, self.id, id, &[reader])).collect()
     }
 }

@@ -8,6 +8,7 @@ use crate::context::Context;
 use crate::files;
 use crate::joining::recovery_keys;
 use crate::keepers::is_keeper;
+use crate::members::room;
 use crate::reports::{FORKED, REFUSED, REPLACED, Report, show};
 use crate::space::FolderState;
 use cs_proto::api::{self, Level};
@@ -148,6 +149,7 @@ impl Report<'_> {
             findings.say(Level::Problem, notice, None);
         }
         let notices = [
+            room::notice(cx, self.replica),
             self.copies.nowhere_notice(),
             self.signer.fork_notice(self.replica),
             files::View::new(self.tree, self.replica).rollback_notice(cx),

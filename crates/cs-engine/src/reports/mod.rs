@@ -17,7 +17,7 @@ use crate::files::tree::Head;
 use crate::files::tree::Tree;
 use crate::joining::recovery_keys;
 use crate::keepers::Keepers;
-use crate::members::access_name;
+use crate::members::{access_name, room};
 use crate::projection::Places;
 use crate::projection::Projection;
 use crate::pruning;
@@ -203,6 +203,7 @@ impl Report<'_> {
             self.copies.nowhere_notice(),
             self.signer.fork_notice(self.replica),
             self.replica.members.no_manager_notice(),
+            room::notice(cx, self.replica),
             recovery_keys::partial_recovery_notice(self.replica),
             self.signer
                 .restored_notice(cx, self.replica)

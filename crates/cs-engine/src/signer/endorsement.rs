@@ -17,10 +17,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cs_folder::{Content, RelPath};
-use cs_identity::control::{DocumentId, MAX_STATEMENTS, Verdict};
+use cs_identity::control::{DocumentId, Verdict};
 use cs_identity::{NodeId, OpId, Rights, SecretKey};
 
 use crate::context::Context;
+use crate::members::room::{MAX_ENDORSEMENTS, endorsements};
 use crate::replica::{Body, Replica};
 use crate::replication::Links;
 use crate::reports::named;
@@ -31,10 +32,6 @@ const TURN: Duration = Duration::from_secs(2);
 
 /// The wait before this node checks again, if it may not sign yet.
 const LOOK_AGAIN_AFTER: Duration = Duration::from_secs(20);
-
-/// Nothing is endorsed in a space with this many statements. Statements are never removed, so an
-/// attacker could otherwise fill a space by forking a log on purpose.
-const MOST: usize = MAX_STATEMENTS / 4;
 
 /// The most endorsements at once, and the pause after them.
 const BATCH: usize = 250;
@@ -139,7 +136,7 @@ impl Signer {
             self.endorsement.at = Some(cx.now + LOOK_AGAIN_AFTER);
             return None;
         }
-        let room = MOST.checked_sub(replica.members.graph.len() + 1)?.min(BATCH);
+        let room = MAX_ENDORSEMENTS.checked_sub(endorsements(replica) + 1)?.min(BATCH);
         Some(Turn { frozen, room })
     }
 
@@ -171,7 +168,8 @@ impl Signer {
 
     /// Names the edits that no writer has endorsed, and says what helps. `None` if there are none.
     pub(crate) fn fork_notice(&self, replica: &Replica) -> Option<String> {
-        let advice = if replica.members.graph.len() + 1 >= MOST {
+        let advice = if !self.endorsement.waiting.is_empty() && endorsements(replica) + 1 >= MAX_ENDORSEMENTS
+        {
             "They are too many to be confirmed. `cosync log PATH` lists the versions of a file, and `cosync restore` \
              shares one."
         } else {

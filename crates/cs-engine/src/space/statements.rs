@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::fault::Fault;
 use crate::members::{RECOVERY_KEY, admission, epochs};
 use crate::replica::statements::Effect;
-use crate::replication::{Link, credentials};
+use crate::replication::credentials;
 use crate::signer::spare_keys;
 use crate::signer::spare_keys::naming;
 use crate::space::Space;
@@ -53,7 +53,7 @@ impl Space {
         self.sign_statement(cx, key, draft)
     }
 
-    /// Signs several control statements with one key, and applies them together.
+    /// Signs several control statements with one key, applies them together, and sends them.
     pub(crate) fn state_all(
         &mut self,
         cx: &mut Context,
@@ -66,8 +66,11 @@ impl Space {
             let signed = Statement::sign(key, draft).map_err(|_| Fault::TooLarge)?;
             self.replica.members.insert(signed)
         });
-        self.links.values_mut().for_each(Link::hurry);
-        self.absorb_statements(cx, before).and(signed)
+        self.absorb_statements(cx, before)?;
+        for statement in self.replica.members.graph.statements().skip(before) {
+            self.broadcast.publish(cx, &mut self.links, &self.neighbours, Set::Control, statement.bytes());
+        }
+        signed
     }
 
     fn sign_statement(&mut self, cx: &mut Context, key: &SecretKey, draft: Draft) -> Result<(), Fault> {
@@ -93,6 +96,8 @@ impl Space {
         }
         let new = &self.replica.store_new_statements(cx)?;
         new.iter().for_each(|id| self.keepers.note_stored(cx.now, *id));
+        let is_own = |id: &OpId| self.replica.members.graph.get(id).is_some_and(|it| it.author == cx.me);
+        cx.is_stamp_due |= new.iter().any(is_own);
         let had_keys = !self.replica.keys.is_empty();
         let could_write = self.replica.keys.writing().is_some();
         let opens_more = self.replica.take_keys(cx);
@@ -162,7 +167,8 @@ impl Space {
             Some(access) => admission::admit_device(cx, &self.replica, who, access, history, until)?,
             None => admission::admit_keeper(cx, &self.replica, who)?,
         };
-        actions.into_iter().try_for_each(|action| self.state(cx, action))
+        actions.first().map_or(Ok(()), |_| self.signer.check_not_restored())?;
+        self.state_all(cx, &cx.secret.clone(), actions.into_iter())
     }
 
     /// Marks a key as a recovery key, and admits it as a manager (NODE-22).

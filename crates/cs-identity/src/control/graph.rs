@@ -191,6 +191,14 @@ impl ControlGraph {
         self.standing.history.entries().len()
     }
 
+    /// How much of the room for all members is used, in percent. From 100 on, only statements of
+    /// managers are accepted, and from 133 on none.
+    pub fn used_percent(&self) -> usize {
+        let percent = |used: usize, most: usize| used * 100 / (most / RESERVED * (RESERVED - 1));
+        percent(self.len(), MAX_STATEMENTS)
+            .max(percent(self.standing.history.past_entries(), MAX_PAST_ENTRIES))
+    }
+
     /// Whether nothing was accepted yet, not even the genesis.
     pub fn is_empty(&self) -> bool {
         self.len() == 0

@@ -4,6 +4,7 @@
 //! A message has at most `cs_transport::wire::MAX_MESSAGE` bytes. This also bounds the memory for
 //! decoding, since CBOR arrays grow item by item, whatever length they announce.
 
+mod bundle;
 mod compression;
 mod frame;
 mod freeing;
@@ -22,6 +23,7 @@ use cs_identity::{OpId, SpaceId};
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
+pub use bundle::{ABILITY_BUNDLES, BUNDLE, Bundle};
 pub use compression::{ABILITY_COMPRESSION, Compressor};
 pub use frame::Frame;
 pub use freeing::{Freeing, Promise};
