@@ -109,7 +109,7 @@ impl Hubs {
     /// those that differ from the new ones only in their address.
     pub(crate) fn relays_moved(&mut self, relays: Vec<Relay>) {
         let Some(new) = relays.first() else { return };
-        let is_same = |old: &Relay| (old.transport, &old.credentials) == (new.transport, &new.credentials);
+        let is_same = |old: &Relay| is_same_server(old, new);
         let at = self.relays.iter().position(is_same).unwrap_or(self.relays.len());
         self.relays.retain(|old| !is_same(old));
         self.relays.splice(at..at, relays);
@@ -223,7 +223,12 @@ impl Hubs {
         let by_tcp = places
             .filter(is_public)
             .map(|(hub, addr)| relay(hub, SocketAddr::new(addr.ip(), WEB_PORT), RelayTransport::Tcp));
-        let mut relays = self.relays.clone();
+        // Every relay of the user gets its first address before any gets a second one.
+        let rank =
+            |at: usize| self.relays[..at].iter().filter(|it| is_same_server(it, &self.relays[at])).count();
+        let mut order: Vec<usize> = (0..self.relays.len()).collect();
+        order.sort_by_key(|at| rank(*at));
+        let mut relays: Vec<Relay> = order.into_iter().map(|at| self.relays[at].clone()).collect();
         for relay in by_udp.chain(by_tcp) {
             if !relays.iter().any(|other| (other.addr, other.transport) == (relay.addr, relay.transport)) {
                 relays.push(relay);
@@ -275,6 +280,12 @@ impl Hubs {
         };
         named.into_iter().take(HOMES_MAX).filter_map(contact).collect()
     }
+}
+
+/// Whether two relays differ only in their IP addresses.
+fn is_same_server(one: &Relay, other: &Relay) -> bool {
+    (one.addr.port(), one.transport, &one.credentials)
+        == (other.addr.port(), other.transport, &other.credentials)
 }
 
 #[cfg(test)]
@@ -367,6 +378,23 @@ mod tests {
         let expected =
             [([62, 0, 0, 4], 3478), ([62, 0, 0, 3], 3478), ([62, 0, 9, 9], 4040), ([62, 0, 9, 9], 443)];
         assert_eq!(places, expected.map(SocketAddr::from));
+    }
+
+    #[test]
+    fn every_relay_of_the_user_has_an_address_before_any_has_a_second_one() {
+        let at = |port| {
+            let credentials = RelayCredentials::Node(id(1));
+            let relay = |host| Relay {
+                addr: ([62, 0, 0, host], port).into(),
+                transport: RelayTransport::Udp,
+                credentials: credentials.clone(),
+            };
+            (1..=12).map(relay).collect::<Vec<_>>()
+        };
+        let mut hubs = Hubs::new(&[], [at(53), at(80)].concat(), true);
+        hubs.relays_moved(at(53));
+        let ports: Vec<u16> = hubs.relays(id(7)).iter().map(|relay| relay.addr.port()).collect();
+        assert_eq!(ports[..4], [53, 80, 53, 80]);
     }
 
     #[test]

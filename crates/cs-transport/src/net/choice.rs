@@ -3,7 +3,8 @@
 //! - Two relays are used over each of UDP, TCP and TLS.
 //! - TCP is used only if the node has had no address on any relay for 2 s, and TLS after 4 s.
 //! - A relay that fails is left out for 2 s, and then for growing pauses of up to 2 minutes. After
-//!   486 or 508, the pause is a minute. The next relays of the list replace it.
+//!   486 or 508, the pause is a minute. The next relays of the list replace it. Those that have not
+//!   failed come first.
 //! - A relay may send the node to another address (300). That address is used until it fails.
 
 use core::net::SocketAddr;
@@ -127,7 +128,8 @@ impl Choice {
             let fits = |known: &&Known| known.carrier() == carrier && speaks(known.relay.addr);
             let mut relays = self.relays.iter().filter(fits).collect::<Vec<_>>();
             relays.retain(|known| !is_resting(&known.key()));
-            relays.sort_by_key(|known| !has_given(&known.key()));
+            // Otherwise the first relays would return from their pauses before the last is tried.
+            relays.sort_by_key(|known| (!has_given(&known.key()), self.resting.contains_key(&known.key())));
             relays.into_iter().take(HELD_MAX).cloned()
         };
         [Carrier::Udp, Carrier::Tcp, Carrier::Tls].into_iter().flat_map(of).collect()
@@ -209,13 +211,14 @@ mod tests {
         assert_eq!(choice.failed(now, of(1), None), Duration::from_secs(2));
         assert_eq!(choice.failed(now, of(2), Some(486)), Duration::from_secs(60));
         assert_eq!(picked(&choice, now, &[]), [3, 4, 5]);
-        // A relay that has given an address stays, even when the first one is allowed again.
+        // A relay that has given an address stays. One that has not failed comes next.
         let later = now + Duration::from_secs(3);
-        assert_eq!(picked(&choice, later, &[4]), [4, 1, 5]);
+        assert_eq!(picked(&choice, later, &[4]), [4, 3, 5]);
         assert_eq!(choice.failed(later, of(1), None), Duration::from_secs(4));
         choice.gave(of(1));
         assert_eq!(choice.failed(later, of(1), None), Duration::from_secs(2));
-        assert_eq!(picked(&choice, now + FULL, &[]), [1, 2, 5]);
+        choice.gave(of(1));
+        assert_eq!(picked(&choice, now + FULL, &[]), [1, 3, 5]);
         assert_eq!(choice.failed(now, of(1), Some(508)), Duration::from_secs(60));
         choice.forget();
         assert_eq!(picked(&choice, now, &[]), [1, 2, 5]);
@@ -240,7 +243,7 @@ mod tests {
         assert_eq!((picked(&choice, now, &[]), picked(&choice, later, &[])), (vec![], vec![7]));
         // The same list is set again whenever another relay is found.
         choice.set(vec![known(1, UDP), known(2, UDP)]);
-        assert_eq!(picked(&choice, later, &[]), [7, 2]);
+        assert_eq!(picked(&choice, later, &[]), [2, 7]);
         choice.redirect(later, of(7), ([62, 0, 0, 8], 3478).into());
         choice.failed(later, of(8), None);
         assert_eq!(picked(&choice, later, &[]), [1, 2]);

@@ -145,20 +145,23 @@ impl Origins {
 }
 
 impl Group {
+    /// Returns the relays at the addresses of the servers. Every URI gets its first address before
+    /// any gets a second one, and both families come before a second address of either (TP-53).
     fn known(&self) -> impl Iterator<Item = Known> {
-        let lease = self.lease;
-        let at = move |server: &TurnServer| {
-            let TurnServer { uri, credentials } = server.clone();
+        let mut ranked = Vec::new();
+        for TurnServer { uri, credentials } in &self.servers {
             let transport =
                 if uri.carrier == Carrier::Udp { RelayTransport::Udp } else { RelayTransport::Tcp };
             let tls = (uri.carrier == Carrier::Tls).then(|| uri.host.clone());
-            let found = self.found.get(&(uri.host, uri.port)).cloned().unwrap_or_default();
-            found.into_iter().map(move |addr| {
-                let relay = Relay { addr, transport, credentials: credentials.clone() };
-                Known { relay, tls: tls.clone(), lease }
-            })
-        };
-        self.servers.iter().flat_map(at).take(RELAYS_MAX)
+            let found = self.found.get(&(uri.host.clone(), uri.port)).map_or(&[][..], Vec::as_slice);
+            for (at, addr) in found.iter().enumerate() {
+                let in_family = found.iter().take(at).filter(|it| it.is_ipv4() == addr.is_ipv4()).count();
+                let relay = Relay { addr: *addr, transport, credentials: credentials.clone() };
+                ranked.push(((in_family, at > 0), Known { relay, tls: tls.clone(), lease: self.lease }));
+            }
+        }
+        ranked.sort_by_key(|(rank, _)| *rank);
+        ranked.into_iter().map(|(_, known)| known).take(RELAYS_MAX)
     }
 
     /// Replaces the servers of this group. Known addresses of hosts stay until a lookup changes
@@ -280,6 +283,20 @@ mod tests {
 
     use super::super::{Endpoint, EndpointConfig};
     use super::*;
+
+    #[test]
+    fn tp_53_every_uri_has_an_address_before_any_has_a_second_one() {
+        let (mut group, ports) = (Group::default(), [1, 2, 3, 4, 5, 6]);
+        for port in ports {
+            let uri = format!("turn:turn.example:{port}").parse().expect("a URI");
+            let credentials = RelayCredentials::Node(SecretKey::from_bytes([1; 32]).node_id());
+            group.servers.push(TurnServer { uri, credentials });
+            let hosts: [IpAddr; 3] = [[0x2a0e; 8].into(), [0x2a0f; 8].into(), [62, 0, 0, 1].into()];
+            group.found.insert(("turn.example".to_owned(), port), hosts.map(|ip| (ip, port).into()).into());
+        }
+        let used: Vec<_> = group.known().map(|it| (it.relay.addr.is_ipv4(), it.relay.addr.port())).collect();
+        assert_eq!(used, [ports.map(|port| (false, port)), ports.map(|port| (true, port))].concat());
+    }
 
     #[tokio::test(start_paused = true)]
     async fn tp_54_a_provider_is_asked_in_time_and_again_when_a_server_refuses() {
