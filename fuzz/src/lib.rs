@@ -107,6 +107,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "shard_tree_message", run: shard::tree_message, seeds: shard::tree_message_seeds },
     Target { name: "store_operation", run: store::operation, seeds: store::operation_seeds },
     Target { name: "store_segment", run: store::segment, seeds: store::segment_seeds },
+    Target { name: "transport_card", run: paths::card, seeds: paths::card_seeds },
     Target {
         name: "transport_conversation",
         run: conversation::conversation,

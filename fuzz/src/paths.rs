@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use cs_transport::punch::{Base, CheckKey, Output, Punch, PunchConfig};
-use cs_transport::wire::{Candidate, CandidateSource, Connect, NatHint, SignalMessage};
+use cs_transport::wire::{Candidate, CandidateSource, Card, Connect, NatHint, SignalMessage};
 
 use crate::laws::{bytes_of, join, one_encoding, split};
 
@@ -13,6 +13,16 @@ pub fn signal(bytes: &[u8]) -> bool {
     let is_signal =
         one_encoding(bytes, SignalMessage::from_bytes, |message| bytes_of(|out| message.encode(out)));
     one_encoding(bytes, Connect::from_bytes, |connect| bytes_of(|out| connect.encode(out))) || is_signal
+}
+
+/// Decodes the card that a node leaves for another one.
+pub fn card(bytes: &[u8]) -> bool {
+    one_encoding(bytes, Card::from_bytes, |card| bytes_of(|out| card.encode(out)))
+}
+
+/// A card with both forms of a candidate.
+pub fn card_seeds() -> Vec<Vec<u8>> {
+    vec![bytes_of(|out| Card::new([1; 32], [2; 16], connect()).encode(out))]
 }
 
 /// Each message, and both forms of a candidate.

@@ -26,6 +26,7 @@ use super::dial;
 use super::event::{self, DialId, EventSender, Events, RpcToken, SendRefused, SessionEnd, SessionId, Slot};
 use super::handshakes::Handshakes;
 use super::jumbo::Jumbo;
+use super::meet;
 use super::outlets::Outlets;
 use super::pace::{Pace, Rates};
 use super::parking::{self, Policy};
@@ -46,7 +47,7 @@ use crate::quic::{ClientCrypto, Entropy, ServerCrypto, lasting_key};
 use crate::registry::Registry;
 use crate::turn::Offer;
 use crate::turn::server::ServerCounters as RelayCounters;
-use crate::wire::{Answer, Lane, MAX_MESSAGE};
+use crate::wire::{Answer, Connect, Lane, MAX_MESSAGE};
 
 /// Peers whose Diffie-Hellman product is cached. The cache takes 800 kB.
 const KNOWN_PEERS: usize = 4096;
@@ -280,6 +281,18 @@ impl Endpoint {
     /// ID is returned.
     pub fn dial(&self, peer: NodeId, addrs: Vec<SocketAddr>, via: Vec<Via>) -> DialId {
         dial::start(self.shared(), peer, addrs, via)
+    }
+
+    /// Returns this node's addresses for a [`Card`](crate::wire::Card). It first asks up to three
+    /// STUN servers, for at most a second. `None` if the system has no randomness.
+    pub async fn candidates(&self, stun: &[SocketAddr]) -> Option<Connect> {
+        meet::gather(self.shared(), stun).await
+    }
+
+    /// Dials `peer` and punches holes for 7 s. The peer must do the same meanwhile, with the same
+    /// two values (TP-62). Must run inside a tokio runtime.
+    pub fn punch(&self, peer: NodeId, mine: &Connect, theirs: &Connect) {
+        meet::by_cards(self.shared(), peer, mine, theirs);
     }
 
     /// Queues a message of at most [`MAX_MESSAGE`] bytes. It never waits, so the queue can grow

@@ -58,7 +58,7 @@ pub(crate) async fn seek(shared: Arc<Shared>, peer: NodeId, via: Vec<Via>) -> bo
     }
     shared.reach.set_vias(peer, via.clone());
     let links = via.iter().map(|via| link_to(&shared, via)).collect::<FuturesUnordered<_>>();
-    let Some(offer) = gather(&shared).await else { return false };
+    let Some(offer) = gather(&shared, &[]).await else { return false };
     let (shared, offer) = (&shared, &offer);
     let asks = links
         .filter_map(|link| async move { link })
@@ -67,7 +67,7 @@ pub(crate) async fn seek(shared: Arc<Shared>, peer: NodeId, via: Vec<Via>) -> bo
     while let Some(answer) = asks.next().await {
         match answer {
             Ok(answer) => {
-                begin(shared, peer, true, offer, &answer);
+                begin(shared, peer, Side::Asker, offer, &answer);
                 return true;
             }
             Err(SignalFault::NoWay | SignalFault::Timeout | SignalFault::Refused) => {
@@ -97,10 +97,10 @@ pub(crate) async fn answer(
         return Some(answer);
     }
     // The peer may send to this node's relayed addresses as soon as it knows them.
-    let (answer, ()) = join(gather(shared), shared.allocations.permit(ips(&question))).await;
+    let (answer, ()) = join(gather(shared, &[]), shared.allocations.permit(ips(&question))).await;
     let answer = answer?;
     let answer = shared.reach.set_answered(from, question.nonce, answer);
-    begin(shared, from, false, &answer, &question);
+    begin(shared, from, Side::Answerer, &answer, &question);
     Some(answer)
 }
 
@@ -134,7 +134,7 @@ fn drawn(most: Duration) -> Duration {
 
 async fn renew(shared: &Arc<Shared>, link: &Arc<Link>) {
     let peer = link.peer.node;
-    let Some(offer) = gather(shared).await else { return };
+    let Some(offer) = gather(shared, &[]).await else { return };
     let vias = shared.reach.vias(&peer);
     let through = join_all(vias.iter().map(|via| link_to(shared, via))).await;
     let links = core::iter::once(link.clone()).chain(through.into_iter().flatten());
@@ -144,13 +144,40 @@ async fn renew(shared: &Arc<Shared>, link: &Arc<Link>) {
         .collect::<FuturesUnordered<_>>();
     while let Some(answer) = asks.next().await {
         if let Ok(answer) = answer {
-            return begin(shared, peer, true, offer, &answer);
+            return begin(shared, peer, Side::Asker, offer, &answer);
         }
     }
 }
 
+/// How a node took part in the exchange of candidates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Side {
+    Asker,
+    Answerer,
+    /// Both nodes have read the other's card, and both dial (TP-62).
+    Reader,
+}
+
+/// Dials a peer and punches holes, after both have read the other's card (TP-62).
+pub(crate) fn by_cards(shared: &Arc<Shared>, peer: NodeId, mine: &Connect, theirs: &Connect) {
+    let allowed = theirs.candidates.iter().filter(|candidate| is_allowed(candidate, false));
+    dial_if_idle(shared, peer, allowed.map(|candidate| candidate.addr).collect());
+    begin(shared, peer, Side::Reader, mine, theirs);
+}
+
+/// Dials a peer, unless there is a connection or a dial.
+pub(crate) fn dial_if_idle(shared: &Arc<Shared>, peer: NodeId, addrs: Vec<SocketAddr>) {
+    let peers = shared.peers();
+    let is_idle = peers.link_with(&peer).is_none() && peers.dialling(&peer).is_none();
+    drop(peers);
+    if is_idle {
+        dial::start(shared, peer, addrs, Vec::new());
+    }
+}
+
 /// Starts hole punching with the peer's candidates, and uses a relay in the meantime.
-fn begin(shared: &Arc<Shared>, peer: NodeId, is_asker: bool, mine: &Connect, theirs: &Connect) {
+fn begin(shared: &Arc<Shared>, peer: NodeId, side: Side, mine: &Connect, theirs: &Connect) {
+    let is_asker = side == Side::Asker || (side == Side::Reader && shared.me < peer);
     let (asker, answerer) = if is_asker { (mine, theirs) } else { (theirs, mine) };
     let key = CheckKey::derive(&asker.nonce, &answerer.nonce);
     let loopback = shared.local.iter().any(|local| local.ip().is_loopback());
@@ -178,7 +205,7 @@ fn begin(shared: &Arc<Shared>, peer: NodeId, is_asker: bool, mine: &Connect, the
     }
     by_own_relay(shared, peer, &theirs.candidates);
     let config = PunchConfig { key, is_asker, local_nat: mine.nat, remote_nat: theirs.nat, remote };
-    punching::start(shared, peer, config);
+    punching::start(shared, peer, side, config);
 }
 
 /// Offers paths through this node's own relay. They are needed if UDP is blocked, or this node
@@ -284,11 +311,11 @@ async fn link_to(shared: &Arc<Shared>, via: &Via) -> Option<Arc<Link>> {
 }
 
 /// Collects this node's candidates, after asking servers from which address they see it.
-async fn gather(shared: &Arc<Shared>) -> Option<Connect> {
+pub(crate) async fn gather(shared: &Arc<Shared>, stun: &[SocketAddr]) -> Option<Connect> {
     let hosts = shared.local.iter().flat_map(|local| reachable(*local)).map(canonical);
     let is_loopback = shared.local.iter().any(|local| local.ip().is_loopback());
     let hosts = hosts.filter(|host| is_loopback || !host.ip().is_loopback()).collect::<Vec<_>>();
-    let outside = nat::look(shared).await;
+    let outside = nat::look(shared, stun).await;
     let mapped = shared.reach.mapped();
     let all = (hosts.iter().map(|addr| (CandidateSource::Host, *addr)))
         .chain(mapped.into_iter().map(|addr| (CandidateSource::Mapped, addr)))

@@ -72,9 +72,9 @@ pub(crate) struct Outside {
     pub(crate) seen: Vec<SocketAddr>,
 }
 
-/// Asks all servers from the shared socket.
-pub(crate) async fn look(shared: &Shared) -> Outside {
-    let servers = servers(shared);
+/// Asks all servers from the shared socket. Those of `stun` come first.
+pub(crate) async fn look(shared: &Shared, stun: &[SocketAddr]) -> Outside {
+    let servers = servers(shared, stun);
     let asked = servers.iter().map(|server| async move {
         let asked_at = Instant::now();
         let seen = observe(shared, *server, OBSERVE).await.ok()?;
@@ -126,7 +126,7 @@ pub(crate) async fn find_out(shared: Arc<Shared>, server: SocketAddr) {
     let reflectors = shared.allocations.reflectors(&shared).into_iter().filter(fresh);
     // This must come first, because a datagram to the relayed address would open the NAT for it.
     let tests = join_all(reflectors.map(|reflector| test_filter(&shared, reflector))).await;
-    look(&shared).await;
+    look(&shared, &[]).await;
     shared.reach.tested(judge_tests(&shared, &tests).await);
     // Over IPv6 every device looks public, even if its IPv4 is translated.
     let discoveries = if server.is_ipv4() { DISCOVERIES } else { 0 };
@@ -228,9 +228,9 @@ async fn count(server: SocketAddr) -> Vec<SocketAddr> {
     Vec::new()
 }
 
-/// Returns the servers that can see this node's outside address: relays, then peers, and each
-/// machine once.
-fn servers(shared: &Shared) -> Vec<SocketAddr> {
+/// Returns the servers that can see this node's outside address: `stun`, relays, then peers, and
+/// each machine once.
+fn servers(shared: &Shared, stun: &[SocketAddr]) -> Vec<SocketAddr> {
     if shared.allocations.is_tcp_only() {
         return Vec::new();
     }
@@ -243,7 +243,7 @@ fn servers(shared: &Shared) -> Vec<SocketAddr> {
     let straight = links.filter(|link| !link.ways.is_relayed());
     let peers = straight.map(|link| shared.remote_of(&link.connection));
     let parked = shared.peers().parking.addrs(PARKED_MAX);
-    choose(relays.chain(peers).chain(parked))
+    choose(stun.iter().copied().chain(relays).chain(peers).chain(parked))
 }
 
 /// Returns the first suitable servers, and does not look at the rest.

@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Duration, Instant, sleep_until, timeout};
 
 use super::endpoint::{Shared, entropy};
-use super::meet;
+use super::meet::{self, Side};
 use super::report::{CandidateKind, How, Outcome};
 use super::routes::{Exit, Leaving, is_route};
 use crate::punch::{Base, Output, Punch, PunchConfig, TargetKind, TargetState, check_id};
@@ -64,7 +64,7 @@ impl Attempts {
 
 /// Starts an attempt to reach `peer`, unless too many are under way. Working addresses are offered
 /// to the session or the dial.
-pub(crate) fn start(shared: &Arc<Shared>, peer: NodeId, config: PunchConfig) {
+pub(crate) fn start(shared: &Arc<Shared>, peer: NodeId, side: Side, config: PunchConfig) {
     let Ok(seed) = entropy() else { return };
     let id = config.key.id();
     let (inbox, arrivals) = mpsc::channel(INBOX);
@@ -79,6 +79,7 @@ pub(crate) fn start(shared: &Arc<Shared>, peer: NodeId, config: PunchConfig) {
     let attempt = Attempt {
         shared: shared.clone(),
         peer,
+        side,
         id,
         started: Instant::now(),
         machine: Punch::new(config, Duration::ZERO, seed),
@@ -94,6 +95,7 @@ pub(crate) fn start(shared: &Arc<Shared>, peer: NodeId, config: PunchConfig) {
 struct Attempt {
     shared: Arc<Shared>,
     peer: NodeId,
+    side: Side,
     id: [u8; 8],
     started: Instant,
     machine: Punch,
@@ -217,6 +219,10 @@ impl Attempt {
         self.shared.tally.punched.add();
         self.note();
         meet::offer(&self.shared, self.peer, addr, how);
+        // No dial began this attempt, so the last one may have ended meanwhile.
+        if self.side == Side::Reader {
+            meet::dial_if_idle(&self.shared, self.peer, vec![addr]);
+        }
     }
 
     /// Notes the result for every address.

@@ -4,6 +4,7 @@
 //! against its limit, and against the remaining bytes, before anything is allocated.
 
 mod ask;
+mod card;
 mod datagram;
 mod handshake;
 mod link;
@@ -12,6 +13,7 @@ mod rpc;
 mod signal;
 
 pub use ask::{ASK, EARLY_WINDOW, MAX_ASK};
+pub use card::{CARD_LENGTH, Card};
 pub(crate) use datagram::QUIC_MARK;
 pub use datagram::{Datagram, classify};
 pub use handshake::{Frame, FrameKind, Hello, MAX_FRAME, append_aes, names_aes};
