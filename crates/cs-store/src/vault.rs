@@ -30,10 +30,14 @@
 //! ```
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::indexing_slicing))]
 
+mod shared;
+
 use data_encoding::HEXLOWER;
 
 use crate::disk::{DirDisk, Disk, DiskFile};
 use crate::segment::MAX_SEGMENT;
+use shared::Share;
+pub use shared::SharedRoom;
 use std::io;
 use std::path::{Path, PathBuf};
 use thiserror::Error;
@@ -62,7 +66,7 @@ pub struct Vault<D: Disk = DirDisk> {
     /// `None` if the vault is only read.
     lock: Option<D::Lock>,
     room: u64,
-    used: u64,
+    share: Share,
 }
 
 /// Why a vault refused something. Nothing changed, unless a variant says otherwise.
@@ -120,7 +124,7 @@ impl Vault {
         let shelves: Vec<DirDisk> = shelves_in(dir.as_ref()).map(DirDisk::read_only).collect();
         let exists = |shelf: Option<&DirDisk>| shelf.map_or(Ok(false), |it| it.path().try_exists());
         let has_shelves = exists(shelves.first())? && exists(shelves.last())?;
-        let vault = Self { shelves, lock: None, room: 0, used: 0 };
+        let vault = Self { shelves, lock: None, room: 0, share: Share::default() };
         // Some programs do not copy empty directories.
         let is_vault = has_shelves || vault.inventory(None).any(|object| object.is_ok());
         is_vault.then_some(vault).ok_or(VaultError::Failed(io::ErrorKind::NotFound))
@@ -136,7 +140,7 @@ impl<D: Disk> Vault<D> {
     pub fn on_disks(shelves: Vec<D>, room: u64) -> Result<Self, VaultError> {
         let first = shelves.first().ok_or(VaultError::Failed(io::ErrorKind::InvalidInput))?;
         let lock = first.lock()?.ok_or(VaultError::Locked)?;
-        let mut vault = Self { shelves, lock: Some(lock), room, used: 0 };
+        let mut vault = Self { shelves, lock: Some(lock), room, share: Share::default() };
         for shelf in &vault.shelves {
             if shelf.length(UNFINISHED)?.is_some() {
                 shelf.remove(UNFINISHED)?;
@@ -146,14 +150,20 @@ impl<D: Disk> Vault<D> {
         for object in vault.inventory(None) {
             used += charge(object?.1);
         }
-        vault.used = used;
+        vault.share.set_used(used);
         Ok(vault)
     }
 
     /// Returns the limit for bytes on the disk.
     #[must_use]
     pub fn room(&self) -> u64 {
-        self.room
+        self.room.min(self.share.room())
+    }
+
+    /// Makes this vault also keep to a limit for several vaults. What the others use then lowers
+    /// its [`room`](Self::room).
+    pub fn share_room(&mut self, room: &SharedRoom) {
+        self.share = Share::new(room.clone(), self.used());
     }
 
     /// Changes the limit. If more is used already, nothing is removed, and nothing new is accepted.
@@ -165,7 +175,7 @@ impl<D: Disk> Vault<D> {
     /// KiB.
     #[must_use]
     pub fn used(&self) -> u64 {
-        self.used
+        self.share.used()
     }
 
     /// Stores an object, and replaces one with the same name. The vault cannot check whether the
@@ -204,10 +214,10 @@ impl<D: Disk> Vault<D> {
         let (shelf, file) = (self.shelf(name), hex(name));
         let before = shelf.length(&file)?.map_or(0, |length| charge(length.saturating_sub(CHECK_LENGTH)));
         let after = charge(length as u64);
-        let others = self.used.saturating_sub(before);
+        let others = self.used().saturating_sub(before);
         let needs_room = is_limited && after > before;
-        if needs_room && others + after > self.room {
-            let free = self.room.saturating_sub(self.used);
+        if needs_room && others + after > self.room() {
+            let free = self.room().saturating_sub(self.used());
             return Err(VaultError::Full { needed: after - before, free });
         }
         if needs_room && shelf.free_and_total().is_some_and(|(free, total)| free < after + reserve(total)) {
@@ -220,7 +230,7 @@ impl<D: Disk> Vault<D> {
         }
         shelf.rename(UNFINISHED, &file)?;
         let durable = shelf.sync_names();
-        self.used = others + after;
+        self.share.set_used(others + after);
         Ok(durable?)
     }
 
@@ -266,7 +276,7 @@ impl<D: Disk> Vault<D> {
         let Some(length) = shelf.length(&file)? else { return Ok(false) };
         shelf.remove(&file)?;
         let durable = shelf.sync_names();
-        self.used = self.used.saturating_sub(charge(length.saturating_sub(CHECK_LENGTH)));
+        self.share.set_used(self.used().saturating_sub(charge(length.saturating_sub(CHECK_LENGTH))));
         durable?;
         Ok(true)
     }
