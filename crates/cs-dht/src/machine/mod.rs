@@ -256,6 +256,13 @@ impl Dht {
         self.start(Goal::get(RecordKind::Provider, None), Key::from_bytes(key))
     }
 
+    /// Returns the provider records under a key that this node holds for others.
+    /// [`find_providers`](Self::find_providers) asks only other nodes.
+    pub fn providers_held(&self, key: [u8; 32]) -> impl Iterator<Item = &Signed<ProviderRecord>> {
+        let held = self.records.find(Key::from_bytes(key), RecordKind::Provider);
+        held.filter_map(|record| if let Record::Provider(record) = record { Some(record) } else { None })
+    }
+
     /// Finds the newest value that `publisher` stored under `salt`. The result is
     /// [`Event::Mutable`].
     ///
