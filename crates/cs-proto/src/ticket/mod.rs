@@ -4,6 +4,7 @@ mod recovery;
 
 use std::fmt;
 use std::net::SocketAddr;
+use std::ops::Deref;
 use std::str::FromStr;
 
 use cs_identity::NodeId;
@@ -42,6 +43,32 @@ impl fmt::Debug for Ticket {
     }
 }
 
+/// A [`Ticket`] with its later fields. Older versions read its text as a plain ticket.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TicketWith {
+    /// The invitation.
+    pub ticket: Ticket,
+    /// Whether the devices of its space meet through the BitTorrent DHT (NODE-88).
+    pub internet: bool,
+    /// Whether this is the line of a server, and leads to no space (NODE-91).
+    pub is_server: bool,
+}
+
+impl From<Ticket> for TicketWith {
+    fn from(ticket: Ticket) -> Self {
+        Self { ticket, internet: false, is_server: false }
+    }
+}
+
+impl Deref for TicketWith {
+    type Target = Ticket;
+
+    fn deref(&self) -> &Ticket {
+        &self.ticket
+    }
+}
+
 /// Why a text is not an invitation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -69,6 +96,10 @@ struct Body {
     addrs: Vec<SocketAddr>,
     #[n(3)]
     bootstrap: Vec<Known>,
+    #[n(4)]
+    internet: Option<bool>,
+    #[n(5)]
+    is_server: Option<bool>,
 }
 
 #[derive(Encode, Decode)]
@@ -160,6 +191,12 @@ fn read_record(text: &str, prefix: &str, version: u8) -> Result<Zeroizing<Vec<u8
 
 impl fmt::Display for Ticket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(&TicketWith::from(self.clone()), f)
+    }
+}
+
+impl fmt::Display for TicketWith {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let body = Body {
             inviter: *self.inviter.as_bytes(),
             secret: self.secret,
@@ -167,6 +204,8 @@ impl fmt::Display for Ticket {
             bootstrap: (self.bootstrap.iter().take(MAX_ADDRS))
                 .map(|(id, addr)| Known { id: *id.as_bytes(), addr: *addr })
                 .collect(),
+            internet: self.internet.then_some(true),
+            is_server: self.is_server.then_some(true),
         };
         write_record(f, PREFIX, VERSION, &body)
     }
@@ -176,11 +215,21 @@ impl FromStr for Ticket {
     type Err = TicketError;
 
     fn from_str(text: &str) -> Result<Self, TicketError> {
+        text.parse().map(|with: TicketWith| with.ticket)
+    }
+}
+
+impl FromStr for TicketWith {
+    type Err = TicketError;
+
+    fn from_str(text: &str) -> Result<Self, TicketError> {
         let body = read_record(text, PREFIX, VERSION)?;
         let body = decode(&body).ok_or(TicketError::Damaged)?;
         let bootstrap =
             body.bootstrap.iter().map(|k| Ok((node(&k.id)?, k.addr))).collect::<Result<_, _>>()?;
-        Ok(Self { inviter: node(&body.inviter)?, secret: body.secret, addrs: body.addrs, bootstrap })
+        let ticket =
+            Ticket { inviter: node(&body.inviter)?, secret: body.secret, addrs: body.addrs, bootstrap };
+        Ok(Self { ticket, internet: body.internet == Some(true), is_server: body.is_server == Some(true) })
     }
 }
 
@@ -250,12 +299,23 @@ mod tests {
         let addrs = |count: usize| vec!["192.0.2.1:4040".parse().unwrap(); count];
         let body = |addrs| {
             let inviter = *ticket().inviter.as_bytes();
-            minicbor::to_vec(Body { inviter, secret: [9; 16], addrs, bootstrap: Vec::new() }).unwrap()
+            let (bootstrap, internet, is_server) = (Vec::new(), None, None);
+            minicbor::to_vec(Body { inviter, secret: [9; 16], addrs, bootstrap, internet, is_server })
+                .unwrap()
         };
         assert!(text_of(&body(addrs(MAX_ADDRS))).parse::<Ticket>().is_ok());
         assert_eq!(text_of(&body(addrs(MAX_ADDRS + 1))).parse::<Ticket>(), Err(TicketError::Damaged));
         let trailing = [body(addrs(1)), vec![0]].concat();
         assert_eq!(text_of(&trailing).parse::<Ticket>(), Err(TicketError::Damaged));
+    }
+
+    #[test]
+    fn later_fields_survive_the_text_and_leave_the_invitation_as_it_is() {
+        for (internet, is_server) in [(true, false), (false, true)] {
+            let with = TicketWith { ticket: ticket(), internet, is_server };
+            assert_eq!(with.to_string().parse(), Ok(ticket()));
+            assert_eq!(with.to_string().parse(), Ok(with));
+        }
     }
 
     #[test]
