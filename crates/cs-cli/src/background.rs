@@ -13,7 +13,7 @@ use tokio::process::Command;
 
 use crate::args::Node;
 use crate::client::Client;
-use crate::{live, start};
+use crate::{live, settings, start};
 
 /// How often the command checks whether the node has ended.
 const POLL: Duration = Duration::from_millis(20);
@@ -54,6 +54,7 @@ pub(crate) async fn start(client: &Client, node: &Node) -> Result<Started, Probl
         read.map_err(failed)?;
     }
     if let Ok(started) = serde_json::from_str::<Started>(&line) {
+        settings::remember(client, node);
         return Ok(started);
     }
     Err(serde_json::from_str::<Problem>(&line).unwrap_or_else(|_| {

@@ -17,7 +17,7 @@ use crate::args::Node;
 use crate::client::{Client, Line};
 use crate::config::{Config, Role};
 use crate::live::Live;
-use crate::{relays, start, trace, words};
+use crate::{relays, settings, start, trace, words};
 
 /// Longest time that a node takes to stop when asked, even if it is still busy.
 const STOP_LIMIT: Duration = Duration::from_secs(5);
@@ -47,7 +47,7 @@ impl Running {
         let live = Live::new(client.out);
         trace::begin(
             client.home.log(),
-            if way == Way::Background { "warn,cosync=info" } else { "warn" },
+            if way == Way::Background { "warn,cosync=info,mainline=off" } else { "warn,mainline=off" },
             live.bar(),
         )?;
         // From here on, a signal stops the node in an orderly way instead of killing it.
@@ -61,7 +61,8 @@ impl Running {
                 let _ = sender.send(event.clone());
             }
         };
-        let Config { old_versions, relay_command, compression, .. } = Config::read(&client.home.config())?;
+        let Config { old_versions, relay_command, compression, external, .. } =
+            Config::read(&client.home.config())?;
         let turn_servers = start::turn_servers(client, node)?;
         let refused = |error| start::problem_of(client, &error);
         let (starting, handle) = Starting::new(&client.home, options).await.map_err(refused)?;
@@ -76,9 +77,14 @@ impl Running {
         if !relay_command.0.is_empty() {
             driver.set_turn_provider(move || relays::ask(relay_command.0.clone()));
         }
-        driver.set_external(node.external.clone());
+        let external = if node.external.is_empty() { &external } else { &node.external };
+        driver.set_external(external.iter().map(|ip| ip.0).collect());
         driver.serve_members(start::role(client, node)? == Role::Auto);
         tell_recovery(client, &recovery);
+        // For a node in the background, the command that started it does this.
+        if way == Way::Foreground {
+            settings::remember(client, node);
+        }
         tracing::info!(target: trace::TARGET, node = %handle.id(), home = %client.home.path().display(), "started");
         let node = tokio::spawn(driver.run());
         // Notifies systemd that the node is ready. Does nothing elsewhere.

@@ -9,11 +9,11 @@ use cs_proto::api::{Problem, ProblemCode};
 use serde_json::json;
 use toml_edit::{Array, DocumentMut, Item, Value};
 
-use crate::args::ConfigCommand;
+use crate::args::{ConfigCommand, Node};
 use crate::client::Client;
 use crate::config::{self, Config, KEYS, TEMPLATE};
 use crate::input::values::truth;
-use crate::start;
+use crate::{foreground, start};
 
 /// Prints the ID of this device. The first call creates the key.
 pub(crate) fn id(client: &Client) -> Result<(), Problem> {
@@ -94,6 +94,34 @@ fn change(client: &Client, path: &Path, key: &str, values: Option<&[String]>) ->
     client.out.own("done", json!({ "message": message.trim_end() }), &format!("{}\n", message.trim_end()))
 }
 
+/// Writes the options of a start into the file, so that later starts have them too.
+pub(crate) fn remember(client: &Client, node: &Node) {
+    let path = client.home.config();
+    let write = || {
+        let mut text = config::text_of(&path).ok()?.unwrap_or_else(|| TEMPLATE.to_owned());
+        let before = Config::parse(&text).ok()?;
+        for (key, values) in node.settings() {
+            text = edit(&text, key, Some(&values)).ok()?;
+        }
+        let changes = Config::parse(&text).ok()?.changes_from(&before)?;
+        Some(replace(&path, &text).map(|()| changes))
+    };
+    match write() {
+        Some(Ok(changes)) => {
+            client
+                .out
+                .note(&format!("note: later starts keep {changes}. `cosync config unset NAME` undoes that."));
+        }
+        Some(Err(error)) => {
+            foreground::warn(
+                client,
+                &format!("The options hold only for this start: {}: {error}.", path.display()),
+            );
+        }
+        None => {}
+    }
+}
+
 /// Removes lines that set `key` and are not TOML, so that a new value replaces them.
 fn without_unreadable(mut text: String, key: &str) -> String {
     while text.parse::<DocumentMut>().is_err()
@@ -155,9 +183,12 @@ fn edit(text: &str, key: &str, values: Option<&[String]>) -> Result<String, Refu
 
 fn value_of(name: &str, values: &[String]) -> Result<Value, Refused> {
     Ok(match (name, values) {
-        ("listen" | "bootstrap" | "relays", several) => {
-            Value::Array(several.iter().map(String::as_str).collect::<Array>())
-        }
+        ("old-versions", [number, unit]) => Value::from(format!("{number} {unit}")),
+        (
+            "listen" | "bootstrap" | "relays" | "external" | "metrics" | "internet-bootstrap"
+            | "stun-servers",
+            several,
+        ) => Value::Array(several.iter().map(String::as_str).collect::<Array>()),
         ("lan" | "port-mapping" | "compression", [one]) => {
             Value::from(truth(one).ok_or(Refused::Unfit("expected `true` or `false`"))?)
         }
@@ -166,8 +197,9 @@ fn value_of(name: &str, values: &[String]) -> Result<Value, Refused> {
     })
 }
 
-/// Replaces the file atomically.
+/// Replaces the file atomically. A symbolic link to it stays.
 fn replace(path: &Path, text: &str) -> io::Result<()> {
+    let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
     let fresh = path.with_extension("toml.new");
     let mut file = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&fresh)?;
     file.write_all(text.as_bytes())?;

@@ -25,7 +25,7 @@ const SALVAGE: &str = "`cosync up --salvage` puts the damaged part aside and con
 
 /// Says how long a node in the foreground runs.
 const UNTIL: &str = "Ctrl-C stops syncing. To keep it running, use `cosync service install` \
-                     (from each login on) or `cosync up --detach`.";
+                     (also after a restart) or `cosync up --detach`.";
 
 /// Longest wait for a name server.
 const LOOKUP_LIMIT: Duration = Duration::from_secs(5);
@@ -168,7 +168,7 @@ pub(crate) async fn up(client: &Client, up: Up) -> Result<(), Problem> {
         stops.iter().for_each(|why| foreground::warn(client, &words::safe(why)));
         let text = format!(
             "cosync runs in the background; `cosync down` stops it.\n\n{}log        {}\n",
-            about(&started.node, &listen),
+            about(client, &started.node, &listen),
             log.display()
         );
         let object = json!({ "node": started.node, "listen": listen, "pid": started.pid, "log": log });
@@ -178,7 +178,7 @@ pub(crate) async fn up(client: &Client, up: Up) -> Result<(), Problem> {
     let node = running.id();
     let (listen, _) = state(&running.line()).await?;
     let object = json!({ "node": node, "listen": listen, "pid": std::process::id() });
-    client.out.own("started", object, &about(&node, &listen))?;
+    client.out.own("started", object, &about(client, &node, &listen))?;
     if client.out.is_live() {
         client.out.note(UNTIL);
     }
@@ -194,8 +194,10 @@ async fn state(line: &Line) -> Result<(Vec<String>, Vec<String>), Problem> {
     Ok((status.listen, stops.collect()))
 }
 
-fn about(node: &str, listen: &[String]) -> String {
-    format!("device     {node}\nlistening  {}\n", listen.join(", "))
+fn about(client: &Client, node: &str, listen: &[String]) -> String {
+    let settings = Config::read(&client.home.config()).ok().and_then(|file| file.of_network());
+    let settings = settings.map(|settings| format!("settings   {settings}\n")).unwrap_or_default();
+    format!("device     {node}\nlistening  {}\n{settings}", listen.join(", "))
 }
 
 /// Runs the node of `up --detach`. Its first line of output reports whether the start succeeded.
@@ -293,7 +295,7 @@ pub(crate) async fn options(client: &Client, node: &Node) -> Result<Options, Pro
         is_bootstrap: role == Role::Bootstrap,
         is_hub: role == Role::Hub,
         relays,
-        no_port_mapping: node.no_port_mapping || !file.port_mapping,
+        no_port_mapping: !node.asks_router(&file),
         lan: node.lan || (file.lan && !node.no_lan),
         salvage: node.salvage,
     })

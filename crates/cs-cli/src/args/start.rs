@@ -1,6 +1,5 @@
 //! Arguments of the commands that can start cosync, and the options for that.
 
-use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -9,7 +8,7 @@ use clap::Args as ClapArgs;
 use super::InSpace;
 use super::people::Invitation;
 use crate::comparison::Choice;
-use crate::config::{Bootstrap, Listen, RelayPlace, Role, Size};
+use crate::config::{Bootstrap, Config, External, Listen, RelayPlace, Role, Size};
 use crate::input::moment::moment;
 use crate::input::values::{path, time};
 
@@ -162,9 +161,9 @@ pub(crate) struct Wait {
     pub(crate) no_wait: bool,
 }
 
-/// Options for the start of cosync. Each overrides the same setting of the configuration file.
+/// Options for the start of cosync. Each changes the same setting of the configuration file.
 #[derive(Debug, Default, ClapArgs)]
-#[command(next_help_heading = "Options for starting cosync")]
+#[command(next_help_heading = "Options for starting cosync, which later starts keep")]
 pub(crate) struct Node {
     /// Address to listen on, such as `0.0.0.0:4040` or `[::]:4040`; may be repeated [default: every
     /// interface, with a port that stays the same]
@@ -180,10 +179,13 @@ pub(crate) struct Node {
     /// Public address of this machine if no network interface has it, as in most clouds; may be
     /// repeated [default: the address that other devices see]
     #[arg(long, value_name = "IP")]
-    pub(crate) external: Vec<IpAddr>,
+    pub(crate) external: Vec<External>,
     /// Do not ask the router for a port
-    #[arg(long)]
+    #[arg(long, overrides_with = "port_mapping")]
     pub(crate) no_port_mapping: bool,
+    /// Ask the router for a port, even if the configuration file forbids it
+    #[arg(long, overrides_with = "no_port_mapping")]
+    pub(crate) port_mapping: bool,
     /// Do not look for devices on the local network, and do not announce this device there
     #[arg(long, overrides_with = "lan")]
     pub(crate) no_lan: bool,
@@ -194,7 +196,7 @@ pub(crate) struct Node {
     #[arg(long, ignore_case = true)]
     pub(crate) role: Option<Role>,
     /// Start even if the store (the history in the state directory) is damaged. This sets the
-    /// damaged part aside. Missing changes come back from other devices
+    /// damaged part aside. Missing changes come back from other devices. Only for this start
     #[arg(long)]
     pub(crate) salvage: bool,
 }
@@ -202,27 +204,43 @@ pub(crate) struct Node {
 impl Node {
     /// Returns whether any of these options was given.
     pub(crate) fn is_given(&self) -> bool {
-        let Self { listen, bootstrap, relay, external, no_port_mapping, no_lan, lan, role, salvage } = self;
-        let lists = [listen.is_empty(), bootstrap.is_empty(), relay.is_empty(), external.is_empty()];
-        let flags = [*no_port_mapping, *no_lan, *lan, role.is_some(), *salvage];
-        lists.contains(&false) || flags.contains(&true)
+        !self.to_args().is_empty()
+    }
+
+    /// Returns whether the node asks the router for a port.
+    pub(crate) fn asks_router(&self, file: &Config) -> bool {
+        self.port_mapping || (file.port_mapping && !self.no_port_mapping)
+    }
+
+    /// Returns the settings that these options change, with their values.
+    pub(crate) fn settings(&self) -> Vec<(&'static str, Vec<String>)> {
+        fn texts<T: ToString>(values: impl IntoIterator<Item = T>) -> Vec<String> {
+            values.into_iter().map(|value| value.to_string()).collect()
+        }
+        let truth = |yes: bool, no: bool| texts((yes || no).then_some(yes));
+        let all = [
+            ("node.listen", texts(&self.listen)),
+            ("node.bootstrap", texts(&self.bootstrap)),
+            ("node.relays", texts(&self.relay)),
+            ("node.external", texts(self.external.iter().map(|ip| ip.0))),
+            ("node.role", texts(self.role)),
+            ("node.lan", truth(self.lan, self.no_lan)),
+            ("node.port-mapping", truth(self.port_mapping, self.no_port_mapping)),
+        ];
+        all.into_iter().filter(|(_, values)| !values.is_empty()).collect()
     }
 
     /// Returns the same options as arguments for another process.
     pub(crate) fn to_args(&self) -> Vec<String> {
-        let listen = self.listen.iter().flat_map(|a| ["--listen".to_owned(), a.to_string()]);
-        let bootstrap = self.bootstrap.iter().flat_map(|b| ["--bootstrap".to_owned(), b.to_string()]);
-        let relays = self.relay.iter().flat_map(|r| ["--relay".to_owned(), r.to_string()]);
-        let external = self.external.iter().flat_map(|ip| ["--external".to_owned(), ip.to_string()]);
-        let role = self.role.iter().flat_map(|r| ["--role".to_owned(), r.to_string()]);
-        let flags = [
-            ("--no-port-mapping", self.no_port_mapping),
-            ("--no-lan", self.no_lan),
-            ("--lan", self.lan),
-            ("--salvage", self.salvage),
-        ];
-        let flags = flags.into_iter().filter(|(_, set)| *set).map(|(name, _)| name.to_owned());
-        listen.chain(bootstrap).chain(relays).chain(external).chain(role).chain(flags).collect()
+        let option = |key: &str, value: &str| match (key.trim_start_matches("node."), value) {
+            ("relays", _) => format!("--relay={value}"),
+            (name, "true") => format!("--{name}"),
+            (name, "false") => format!("--no-{name}"),
+            (name, _) => format!("--{name}={value}"),
+        };
+        let settings = self.settings();
+        let options = settings.iter().flat_map(|(key, values)| values.iter().map(|value| option(key, value)));
+        options.chain(self.salvage.then(|| "--salvage".to_owned())).collect()
     }
 }
 
@@ -247,6 +265,7 @@ mod tests {
             "--role",
             "bootstrap",
             "--salvage",
+            "--port-mapping",
         ];
         let Command::Up(up) = Args::try_parse_from(given).unwrap().command else { panic!("another command") };
         let again = ["cosync".to_owned(), "up".to_owned()].into_iter().chain(up.node.to_args());

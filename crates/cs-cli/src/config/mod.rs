@@ -1,4 +1,4 @@
-//! The configuration file. Options of the command line override it.
+//! The configuration file. The options of a start change it.
 
 mod values;
 
@@ -15,11 +15,11 @@ use toml::de::{DeString, DeTable, DeValue};
 use crate::input::values::truth;
 use cs_folder::text::{CURLY_QUOTES, decode, place};
 pub(crate) use values::{
-    Bootstrap, Listen, OldVersions, Over, RelayPlace, RelayUser, Role, ShellCommand, Size, Unfit,
+    Bootstrap, External, Listen, OldVersions, Over, RelayPlace, RelayUser, Role, ShellCommand, Size, Unfit,
 };
 
 /// The names of all settings.
-pub(crate) const KEYS: [&str; 9] = [
+pub(crate) const KEYS: [&str; 10] = [
     "node.listen",
     "node.bootstrap",
     "node.relays",
@@ -29,11 +29,12 @@ pub(crate) const KEYS: [&str; 9] = [
     "node.role",
     "node.old-versions",
     "node.compression",
+    "node.external",
 ];
 
 /// The text of a new file.
 pub(crate) const TEMPLATE: &str = "\
-# Settings of cosync on this device. Options on the command line override them.
+# Settings of cosync on this device. The options of a start are kept here too.
 #
 # [node]
 # listen = [\"[::]:4040\"]                 # default: every interface, with a port that stays the same
@@ -46,6 +47,7 @@ pub(crate) const TEMPLATE: &str = "\
 #                                        # \"hub\" (helps all devices) or \"bootstrap\" (also introduces new devices)
 # old-versions = \"auto\"                  # their room in each folder: a tenth of the free space, or a size such as \"20 GB\"
 # compression = true                     # compress content between devices
+# external = [\"203.0.113.7\"]             # the public address, if no network interface has it
 ";
 
 /// The settings of the node.
@@ -69,6 +71,8 @@ pub(crate) struct Config {
     pub(crate) old_versions: OldVersions,
     /// Whether content may travel compressed. Default: yes.
     pub(crate) compression: bool,
+    /// Public addresses that no network interface has.
+    pub(crate) external: Vec<External>,
 }
 
 impl Default for Config {
@@ -87,6 +91,7 @@ impl Default for Config {
             role,
             old_versions,
             compression: true,
+            external: Vec::new(),
         }
     }
 }
@@ -141,6 +146,7 @@ impl Config {
             Some("node.lan") => self.lan = setting.truth()?,
             Some("node.port-mapping") => self.port_mapping = setting.truth()?,
             Some("node.compression") => self.compression = setting.truth()?,
+            Some("node.external") => self.external = setting.list()?,
             Some("node.role") => self.role = setting.one(setting.value)?,
             Some("node.old-versions") => self.old_versions = setting.one(setting.value)?,
             _ => {
@@ -165,8 +171,26 @@ impl Config {
             "node.compression" => self.compression.into(),
             "node.role" => self.role.to_string().into(),
             "node.old-versions" => self.old_versions.to_string().into(),
+            "node.external" => list(self.external.iter().map(|ip| ip.0.to_string()).collect()),
             _ => return None,
         })
+    }
+
+    /// Lists the role and the settings of the network, as far as they are not the defaults.
+    pub(crate) fn of_network(&self) -> Option<String> {
+        let (old_versions, compression) = (self.old_versions, self.compression);
+        self.changes_from(&Self { old_versions, compression, ..Self::default() })
+    }
+
+    /// Lists the settings that differ from `before`. Those with passwords are only named.
+    pub(crate) fn changes_from(&self, before: &Self) -> Option<String> {
+        let show = |key: &str| match (key.trim_start_matches("node."), self.get(key).unwrap_or_default()) {
+            (name @ ("relays" | "relay-command"), _) => name.to_owned(),
+            (name, value) => format!("{name} = {value}"),
+        };
+        let changed: Vec<String> =
+            KEYS.into_iter().filter(|key| self.get(key) != before.get(key)).map(show).collect();
+        (!changed.is_empty()).then(|| changed.join(", "))
     }
 }
 

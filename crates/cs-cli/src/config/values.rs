@@ -1,12 +1,14 @@
 //! Values of settings. The command line takes the same ones.
 
 use std::fmt;
-use std::net::{Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;
 
 use clap::ValueEnum;
 use cs_folder::KeptLimit;
 use cs_identity::NodeId;
+
+use crate::input::size::size;
 
 /// The error for an invalid value. Its text says what the setting expects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,6 +75,21 @@ fn host_and_port(place: &str) -> Result<(String, u16), Unfit> {
     }
     let port = port.parse().ok().filter(|p| *p != 0);
     Ok((host.to_owned(), port.ok_or(Unfit("the port is a number from 1 to 65535"))?))
+}
+
+/// The public address of this machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct External(pub(crate) IpAddr);
+
+impl FromStr for External {
+    type Err = Unfit;
+
+    fn from_str(text: &str) -> Result<Self, Unfit> {
+        text.trim()
+            .parse()
+            .map(Self)
+            .map_err(|_| Unfit("expected an IP address without a port, such as 203.0.113.7"))
+    }
 }
 
 /// A relay: a hub, or a TURN server. Its host name is looked up when the node starts.
@@ -222,9 +239,17 @@ impl fmt::Display for Role {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct OldVersions(pub(crate) KeptLimit);
 
-/// Units are powers of 1000, as in the sizes of disks.
-const UNITS: [(&str, u64); 4] =
-    [("TB", 1_000_000_000_000), ("GB", 1_000_000_000), ("MB", 1_000_000), ("KB", 1_000)];
+/// The units in which a setting is shown. The first one that divides it is used.
+const UNITS: [(&str, u64); 8] = [
+    ("TB", 1_000_000_000_000),
+    ("GB", 1_000_000_000),
+    ("TiB", 1 << 40),
+    ("GiB", 1 << 30),
+    ("MB", 1_000_000),
+    ("MiB", 1 << 20),
+    ("KB", 1_000),
+    ("B", 1),
+];
 
 /// A number of bytes with its unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -234,18 +259,9 @@ impl FromStr for Size {
     type Err = Unfit;
 
     fn from_str(text: &str) -> Result<Self, Unfit> {
-        let wrong = Unfit("expected a size such as `500 MB` or `20 GB`");
-        let text = text.trim();
-        let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
-        let number: u64 = number.parse().map_err(|_| wrong)?;
-        let unit = unit.trim_start().to_ascii_uppercase();
-        let factor = match UNITS.iter().find(|(name, _)| *name == unit) {
-            Some((_, factor)) => *factor,
-            // Only 0 needs no unit. A user who types `200` probably means gigabytes, not bytes.
-            None if number == 0 && unit.is_empty() => 1,
-            None => return Err(wrong),
-        };
-        number.checked_mul(factor).map(Self).ok_or(wrong)
+        size(text)
+            .map(Self)
+            .ok_or(Unfit("expected a size with a unit, such as `500 MB`, `1.5TB` or `20 GiB`"))
     }
 }
 
@@ -281,7 +297,8 @@ mod tests {
 
     #[test]
     fn room_for_old_versions_is_a_size_with_a_unit_or_automatic() {
-        for (text, bytes) in [("20 GB", 20_000_000_000), ("500mb", 500_000_000), ("0", 0)] {
+        for (text, bytes) in [("20 GB", 20_000_000_000), ("500mb", 500_000_000), ("0", 0), ("1.5 KiB", 1536)]
+        {
             let limit: OldVersions = text.parse().unwrap();
             assert_eq!(limit, OldVersions(KeptLimit::Bytes(bytes)));
             assert_eq!(limit.to_string().parse(), Ok(limit));

@@ -2,6 +2,7 @@
 
 pub(crate) mod json;
 pub(crate) mod moment;
+pub(crate) mod size;
 pub(crate) mod ticket;
 pub(crate) mod values;
 

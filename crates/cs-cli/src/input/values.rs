@@ -8,6 +8,8 @@ use clap::builder::{PathBufValueParser, TypedValueParser};
 use jiff::ZonedDateTime;
 use jiff::civil::Date;
 
+use crate::input::size::size;
+
 /// Options and policies whose value is a number with a unit.
 const MEASURES: [&str; 8] =
     ["--at", "--room", "--cache", "--expires", "--timeout", "--since", "--until", "retention"];
@@ -21,7 +23,7 @@ pub(crate) fn with_units(arguments: impl Iterator<Item = OsString>) -> Vec<OsStr
         if let [.., option, number] = joined.as_mut_slice()
             && is_unit
             && MEASURES.iter().any(|measure| option == measure)
-            && number.as_encoded_bytes().iter().all(u8::is_ascii_digit)
+            && number.as_encoded_bytes().iter().all(|byte| byte.is_ascii_digit() || *byte == b'.')
         {
             number.push(" ");
             number.push(argument);
@@ -47,30 +49,15 @@ pub(crate) fn time(typed: &str) -> Result<Duration, String> {
 /// Reads a rate such as `2MB/s`, `500 kB/s`, `10mbit` or `2M`, and returns bytes per second.
 pub(crate) fn rate(typed: &str) -> Result<u64, String> {
     let wrong = || "a rate is a number and a unit, such as 2MB/s, 500kB/s or 10mbit".to_owned();
-    let typed = typed.trim();
-    let digits = typed.find(|c: char| !c.is_ascii_digit() && c != '.').ok_or_else(wrong)?;
-    let (number, unit) = typed.split_at(digits);
-    let number: f64 = number.parse().map_err(|_| wrong())?;
-    let unit = unit.trim().trim_end_matches("/s");
-    if matches!(unit, "Kb" | "Mb" | "Gb") {
-        let prefix = &unit[..1];
-        return Err(format!("`{unit}` could be bits or bytes: write {prefix}bit or {prefix}B/s"));
+    let typed = typed.trim().trim_end_matches("/s");
+    if let Some(prefix) = ["K", "M", "G"].iter().find(|prefix| typed.ends_with(&format!("{prefix}b"))) {
+        return Err(format!("`{prefix}b` could be bits or bytes: write {prefix}bit or {prefix}B/s"));
     }
-    let bits = ["bps", "bit", "bits"].iter().find_map(|bits| unit.strip_suffix(bits));
-    let bytes = || unit.trim_end_matches("ps").trim_end_matches(['b', 'B']);
-    let prefix = bits.unwrap_or_else(bytes).to_lowercase();
-    let factor = match prefix.as_str() {
-        "" if unit.is_empty() => return Err(wrong()),
-        "" => 1.0,
-        "k" => 1e3,
-        "m" => 1e6,
-        "g" => 1e9,
-        "ki" => 1024.0,
-        "mi" => 1024.0 * 1024.0,
-        "gi" => 1024.0 * 1024.0 * 1024.0,
-        _ => return Err(wrong()),
+    let rate = match ["bps", "bit", "bits"].iter().find_map(|bits| typed.strip_suffix(bits)) {
+        Some(bits) => size(&format!("{bits}B")).map(|bits| bits / 8),
+        None => size(typed.trim_end_matches("ps")),
     };
-    Ok((number * factor / if bits.is_some() { 8.0 } else { 1.0 }) as u64)
+    rate.ok_or_else(wrong)
 }
 
 /// Reads the lifetime of an invitation.
@@ -192,6 +179,7 @@ mod tests {
     fn a_blank_before_a_unit_needs_no_quotes() {
         let joined = |line: &str| with_units(line.split(' ').map(OsString::from)).join(&OsString::from("|"));
         assert_eq!(joined("keep K7Q2M --room 1 GB --place office"), "keep|K7Q2M|--room|1 GB|--place|office");
+        assert_eq!(joined("serve --room 1.5 TB"), "serve|--room|1.5 TB");
         assert_eq!(joined("invite --expires 2 hours"), "invite|--expires|2 hours");
         assert_eq!(joined("keep --room 1GB code"), "keep|--room|1GB|code");
         assert_eq!(joined("log -n 5 notes"), "log|-n|5|notes");

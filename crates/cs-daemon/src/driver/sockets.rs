@@ -27,12 +27,13 @@ const PARK_AFTER: Duration = Duration::from_secs(45);
 /// timeout.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
-/// Binds the sockets. Hubs and bootstrap nodes relay for others. A hub also relays over TCP, if the
+/// Binds the sockets. Hubs and bootstrap nodes relay for others. They also relay over TCP, if the
 /// port is free and this user may use it. If the machine has two public addresses, it also helps
 /// others to find out the kind of their NAT.
 pub(crate) async fn bind(secret: &SecretKey, options: &Options) -> Result<(Endpoint, Events), BindError> {
     let usual_port = Some(usual_port(&secret.node_id())).filter(|_| options.listen.is_empty());
-    let mut extras = Extras { usual_port, over_tcp: options.is_hub, alternate: alternate(&options.listen) };
+    let over_tcp = options.is_hub || options.is_bootstrap;
+    let mut extras = Extras { usual_port, over_tcp, alternate: alternate(&options.listen) };
     loop {
         match Endpoint::bind(config(secret, options, extras)).await {
             Err(BindError::Socket { address, .. }) if extras.usual_port == Some(address.port()) => {

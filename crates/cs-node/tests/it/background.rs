@@ -7,7 +7,7 @@ use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use crate::harness::{LOCAL, Lab, Node, until};
+use crate::harness::{LOCAL, Lab, until};
 
 #[test]
 fn a_node_in_the_background_answers_at_once_and_down_waits_for_its_end() {
@@ -151,29 +151,6 @@ fn clients_that_connect_and_say_nothing_stop_neither_the_folder_nor_other_client
     drop(idle);
 }
 
-/// Runs `cosync service` with a script in place of systemctl. Returns its exit code.
-fn service(lab: &Lab, node: &Node, what: &str, systemctl: &str) -> Option<i32> {
-    let tools = lab.folder("tools", &[("systemctl", systemctl)]);
-    fs::set_permissions(tools.join("systemctl"), fs::Permissions::from_mode(0o700)).unwrap();
-    let mut command = node.command(&["service", what]);
-    let path = format!("{}:/usr/bin:/bin", tools.display());
-    command.env("HOME", lab.folder("user", &[])).env("PATH", path).env_remove("XDG_CONFIG_HOME");
-    command.output().unwrap().status.code()
-}
-
-const UNIT: &str = "user/.config/systemd/user/cosync.service";
-
-/// A regression: the node was stopped before systemd was asked.
-#[test]
-fn a_service_that_systemd_refuses_leaves_the_node_running_and_no_file() {
-    let lab = Lab::new();
-    let node = lab.node("state");
-    node.up(&[]);
-    let refuses = "#!/bin/sh\necho 'Failed to connect to bus' >&2\nexit 1\n";
-    assert_eq!(service(&lab, &node, "install", refuses), Some(1));
-    assert_eq!((node.run(&["status"]).code, lab.path(UNIT).exists()), (0, false));
-}
-
 #[test]
 fn the_page_in_the_browser_ends_with_the_node() {
     let lab = Lab::new();
@@ -184,28 +161,6 @@ fn the_page_in_the_browser_ends_with_the_node() {
     assert!(TcpStream::connect(&address).is_ok());
     node.json(&["down"]);
     until("the end of the page", || TcpStream::connect(&address).is_err().then_some(()));
-}
-
-#[test]
-fn a_service_is_written_started_and_removed_by_systemd_itself() {
-    let lab = Lab::new();
-    let node = lab.node("state");
-    let user = lab.path("user");
-    let run = |what: &str| service(&lab, &node, what, "#!/bin/sh\necho \"$*\" >> \"$HOME/told\"\n");
-    let unit = lab.path(UNIT);
-    assert_eq!((run("remove"), run("install")), (Some(3), Some(0)), "there is none at first");
-    let text = fs::read_to_string(&unit).unwrap();
-    assert!(text.contains(&format!(" up --home \"{}\"\n", node.home.display())), "{text}");
-    assert_eq!((run("remove"), unit.exists()), (Some(0), false));
-    let told = fs::read_to_string(user.join("told")).unwrap();
-    let expected = [
-        "daemon-reload",
-        "enable cosync.service",
-        "start cosync.service",
-        "disable --now cosync.service",
-        "daemon-reload",
-    ];
-    assert_eq!(told.lines().collect::<Vec<_>>(), expected.map(|line| format!("--user {line}")));
 }
 
 #[test]

@@ -19,6 +19,7 @@ mod mount_calls;
 mod parts;
 mod past;
 mod recovery;
+mod service;
 mod session;
 mod settings;
 mod typed;

@@ -1,8 +1,8 @@
-//! The configuration file, and options that override it.
+//! The configuration file, and options that change it.
 
 use std::fs;
 
-use crate::harness::Lab;
+use crate::harness::{LOCAL, Lab};
 
 #[test]
 fn settings_are_kept_and_comments_with_them() {
@@ -71,4 +71,20 @@ fn the_file_says_where_to_listen_and_the_command_line_wins() {
     node.json(&["down"]);
     let by_flag = node.json(&["up", "--detach", "--listen", "127.0.0.3:0"]);
     assert!(listens(by_flag).starts_with("127.0.0.3:"));
+}
+
+#[test]
+fn the_options_of_a_start_stay_unless_it_fails() {
+    let lab = Lab::new();
+    let node = lab.node("home");
+    let first =
+        node.run(&[&["up", "--detach", "--role", "hub", "--external", "62.0.0.1"][..], &LOCAL].concat());
+    assert!(first.err.contains("later starts keep") && first.err.contains("role = \"hub\""), "{first:?}");
+    node.json(&["down"]);
+    node.problem(&["up", "--detach", "--listen", "192.0.2.1:1", "--role", "member"]);
+    let second = node.run(&["up", "--detach"]).out;
+    for kept in ["role = \"hub\"", "lan = false", "external = [\"62.0.0.1\"]", "listening  127.0.0.1:"] {
+        assert!(second.contains(kept), "{second}");
+    }
+    assert_eq!(node.json(&["net"])["role"], "hub");
 }
