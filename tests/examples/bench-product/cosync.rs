@@ -1,11 +1,8 @@
 //! Runs `cosync share` and `cosync join`, as a user types them.
 
-use std::path::Path;
+use cs_tests::real::Setup;
 
-use cs_proto::api::SpaceState;
-use cs_tests::real::{Node, Setup, Usage};
-
-use crate::pair::{Pair, System};
+use crate::pair::{Pair, Site, System};
 use crate::rows::Failure;
 
 /// The binary of this workspace.
@@ -16,26 +13,18 @@ impl System for Cosync {
         "cosync"
     }
 
-    fn start(&self, work: &Path, from: &Path, to: &Path) -> Result<Box<dyn Pair>, Failure> {
-        let (from, to) = (from.to_string_lossy(), to.to_string_lossy());
-        let (first, line) = Setup::new(work.join("a")).start(&["--json", "share", &from])?;
+    fn start(&self, sites: &[Site; 2]) -> Result<Pair, Failure> {
+        let [from, to] = sites.each_ref().map(|site| site.folder.to_string_lossy());
+        let (first, line) = setup(&sites[0]).start(&["--json", "share", &from])?;
         let invited: serde_json::Value = serde_json::from_str(&line).map_err(std::io::Error::from)?;
         let invitation = invited["invitation"].as_str().ok_or_else(|| Failure::new(line.clone()))?;
-        let (second, _) = Setup::new(work.join("b")).start(&["--json", "join", invitation, &to])?;
-        Ok(Box::new(Two(first, second)))
+        let (second, _) = setup(&sites[1]).start(&["--json", "join", invitation, &to])?;
+        Ok(Pair { pids: [first.pid(), second.pid()], _running: Box::new((first, second)) })
     }
 }
 
-struct Two(Node, Node);
-
-impl Pair for Two {
-    fn is_synced(&self, files: u64) -> bool {
-        self.1.space().is_some_and(|space| {
-            space.state == SpaceState::UpToDate && space.files == files && space.files_wanted == 0
-        })
-    }
-
-    fn usages(&self) -> Option<[Usage; 2]> {
-        Some([self.0.usage()?, self.1.usage()?])
-    }
+fn setup(site: &Site) -> Setup {
+    let Some(namespace) = &site.namespace else { return Setup::new(&site.home) };
+    let address = format!("{}:0", site.address);
+    Setup::within(namespace, &site.home).with(&["--no-lan", "--no-port-mapping", "--listen", &address])
 }

@@ -1,5 +1,5 @@
-//! The first upload of a folder to keepers, compared with `restic backup` without compression, and
-//! the repair after a keeper is lost.
+//! The first upload of a folder to keepers, compared with `restic backup`, and the repair after a
+//! keeper is lost.
 //!
 //! Restic writes through Debian's SFTP server, which it starts itself. So restic spends no
 //! processor time on transport encryption, while cosync does.
@@ -30,6 +30,10 @@ pub(crate) struct Upload {
     pub(crate) elapsed: f64,
     /// Seconds of processor time of both sides.
     pub(crate) cpu: f64,
+    /// The part of `cpu` that the device has used.
+    pub(crate) device_cpu: f64,
+    /// The largest part of `cpu` that one keeper has used.
+    pub(crate) keeper_cpu: f64,
     /// Bytes on the disks of the other side, for each byte of the folder.
     pub(crate) stored: f64,
     /// Bytes on the loopback interface, for each byte of the folder. Restic uses a pipe.
@@ -75,8 +79,9 @@ impl Group {
     /// files.
     pub(crate) fn upload(&self, from: &Path, files: u64) -> Result<Upload, Failure> {
         let bytes = size(from)?.max(1) as f64;
-        let all = || self.keepers.iter().chain([&self.owner]);
-        let (begun, cpu_before, sent_before) = (Instant::now(), cpu(all())?, loopback_bytes()?);
+        let each = || [&self.owner].into_iter().chain(&self.keepers).map(|node| cpu([node]));
+        let before = each().collect::<Result<Vec<_>, _>>()?;
+        let (begun, sent_before) = (Instant::now(), loopback_bytes()?);
         fs::rename(from, self.work.join("folder/content"))?;
         let has_all = || match self.owner.ask(&Request::Safe { space: None, path: None }) {
             Ok(Reply::Safe(safety)) => (safety.files_kept == files).then_some(()),
@@ -84,11 +89,14 @@ impl Group {
         };
         until_every(ASK_INTERVAL, LIMIT, has_all)
             .ok_or_else(|| Failure::new("the keepers do not get everything"))?;
-        let (elapsed, cpu) = (begun.elapsed().as_secs_f64(), cpu(all())? - cpu_before);
+        let elapsed = begun.elapsed().as_secs_f64();
+        let used = each().zip(before).map(|(now, before)| Ok(now? - before));
+        let used = used.collect::<Result<Vec<f64>, Failure>>()?;
+        let (cpu, keeper_cpu) = (used.iter().sum(), used[1..].iter().copied().fold(0.0, f64::max));
         let sent = Some((loopback_bytes()? - sent_before) / bytes);
         let vaults = (0..self.keepers.len()).map(|number| size(&self.dir("vault", number)));
         let stored = vaults.sum::<Result<u64, _>>()? as f64 / bytes;
-        Ok(told("cosync", Upload { elapsed, cpu, stored, sent }))
+        Ok(told("cosync", Upload { elapsed, cpu, device_cpu: used[0], keeper_cpu, stored, sent }))
     }
 
     /// Returns the GB in a keeper's state directory for each TB in its vault, and its peak memory
@@ -138,7 +146,7 @@ fn number_after(file: &str, label: &str) -> Result<f64, Failure> {
 }
 
 /// Backs the folder up with restic. `None` if restic or the SFTP server is not installed.
-pub(crate) fn restic(work: &Path, from: &Path) -> Result<Option<Upload>, Failure> {
+pub(crate) fn restic(work: &Path, from: &Path, compresses: bool) -> Result<Option<Upload>, Failure> {
     if !Path::new(SFTP_SERVER).exists() || Command::new("restic").arg("version").output().is_err() {
         eprintln!(
             "restic is not installed: its column stays empty (apt-get install restic openssh-sftp-server)"
@@ -156,10 +164,10 @@ pub(crate) fn restic(work: &Path, from: &Path) -> Result<Option<Upload>, Failure
     };
     run(&["init"])?;
     let (begun, before) = (Instant::now(), ended_children()?);
-    run(&["backup", "--compression", "off", &from.to_string_lossy()])?;
+    run(&["backup", "--compression", if compresses { "auto" } else { "off" }, &from.to_string_lossy()])?;
     let (elapsed, cpu) = (begun.elapsed().as_secs_f64(), ended_children()? - before);
     let stored = size(&repository)? as f64 / size(from)? as f64;
-    Ok(Some(told("restic", Upload { elapsed, cpu, stored, sent: None })))
+    Ok(Some(told("restic", Upload { elapsed, cpu, device_cpu: cpu, keeper_cpu: 0.0, stored, sent: None })))
 }
 
 fn told(name: &str, upload: Upload) -> Upload {

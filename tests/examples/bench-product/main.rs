@@ -8,12 +8,14 @@ mod cases;
 mod cosync;
 mod documents;
 mod hub;
+mod inputs;
 mod keepers;
 mod pair;
 mod rows;
 mod scale;
 mod sources;
 mod syncthing;
+mod transfers;
 
 use std::process::ExitCode;
 
@@ -26,6 +28,7 @@ struct Args {
     is_quick: bool,
     only: Option<String>,
     is_alone: bool,
+    runs: Option<u64>,
 }
 
 fn parse(mut args: impl Iterator<Item = String>) -> Option<Args> {
@@ -35,6 +38,7 @@ fn parse(mut args: impl Iterator<Item = String>) -> Option<Args> {
             "--quick" => parsed.is_quick = true,
             "--only" => parsed.only = Some(args.next()?),
             "--alone" => parsed.is_alone = true,
+            "--runs" => parsed.runs = Some(args.next()?.parse().ok().filter(|runs| *runs > 0)?),
             _ => return None,
         }
     }
@@ -43,9 +47,10 @@ fn parse(mut args: impl Iterator<Item = String>) -> Option<Args> {
 
 fn main() -> ExitCode {
     let Some(args) = parse(std::env::args().skip(1)) else {
-        eprintln!("usage: bench-product [--quick] [--alone] [--only NAME]");
+        eprintln!("usage: bench-product [--quick] [--alone] [--runs N] [--only NAME]");
         eprintln!("  --quick   small folders; their rows have no goal");
         eprintln!("  --alone   without Syncthing and restic");
+        eprintln!("  --runs    how often each transfer is repeated");
         eprintln!("  --only    one of: {}", CASES.map(|(name, _)| name).join(", "));
         return ExitCode::from(2);
     };
@@ -61,7 +66,7 @@ fn main() -> ExitCode {
 fn run(args: &Args) -> Result<(), Failure> {
     // Builds the binary now, so that the time does not count.
     eprintln!("{}", cs_tests::real::cosync().display());
-    let bench = Bench::new(args.is_quick, args.is_alone)?;
+    let bench = Bench::new(args.is_quick, args.is_alone, args.runs)?;
     let chosen = |name: &str| args.only.as_ref().is_none_or(|only| only == name);
     let cases: Vec<_> = CASES.iter().filter(|(name, _)| chosen(name)).collect();
     if cases.is_empty() {

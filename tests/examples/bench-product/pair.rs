@@ -1,79 +1,82 @@
 //! Two devices that sync two folders, with any program.
 
-use std::path::Path;
+use std::fs;
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use cs_tests::real::{Usage, compare, until_every};
+use cs_tests::real::{Usage, until_every, usage};
 
 use crate::rows::Failure;
 
-/// How often a pair is asked whether it is done. This is rare enough not to change the result.
-const ASK_INTERVAL: Duration = Duration::from_millis(100);
+/// An edit that takes longer to arrive counts as lost.
+const EDIT_LIMIT: Duration = Duration::from_secs(120);
 
-/// A sync that takes longer counts as failed.
-const SYNC_LIMIT: Duration = Duration::from_secs(900);
+/// How often the file on the other side is read. This does not load the nodes.
+const LOOK_INTERVAL: Duration = Duration::from_millis(2);
 
 /// A program that syncs folders.
 pub(crate) trait System {
     /// Returns its name and version.
     fn name(&self) -> &str;
 
-    /// Starts two new devices, with their state in `work`. The first shares `from`, and the second
-    /// syncs it to `to`.
-    fn start(&self, work: &Path, from: &Path, to: &Path) -> Result<Box<dyn Pair>, Failure>;
+    /// Starts two new devices. The first shares its folder, and the second syncs it.
+    fn start(&self, sites: &[Site; 2]) -> Result<Pair, Failure>;
 }
 
-/// Two running devices. They end when this is dropped.
-pub(crate) trait Pair {
-    /// Returns whether the second device reports this many files and none missing.
-    fn is_synced(&self, files: u64) -> bool;
-
-    /// Returns the resources that each has used so far.
-    fn usages(&self) -> Option<[Usage; 2]>;
+/// Where a device runs.
+pub(crate) struct Site {
+    /// Its network namespace. `None` is that of this program.
+    pub(crate) namespace: Option<String>,
+    pub(crate) address: Ipv4Addr,
+    pub(crate) home: PathBuf,
+    pub(crate) folder: PathBuf,
 }
 
-/// The measurements of a first sync.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Cost {
-    /// Seconds from the first command to the last byte.
-    pub(crate) elapsed: f64,
-    /// Seconds of processor time of both together.
-    pub(crate) cpu: f64,
-    /// Peak memory of the device that needs more, in MiB.
-    pub(crate) peak: f64,
-    /// Memory of the device that needs more at the end, in MiB.
-    pub(crate) resident: f64,
-}
-
-/// Syncs a folder to an empty one, and measures from the first start of the programs.
-pub(crate) fn first_sync(
-    system: &dyn System,
-    work: &Path,
-    from: &Path,
-    files: u64,
-) -> Result<(Box<dyn Pair>, Cost), Failure> {
-    let name = system.name();
-    let to = work.join("to");
-    std::fs::create_dir_all(&to)?;
-    let begun = Instant::now();
-    let pair = system.start(work, from, &to)?;
-    let done = until_every(ASK_INTERVAL, SYNC_LIMIT, || pair.is_synced(files).then_some(()));
-    let elapsed = begun.elapsed().as_secs_f64();
-    let usages = pair.usages().ok_or_else(|| Failure::new(format!("{name} has ended")))?;
-    done.ok_or_else(|| Failure::new(format!("{name} does not say that it is in sync")))?;
-    if let Some(difference) = compare(from, &to)? {
-        return Err(Failure::new(format!("{name} says that it is in sync, and {difference:?}")));
+impl Site {
+    /// Returns two sites on loopback, with empty folders below `work`.
+    pub(crate) fn pair_in(work: &Path) -> Result<[Self; 2], Failure> {
+        let sites = ["a", "b"].map(|name| Self {
+            namespace: None,
+            address: Ipv4Addr::LOCALHOST,
+            home: work.join(name),
+            folder: work.join(format!("{name}-folder")),
+        });
+        sites.iter().try_for_each(|site| fs::create_dir_all(&site.folder))?;
+        Ok(sites)
     }
-    let mib = |bytes: u64| bytes as f64 / f64::from(1 << 20);
-    let cost = Cost {
-        elapsed,
-        cpu: usages.iter().map(|usage| usage.cpu.as_secs_f64()).sum(),
-        peak: usages.iter().map(|usage| mib(usage.peak)).fold(0.0, f64::max),
-        resident: usages.iter().map(|usage| mib(usage.resident)).fold(0.0, f64::max),
-    };
-    let Cost { cpu, peak, .. } = cost;
-    eprintln!(
-        "  {name}: {elapsed:.1} s, {cpu:.1} s of processor time, {peak:.0} MiB at the most, folders equal"
-    );
-    Ok((pair, cost))
+}
+
+/// Two running devices.
+pub(crate) struct Pair {
+    pub(crate) pids: [u32; 2],
+    /// Ends both when it is dropped.
+    pub(crate) _running: Box<dyn std::any::Any>,
+}
+
+impl Pair {
+    /// Returns the resources that each has used so far.
+    pub(crate) fn usages(&self) -> Result<[Usage; 2], Failure> {
+        let both = usage(self.pids[0]).zip(usage(self.pids[1]));
+        both.map(Into::into).ok_or_else(|| Failure::new("a device has ended"))
+    }
+
+    /// Returns the seconds of processor time of both together.
+    pub(crate) fn cpu(&self) -> Result<f64, Failure> {
+        Ok(self.usages()?.iter().map(|usage| usage.cpu.as_secs_f64()).sum())
+    }
+}
+
+/// Writes a file on the first device. Returns the seconds until the second one has it.
+pub(crate) fn edit(sites: &[Site; 2], name: &str, text: &str) -> Result<f64, Failure> {
+    let begun = Instant::now();
+    fs::write(sites[0].folder.join(name), text)?;
+    arrives(&sites[1].folder.join(name), text.as_bytes())?;
+    Ok(begun.elapsed().as_secs_f64())
+}
+
+pub(crate) fn arrives(file: &Path, content: &[u8]) -> Result<(), Failure> {
+    let equal = || (fs::read(file).ok()? == content).then_some(());
+    until_every(LOOK_INTERVAL, EDIT_LIMIT, equal)
+        .ok_or_else(|| Failure::new(format!("{} does not arrive", file.display())))
 }

@@ -42,7 +42,7 @@ fn measure(bench: &Bench, row: &'static str, content: fn(u64) -> Vec<u8>) -> Res
     let idle = usage(&nodes[1])?.resident;
     let for_each_file = |bytes: u64| bytes.saturating_sub(idle) as f64 / files as f64;
     nodes[1].join(&nodes[0].share(&from, Access::Write)?.invitation, &to)?;
-    metric("CPU of both", "s", 8.0).print(settle(&nodes, files)?, Some(("cp -a", copied)));
+    metric("CPU of both", "s", 4.0 * copied).print(settle(&nodes, files)?, Some(("cp -a", copied)));
     let used = [usage(&nodes[0])?, usage(&nodes[1])?];
     print("peak RSS for each file", "B", 250.0, for_each_file(used[0].peak.max(used[1].peak)));
     let written = used[0].written as f64 / room(setups[0].home())? as f64;

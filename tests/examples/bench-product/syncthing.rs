@@ -1,33 +1,74 @@
-//! Syncthing, as Debian packages it: two instances that only know each other.
+//! Syncthing 1 or 2: two instances that only know each other, with the settings that make it fast.
 
-use std::io;
-use std::net::{TcpListener, TcpStream};
-use std::path::{Path, PathBuf};
+use std::collections::BTreeMap;
+use std::fs;
+use std::net::{SocketAddr, TcpListener};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
-use cs_tests::real::{Usage, call, until, usage};
-use serde_json::Value;
-
-use crate::pair::{Pair, System};
+use crate::pair::{Pair, Site, System};
 use crate::rows::Failure;
 
-const BINARY: &str = "/usr/bin/syncthing";
-
-/// The key of the REST API, which listens on loopback only.
-const KEY: &str = "bench";
+/// Keep all packets on this machine, and give Syncthing the same priority as cosync.
+const OPTIONS_OFF: [&str; 7] = [
+    "globalAnnounceEnabled",
+    "localAnnounceEnabled",
+    "relaysEnabled",
+    "natEnabled",
+    "crashReportingEnabled",
+    "startBrowser",
+    "setLowPriority",
+];
 
 /// An installed Syncthing.
 pub(crate) struct Syncthing {
     name: String,
+    binary: PathBuf,
 }
 
 impl Syncthing {
-    /// Returns the installed one, if there is one.
-    pub(crate) fn find() -> Option<Self> {
-        let output = Command::new(BINARY).arg("--version").output().ok()?;
-        let text = String::from_utf8(output.stdout).ok()?;
-        Some(Self { name: format!("Syncthing {}", text.split_whitespace().nth(1)?.trim_start_matches('v')) })
+    /// Returns each version that a directory of `PATH` has.
+    pub(crate) fn find_all() -> Vec<Self> {
+        let named = |binary: PathBuf| {
+            let text =
+                String::from_utf8(Command::new(&binary).arg("--version").output().ok()?.stdout).ok()?;
+            Some((format!("Syncthing {}", text.split_whitespace().nth(1)?.trim_start_matches('v')), binary))
+        };
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        let found: BTreeMap<_, _> =
+            std::env::split_paths(&path).filter_map(|dir| named(dir.join("syncthing"))).collect();
+        found.into_iter().map(|(name, binary)| Self { name, binary }).collect()
+    }
+
+    /// Returns the delay of the watcher in seconds. Early versions take only whole numbers.
+    fn shortest_delay(&self) -> f32 {
+        if self.name.starts_with("Syncthing 1.") { 1.0 } else { 0.1 }
+    }
+
+    /// Makes the key of a device, and chooses its port.
+    fn generate(&self, site: &Site) -> Result<Device, Failure> {
+        let made = Command::new(&self.binary)
+            .arg("generate")
+            .arg("--home")
+            .arg(&site.home)
+            .env("HOME", &site.home)
+            .output()?;
+        let config = fs::read_to_string(site.home.join("config.xml")).unwrap_or_default();
+        let id = config.split_once("<device id=\"").and_then(|(_, rest)| rest.split('"').next());
+        let id = id.ok_or_else(|| Failure::new(String::from_utf8_lossy(&made.stderr)))?;
+        let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
+        Ok(Device { id: id.to_owned(), address: (site.address, port).into() })
+    }
+
+    fn run(&self, site: &Site) -> Result<Instance, Failure> {
+        let mut command = Command::new(if site.namespace.is_some() { "ip".as_ref() } else { &*self.binary });
+        if let Some(namespace) = &site.namespace {
+            command.args(["netns", "exec", namespace]).arg(&self.binary);
+        }
+        command.args(["serve", "--no-browser", "--no-restart", "--no-upgrade", "--home"]).arg(&site.home);
+        // Without this variable, the process only watches a second one.
+        command.env("STMONITORED", "yes");
+        Ok(Instance(command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?))
     }
 }
 
@@ -36,131 +77,53 @@ impl System for Syncthing {
         &self.name
     }
 
-    fn start(&self, work: &Path, from: &Path, to: &Path) -> Result<Box<dyn Pair>, Failure> {
-        let folders = [from, to];
-        let mut sides = Vec::new();
-        for (name, folder) in ["sa", "sb"].iter().zip(folders) {
+    fn start(&self, sites: &[Site; 2]) -> Result<Pair, Failure> {
+        let devices = [self.generate(&sites[0])?, self.generate(&sites[1])?];
+        for (site, own) in sites.iter().zip(&devices) {
             // The marker by which Syncthing recognises the folder.
-            std::fs::create_dir_all(folder.join(".stfolder"))?;
-            sides.push(Side::generate(work.join(name))?);
+            fs::create_dir_all(site.folder.join(".stfolder"))?;
+            fs::write(site.home.join("config.xml"), config(site, own, &devices, self.shortest_delay()))?;
         }
-        for (side, folder) in sides.iter().zip(folders) {
-            std::fs::write(side.home.join("config.xml"), side.config(folder, &sides))?;
-        }
-        let [first, second] = [0, 1].map(|at| sides[at].run());
-        Ok(Box::new(Two([first?, second?])))
+        let both = [self.run(&sites[0])?, self.run(&sites[1])?];
+        Ok(Pair { pids: both.each_ref().map(|it| it.0.id()), _running: Box::new(both) })
     }
 }
 
-/// An instance that does not run yet.
-struct Side {
-    home: PathBuf,
+struct Device {
     id: String,
-    sync: u16,
-    api: u16,
+    address: SocketAddr,
 }
 
-impl Side {
-    fn generate(home: PathBuf) -> Result<Self, Failure> {
-        let made = Command::new(BINARY).arg("generate").arg("--home").arg(&home).output()?;
-        if !made.status.success() {
-            return Err(Failure::new(String::from_utf8_lossy(&made.stderr)));
-        }
-        let id = Command::new(BINARY).arg("--device-id").arg("--home").arg(&home).output()?;
-        let id = String::from_utf8_lossy(&id.stdout).trim().to_owned();
-        Ok(Self { home, id, sync: free_port()?, api: free_port()? })
-    }
-
-    /// Writes a configuration that keeps all packets on this machine: without discovery, relays,
-    /// port mapping, reports and upgrades.
-    fn config(&self, folder: &Path, sides: &[Self]) -> String {
-        let members: String = sides.iter().map(|side| format!("<device id=\"{}\"/>", side.id)).collect();
-        let devices: String = sides.iter().map(Self::device).collect();
-        format!(
-            "<configuration version=\"35\">\
-             <folder id=\"bench\" label=\"bench\" path=\"{folder}\" type=\"sendreceive\" rescanIntervalS=\"3600\" \
-             fsWatcherEnabled=\"true\" fsWatcherDelayS=\"10\">{members}</folder>{devices}\
-             <gui enabled=\"true\" tls=\"false\"><address>127.0.0.1:{api}</address><apikey>{KEY}</apikey></gui>\
-             <options><listenAddress>tcp://127.0.0.1:{sync}</listenAddress>\
-             <globalAnnounceEnabled>false</globalAnnounceEnabled><localAnnounceEnabled>false</localAnnounceEnabled>\
-             <relaysEnabled>false</relaysEnabled><natEnabled>false</natEnabled><urAccepted>-1</urAccepted>\
-             <crashReportingEnabled>false</crashReportingEnabled><startBrowser>false</startBrowser>\
-             <autoUpgradeIntervalH>0</autoUpgradeIntervalH><reconnectionIntervalS>1</reconnectionIntervalS>\
-             </options></configuration>",
-            folder = folder.display(),
-            api = self.api,
-            sync = self.sync,
-        )
-    }
-
-    fn device(&self) -> String {
-        let Self { id, sync, .. } = self;
-        format!("<device id=\"{id}\" name=\"{sync}\"><address>tcp://127.0.0.1:{sync}</address></device>")
-    }
-
-    fn run(&self) -> io::Result<Instance> {
-        let child = Command::new(BINARY)
-            .args(["serve", "--no-browser", "--no-restart", "--no-upgrade", "--home"])
-            .arg(&self.home)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()?;
-        Ok(Instance { child, api: self.api })
-    }
-}
-
-fn free_port() -> io::Result<u16> {
-    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.port())
+/// Returns a configuration with compression and a short delay of the watcher. It also turns off the
+/// progress of scans, and the checks for names that differ only in case.
+fn config(site: &Site, own: &Device, devices: &[Device; 2], delay_s: f32) -> String {
+    let members = devices.each_ref().map(|device| format!("<device id=\"{}\"/>", device.id)).concat();
+    let device = |Device { id, address }: &Device| {
+        format!("<device id=\"{id}\" compression=\"always\"><address>tcp://{address}</address></device>")
+    };
+    format!(
+        "<configuration version=\"35\">\
+         <folder id=\"bench\" path=\"{folder}\" type=\"sendreceive\" rescanIntervalS=\"3600\" \
+         fsWatcherEnabled=\"true\" fsWatcherDelayS=\"{delay_s}\">{members}<caseSensitiveFS>true</caseSensitiveFS>\
+         <scanProgressIntervalS>-1</scanProgressIntervalS><maxConcurrentWrites>16</maxConcurrentWrites>\
+         </folder>{devices}<gui enabled=\"false\"/>\
+         <options><listenAddress>tcp://{address}</listenAddress>{off}<urAccepted>-1</urAccepted>\
+         <autoUpgradeIntervalH>0</autoUpgradeIntervalH><reconnectionIntervalS>1</reconnectionIntervalS>\
+         </options></configuration>",
+        folder = site.folder.display(),
+        devices = devices.each_ref().map(device).concat(),
+        address = own.address,
+        off = OPTIONS_OFF.map(|option| format!("<{option}>false</{option}>")).concat(),
+    )
 }
 
 /// A running instance.
-struct Instance {
-    child: Child,
-    api: u16,
-}
-
-impl Instance {
-    fn get(&self, path: &str) -> Option<Value> {
-        let stream = TcpStream::connect(("127.0.0.1", self.api)).ok()?;
-        stream.set_read_timeout(Some(Duration::from_secs(60))).ok()?;
-        let answer = call(stream, &format!("GET {path}\nX-API-Key: {KEY}"), b"").ok()?;
-        (answer.status == 200).then_some(answer.body)
-    }
-
-    fn is_synced(&self, files: u64) -> bool {
-        self.get("/rest/db/status?folder=bench").is_some_and(|status| {
-            status["state"] == "idle"
-                && status["needTotalItems"] == 0
-                && status["globalFiles"].as_u64().zip(status["globalSymlinks"].as_u64()).map(|(f, l)| f + l)
-                    == Some(files)
-        })
-    }
-}
+struct Instance(Child);
 
 impl Drop for Instance {
     fn drop(&mut self) {
-        if let Ok(stream) = TcpStream::connect(("127.0.0.1", self.api)) {
-            // Kills the process if it does not end by itself.
-            let _ = call(stream, &format!("POST /rest/system/shutdown\nX-API-Key: {KEY}"), b"");
-        }
-        let ended = until(Duration::from_secs(10), || self.child.try_wait().ok().flatten());
-        if ended.is_none() {
-            let _ = self.child.kill();
-            let _ = self.child.wait();
-        }
-    }
-}
-
-struct Two([Instance; 2]);
-
-impl Pair for Two {
-    fn is_synced(&self, files: u64) -> bool {
-        self.0.iter().all(|side| side.is_synced(files))
-    }
-
-    fn usages(&self) -> Option<[Usage; 2]> {
-        let [first, second] = &self.0;
-        Some([usage(first.child.id())?, usage(second.child.id())?])
+        // Fails only if it has ended already.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
     }
 }

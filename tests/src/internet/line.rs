@@ -36,8 +36,12 @@ const QUEUE: Duration = Duration::from_millis(100);
 const LOOK: Duration = Duration::from_millis(100);
 /// Offset of the inner IP packet, after the headers of VXLAN and Ethernet.
 const INNER: usize = 8 + 14;
-/// Largest packet, so that a frame with all headers is no longer than other packets.
-const MTU: u32 = 1450;
+/// Largest packet, as in Ethernet.
+const MTU: usize = 1500;
+/// Largest frame with all its headers, which the link of a host to the core must carry.
+const OUTER_MTU: usize = MTU + INNER + 8 + 20;
+/// Bytes that may wait for the carrier, so that it loses nothing while the machine is busy.
+const BUFFER: usize = 8 << 20;
 
 /// A line. It is removed when dropped.
 #[derive(Debug)]
@@ -57,9 +61,14 @@ impl Line {
         let bound = internet.core.enter(|| UdpSocket::bind((CORE_V4, 0)));
         let socket = Arc::new(bound.expect("the core has this address"));
         socket.set_read_timeout(Some(LOOK)).expect("it is not zero");
+        // Without the right to do this, the usual buffer must do.
+        let _ = rustix::net::sockopt::set_socket_recv_buffer_size_force(&*socket, BUFFER);
         let port = socket.local_addr().expect("it is bound").port();
         for (host, end) in hosts.iter().zip(Self::ENDS) {
+            let uplink = host.netns().name().trim_start_matches(&format!("{}-", internet.prefix));
+            internet.core.ip(&[format!("link set dev {uplink} mtu {OUTER_MTU}")]);
             host.netns().ip(&[
+                format!("link set wan mtu {OUTER_MTU}"),
                 format!("link add line type vxlan id 1 remote {CORE_V4} dstport {port}"),
                 // Sends one packet in each frame. The kernel would otherwise split packets later,
                 // and all parts would be lost together.
