@@ -12,7 +12,7 @@
 
 use std::collections::BTreeSet;
 
-use super::content::{ChunkRef, Content, Version};
+use super::content::{ChunkId, ChunkRef, Content, Version};
 use super::kept::list::{append, line};
 use super::kept::unless_disk_fails;
 use super::kept::walk::KeptWalk;
@@ -31,6 +31,12 @@ const STEP_BYTES: u64 = 4 << 20;
 
 /// Maximum number of changed paths that are remembered. With more, the whole index is searched.
 const MAX_CHANGED: usize = 4096;
+
+/// The most chunks that are remembered as binary. They take about 2 MiB.
+const MAX_BINARY: usize = 1 << 17;
+
+/// The first bytes of a file, by which most binary files are recognised.
+const START: usize = 4096;
 
 /// The key in the index that records whether every file was checked.
 const ALL_COPIED: &str = "all copied";
@@ -51,9 +57,27 @@ pub(crate) struct Bases {
     /// The first key of the index that was not checked; `None` if all were.
     next: Option<Vec<u8>>,
     pub(crate) queue: Queue,
+    /// The starts of the IDs of recent chunks that no text begins with. Their files need not be
+    /// read again.
+    binary: BTreeSet<[u8; 8]>,
 }
 
 impl Bases {
+    /// Notes a chunk that was read or written, and that does not [begin a text](begins_text).
+    pub(crate) fn note_binary(&mut self, id: &ChunkId) {
+        if self.is_on && self.binary.len() < MAX_BINARY {
+            self.binary.extend(id.first_chunk());
+        }
+    }
+
+    fn is_binary(&self, content: &Content) -> bool {
+        content
+            .refs()
+            .first()
+            .and_then(|chunk| chunk.id.first_chunk::<8>())
+            .is_some_and(|id| self.binary.contains(id))
+    }
+
     fn is_complete(&self) -> bool {
         self.changed.is_empty() && self.next.is_none()
     }
@@ -89,6 +113,9 @@ impl<F: Vfs> Folder<F> {
 
     fn copy_some(&mut self, unix_ms: u64) -> Result<bool, FolderError> {
         if self.bases.is_complete() {
+            if self.staged.is_empty() {
+                self.bases.binary.clear();
+            }
             return Ok(false);
         }
         if self.bases.changed.is_empty()
@@ -110,6 +137,7 @@ impl<F: Vfs> Folder<F> {
             };
             let Entry { content, versions, .. } = entry;
             if bytes + content.size() <= room
+                && !self.bases.is_binary(&content)
                 && self.index.kept_like(&content)?.is_empty()
                 && let Some(text) = read_if(&self.vfs, &self.options.chunk_key, (&path, &content), is_text)
                 && is_text(&text)
@@ -296,7 +324,6 @@ fn read_if(
     (path, content): (&RelPath, &Content),
     is_wanted: impl FnOnce(&[u8]) -> bool,
 ) -> Option<Vec<u8>> {
-    const START: usize = 4096;
     let (file, size) = (vfs.open(path).ok()?, usize::try_from(content.size()).ok()?);
     let mut bytes = vec![0; size.min(START)];
     if file.read_at(0, &mut bytes) != Ok(bytes.len()) || !is_wanted(&bytes) {
@@ -310,6 +337,11 @@ fn read_if(
     let is_right =
         |chunk: &ChunkRef| rest.split_off(..chunk.len as usize).is_some_and(|it| key.id(it) == chunk.id);
     content.refs().iter().all(is_right).then_some(bytes)
+}
+
+/// Returns whether a text may begin with this chunk.
+pub(crate) fn begins_text(chunk: &[u8]) -> bool {
+    is_text(&chunk[..chunk.len().min(START)])
 }
 
 /// Returns whether these bytes are a text, or its beginning.

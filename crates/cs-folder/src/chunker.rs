@@ -7,6 +7,7 @@
 
 use cs_crypto::epoch::chunk_id;
 
+use super::bases::begins_text;
 use super::content::{ChunkList, ChunkRef, Content};
 use super::vfs::{VfsError, VfsFile};
 use super::wire::encode_refs;
@@ -120,12 +121,14 @@ pub(crate) struct Chunker {
     end: usize,
     offset: u64,
     refs: Vec<ChunkRef>,
+    /// Whether the first chunk shows that the file is not a text.
+    is_binary: bool,
 }
 
 impl Chunker {
     pub(crate) fn new(size_expected: u64) -> Self {
         let room = usize::try_from(size_expected).map_or(BUFFER, |size| size.saturating_add(1).min(BUFFER));
-        Self { buffer: vec![0; room], start: 0, end: 0, offset: 0, refs: Vec::new() }
+        Self { buffer: vec![0; room], start: 0, end: 0, offset: 0, refs: Vec::new(), is_binary: false }
     }
 
     /// Reads and cuts about `budget` more bytes. Returns true at the end of the file.
@@ -141,6 +144,7 @@ impl Chunker {
             while self.end - self.start >= MAX || at_end && self.start < self.end {
                 let bytes = self.buffer.get(self.start..self.end).unwrap_or_default();
                 let chunk = bytes.get(..key.cut(bytes)).unwrap_or_default();
+                self.is_binary |= self.refs.is_empty() && !begins_text(chunk);
                 self.refs.push(key.reference(chunk));
                 self.start += chunk.len();
             }
@@ -153,6 +157,11 @@ impl Chunker {
     /// Returns the number of bytes read so far.
     pub(crate) fn read(&self) -> u64 {
         self.offset
+    }
+
+    /// Returns the first chunk, if it shows that the file is not a text.
+    pub(crate) fn binary_start(&self) -> Option<&ChunkRef> {
+        self.refs.first().filter(|_| self.is_binary)
     }
 
     /// Returns the size of the file and its chunks in order. Call this after the end was reached.

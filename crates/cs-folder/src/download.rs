@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::access::inherited_mode;
+use super::bases::begins_text;
 use super::content::{ChunkId, ChunkList, ChunkRef, Content, Version, Why};
 use super::kept::keep_again;
 use super::place::Staged;
@@ -206,6 +207,9 @@ impl<F: Vfs> Folder<F> {
     pub fn write_chunk(&mut self, id: &ChunkId, bytes: &[u8]) -> Result<Written, FolderError> {
         if self.options.chunk_key.id(bytes) != *id {
             return Err(FolderError::WrongChunk);
+        }
+        if !begins_text(bytes) {
+            self.bases.note_binary(id);
         }
         let mut written = Written::default();
         let mut paths = self.downloads.wanted.remove(id).unwrap_or_default();

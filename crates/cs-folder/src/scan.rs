@@ -475,6 +475,7 @@ impl<F: Vfs> Folder<F> {
             Err(error) => note_unreadable(scan, reading.path, error),
             Ok(true) => {
                 let after = reading.file.stat();
+                reading.chunker.binary_start().inspect(|chunk| self.bases.note_binary(&chunk.id));
                 let (size, list) = reading.chunker.finish();
                 let is_stable = after == Ok(reading.before) && size == reading.before.size;
                 self.busy.was_read(&reading.path, reading.began, scan.unix_ms, is_stable);
