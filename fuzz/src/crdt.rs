@@ -80,6 +80,9 @@ fn survives(document: &Document) {
 
 /// Reads JSON text.
 pub fn json(bytes: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(bytes);
+    let printed = Value::from_json(&text).map(|value| value.to_string());
+    assert_eq!(cs_crdt::Json::parse(&text).map(String::from).ok(), printed.ok(), "both readers agree");
     let Ok(value) = str::from_utf8(bytes).map_err(drop).and_then(|text| Value::from_json(text).map_err(drop))
     else {
         return false;

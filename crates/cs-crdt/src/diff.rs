@@ -18,11 +18,9 @@ pub(crate) struct Hunk {
 /// deletions (Myers 1986, the greedy algorithm). If these are more than `EDITS_MAX`, one hunk
 /// replaces everything between the common prefix and the common suffix.
 pub(crate) fn diff<T: PartialEq>(old: &[T], new: &[T]) -> Vec<Hunk> {
-    let head = old.iter().zip(new).take_while(|(a, b)| a == b).count();
-    let (old_rest, new_rest) = (old.get(head..).unwrap_or_default(), new.get(head..).unwrap_or_default());
-    let tail = old_rest.iter().rev().zip(new_rest.iter().rev()).take_while(|(a, b)| a == b).count();
-    let old_middle = old_rest.get(..old_rest.len() - tail).unwrap_or_default();
-    let new_middle = new_rest.get(..new_rest.len() - tail).unwrap_or_default();
+    let (head, tail) = equal_ends(old, new);
+    let [old_middle, new_middle] =
+        [old, new].map(|items| items.get(head..items.len() - tail).unwrap_or_default());
     if old_middle.is_empty() && new_middle.is_empty() {
         return Vec::new();
     }
@@ -36,6 +34,13 @@ pub(crate) fn diff<T: PartialEq>(old: &[T], new: &[T]) -> Vec<Hunk> {
         hunk.new = hunk.new.start + head..hunk.new.end + head;
     }
     hunks
+}
+
+/// Returns the lengths of the common prefix, and of the common suffix of the rest.
+pub(crate) fn equal_ends<T: PartialEq>(old: &[T], new: &[T]) -> (usize, usize) {
+    let head = old.iter().zip(new).take_while(|(a, b)| a == b).count();
+    let rests = old.iter().skip(head).rev().zip(new.iter().skip(head).rev());
+    (head, rests.take_while(|(a, b)| a == b).count())
 }
 
 /// The furthest old index reached on each diagonal, before each number of edits. Diagonal k has the

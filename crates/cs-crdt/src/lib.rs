@@ -47,6 +47,7 @@ pub use fault::{
     ChangeFault, CompactError, DecodeError, EditError, HistoryError, JsonError, LoadError, SchemaError,
 };
 pub use id::Id;
+pub use json::Json;
 pub use patch::Patch;
 pub use path::{Path, Step};
 pub use presence::{MAX_PRESENCE_BYTES, MAX_PRESENT, PRESENCE_MS, Presence};

@@ -10,6 +10,7 @@ use serde::{
 };
 
 use crate::{
+    json::Json,
     value::{Float, Scalar, Value},
     wire::MAX_DEPTH,
 };
@@ -40,6 +41,13 @@ impl Serialize for Value {
             Self::Array(values) => to.collect_seq(values),
             Self::Object(members) => to.collect_map(members),
         }
+    }
+}
+
+/// Gives the same output as the [`Value`].
+impl Serialize for Json {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        self.part().serialize(to)
     }
 }
 

@@ -117,44 +117,6 @@ impl Value {
     }
 }
 
-/// A value whose numbers compare by value, not by type. A program that reads `2` may write `2.0`.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Worth<'a>(pub(crate) &'a Value);
-
-impl PartialEq for Worth<'_> {
-    fn eq(&self, other: &Self) -> bool {
-        self.cmp(other).is_eq()
-    }
-}
-
-impl Eq for Worth<'_> {}
-
-impl PartialOrd for Worth<'_> {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-/// Recursion is bounded by the depth of the values.
-impl Ord for Worth<'_> {
-    fn cmp(&self, other: &Self) -> Ordering {
-        let rank = |value: &Value| match value {
-            Value::Scalar(_) => 0,
-            Value::Array(_) => 1,
-            Value::Object(_) => 2,
-        };
-        match (self.0, other.0) {
-            (Value::Scalar(a), Value::Scalar(b)) => crate::state::fold::compare_worth(a, b),
-            (Value::Array(a), Value::Array(b)) => a.iter().map(Worth).cmp(b.iter().map(Worth)),
-            (Value::Object(a), Value::Object(b)) => {
-                let members = |(key, value)| (key, Worth(value));
-                a.iter().map(members).cmp(b.iter().map(members))
-            }
-            (a, b) => rank(a).cmp(&rank(b)),
-        }
-    }
-}
-
 impl From<bool> for Scalar {
     fn from(value: bool) -> Self {
         Self::Bool(value)

@@ -1,7 +1,7 @@
 //! The memory of lists, counted at the allocator. This is a program of its own with one test, since
 //! all threads share the count.
 
-use cs_crdt::{Document, Path, Value};
+use cs_crdt::{Document, Json, Path, Value};
 use peak_alloc::PeakAlloc;
 
 #[global_allocator]
@@ -106,6 +106,36 @@ fn a_list_takes_at_most_100_bytes_a_scalar_and_450_a_record() {
     check("numbers, anywhere", LIMIT, || inserted(number, anywhere));
     check("records, merged", RECORD_LIMIT, || merged(record));
     check("records, pushed", RECORD_LIMIT, || pushed(record));
+    check_large_edits();
+}
+
+/// Writes, changes and reads a large list and a large map. No step may take much more memory than
+/// the document.
+fn check_large_edits() {
+    let records =
+        |changed: usize| (0..4 * COUNT).map(move |n| record(if n == changed { 9 * COUNT } else { n }));
+    let list = |changed| Value::Array(records(changed).collect());
+    let map =
+        |changed| Value::Object(records(changed).zip(0..).map(|(it, n)| (format!("{n}"), it)).collect());
+    for versions in [[list(0), list(1)], [map(0), map(1)]].map(|both| both.each_ref().map(Json::from)) {
+        let mut replica = Document::new([2; 32]);
+        let (mut document, mut changes, before) = (replica.fork([1; 32]), Vec::new(), HEAP.current_usage());
+        HEAP.reset_peak_usage();
+        for json in &versions {
+            let parts;
+            (document, parts) =
+                document.into_edited(0, 100_000, |tx| tx.merge_from(Path::root(), json)).unwrap();
+            assert!(document.json(Path::root()).as_ref() == Some(json) && document.quarantine().is_empty());
+            changes.extend(parts);
+        }
+        let times = (HEAP.peak_usage() - before) / versions[0].as_str().len();
+        assert!(times < 16, "{times} times the JSON");
+        for change in changes {
+            assert!(change.len() <= 100_000);
+            assert_eq!(replica.apply(&change).map(|applied| applied.changes), Ok(1));
+        }
+        assert!(replica == document);
+    }
 }
 
 fn check(what: &str, limit: usize, make: impl FnOnce() -> Document) {

@@ -12,6 +12,7 @@ use crate::{
     change::Kind,
     document::Document,
     id::Id,
+    json::Json,
     path::{Path, Step},
     state::entries::Entries,
     state::fold::Fold,
@@ -60,6 +61,12 @@ impl Document {
     pub fn value(&self, path: impl Into<Path>) -> Option<Value> {
         let path = path.into();
         self.shown(self.slot(&path)?, path)
+    }
+
+    /// The value at `path` as text, if there is one. Without a schema, no [`Value`] is built.
+    pub fn json(&self, path: impl Into<Path>) -> Option<Json> {
+        let (path, mut text) = (path.into(), String::new());
+        self.append_shown(self.slot(&path)?, || path.clone(), &mut text).then(|| Json::of_text(text))
     }
 
     /// The kind of value that is shown at `path`, if there is one.

@@ -11,69 +11,89 @@ use crate::{
     document::transaction::{Transaction, below},
     fault::EditError,
     id::Id,
+    json::{Form, Json, Part},
     path::{Hop, Path, Step},
     state::context::Seen,
     state::fold::{Fold, twin, whole_of},
     state::slot::Slot,
-    value::{Scalar, Value, Worth},
+    value::{Scalar, Value},
 };
 
 impl Transaction<'_> {
     /// Makes the place equal to `want`. Values that are equal already stay untouched.
-    pub(crate) fn merge_at(&mut self, hops: &mut Vec<Hop>, want: &Value) -> Result<(), EditError> {
+    pub(crate) fn merge_at(&mut self, hops: &mut Vec<Hop>, want: Part<'_>) -> Result<(), EditError> {
         if self.document.schema.is_some() && self.shows(hops, want) {
             return Ok(());
         }
-        match (self.kind(hops), want) {
-            (Some(Kind::Map), Value::Object(members)) => {
-                self.drop_members(hops, |key| !members.contains_key(key))?;
-                for (key, value) in members {
-                    let mut child = below(hops, key)?;
-                    self.merge_at(&mut child, value)?;
-                }
-                Ok(())
+        match (self.kind(hops), want.form()) {
+            (Some(Kind::Map), Form::Object) => {
+                let keys: Vec<_> = want.members().map(|(key, _)| key).collect();
+                self.drop_members(hops, |key| keys.binary_search_by(|own| (**own).cmp(key)).is_err())?;
+                want.members().try_for_each(|(key, value)| self.merge_at(&mut below(hops, &key)?, value))?;
             }
-            (Some(Kind::List), Value::Array(values)) => self.merge_list(hops, values),
-            (Some(Kind::Text), Value::Scalar(Scalar::String(text)))
+            (Some(Kind::List), Form::Array) => self.merge_list(hops, want)?,
+            (Some(Kind::Register), _) if self.shows(hops, want) => {}
+            (None, _) if hops.is_empty() && want.0 == "null" => {}
+            (None | Some(Kind::Register | Kind::Map | Kind::List), _) => self.write_again(hops, want)?,
+            (Some(kind), _) => self.merge_special(hops, kind, want)?,
+        }
+        self.spill()
+    }
+
+    fn write_again(&mut self, hops: &[Hop], want: Part<'_>) -> Result<(), EditError> {
+        self.replace_by(hops, want)?;
+        self.make_record_again(hops)
+    }
+
+    /// Does the same as [`Self::merge_at`] for the kinds that JSON does not have.
+    fn merge_special(&mut self, hops: &mut Vec<Hop>, kind: Kind, part: Part<'_>) -> Result<(), EditError> {
+        let want = &part.to_value()?;
+        match (kind, want) {
+            (Kind::Text, Value::Scalar(Scalar::String(text)))
                 if self.slot(hops).is_some_and(|slot| slot.long_strings() == 0) =>
             {
                 self.merge_text(hops, text)
             }
-            (Some(Kind::Set), Value::Array(values)) if set_members(values).is_some() => {
+            (Kind::Set, Value::Array(values)) if set_members(values).is_some() => {
                 self.merge_set(hops, &set_members(values).unwrap_or_default())
             }
-            (Some(Kind::Counter), Value::Scalar(Scalar::Int(number))) => self.merge_counter(hops, *number),
-            (Some(Kind::Counter), Value::Scalar(Scalar::Float(number))) if whole_of(*number).is_some() => {
+            (Kind::Counter, Value::Scalar(Scalar::Int(number))) => self.merge_counter(hops, *number),
+            (Kind::Counter, Value::Scalar(Scalar::Float(number))) if whole_of(*number).is_some() => {
                 self.merge_counter(hops, whole_of(*number).unwrap_or_default())
             }
-            (Some(_), _) if self.shows(hops, want) => Ok(()),
-            (Some(Kind::Tree), Value::Array(entries)) => self.merge_tree(hops, entries, want),
-            (Some(Kind::Min), Value::Scalar(value)) => self.merge_fold(hops, Fold::Min, &[value], want),
-            (Some(Kind::Max), Value::Scalar(value)) => self.merge_fold(hops, Fold::Max, &[value], want),
-            (Some(Kind::Union), Value::Array(values)) => {
+            _ if self.shows(hops, part) => Ok(()),
+            (Kind::Tree, Value::Array(entries)) => self.merge_tree(hops, entries, want),
+            (Kind::Min, Value::Scalar(value)) => self.merge_fold(hops, Fold::Min, &[value], want),
+            (Kind::Max, Value::Scalar(value)) => self.merge_fold(hops, Fold::Max, &[value], want),
+            (Kind::Union, Value::Array(values)) => {
                 let members = set_members(values).unwrap_or_default();
                 self.merge_fold(hops, Fold::Union, &members, want)
             }
-            (None, Value::Scalar(Scalar::Null)) if hops.is_empty() => Ok(()),
-            _ => {
-                self.replace(hops, want)?;
-                self.make_record_again(hops)
-            }
+            _ => self.write_again(hops, part),
         }
     }
 
-    fn shows(&self, hops: &[Hop], want: &Value) -> bool {
-        self.slot(hops)
-            .is_some_and(|slot| self.shown(slot, hops).is_some_and(|shown| Worth(&shown) == Worth(want)))
+    fn shows(&self, hops: &[Hop], want: Part<'_>) -> bool {
+        let mut shown = String::new();
+        self.slot(hops).is_some_and(|slot| self.append_shown(slot, hops, &mut shown)) && Part(&shown) == want
     }
 
     /// The value that a place shows.
     pub(crate) fn shown(&self, slot: &Slot, hops: &[Hop]) -> Option<Value> {
+        self.document.shown(slot, self.path_of(hops))
+    }
+
+    /// Appends the text of [`Self::shown`]. Returns whether the place shows a value.
+    pub(crate) fn append_shown(&self, slot: &Slot, hops: &[Hop], out: &mut String) -> bool {
+        self.document.append_shown(slot, || self.path_of(hops), out)
+    }
+
+    fn path_of(&self, hops: &[Hop]) -> Path {
         let step = |hop: &Hop| match hop {
             Hop::Key(key) => Step::Key((&**key).into()),
             Hop::Element(dot) => Step::Node(Id::new(*dot, &self.document.state.actors)),
         };
-        self.document.shown(slot, Path(hops.iter().map(step).collect()))
+        Path(hops.iter().map(step).collect())
     }
 
     fn drop_members(&mut self, hops: &[Hop], unwanted: impl Fn(&str) -> bool) -> Result<(), EditError> {
@@ -83,7 +103,7 @@ impl Transaction<'_> {
             // The program never saw content that the schema hides. So that content is missing from
             // its JSON, and must not be removed.
             let child = below(hops, key)?;
-            if self.shown(slot, &child).is_some() {
+            if self.document.schema.is_none() || self.shown(slot, &child).is_some() {
                 gone.push(child);
             }
         }
@@ -140,7 +160,7 @@ impl Transaction<'_> {
         }
         let seen = self.slot(hops).map(Slot::seen).unwrap_or_default();
         self.fold_at(hops, fold, values.clone())?;
-        if self.shows(hops, want) {
+        if self.shows(hops, Json::from(want).part()) {
             return Ok(());
         }
         self.emit(hops, seen, Action::Clear)?;
@@ -165,7 +185,7 @@ impl Transaction<'_> {
             hops.push(Hop::Element(node));
             let merged = match entry.member("value") {
                 Some(value) if self.slot(hops).is_some_and(Slot::is_live) || *value != Value::NULL => {
-                    self.merge_at(hops, value)
+                    self.merge_at(hops, Json::from(value).part())
                 }
                 _ => Ok(()),
             };

@@ -1,28 +1,32 @@
 //! Makes a list equal to a JSON array. Elements that are in both keep their names, and move if
 //! their place has changed.
 
-use alloc::{vec, vec::Vec};
+use alloc::{collections::BTreeMap, string::String, vec, vec::Vec};
 use core::ops::Range;
 
 use crate::{
     actor::Dot,
     change::Kind,
-    diff::diff,
+    diff::{diff, equal_ends},
     document::observe::index_of,
     document::transaction::{Transaction, below},
     fault::EditError,
-    identity::{Field, Item, Key, Origin, Shape, origins},
+    identity::{Key, Origin, origins},
+    json::{Form, Part},
     path::Hop,
     state::slot::Slot,
-    value::{Scalar, Value, Worth},
 };
 
 impl Transaction<'_> {
     /// Edits an element only if the wanted value is, or may be, the same item (CRDT-29).
-    pub(crate) fn merge_list(&mut self, hops: &mut Vec<Hop>, want: &[Value]) -> Result<(), EditError> {
-        let (dots, have) = self.shown_elements(hops);
-        let [old, new]: [Vec<Worth<'_>>; 2] = [&have, want].map(|values| values.iter().map(Worth).collect());
-        let origins = origins(&Key::choose(&[&old, &new]), &old, &new, || diff(&old, &new));
+    pub(crate) fn merge_list(&mut self, hops: &mut Vec<Hop>, want: Part<'_>) -> Result<(), EditError> {
+        let (dots, shown) = self.shown_elements(hops);
+        if shown == want.0 {
+            return Ok(());
+        }
+        let [have, want] = [Part(&shown), want].map(|list| list.entries().collect::<Vec<_>>());
+        let key = Key::choose(&[&have, &want]);
+        let origins = origins(&key, &have, &want, equal_ends(&have, &want), || diff(&have, &want));
         let pair = |origin: &Origin| origin.index().filter(|_| !matches!(origin, Origin::Replaces(_)));
         let pairs: Vec<Option<usize>> = origins.iter().map(pair).collect();
         self.remove_unpaired(hops, &dots, &pairs)?;
@@ -41,17 +45,17 @@ impl Transaction<'_> {
                 let new = at..at
                     + pairs.get(at..).unwrap_or_default().iter().take_while(|old| old.is_none()).count();
                 let index = self.index_before(hops, next.get(new.end - 1).copied().flatten());
-                self.insert_at(hops, index, want.get(new.clone()).unwrap_or_default())?;
+                self.insert_parts(hops, index, want.get(new.clone()).unwrap_or_default().iter().copied())?;
                 at = new.end;
                 continue;
             };
-            let (Some(dot), Some(value)) = (dot_of(at), want.get(at)) else { break };
+            let (Some(dot), Some(value)) = (dot_of(at), want.get(at).copied()) else { break };
             if stays.get(at) != Some(&true) {
                 self.move_before(hops, next.get(at).copied().flatten(), dot)?;
             }
             hops.push(Hop::Element(dot));
-            let merged = match have.get(old) {
-                Some(have) if Worth(have) == Worth(value) => Ok(()),
+            let merged = match have.get(old).copied() {
+                Some(have) if have == value => self.spill(),
                 Some(have) if origins.get(at) == Some(&Origin::Perhaps(old)) => {
                     self.restate(hops, have, value).and_then(|()| self.merge_at(hops, value))
                 }
@@ -67,42 +71,45 @@ impl Transaction<'_> {
     /// Writes the unchanged fields of a record again, since it may have become another record. A
     /// concurrent edit of one of them is then a conflict. Lists in the record are left out: their
     /// items have identities of their own. Recursion is bounded by the depth of the values.
-    fn restate(&mut self, hops: &mut Vec<Hop>, have: &Value, want: &Value) -> Result<(), EditError> {
-        match (self.kind(hops), have, want) {
-            (Some(Kind::Register), ..) if Worth(have) == Worth(want) => self.replace(hops, have)?,
-            (Some(Kind::Map), Value::Object(members), _) => {
-                for (key, have) in members.iter().filter(|(_, have)| !matches!(have, Value::Array(_))) {
-                    let Some(want) = want.member(key) else { continue };
-                    self.restate(&mut below(hops, key)?, have, want)?;
+    fn restate(&mut self, hops: &mut Vec<Hop>, have: Part<'_>, want: Part<'_>) -> Result<(), EditError> {
+        match (self.kind(hops), have.form(), want.form()) {
+            (Some(Kind::Register), ..) if have == want => self.replace_by(hops, have)?,
+            (Some(Kind::Map), Form::Object, Form::Object) => {
+                let wanted: BTreeMap<_, _> = want.members().collect();
+                for (key, have) in have.members().filter(|(_, have)| have.form() != Form::Array) {
+                    let Some(want) = wanted.get(&key) else { continue };
+                    self.restate(&mut below(hops, &key)?, have, *want)?;
                 }
             }
             // A row of a table, unless it has only numbers, like a point or the row of a matrix.
-            (Some(Kind::List), Value::Array(have), Value::Array(want))
-                if have.len() == want.len() && have.iter().any(|cell| cell.as_str().is_some()) =>
+            (Some(Kind::List), Form::Array, Form::Array)
+                if have.entries().count() == want.entries().count()
+                    && have.entries().any(|cell| cell.form() == Form::String) =>
             {
-                for (dot, (have, want)) in self.shown_elements(hops).0.into_iter().zip(have.iter().zip(want))
-                {
+                let cells = have.entries().zip(want.entries());
+                for (dot, (have, want)) in self.shown_elements(hops).0.into_iter().zip(cells) {
                     self.restate(&mut [hops.as_slice(), &[Hop::Element(dot)]].concat(), have, want)?;
                 }
             }
             _ => {}
         }
-        Ok(())
+        self.spill()
     }
 
-    /// The elements that are shown, with their values.
-    fn shown_elements(&self, hops: &mut Vec<Hop>) -> (Vec<Dot>, Vec<Value>) {
+    /// The elements that are shown, and the text of an array with their values.
+    fn shown_elements(&self, hops: &mut Vec<Hop>) -> (Vec<Dot>, String) {
         let list = self.slot(hops).and_then(Slot::list);
-        let mut shown = (Vec::new(), Vec::new());
+        let (mut dots, mut text) = (Vec::new(), String::from("["));
         for (dot, slot) in list.into_iter().flat_map(|list| list.live_elements()) {
             hops.push(Hop::Element(dot));
-            if let Some(value) = self.shown(slot, hops) {
-                shown.0.push(dot);
-                shown.1.push(value);
+            if self.append_shown(slot, hops, &mut text) {
+                dots.push(dot);
+                text.push(',');
             }
             hops.pop();
         }
-        shown
+        text.truncate(text.len() - usize::from(!dots.is_empty()));
+        (dots, text + "]")
     }
 
     /// Removes the elements that match no wanted value, the last ones first. Neighbours are removed
@@ -143,34 +150,6 @@ impl Transaction<'_> {
         }
         let gap = slot.list().and_then(|list| list.runs.gap(index)).ok_or(EditError::OutOfRange)?;
         self.move_between(hops, element, gap.0, gap.1)
-    }
-}
-
-impl<'a> Item<'a> for Worth<'a> {
-    type Value = Self;
-
-    fn value(self) -> Self {
-        self
-    }
-
-    fn shape(self) -> Shape {
-        match self.0 {
-            Value::Scalar(Scalar::Null | Scalar::Bool(_)) => Shape::Flag,
-            Value::Scalar(Scalar::Int(number)) => Shape::Number(Some(*number)),
-            Value::Scalar(Scalar::Float(_)) => Shape::Number(None),
-            Value::Scalar(Scalar::String(_)) => Shape::String,
-            Value::Array(_) | Value::Object(_) => Shape::Record,
-        }
-    }
-
-    fn fields(self) -> impl Iterator<Item = (Field<'a>, Self)> {
-        let (members, items) = match self.0 {
-            Value::Object(members) => (members.iter(), [].iter()),
-            Value::Array(items) => (Default::default(), items.iter()),
-            Value::Scalar(_) => Default::default(),
-        };
-        let members = members.map(|(key, value)| (Field::Member(key), Self(value)));
-        members.chain(items.enumerate().map(|(at, value)| (Field::Index(at), Self(value))))
     }
 }
 

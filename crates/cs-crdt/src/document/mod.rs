@@ -7,6 +7,7 @@ pub(crate) mod conflict;
 pub(crate) mod cursor;
 pub(crate) mod explain;
 pub(crate) mod history;
+mod large_edits;
 mod long_string;
 pub(crate) mod merge_json;
 pub(crate) mod merge_list;
@@ -191,6 +192,31 @@ impl Document {
             edits(transaction)
         };
         self.transact(unix_ms, edits, |transaction| transaction.commit_in_parts(bytes_max))
+    }
+
+    /// Does the same as [`edit_in_parts`](Self::edit_in_parts), and returns the document with the
+    /// changes. A [`merge_from`](Transaction::merge_from) then needs little memory beyond the
+    /// document, unless that has a history, an observer, undo or a schema.
+    ///
+    /// # Errors
+    /// Those of [`edit_in_parts`](Self::edit_in_parts). The document is then dropped, since nothing
+    /// is kept to reverse the edits.
+    pub fn into_edited<F>(
+        mut self,
+        unix_ms: u64,
+        bytes_max: usize,
+        edits: F,
+    ) -> Result<(Self, Vec<Vec<u8>>), EditError>
+    where
+        F: FnOnce(&mut Transaction<'_>) -> Result<(), EditError>,
+    {
+        let parts = match self.is_attended() {
+            true => self.edit_in_parts(unix_ms, bytes_max, edits),
+            false => {
+                Transaction::new(&mut self, unix_ms).run_and_spill(bytes_max.min(MAX_CHANGE_BYTES), edits)
+            }
+        };
+        Ok((self, parts?))
     }
 
     fn transact<T>(

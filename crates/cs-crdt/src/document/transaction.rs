@@ -7,9 +7,11 @@ use crate::{
     actor::Dot,
     change::{Action, Draft, Edit, Item, Kind, Made},
     document::Document,
+    document::large_edits::Spilled,
     document::plain_edit::key_of,
     document::{observe, undo},
     fault::EditError,
+    json::Json,
     path::{Hop, Path},
     schema::step_of,
     state::apply::apply_own,
@@ -39,6 +41,8 @@ pub struct Transaction<'a> {
     pub(crate) draft: Draft,
     /// `None` for edits that need no rollback.
     pub(crate) journal: Option<Journal>,
+    /// `None` if the draft must stay whole until the end.
+    pub(super) spilled: Option<Spilled>,
     /// The steps that undo this transaction, if the document keeps them.
     pub(crate) reverse: Vec<undo::Step>,
     /// For an undo: the new names of the items that it brought back.
@@ -74,6 +78,7 @@ impl<'a> Transaction<'a> {
             wakes: true,
             draft: Draft::default(),
             journal: Some(Journal::default()),
+            spilled: None,
             reverse: Vec::new(),
             renamed: alloc::collections::BTreeMap::new(),
             old_names: Vec::new(),
@@ -109,8 +114,16 @@ impl<'a> Transaction<'a> {
     /// # Errors
     /// As for [`set`](Self::set).
     pub fn merge(&mut self, path: impl Into<Path>, value: &Value) -> Result<(), EditError> {
+        self.merge_from(path, &value.into())
+    }
+
+    /// Does the same as [`merge`](Self::merge) for a value that is held as text.
+    ///
+    /// # Errors
+    /// As for [`set`](Self::set).
+    pub fn merge_from(&mut self, path: impl Into<Path>, json: &Json) -> Result<(), EditError> {
         let mut hops = self.open(&path.into())?;
-        self.merge_at(&mut hops, value)
+        self.merge_at(&mut hops, json.part())
     }
 
     /// Removes what is at `path`. Edits that others make there at the same time survive, unless the
@@ -572,7 +585,7 @@ fn step_below(hops: &[Hop], key: &str) -> Result<Hop, EditError> {
     if hops.len() >= MAX_DEPTH { Err(EditError::TooDeep) } else { Ok(Hop::Key(key.into())) }
 }
 
-fn check_key(key: &str) -> Result<(), EditError> {
+pub(crate) fn check_key(key: &str) -> Result<(), EditError> {
     match key {
         STATUS => Err(EditError::Reserved),
         _ if key.len() > MAX_KEY_BYTES => Err(EditError::TooLarge),

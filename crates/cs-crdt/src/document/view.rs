@@ -20,6 +20,7 @@ use crate::{
     change::Kind,
     document::Document,
     id::Id,
+    json::append,
     path::{Path, Step},
     schema::{Rule, Schema},
     state::slot::Slot,
@@ -81,6 +82,7 @@ impl Document {
         let any = Schema::default();
         let schema = self.schema.as_deref().unwrap_or(&any);
         let mut view = View::new(schema, &self.state.actors, Path::root());
+        view.needs_values = false;
         let _ = view.place(&self.state.root);
         view.quarantined
     }
@@ -92,6 +94,15 @@ impl Document {
             None => slot.is_live().then(|| slot.to_json(&self.state.actors)),
         }
     }
+
+    /// Appends the text of [`Self::shown`]. Returns whether the place shows a value.
+    pub(crate) fn append_shown(&self, slot: &Slot, path: impl FnOnce() -> Path, out: &mut String) -> bool {
+        match &self.schema {
+            Some(_) => self.shown(slot, path()).map(|value| append(&value, out)),
+            None => slot.is_live().then(|| slot.append_json(&self.state.actors, out)),
+        }
+        .is_some()
+    }
 }
 
 struct View<'a> {
@@ -99,11 +110,13 @@ struct View<'a> {
     actors: &'a Actors,
     path: Path,
     quarantined: Vec<Quarantined>,
+    /// If not, members and elements are `null`, which saves their memory.
+    needs_values: bool,
 }
 
 impl<'a> View<'a> {
     fn new(schema: &'a Schema, actors: &'a Actors, path: Path) -> Self {
-        Self { schema, actors, path, quarantined: Vec::new() }
+        Self { schema, actors, path, quarantined: Vec::new(), needs_values: true }
     }
 
     fn trail(&self) -> Vec<Option<&str>> {
@@ -235,7 +248,7 @@ impl<'a> View<'a> {
             self.refuse(child, kind, child.to_json(self.actors), Mismatch::Length);
             None
         } else {
-            self.place(child)
+            self.place(child).map(|value| if self.needs_values { value } else { Value::NULL })
         };
         self.path.0.pop();
         value

@@ -131,6 +131,8 @@ fn values<'a, I: Item<'a>>(item: I, is_wanted: impl Fn(Field<'a>, Shape) -> bool
     let wanted = item.fields().filter(|(field, value)| is_wanted(*field, value.shape()));
     let mut values: Vec<_> = wanted.map(|(field, value)| (field, value.value())).collect();
     values.sort_unstable_by_key(|(field, _)| *field);
+    // The keys of all records of a list may be in memory at once.
+    values.shrink_to_fit();
     values
 }
 

@@ -71,15 +71,29 @@ impl Origin {
 
 /// Returns the origin of each new item. Calls `hunks` for the difference between the values of both
 /// versions, if the key does not decide about every item.
+///
+/// The first `head` and the last `tail` items are known to be equal. They take little memory.
 pub(crate) fn origins<'a, I: Item<'a>>(
     key: &Key<'a>,
     old: &[I],
     new: &[I],
+    (head, tail): (usize, usize),
     hunks: impl FnOnce() -> Vec<Hunk>,
 ) -> Vec<Origin> {
     let mut pairs = Pairs { old, new, origins: vec![Origin::New; new.len()], is_free: vec![true; old.len()] };
-    let [before, after] = [old, new].map(|items| unique(items.iter().map(|item| key.of(*item)).zip(0..)));
-    let mut decided = 0;
+    let keys = |items: &[I]| {
+        let middle = items.iter().zip(0..items.len() - tail).skip(head);
+        unique(middle.map(|(item, at)| (key.of(*item), at)))
+    };
+    let (before, mut after) = (keys(old), keys(new));
+    let ends = (0..head).zip(0..head).chain((old.len() - tail..).zip(new.len() - tail..new.len()));
+    for (from, at) in ends {
+        pairs.set(at, Origin::Same(from));
+        if let Some(repeated) = new.get(at).and_then(|item| after.get_mut(&key.of(*item)?)) {
+            *repeated = None;
+        }
+    }
+    let mut decided = head + tail;
     for (value, at) in after.iter().filter_map(|(value, at)| Some((value, (*at)?))) {
         match before.get(value) {
             Some(Some(from)) => pairs.set(at, Origin::Same(*from)),
@@ -88,6 +102,7 @@ pub(crate) fn origins<'a, I: Item<'a>>(
         }
         decided += 1;
     }
+    drop((before, after));
     if decided < new.len() {
         pairs.by_value(&hunks());
     }
@@ -179,12 +194,14 @@ impl<'a, I: Item<'a>> Pairs<'_, I> {
         let parts = |(at, item): (usize, I)| key.of(item).into_iter().flatten().map(move |it| (Some(it), at));
         let known = unique(self.free_old().flat_map(parts));
         let fields = |item: I| item.fields().map(|(field, value)| (field, value.value()));
-        let old: BTreeMap<usize, (_, BTreeSet<_>)> =
-            self.free_old().map(|(at, item)| (at, (key.names_of(item), fields(item).collect()))).collect();
+        let mut candidates: BTreeMap<usize, (_, BTreeSet<_>)> = BTreeMap::new();
         let mut pairs = Vec::new();
         for (at, item) in self.free_new() {
             for from in parts((at, item)).filter_map(|(part, _)| *known.get(&part?)?).take(CANDIDATES_MAX) {
-                if let Some((_, old)) = old.get(&from).filter(|(names, _)| *names == key.names_of(item)) {
+                let Some(old) = self.old.get(from).copied() else { continue };
+                let (names, old) =
+                    candidates.entry(from).or_insert_with(|| (key.names_of(old), fields(old).collect()));
+                if *names == key.names_of(item) {
                     pairs.push((Reverse(fields(item).filter(|it| old.contains(it)).count()), at, from));
                 }
             }

@@ -70,7 +70,7 @@ impl<'a> Side<'a> {
         search: &mut Search,
     ) -> Self {
         let kinds = |nodes: &[&Node<'_>]| nodes.iter().map(|node| node.kind).collect::<Vec<_>>();
-        let origins = origins(key, base, &nodes, || search.hunks(&kinds(base), &kinds(&nodes)));
+        let origins = origins(key, base, &nodes, (0, 0), || search.hunks(&kinds(base), &kinds(&nodes)));
         let items = nodes.into_iter().zip(origins).zip(fresh..).map(|((node, origin), fresh)| Named {
             node,
             origin,

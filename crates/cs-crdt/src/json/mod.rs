@@ -1,6 +1,13 @@
 //! JSON text (RFC 8259).
 
-use alloc::{collections::BTreeMap, string::String, vec::Vec};
+mod compact;
+mod part;
+
+pub use compact::Json;
+pub(crate) use compact::append;
+pub(crate) use part::{Form, Part};
+
+use alloc::{borrow::Cow, collections::BTreeMap, vec::Vec};
 use core::fmt::{self, Write as _};
 
 use crate::{
@@ -28,7 +35,7 @@ struct Parser<'a> {
     at: usize,
 }
 
-impl Parser<'_> {
+impl<'a> Parser<'a> {
     fn peek(&self) -> Option<u8> {
         self.text.as_bytes().get(self.at).copied()
     }
@@ -66,7 +73,7 @@ impl Parser<'_> {
         match self.peek() {
             Some(b'{') => self.object(depth),
             Some(b'[') => self.array(depth),
-            Some(b'"') => Ok(self.string()?.into()),
+            Some(b'"') => Ok(self.string()?.into_owned().into()),
             Some(b't') => self.word("true", true.into()),
             Some(b'f') => self.word("false", false.into()),
             Some(b'n') => self.word("null", Value::NULL),
@@ -94,7 +101,7 @@ impl Parser<'_> {
         loop {
             self.space();
             let at = self.at;
-            let key = self.string()?;
+            let key = self.string()?.into_owned();
             self.space();
             self.expect(b':')?;
             let value = self.value(depth + 1)?;
@@ -162,21 +169,21 @@ impl Parser<'_> {
         scalar.map(Value::Scalar).ok_or(JsonError::Number(start))
     }
 
-    fn string(&mut self) -> Result<String, JsonError> {
+    fn string(&mut self) -> Result<Cow<'a, str>, JsonError> {
         self.expect(b'"')?;
-        let mut text = String::new();
+        let mut text = Cow::Borrowed("");
         loop {
             let start = self.at;
             while self.peek().is_some_and(|byte| byte >= 0x20 && byte != b'"' && byte != b'\\') {
                 self.at += 1;
             }
-            text.push_str(self.text.get(start..self.at).unwrap_or_default());
+            text += self.text.get(start..self.at).unwrap_or_default();
             match self.peek() {
                 Some(b'"') => {
                     self.at += 1;
                     return Ok(text);
                 }
-                Some(b'\\') => text.push(self.escape()?),
+                Some(b'\\') => text.to_mut().push(self.escape()?),
                 _ => return self.wrong(),
             }
         }
@@ -257,7 +264,7 @@ fn separate(at: usize, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     if at > 0 { f.write_char(',') } else { Ok(()) }
 }
 
-fn write_scalar(scalar: &Scalar, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+fn write_scalar(scalar: &Scalar, f: &mut impl fmt::Write) -> fmt::Result {
     match scalar {
         Scalar::Null => f.write_str("null"),
         Scalar::Bool(value) => write!(f, "{value}"),
@@ -267,7 +274,7 @@ fn write_scalar(scalar: &Scalar, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     }
 }
 
-fn write_string(text: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+fn write_string(text: &str, f: &mut impl fmt::Write) -> fmt::Result {
     f.write_char('"')?;
     let is_escaped = |byte: u8| matches!(byte, b'"' | b'\\' | ..b' ');
     let (plain, rest) = text.split_at(text.bytes().position(is_escaped).unwrap_or(text.len()));
