@@ -36,6 +36,12 @@ const SECRET: &str = "cosmic-sync 2026 storage secret 1";
 const CIPHER_KEY: u8 = 0;
 const NAME: u8 = 1;
 const ID: u8 = 2;
+const PACKED_KEY: u8 = 3;
+const SALT: u8 = 4;
+const PACKED_ID: u8 = 5;
+
+/// Bytes of the salt after a packed chunk.
+const SALT_LENGTH: usize = 32;
 
 /// Each key seals one chunk only, so the nonce can be constant.
 const NONCE: [u8; 12] = [0; 12];
@@ -74,6 +80,13 @@ impl StorageSecret {
         *kdf::keyed(&self.0, &[&[ID]])
     }
 
+    /// The public name of this secret for a store of chunks of which some are
+    /// [packed](Self::seal_packed).
+    #[must_use]
+    pub fn packed_id(&self) -> [u8; 32] {
+        *kdf::keyed(&self.0, &[&[PACKED_ID]])
+    }
+
     /// The name under which the chunk with this ID is stored.
     #[must_use]
     pub fn name(&self, chunk_id: &[u8; 32]) -> [u8; 32] {
@@ -104,6 +117,44 @@ impl StorageSecret {
         if chunk_key.id(&content) == *chunk_id { Ok(content) } else { Err(Forged) }
     }
 
+    /// Seals `packed`, which is another form of `content`, such as a compressed one (CRYPTO-26). The
+    /// name is that of the content.
+    ///
+    /// The key depends on all bytes of `packed`. So no two forms of a chunk share a key, whichever
+    /// compressor made them.
+    #[must_use]
+    pub fn seal_packed(&self, chunk_key: &ChunkKey, content: &[u8], packed: &[u8]) -> SealedChunk {
+        let id = chunk_key.id(content);
+        let salt = kdf::keyed(&self.0, &[&[SALT], &id, packed]);
+        let mut bytes = Vec::with_capacity(packed.len() + CHUNK_OVERHEAD + SALT_LENGTH);
+        bytes.extend_from_slice(packed);
+        self.packed_cipher(&id, &salt).seal_in_place(&NONCE, &[], &mut bytes);
+        bytes.extend_from_slice(&*salt);
+        SealedChunk { name: self.name(&id), bytes }
+    }
+
+    /// Opens a chunk that [`Self::seal_packed`] sealed. `unpack` gets only bytes that a member has
+    /// sealed, and returns the content. Its ID is checked as in [`Self::open`].
+    ///
+    /// # Errors
+    /// [`Forged`] as for [`Self::open`], or if `unpack` returns `None`.
+    pub fn open_packed(
+        &self,
+        chunk_key: &ChunkKey,
+        chunk_id: &[u8; 32],
+        sealed: &[u8],
+        unpack: impl FnOnce(&[u8]) -> Option<Vec<u8>>,
+    ) -> Result<Vec<u8>, Forged> {
+        let (sealed, salt) = sealed.split_last_chunk().ok_or(Forged)?;
+        let mut packed = sealed.to_vec();
+        self.packed_cipher(chunk_id, salt).open_in_place(&NONCE, &[], &mut packed)?;
+        unpack(&packed).filter(|content| chunk_key.id(content) == *chunk_id).ok_or(Forged)
+    }
+
+    fn packed_cipher(&self, chunk_id: &[u8; 32], salt: &[u8; SALT_LENGTH]) -> Key {
+        Key::new(&kdf::keyed(&self.0, &[&[PACKED_KEY], chunk_id, salt]))
+    }
+
     fn cipher(&self, chunk_id: &[u8; 32]) -> Key {
         Key::new(&kdf::keyed(&self.0, &[&[CIPHER_KEY], chunk_id]))
     }
@@ -121,5 +172,26 @@ mod tests {
         let mut lie = b"wrong".to_vec();
         secret.cipher(&id).seal_in_place(&NONCE, &[], &mut lie);
         assert_eq!(secret.open(&chunk_key, &id, &lie), Err(Forged));
+    }
+
+    // CRYPTO-26
+    #[test]
+    fn no_two_forms_of_a_chunk_share_a_key_stream() {
+        let (chunk_key, secret) = (ChunkKey::generate([1; 32]), StorageSecret::generate([2; 32]));
+        let (content, id) = ([0; 64], chunk_key.id(&[0; 64]));
+        // All forms begin with 32 zeros, so their first bytes are the key stream.
+        let [raw, short, long] = [
+            secret.seal(&chunk_key, &content),
+            secret.seal_packed(&chunk_key, &content, &[0; 32]),
+            secret.seal_packed(&chunk_key, &content, &[0; 33]),
+        ];
+        for (a, b) in [(&raw, &short), (&raw, &long), (&short, &long)] {
+            assert_eq!(a.name, b.name);
+            assert_ne!(a.bytes[..32], b.bytes[..32]);
+        }
+        let open =
+            |it: &SealedChunk| secret.open_packed(&chunk_key, &id, &it.bytes, |half| Some(half.repeat(2)));
+        assert_eq!([open(&short), open(&long), open(&raw)], [Ok(content.to_vec()), Err(Forged), Err(Forged)]);
+        assert_eq!(secret.open(&chunk_key, &id, &short.bytes), Err(Forged));
     }
 }

@@ -13,6 +13,10 @@ use super::DecodeError;
 /// Ability of the sender of a `Hello`: it accepts messages that a [`Compressor`] made.
 pub const ABILITY_COMPRESSION: u64 = 262_144;
 
+/// Ability of the sender of a `Hello`: it reads chunks that were compressed before they were sealed
+/// for keepers (NODE-69).
+pub const ABILITY_PACKED_CHUNKS: u64 = 2_048;
+
 /// The start of a compressed message in CBOR: a list of the number 80, and a list of two fields.
 /// They are the length of the message, and its zstd frame.
 const HEAD: [u8; 4] = [0x82, 0x18, 80, 0x82];
@@ -20,6 +24,9 @@ const HEAD: [u8; 4] = [0x82, 0x18, 80, 0x82];
 /// The longest message that may be compressed: the largest chunk with its fields. A peer cannot make
 /// this node allocate more with a few bytes.
 const MAX_LENGTH: usize = (256 << 10) + 256;
+
+/// Fewer bytes save less than one packet, and take as long to compress as to send.
+const MIN_LENGTH: usize = 512;
 
 const LEVEL: i32 = 3;
 
@@ -47,17 +54,23 @@ impl Compressor {
     }
 
     fn compressed(&mut self, message: &[u8]) -> Option<Vec<u8>> {
-        if message.len() > MAX_LENGTH {
-            return None;
-        }
-        if message.len() > 8 * SAMPLE {
-            self.shrink(&message[message.len() / 2..][..SAMPLE])?;
-        }
-        let frame = self.shrink(message)?;
+        let frame = self.pack(message)?;
         let mut encoder = minicbor::Encoder::new(Vec::with_capacity(frame.len() + 16));
         encoder.writer_mut().extend(HEAD);
         encoder.u64(message.len() as u64).ok()?.bytes(&frame).ok()?;
         Some(encoder.into_writer())
+    }
+
+    /// Returns a chunk as a zstd frame, for [`unpack`]. `None` if it shrinks too little.
+    #[must_use]
+    pub fn pack(&mut self, chunk: &[u8]) -> Option<Vec<u8>> {
+        if !(MIN_LENGTH..=MAX_LENGTH).contains(&chunk.len()) {
+            return None;
+        }
+        if chunk.len() > 8 * SAMPLE {
+            self.shrink(&chunk[chunk.len() / 2..][..SAMPLE])?;
+        }
+        self.shrink(chunk)
     }
 
     /// Returns a zstd frame, if it saves at least a sixteenth.
@@ -67,6 +80,14 @@ impl Compressor {
         }
         self.0.as_mut()?.compress(bytes).ok().filter(|frame| frame.len() <= bytes.len() - bytes.len() / 16)
     }
+}
+
+/// Returns the chunk in a frame of [`Compressor::pack`]. `None` if the frame is damaged, or states
+/// more bytes than a chunk can have.
+#[must_use]
+pub fn unpack(frame: &[u8]) -> Option<Vec<u8>> {
+    let length = usize::try_from(zstd::zstd_safe::get_frame_content_size(frame).ok()??).ok()?;
+    (length <= MAX_LENGTH).then(|| zstd::bulk::decompress(frame, length).ok())?
 }
 
 /// Returns the message that was compressed, or the same bytes if they are not compressed.
@@ -115,6 +136,14 @@ mod tests {
         blake3::Hasher::new().finalize_xof().fill(&mut noise);
         let noise = chunk(noise).to_bytes();
         assert_eq!(Compressor::default().compress(noise.clone()), noise);
+    }
+
+    /// NODE-69.
+    #[test]
+    fn a_packed_chunk_comes_back_and_a_longer_one_is_refused() {
+        let largest = vec![7; 256 << 10];
+        assert_eq!(unpack(&Compressor::default().pack(&largest).unwrap()), Some(largest));
+        assert_eq!(unpack(&zstd::bulk::compress(&vec![7; MAX_LENGTH + 1], 1).unwrap()), None);
     }
 
     #[test]

@@ -24,7 +24,7 @@ use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 
 pub use bundle::{ABILITY_BUNDLES, BUNDLE, Bundle};
-pub use compression::{ABILITY_COMPRESSION, Compressor};
+pub use compression::{ABILITY_COMPRESSION, ABILITY_PACKED_CHUNKS, Compressor, unpack};
 pub use frame::Frame;
 pub use freeing::{Freeing, Promise};
 pub use joining::{Purpose, Refusal};
