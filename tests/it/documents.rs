@@ -169,3 +169,27 @@ fn a_string_of_several_megabytes_is_one_value() {
     assert!(shown == get(&mut world, 1).0);
     assert!(shown == with("one") || shown == with("two"), "the two are not joined");
 }
+
+#[test]
+fn a_value_past_a_limit_is_refused_with_that_limit_and_changes_nothing() {
+    let (mut world, _) = world_of(57, &[]);
+    put(&mut world, 0, json!({"a": 1}));
+    let nested = |levels: usize| (0..levels).fold(json!(1), |inner, _| json!([inner]));
+    let whole = |value| Request::Put { space: None, path: "doc".into(), value };
+    let set = |key: String, value| Request::Set { space: None, path: "doc".into(), key, value };
+    for (request, limit) in [
+        (whole(json!({"a": 2, "b": [{"k".repeat(4_097): 1}]})), "4,096 bytes"),
+        (set("k".repeat(4_097), json!(1)), "4,096 bytes"),
+        (whole(nested(200)), "64 levels"),
+        (set("b.c".into(), nested(63)), "64 levels"),
+        (whole(json!({"a": 2, "\0record": 1})), "reserved"),
+        (whole(json!("x".repeat(16 << 20))), "16 MiB"),
+    ] {
+        let refused = world.ask(0, request).unwrap().unwrap_err();
+        assert!(refused.code == ProblemCode::Usage && refused.message.contains(limit), "{refused:?}");
+        assert_eq!(get(&mut world, 0).0, json!({"a": 1}));
+    }
+    let largest = json!({"k".repeat(4_096): nested(63)});
+    put(&mut world, 0, largest.clone());
+    assert_eq!(get(&mut world, 0).0, largest);
+}

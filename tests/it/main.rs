@@ -25,6 +25,7 @@ mod interests;
 mod keeper_audits;
 mod keeper_faults;
 mod keeper_links;
+mod keeper_packing;
 mod keeper_reads;
 mod keeper_repairs;
 mod keeper_swarms;

@@ -156,24 +156,49 @@ async fn answer(
     is_asked.store(true, Ordering::Relaxed);
     let is_large = body.as_ref().is_ok_and(|bytes| bytes.len() > LARGE_BYTES);
     let _turn = if is_large { large.acquire().await.ok() } else { None };
-    let result = match body.as_ref().map(|bytes| (Call::from_json(bytes), rounded(bytes))) {
-        Ok((Ok(_), Some(number))) => Err(Problem::new(
-            ProblemCode::Usage,
-            format!("{number} is beyond 64 bits and would be rounded."),
-            "Send it as a string.",
-        )),
-        Ok((Ok(call), None)) => node.call(call).await,
-        Ok((Err(error), _)) => Err(Problem::new(
+    let result = async {
+        let body = body.map_err(|_| too_large())?;
+        let call = aside_if(is_large, move || read_call(&body)).await?;
+        node.call(call).await
+    };
+    let response = match result.await {
+        Ok(answer) => {
+            let length =
+                if let api::Response::Text(it) = &answer { it.value.as_ref().map(String::len) } else { None };
+            let is_large = length > Some(LARGE_BYTES);
+            let body = aside_if(is_large, move || answer.to_json()).await;
+            ([(header::CONTENT_TYPE, "application/json")], body).into_response()
+        }
+        Err(problem) => refusal(problem),
+    };
+    is_asked.store(false, Ordering::Relaxed);
+    response
+}
+
+fn read_call(body: &[u8]) -> Result<Call, Problem> {
+    let call = Call::from_json_with_text(body).map_err(|error| {
+        Problem::new(
             ProblemCode::Usage,
             format!("Not a request: {error}."),
             "The requests are described in the documentation of `cs_node::api`.",
-        )),
-        Err(_) => Err(too_large()),
-    };
-    is_asked.store(false, Ordering::Relaxed);
-    result.map_or_else(refusal, |it| {
-        ([(header::CONTENT_TYPE, "application/json")], it.to_json()).into_response()
-    })
+        )
+    })?;
+    let Some(number) = rounded(body) else { return Ok(call) };
+    let what = format!("{number} is beyond 64 bits and would be rounded.");
+    Err(Problem::new(ProblemCode::Usage, what, "Send it as a string."))
+}
+
+/// Runs work on large JSON on another thread, so that other requests need not wait for it.
+async fn aside_if<T: Send + 'static>(is_large: bool, work: impl FnOnce() -> T + Send + 'static) -> T {
+    if !is_large {
+        return work();
+    }
+    match tokio::task::spawn_blocking(work).await.map_err(tokio::task::JoinError::try_into_panic) {
+        Ok(result) => result,
+        Err(Ok(panic)) => std::panic::resume_unwind(panic),
+        // The runtime is ending, and drops this task.
+        Err(Err(_)) => std::future::pending().await,
+    }
 }
 
 /// Returns metrics in the format of
@@ -315,7 +340,11 @@ async fn exchange(stream: UnixStream, body: Vec<u8>) -> Result<(bool, Bytes), hy
 fn too_large() -> Problem {
     Problem::new(
         ProblemCode::Usage,
-        format!("The request is larger than {} MiB.", BODY_LIMIT >> 20),
+        format!(
+            "The request is larger than {} MiB: a document has at most {} MiB.",
+            BODY_LIMIT >> 20,
+            api::MAX_DOCUMENT >> 20
+        ),
         "Split the document into several, or keep it as a file in the folder.",
     )
 }

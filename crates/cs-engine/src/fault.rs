@@ -1,5 +1,7 @@
 //! Why a space refuses something.
 
+use crate::documents::limits::Limit;
+
 /// Why a space refused something, such as an operation. The refused item is not kept, but other
 /// items of the same message are. If a peer sent it, `peers` decides whether the peer is to blame.
 /// If this device made it, the user reads this text as the reason.
@@ -24,8 +26,10 @@ pub(crate) enum Fault {
     Report,
     #[error("no key of this space is known here yet")]
     NoKey,
-    #[error("it is too large: a document has at most 16 MiB, and a path 240 names")]
+    #[error("it is too large to be signed, or its path has more than 240 names")]
     TooLarge,
+    #[error("{0}")]
+    Limit(Limit),
     #[error("cosync cannot write to the disk")]
     Disk,
     #[error("the document has no such place")]

@@ -8,14 +8,14 @@
 use crate::health::healing::{Of, Trouble};
 use crate::node::{COMMIT_RETRY, Node};
 use crate::ports::{Effect, Event, Output};
-use cs_proto::api::{Call, DhtAsk, Problem, ProblemCode, Request};
+use cs_proto::api::{Call, DhtAsk, Problem, ProblemCode, Request, WithText};
 
 /// Whether a request changes nothing in the store, so that its answer need not wait for a write.
 pub(crate) fn is_question(call: &Call) -> bool {
     if let Call::Overwrites(query) = call {
         return !query.accept;
     }
-    let Call::Request(request) = call else {
+    let (Call::Request(request) | Call::Text(WithText { rest: request, .. })) = call else {
         return matches!(
             call,
             Call::Access(_)

@@ -141,6 +141,18 @@ impl<D: Disk> NodeCore<D> {
         self.node.poll_timeout()
     }
 
+    /// Whether the next input may take long, because a space has large documents.
+    #[must_use]
+    pub fn may_take_long(&self) -> bool {
+        crate::overview::has_large_documents(&self.node.spaces)
+    }
+
+    /// Returns the answers that a driver can give to the calls of `cosync status` while the next
+    /// input takes long. No space is called up to date in them.
+    pub fn interim_answers(&mut self) -> Vec<(Call, cs_proto::api::Response)> {
+        crate::overview::interim_answers(&mut self.node)
+    }
+
     /// Returns the error if the store cannot be read. The node then stops.
     #[must_use]
     pub fn broken(&self) -> Option<StoreError> {

@@ -560,6 +560,7 @@ impl From<Fault> for Problem {
             ),
             Fault::Restored => (ProblemCode::Forbidden, crate::restored::ADVICE),
             Fault::TooLarge => (ProblemCode::Usage, "Split it, or shorten its path."),
+            Fault::Limit(limit) => (ProblemCode::Usage, limit.advice()),
             Fault::NoPlace => (ProblemCode::NotFound, "`cosync get` shows the document; lists count from 0."),
             Fault::Disk => (ProblemCode::Disk, "Make room on the disk of the state directory and try again."),
             _ => (ProblemCode::Failed, "`cosync doctor` says more."),

@@ -1,18 +1,20 @@
-//! The last answers to the requests of `cosync status`, for the time in which a node starts.
+//! The last answers to the requests of `cosync status`, for the time in which a node is busy.
 //!
-//! A start reads the whole history, which takes seconds in a large space.
+//! A start reads the whole history, which takes seconds in a large space. So does the work on a
+//! large document.
 
 use cs_store::{Disk, MAX_LOCAL_VALUE, Store};
 use serde::{Deserialize, Serialize};
 
-use crate::commands::sharing;
+use crate::commands::{overwrites, sharing};
 use crate::context::Context;
 use crate::limits::Limits;
 use crate::network::discovery::Discovery;
+use crate::node::Node;
 use crate::pausing;
 use crate::space::{Space, settings_key};
 use crate::spaces::Spaces;
-use cs_proto::api::{self, Reply, Request, SpaceState};
+use cs_proto::api::{self, Call, OverwritesQuery, Reply, Request, Response, SpaceState};
 
 /// The key of the overview in the store.
 const OVERVIEW: &[u8] = b"overview";
@@ -42,8 +44,9 @@ impl Overview {
 
 /// Stores the overview, if the history is long. Costs no write if it has not changed.
 pub(crate) fn keep_overview(cx: &mut Context, spaces: &Spaces, discovery: &Discovery, limits: &Limits) {
-    let is_long =
-        spaces.values().map(|space| space.replica.count_operations()).sum::<usize>() >= OPERATIONS_MIN;
+    let is_long = spaces.values().map(|space| space.replica.count_operations()).sum::<usize>()
+        >= OPERATIONS_MIN
+        || has_large_documents(spaces);
     let bytes = is_long.then(|| serde_json::to_vec(&overview(cx, spaces, discovery, limits)).ok()).flatten();
     match bytes.filter(|bytes| bytes.len() <= MAX_LOCAL_VALUE) {
         Some(bytes) => cx.store.put_local(OVERVIEW, &bytes),
@@ -65,10 +68,36 @@ fn overview(cx: &Context, spaces: &Spaces, discovery: &Discovery, limits: &Limit
     };
     let mut listed: Vec<_> = spaces.values().map(starting).collect();
     listed.sort_by(|a, b| a.name.cmp(&b.name));
-    let answers = vec![
+    Overview { spaces: listed, answers: other_answers(cx, spaces, discovery, limits) }
+}
+
+fn other_answers(
+    cx: &Context,
+    spaces: &Spaces,
+    discovery: &Discovery,
+    limits: &Limits,
+) -> Vec<(Request, Reply)> {
+    vec![
         (Request::Pauses, pausing::pauses(spaces)),
         (Request::ThisDevice, sharing::this_device(cx, discovery)),
         (Request::Limits, limits.list(cx)),
-    ];
-    Overview { spaces: listed, answers }
+    ]
+}
+
+pub(crate) fn has_large_documents(spaces: &Spaces) -> bool {
+    spaces.values().any(|space| space.documents.may_be_large())
+}
+
+/// Returns the present answers to the calls of `cosync status`. No space is called up to date.
+pub(crate) fn interim_answers(node: &mut Node) -> Vec<(Call, Response)> {
+    let mut status = node.status();
+    for space in status.spaces.iter_mut().filter(|space| space.state == SpaceState::UpToDate) {
+        space.state = SpaceState::Scanning;
+    }
+    let others = other_answers(&node.cx, &node.spaces, &node.discovery, &node.limits);
+    let frozen = others.into_iter().chain([(Request::Status, Reply::Status(status))]);
+    let query = OverwritesQuery::default();
+    let masses = overwrites::answer(&mut node.cx, &mut node.spaces, &query);
+    let masses = masses.map(|masses| (Call::Overwrites(query), Response::Overwrites(masses)));
+    frozen.map(|(request, reply)| (request.into(), reply.into())).chain(masses).collect()
 }

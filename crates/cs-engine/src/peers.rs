@@ -29,9 +29,9 @@ use crate::ports::{Event, Output, SessionId};
 use crate::replication::credentials;
 use cs_proto::wire::{
     ABILITY_BUNDLES, ABILITY_COMPRESSION, ABILITY_FREEING, ABILITY_HANDOVER, ABILITY_HEALTH,
-    ABILITY_INTEREST, ABILITY_KEEPING, ABILITY_LOGS, ABILITY_PURGED_SEGMENTS, ABILITY_PURGING,
-    ABILITY_RECOVERY, ABILITY_SHORTENING, ABILITY_SPARE_KEYS, ABILITY_STORING_ONCE, Frame, Key32, MAX_ADDRS,
-    Message, Purpose, Refusal, VERSION,
+    ABILITY_INTEREST, ABILITY_KEEPING, ABILITY_LOGS, ABILITY_PACKED_CHUNKS, ABILITY_PURGED_SEGMENTS,
+    ABILITY_PURGING, ABILITY_RECOVERY, ABILITY_SHORTENING, ABILITY_SPARE_KEYS, ABILITY_STORING_ONCE, Frame,
+    Key32, MAX_ADDRS, Message, Purpose, Refusal, VERSION,
 };
 
 /// A connected peer.
@@ -146,6 +146,7 @@ impl Node {
                 | ABILITY_SPARE_KEYS
                 | ABILITY_LOGS
                 | if self.cx.compresses { ABILITY_COMPRESSION } else { 0 }
+                | ABILITY_PACKED_CHUNKS
                 | ABILITY_PURGING
                 | ABILITY_HEALTH
                 | ABILITY_INTEREST
@@ -516,6 +517,8 @@ fn mistake_of_peer(fault: Fault) -> Option<&'static str> {
         Fault::Flood => "more requests at once than a device may make",
         Fault::Reconciliation => "a reconciliation message that no honest device sends",
         Fault::Report => "a health report that no honest device sends",
-        Fault::NoKey | Fault::TooLarge | Fault::Disk | Fault::NoPlace | Fault::Restored => return None,
+        Fault::NoKey | Fault::TooLarge | Fault::Limit(_) | Fault::Disk | Fault::NoPlace | Fault::Restored => {
+            return None;
+        }
     })
 }

@@ -3,7 +3,7 @@
 //! A restoration is an edit like any other, so it reaches all devices. The content of an old
 //! version may have to come from devices that still keep it.
 
-use cs_crdt::Value;
+use cs_crdt::Json;
 use cs_identity::control::Verdict;
 use cs_identity::{NodeId, OpId};
 
@@ -38,7 +38,7 @@ pub(crate) enum Restoration {
     /// A version of a file that replaces `deps`.
     File { content: Content, deps: Vec<OpId> },
     /// The value of a document. `None` deletes it.
-    Document(Option<Value>),
+    Document(Option<Json>),
 }
 
 impl Past<'_> {
@@ -144,7 +144,7 @@ impl Past<'_> {
                 .map(|(id, _)| (*id, Restoration::Document(None))));
         };
         let last = changes[last].0;
-        let then = self.documents.document_until(cx, self.replica, path, last)?.value(cs_crdt::Path::root());
+        let then = self.documents.document_until(cx, self.replica, path, last)?.json(cs_crdt::Path::root());
         Ok(Some((last, Restoration::Document(then))))
     }
 

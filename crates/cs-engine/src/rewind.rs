@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use cs_crdt::Value;
+use cs_crdt::Json;
 use cs_folder::{Content, RelPath, is_reserved};
 use cs_identity::control::Verdict;
 use cs_identity::{NodeId, OpId};
@@ -28,7 +28,7 @@ pub(crate) enum State {
     /// A file, link or directory.
     File(Head),
     /// A document, with the hybrid time and the author of its last change.
-    Document(Value, (u64, NodeId)),
+    Document(Json, (u64, NodeId)),
 }
 
 impl State {

@@ -20,6 +20,7 @@ impl Call {
     pub fn to_json(&self) -> Vec<u8> {
         let json = match self {
             Self::Request(request) => serde_json::to_vec(request),
+            Self::Text(request) => request.to_json(),
             later => serde_json::to_vec(later),
         };
         json.expect("all keys are strings")
@@ -55,6 +56,7 @@ impl Response {
     pub fn to_json(&self) -> Vec<u8> {
         let json = match self {
             Self::Reply(reply) => serde_json::to_vec(reply),
+            Self::Text(reply) => reply.to_json(),
             later => serde_json::to_vec(later),
         };
         json.expect("all keys are strings")

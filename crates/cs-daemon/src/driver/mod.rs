@@ -9,6 +9,7 @@
 //! | `sockets` | binds the sockets, and configures the relay |
 //! | `folders`, `detector` | run each folder on a thread of its own, and detect changes in it |
 //! | `news` | carries the reports of folders to the core |
+//! | `interim` | answers `status` while the core works on a large document |
 //! | `turns` | lets folders that share files work one after the other |
 //! | `serving` | keeps to the limits for content, and reads chunks as fast as peers receive them |
 //! | `lan`, `router`, `metered` | ask the local network, the router and the system |
@@ -18,6 +19,7 @@
 mod clock;
 mod compression;
 mod folders;
+mod interim;
 mod lan;
 mod metered;
 mod options;
@@ -53,6 +55,7 @@ use cs_engine::{CommandId, Effect, Event, Input, Network, NodeCore, Output, Sess
 use cs_folder::{Command, KeptLimit};
 use cs_proto::api::{Call, Problem, ProblemCode, Reply, Request, Response};
 use folders::{Folders, Opening};
+use interim::{Interim, InterimAnswers, make_way};
 use reports::Report;
 use router::Router;
 use serving::Reads;
@@ -82,6 +85,7 @@ const FLUSH_LIMIT: Duration = Duration::from_millis(1500);
 pub struct Handle {
     asked: mpsc::Sender<Asked>,
     is_stop_asked: watch::Sender<bool>,
+    interim: InterimAnswers,
     id: NodeId,
 }
 
@@ -111,8 +115,16 @@ impl Handle {
         if matches!(call, Call::Request(Request::Stop)) {
             self.is_stop_asked.send_replace(true);
         }
-        self.asked.send((call, sender)).await.map_err(|_| gone())?;
-        answer.await.unwrap_or_else(|_| Err(gone()))
+        let earlier = self.interim.clone().to((!interim::may_be_large(&call)).then(|| call.clone()));
+        let present = async {
+            self.asked.send((call, sender)).await.map_err(|_| gone())?;
+            answer.await.unwrap_or_else(|_| Err(gone()))
+        };
+        tokio::select! {
+            biased;
+            result = present => result,
+            response = earlier => Ok(response),
+        }
     }
 
     /// Waits until any client has asked the node to stop, even if the node has not handled that
@@ -154,6 +166,9 @@ pub struct Driver {
     /// The limits for content that this node sends.
     sending: Rates,
     compression: compression::Compression,
+    interim: Interim,
+    /// When the core next gets the time of the wall clock.
+    wall_clock_at: Instant,
     lan: Option<lan::Link>,
     router: Router,
     names: Followed,
@@ -217,41 +232,60 @@ impl Driver {
     /// # Errors
     /// [`StoreError`] if the store could not be read any more, which ended the node.
     pub async fn run(mut self) -> Result<(), StoreError> {
-        let mut wall_clock_at = Instant::now() + WALL_CLOCK_INTERVAL;
         self.ask_if_metered();
-        std::mem::take(&mut self.early).into_iter().for_each(|asked| self.on_asked(asked));
-        self.carry_out();
+        self.turn(|it| std::mem::take(&mut it.early).into_iter().for_each(|asked| it.on_asked(asked)));
         while !self.stopping {
             let due = self.core.poll_timeout().and_then(|at| self.clock.instant(at)).map(Instant::from_std);
-            let mut wake = due.map_or(wall_clock_at, |due| due.min(wall_clock_at));
+            let mut wake = due.map_or(self.wall_clock_at, |due| due.min(self.wall_clock_at));
             if let Some(interval) = self.backlog_interval() {
                 wake = wake.min(Instant::now() + interval);
             }
             tokio::select! {
                 biased;
-                Some(asked) = self.asked.recv() => self.on_asked(asked),
-                Some(event) = self.events.recv() => self.on_event(event),
-                Some((space, news)) = self.news.recv() => self.on_report(space, news),
-                Some(arrived) = self.inbox.recv() => self.on_arrived(arrived),
-                () = self.router.changed() => self.on_router(),
-                moved = self.names.moved() => self.core.handle_moved(self.clock.now(), moved),
-                () = sleep_until(wake) => {}
+                Some(asked) = self.asked.recv() => self.turn(|it| it.on_asked(asked)),
+                Some(event) = self.events.recv() => self.turn(|it| it.on_event(event)),
+                Some((space, news)) = self.news.recv() => self.turn(|it| it.on_report(space, news)),
+                Some(arrived) = self.inbox.recv() => self.turn(|it| it.on_arrived(arrived)),
+                () = self.router.changed() => self.turn(|it| it.on_router()),
+                moved = self.names.moved() => self.turn(|it| it.core.handle_moved(it.clock.now(), moved)),
+                () = sleep_until(wake) => self.turn(|_| {}),
             }
-            self.give_up_abandoned();
-            self.take_what_waits();
-            if wall_clock_at <= Instant::now() {
-                wall_clock_at = Instant::now() + WALL_CLOCK_INTERVAL;
-                self.core.set_utc_offset(utc_offset_s());
-                self.ask_if_metered();
-                self.look_at_network();
-                self.input(Input::WallClock { unix_ms: unix_ms() });
-            }
-            self.tell_time();
-            self.core.handle_timeout(self.clock.now());
-            self.read_for_those_who_caught_up();
-            self.carry_out();
         }
         self.end().await
+    }
+
+    /// Takes a first input and all others that are ready, and carries out the outputs.
+    fn turn(&mut self, first: impl FnOnce(&mut Self)) {
+        self.run_core(self.core.may_take_long(), |it| {
+            first(it);
+            it.finish_turn();
+        });
+        self.interim.end();
+    }
+
+    /// Runs work of the core. If it `may_take_long`, `status` is answered until the end of the turn.
+    fn run_core(&mut self, may_take_long: bool, work: impl FnOnce(&mut Self)) {
+        if !may_take_long {
+            return work(self);
+        }
+        self.interim.begin(|| self.core.interim_answers());
+        make_way(|| work(self));
+    }
+
+    fn finish_turn(&mut self) {
+        self.give_up_abandoned();
+        self.take_what_waits();
+        if self.wall_clock_at <= Instant::now() {
+            self.wall_clock_at = Instant::now() + WALL_CLOCK_INTERVAL;
+            self.core.set_utc_offset(utc_offset_s());
+            self.ask_if_metered();
+            self.look_at_network();
+            self.input(Input::WallClock { unix_ms: unix_ms() });
+        }
+        self.tell_time();
+        self.core.handle_timeout(self.clock.now());
+        self.read_for_those_who_caught_up();
+        self.carry_out();
     }
 
     /// Ends sessions, folders and store at the same time. Requests that still wait get the answer

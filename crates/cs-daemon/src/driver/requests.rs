@@ -1,6 +1,6 @@
 //! Hands the requests of clients to the core.
 
-use crate::driver::{Asked, Driver};
+use crate::driver::{Asked, Driver, interim};
 use cs_engine::CommandId;
 use cs_proto::api::{Call, Problem, Request, Response};
 
@@ -21,10 +21,11 @@ impl Driver {
         let id = self.number();
         self.answers.insert(id, answer);
         self.tell_time();
-        self.core.handle_call(self.clock.now(), id, call);
+        self.run_core(interim::may_be_large(&call), |it| it.core.handle_call(it.clock.now(), id, call));
     }
 
     pub(super) fn answer(&mut self, id: CommandId, result: Result<Response, Problem>) {
+        self.interim.forget();
         if let Some(answer) = self.answers.remove(&id) {
             // The client may have gone.
             let _ = answer.send(result);

@@ -13,13 +13,14 @@ use tokio::time::{Instant, timeout_at};
 
 use super::clock::Monotonic;
 use super::folders::Folders;
+use super::interim::Interim;
 use super::router::Router;
 use super::store::{open_store, settle_in};
 use super::{Arrived, Asked, Driver, Handle, Options, lan, random, sockets, unix_ms};
 use crate::home::Home;
 use crate::names::Followed;
 use cs_engine::{Event, NodeCore, Overview};
-use cs_proto::api::{API_VERSION, Call, Reply, Request, Status};
+use cs_proto::api::{API_VERSION, Call, MassOverwrites, OverwritesQuery, Reply, Request, Response, Status};
 
 /// The most requests that wait for the core.
 const REQUESTS: usize = 64;
@@ -80,6 +81,7 @@ pub struct Starting {
     endpoint: Endpoint,
     events: Events,
     asked: mpsc::Receiver<Asked>,
+    interim: Interim,
 }
 
 impl Starting {
@@ -95,9 +97,18 @@ impl Starting {
         let secret = home.secret().map_err(unusable)?;
         let (endpoint, events) = sockets::bind(&secret, &options).await.map_err(StartError::Bind)?;
         let (sender, asked) = mpsc::channel(REQUESTS);
-        let handle = Handle { asked: sender, is_stop_asked: watch::Sender::new(false), id: secret.node_id() };
+        let interim = Interim::default();
+        let handle = Handle {
+            asked: sender,
+            interim: interim.answers(),
+            is_stop_asked: watch::Sender::new(false),
+            id: secret.node_id(),
+        };
         let home = home.clone();
-        Ok((Self { home, options, began_at, store, recovery, secret, endpoint, events, asked }, handle))
+        Ok((
+            Self { home, options, began_at, store, recovery, secret, endpoint, events, asked, interim },
+            handle,
+        ))
     }
 
     /// Reads the history. If that is slow, [`Request::Status`] gets the last stored figures, with the
@@ -107,7 +118,8 @@ impl Starting {
     /// # Errors
     /// [`StartError::Broken`].
     pub async fn finish(self, log: Box<dyn FnMut(&Event) + Send>) -> Result<(Driver, Recovery), StartError> {
-        let Self { home, options, began_at, store, recovery, secret, endpoint, events, mut asked } = self;
+        let Self { home, options, began_at, store, recovery, secret, endpoint, events, mut asked, interim } =
+            self;
         let (clock, addrs) = (Monotonic::start(), endpoint.reachable_addrs());
         let bound = if options.no_port_mapping { Vec::new() } else { endpoint.local_addrs() };
         let router = Router::of(&addrs, &bound);
@@ -148,6 +160,8 @@ impl Starting {
             waiting_reads: BTreeMap::new(),
             sending: Rates::default(),
             compression: Default::default(),
+            interim,
+            wall_clock_at: Instant::now() + super::WALL_CLOCK_INTERVAL,
             lan,
             router,
             names: Followed::default(),
@@ -211,6 +225,10 @@ async fn load_slowly<T: Send + 'static>(
             ended = &mut loading => loaded = Some(ended),
             Some((call, answer)) = asked.recv() => match known(&call) {
                 Some((_, reply)) => drop(answer.send(Ok(reply.clone().into()))),
+                // They are not known yet, and `cosync status` must not wait for them.
+                None if call == Call::Overwrites(OverwritesQuery::default()) => {
+                    drop(answer.send(Ok(Response::Overwrites(MassOverwrites::default()))));
+                }
                 None => early.push((call, answer)),
             },
         }

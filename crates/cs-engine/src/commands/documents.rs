@@ -6,56 +6,80 @@ use serde_json::{Map, Value};
 
 use crate::commands::{Answer, counted, done, not_found, rel_path, show};
 use crate::context::Context;
+use crate::documents::whole;
 use crate::fault::Fault;
-use crate::json;
 use crate::merging::{Question, View};
 use crate::ports::CommandId;
-use crate::projection::{Ask, Change, document};
+use crate::projection::{Ask, Change, text};
 use crate::spaces::Spaces;
 use cs_folder::RelPath;
-use cs_proto::api::{MAX_PUT_EACH, Problem, ProblemCode, Reply};
+use cs_proto::api::{MAX_PUT_EACH, Problem, ProblemCode, Reply, Request, Response, WithText};
 
-/// Returns the value at a path. `None` means that the answer follows, once the file is read.
-pub(crate) fn value_of(
+/// A reply, which has the value of a document as text.
+type Replied = Result<WithText<Reply>, Problem>;
+
+/// Answers a request about one JSON value, with the value of the reply as text.
+pub(super) fn answer_with_text(
     cx: &mut Context,
     spaces: &mut Spaces,
     command: CommandId,
-    named: Option<String>,
-    path: String,
-    ask: Ask,
-) -> Option<Answer> {
-    let (id, rel) = match spaces.locate(named.as_deref(), path.clone()) {
-        Ok(located) => located,
-        Err(problem) => return Some(Err(problem)),
-    };
-    if is_file(spaces, id, &rel) {
-        return ask_json(cx, spaces, command, id, &rel, ask);
+    asked: WithText<Request>,
+) {
+    if let Some(result) = run(cx, spaces, command, asked).transpose() {
+        cx.respond(command, result.map(|reply| Response::Text(Box::new(reply))));
     }
-    Some(read(cx, spaces, id, &rel, path, matches!(ask, Ask::Read)))
 }
 
-/// Changes the value at a path. `None` means that the answer follows, once the file is written.
-pub(crate) fn change(
+/// Answers a request about one JSON value. `None` means that the answer follows.
+pub(super) fn answer(
     cx: &mut Context,
     spaces: &mut Spaces,
     command: CommandId,
-    named: Option<String>,
-    path: String,
-    change: Change,
+    request: Request,
 ) -> Option<Answer> {
-    let checked = spaces.locate(named.as_deref(), path.clone()).and_then(|(id, rel)| {
-        let change = match change {
-            Change::Set(key, value) => Change::Set(pointer(&key)?, value),
-            other => other,
-        };
-        Ok((id, rel, change))
-    });
-    match checked {
-        Err(problem) => Some(Err(problem)),
-        Ok((id, rel, change)) if is_file(spaces, id, &rel) => {
-            ask_json(cx, spaces, command, id, &rel, Ask::Change(change))
+    let replied = run(cx, spaces, command, WithText::new(request, None)).transpose()?;
+    Some(replied.and_then(|WithText { mut rest, value: text, .. }| {
+        if let (Reply::Document { value, .. } | Reply::Version { value, .. }, Some(text)) = (&mut rest, text)
+        {
+            *value = text::tree_of_request(&text)?;
         }
-        Ok((id, rel, change)) => Some(change_document(cx, spaces, id, &rel, &path, &change)),
+        Ok(rest)
+    }))
+}
+
+/// Reads or changes the value at a path. `None` means that the answer follows, once a file is read.
+fn run(
+    cx: &mut Context,
+    spaces: &mut Spaces,
+    command: CommandId,
+    WithText { rest, value: text, .. }: WithText<Request>,
+) -> Result<Option<WithText<Reply>>, Problem> {
+    let text = |value: Value| text.unwrap_or_else(|| value.to_string());
+    let (named, path, ask) = match rest {
+        Request::Get { space, path } => (space, path, Ask::Get),
+        Request::Read { space, path } => (space, path, Ask::Read),
+        Request::Put { space, path, value } => (space, path, Ask::Change(Change::Put(text(value)))),
+        Request::Merge { space, path, base, value } => {
+            (space, path, Ask::Change(Change::Merge(base, text(value))))
+        }
+        Request::Set { space, path, key, value } => {
+            (space, path, Ask::Change(Change::Set(pointer(&key)?, text(value))))
+        }
+        _ => {
+            return Err(Problem::new(
+                ProblemCode::Usage,
+                "The request has no JSON value.",
+                "Send it as it is.",
+            ));
+        }
+    };
+    let (id, rel) = spaces.locate(named.as_deref(), path.clone())?;
+    match ask {
+        ask if is_file(spaces, id, &rel) => ask_json(cx, spaces, command, id, &rel, ask).map(|()| None),
+        Ask::Change(change) => {
+            Ok(Some(WithText::new(change_document(cx, spaces, id, &rel, &path, change)?, None)))
+        }
+        ask => read(cx, spaces, id, &rel, path, matches!(ask, Ask::Read)).map(Some),
     }
 }
 
@@ -74,7 +98,7 @@ pub(crate) fn put_each(
     }
     let mut checked = Vec::with_capacity(values.len());
     for (name, value) in values {
-        checked.push((document_path(spaces, id, dir, name)?, document(value)?));
+        checked.push((document_path(spaces, id, dir, name)?, text::compact(value)?));
     }
     let space = spaces.get_mut(&id).expect("it was found");
     for (path, value) in &checked {
@@ -129,13 +153,16 @@ fn ask_json(
     id: SpaceId,
     path: &RelPath,
     ask: Ask,
-) -> Option<Answer> {
+) -> Result<(), Problem> {
     let space = spaces.get_mut(&id).expect("it was located");
+    let present = space.tree.node(path).and_then(|node| Some(node.winner()?.content.size()));
+    let new = match &ask {
+        Ask::Change(Change::Put(text) | Change::Merge(_, text) | Change::Set(_, text)) => text.len() as u64,
+        Ask::Get | Ask::Read => 0,
+    };
+    space.documents.note_text(new + present.unwrap_or(0));
     let view = View { replica: &space.replica, tree: &space.tree };
-    Question::json(cx, &view, command, path, ask)
-        .map(|question| space.ask_question(cx, question))
-        .err()
-        .map(Err)
+    Question::json(cx, &view, command, path, ask).map(|question| space.ask_question(cx, question))
 }
 
 fn read(
@@ -145,7 +172,7 @@ fn read(
     rel: &RelPath,
     path: String,
     with_version: bool,
-) -> Answer {
+) -> Replied {
     let space = spaces.get_mut(&id).expect("it was located");
     if space.documents.entry(rel).is_none() {
         return Err(not_found(
@@ -162,12 +189,13 @@ fn read(
     }
     let at = space.documents.version_now(&space.replica, rel).to_string();
     let document = space.documents.document(cx, &space.replica, rel)?;
-    let value = json::from_document(&document.to_json());
+    let (value, text) = (Value::Null, whole(document).into());
     let conflicts = document.conflicts().iter().map(|conflict| conflict.path.to_string()).collect();
-    Ok(match with_version {
+    let reply = match with_version {
         true => Reply::Version { path, value, conflicts, at },
         false => Reply::Document { path, value, conflicts },
-    })
+    };
+    Ok(WithText::new(reply, Some(text)))
 }
 
 fn change_document(
@@ -176,22 +204,22 @@ fn change_document(
     id: SpaceId,
     rel: &RelPath,
     path: &str,
-    change: &Change,
+    change: Change,
 ) -> Answer {
     let space = spaces.get_mut(&id).expect("it was located");
     let is_new = space.documents.entry(rel).is_none();
-    let (place, value) = match change {
-        Change::Put(value) | Change::Merge(_, value) => ("", document(value)?),
-        Change::Set(place, value) => (place.as_str(), document(value)?),
+    let (base, place, value) = match change {
+        Change::Put(text) => (None, String::new(), text::compact_request(&text)?),
+        Change::Merge(base, text) => (Some(base), String::new(), text::compact_request(&text)?),
+        Change::Set(place, text) => (None, place, text::compact_request(&text)?),
     };
-    space.projection.check_size(cx, &space.replica, &mut space.documents, rel, place, &value)?;
-    let changed = match change {
-        Change::Put(_) => space.put(cx, rel, &value),
+    space.projection.check_size(cx, &space.replica, &mut space.documents, rel, &place, &value)?;
+    let changed = match &base {
+        None if place.is_empty() => space.put(cx, rel, &value),
+        None => space.edit(cx, rel, &place, |tx, place| tx.merge_from(place, &value)),
         // Nothing has changed since that version, so the old version need not be rebuilt.
-        Change::Merge(base, _) if space.documents.is_at_version(&space.replica, rel, base) => {
-            space.put(cx, rel, &value)
-        }
-        Change::Merge(base, _) => {
+        Some(base) if space.documents.is_at_version(&space.replica, rel, base) => space.put(cx, rel, &value),
+        Some(base) => {
             let base = space.documents.document_version(cx, &space.replica, rel, base).ok_or_else(|| {
                 not_found(
                     format!("`{path}` has no version `{base}`."),
@@ -201,8 +229,8 @@ fn change_document(
             let then = space.documents.value_at(cx, &space.replica, rel, &base);
             then.and_then(|then| space.put_since(cx, rel, &base.heads, (&then, &value)))
         }
-        Change::Set(..) => space.edit(cx, rel, place, |tx, place| tx.merge(place, &value)),
     };
+    drop(value);
     // A revoked device lacks the newest key too, but waiting for it would not help.
     let may_write = space.replica.members.rights_of(cx, &cx.me).contains(Rights::WRITE);
     let changed = changed

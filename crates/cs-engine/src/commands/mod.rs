@@ -10,7 +10,7 @@ mod conflicts;
 mod copies;
 mod doctor;
 mod documents;
-mod overwrites;
+pub(crate) mod overwrites;
 mod parts;
 mod past;
 mod places;
@@ -36,13 +36,12 @@ use crate::joining::entering::Entry;
 use crate::joining::recovery::Recovery;
 use crate::joining::recovery_keys;
 use crate::joining::{Joining, Means};
-use crate::keepers::KeeperTerms;
+use crate::keepers::{self, KeeperTerms};
 use crate::node::Node;
 use crate::pausing;
 use crate::people::devices;
 use crate::people::trust;
 use crate::ports::{CommandId, Output};
-use crate::projection::{Ask, Change};
 pub(crate) use crate::reports::show;
 use crate::restored;
 use crate::selective_sync::Parts;
@@ -60,6 +59,9 @@ impl Node {
     fn call(&mut self, id: CommandId, call: Call) {
         let result = match call {
             Call::Request(request) => return self.command(id, request),
+            Call::Text(asked) => {
+                return documents::answer_with_text(&mut self.cx, &mut self.spaces, id, asked);
+            }
             Call::Copies(query) => copies::safe(&self.cx, &self.spaces, query).map(Response::from),
             Call::Check(query) => copies::check(&mut self.cx, &mut self.spaces, query).map(Response::Check),
             Call::ContinueCheck(ticket) => {
@@ -144,17 +146,11 @@ impl Node {
                 path,
                 (from.as_deref(), to.as_deref()),
             ),
-            Request::Get { space, path } => documents::value_of(cx, spaces, id, space, path, Ask::Get),
-            Request::Read { space, path } => documents::value_of(cx, spaces, id, space, path, Ask::Read),
-            Request::Put { space, path, value } => {
-                documents::change(cx, spaces, id, space, path, Change::Put(value))
-            }
-            Request::Merge { space, path, base, value } => {
-                documents::change(cx, spaces, id, space, path, Change::Merge(base, value))
-            }
-            Request::Set { space, path, key, value } => {
-                documents::change(cx, spaces, id, space, path, Change::Set(key, value))
-            }
+            Request::Get { .. }
+            | Request::Read { .. }
+            | Request::Put { .. }
+            | Request::Merge { .. }
+            | Request::Set { .. } => documents::answer(cx, spaces, id, request),
             other => Some(self.answer(other)),
         };
         if let Some(mut result) = answer {
@@ -315,7 +311,7 @@ impl Node {
         }
     }
 
-    fn status(&self) -> Status {
+    pub(crate) fn status(&self) -> Status {
         let peers = self.peers.iter().map(|(node, peer)| cs_proto::api::Peer {
             name: None,
             node: node.to_string(),
@@ -330,6 +326,7 @@ impl Node {
         let status = |space: &Space| {
             let mut status = space.report().status(&self.cx);
             status.problems.extend(clocks::clock_problems(&self.cx, &self.peers, space));
+            status.problems.extend(keepers::outdated_problems(&self.cx, &space.replica, &space.seen));
             status.problems.extend(guests::guest_problems(&self.spaces, space));
             status
         };

@@ -6,7 +6,7 @@ use cs_proto::build;
 use crate::context::Context;
 use crate::spaces::Spaces;
 
-pub(super) fn answer(
+pub(crate) fn answer(
     cx: &mut Context,
     spaces: &mut Spaces,
     query: &OverwritesQuery,

@@ -14,7 +14,6 @@ use crate::commands::{rel_path, show};
 use crate::context::Context;
 use crate::fault::Fault;
 use crate::files::tree::PathNode;
-use crate::json;
 use crate::projection::{Projection, text};
 use crate::restore::Past;
 use crate::rewind::State;
@@ -147,7 +146,7 @@ fn describe(
         }
         State::Document(value, _) => {
             entry.mode = projection.chosen_readers(path).unwrap_or_default().apply(0o666, || 0o666);
-            entry.base64 = BASE64.encode(&text::rewrite(&[], &json::from_document(value)));
+            entry.base64 = BASE64.encode(&text::of_document(&[], value));
         }
         State::Unused | State::Deleted => {}
     }

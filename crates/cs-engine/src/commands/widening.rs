@@ -12,7 +12,7 @@ use crate::commands::rel_path;
 use crate::full_disk;
 use crate::node::Node;
 use crate::ports::{CommandId, Output};
-use cs_proto::api::{Call, Problem, ProblemCode, Request};
+use cs_proto::api::{Call, Problem, ProblemCode, Request, WithText};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -26,7 +26,7 @@ pub(crate) struct Deferred {
 /// Returns the space of a request, and the paths that it needs. An empty list means all paths.
 fn needs(call: &Call) -> Option<(Option<&str>, &[String])> {
     let request = match call {
-        Call::Request(request) => request,
+        Call::Request(request) | Call::Text(WithText { rest: request, .. }) => request,
         Call::Past(query) => return Some((query.space.as_deref(), query.path.as_slice())),
         _ => return None,
     };

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use cs_crdt::{Document, EditError, Path, Transaction, Value};
+use cs_crdt::{Document, EditError, Json, Path, Transaction};
 use cs_folder::RelPath;
 use cs_identity::OpId;
 use cs_store::MAX_SEALED;
 
 use crate::context::Context;
-use crate::documents::Documents;
+use crate::documents::{Documents, whole};
 use crate::fault::Fault;
 use crate::replica::Replica;
 use crate::replica::drafts::Edit;
@@ -55,14 +55,20 @@ impl Documents {
         self.document(cx, replica, path)?;
         self.trim_documents(cx, replica);
         let document = self.document(cx, replica, path)?;
-        let base = (!may_sign).then(|| document.to_json());
+        let base = (!may_sign).then(|| whole(document));
         let place = document.pointer(pointer)?;
-        let changes = write(document, unix_ms, |tx| edit(tx, place))?;
+        let changes = match write(document, unix_ms, |tx| edit(tx, place)) {
+            Ok(changes) => changes,
+            Err(error) => {
+                self.close(path);
+                return Err(error.into());
+            }
+        };
         Ok(match base {
             _ if changes.is_empty() => Unsigned::Nothing,
             None => Unsigned::Changes { changes, deps },
             Some(base) => {
-                let edit = Edit::Document { path: path.clone(), base, value: document.value(Path::root()) };
+                let edit = Edit::Document { path: path.clone(), base, value: document.json(Path::root()) };
                 Unsigned::Draft { edit: Box::new(edit), deps }
             }
         })
@@ -80,7 +86,7 @@ impl Documents {
         may_sign: bool,
         path: &RelPath,
         since: &BTreeSet<OpId>,
-        (base, value): (&Value, &Value),
+        (base, value): (&Json, &Json),
     ) -> Result<Unsigned, Fault> {
         if base == value {
             return Ok(Unsigned::Nothing);
@@ -89,11 +95,11 @@ impl Documents {
             let edit = Edit::Document { path: path.clone(), base: base.clone(), value: Some(value.clone()) };
             return Ok(Unsigned::Draft { edit: Box::new(edit), deps: since.iter().copied().collect() });
         }
-        let (mut document, deps) = self.document_since(cx, replica, path, since)?;
-        let merged = merged(base, &document.to_json(), value).map_err(|_| Fault::TooLarge)?;
-        let changes = write(&mut document, cx.edit_ms(), |tx| tx.merge(Path::root(), &merged))?;
-        // The open document lacks these changes, so it is read again from the store.
+        // The open document will lack these changes, so it is read again from the store.
         self.close(path);
+        let (mut document, deps) = self.document_since(cx, replica, path, since)?;
+        let merged = merged(base, &whole(&document), value)?;
+        let changes = write(&mut document, cx.edit_ms(), |tx| tx.merge_from(Path::root(), &merged))?;
         Ok(if changes.is_empty() { Unsigned::Nothing } else { Unsigned::Changes { changes, deps } })
     }
 }
@@ -111,26 +117,24 @@ pub(super) fn goes_on(clock: u64, change: &[u8]) -> bool {
 }
 
 /// Edits a document. Returns the edit as changes that are small enough for one operation each.
+/// After an error, the document is empty.
 pub(crate) fn write(
     document: &mut Document,
     unix_ms: u64,
     edit: impl FnOnce(&mut Transaction<'_>) -> Result<(), EditError>,
 ) -> Result<Vec<Vec<u8>>, EditError> {
-    document.edit_in_parts(unix_ms, MAX_CHANGE, edit)
-}
-
-impl From<EditError> for Fault {
-    fn from(error: EditError) -> Self {
-        match error {
-            EditError::TooDeep | EditError::TooLarge => Self::TooLarge,
-            _ => Self::NoPlace,
-        }
-    }
+    let taken = std::mem::replace(document, Document::new(document.actor()));
+    let changes;
+    (*document, changes) = taken.into_edited(unix_ms, MAX_CHANGE, edit)?;
+    Ok(changes)
 }
 
 /// Merges two values that were both made from `base`, as two replicas would. Where both changed the
 /// same place, `mine` wins.
-pub(crate) fn merged(base: &Value, theirs: &Value, mine: &Value) -> Result<Value, EditError> {
+pub(crate) fn merged(base: &Json, theirs: &Json, mine: &Json) -> Result<Json, EditError> {
+    if base == theirs {
+        return Ok(mine.clone());
+    }
     let apply = |document: &mut Document, changes: &[Vec<u8>]| {
         for change in changes {
             let _ = document.apply(change);
@@ -141,18 +145,18 @@ pub(crate) fn merged(base: &Value, theirs: &Value, mine: &Value) -> Result<Value
         apply(&mut document, changes);
         document
     };
-    let first = write(&mut Document::new([1; 32]), 0, |tx| tx.merge(Path::root(), base))?;
-    let mine = write(&mut replica(2, &first), 2, |tx| tx.merge(Path::root(), mine))?;
+    let first = write(&mut Document::new([1; 32]), 0, |tx| tx.merge_from(Path::root(), base))?;
+    let mine = write(&mut replica(2, &first), 2, |tx| tx.merge_from(Path::root(), mine))?;
     let mut document = replica(3, &first);
-    write(&mut document, 1, |tx| tx.merge(Path::root(), theirs))?;
+    write(&mut document, 1, |tx| tx.merge_from(Path::root(), theirs))?;
     apply(&mut document, &mine);
-    Ok(document.to_json())
+    Ok(whole(&document))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use cs_crdt::Scalar;
+    use cs_crdt::{Scalar, Value};
     use proptest::prelude::*;
 
     fn value() -> impl Strategy<Value = Value> {
@@ -169,8 +173,8 @@ mod tests {
         })
     }
 
-    fn object() -> impl Strategy<Value = Value> {
-        proptest::collection::btree_map("[abcd]", value(), 0..5).prop_map(Value::Object)
+    fn object() -> impl Strategy<Value = Json> {
+        proptest::collection::btree_map("[abcd]", value(), 0..5).prop_map(|it| Json::from(&Value::Object(it)))
     }
 
     proptest! {

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use cs_crdt::{Document, Path, Value};
+use cs_crdt::{Document, Json, Path};
 use cs_folder::RelPath;
 use cs_identity::{OpId, Signed};
 use cs_store::Operation;
 
 use crate::context::Context;
+use crate::documents::edits::goes_on;
 use crate::documents::snapshots::History;
 use crate::documents::version::Version;
-use crate::documents::{Documents, merged, write};
+use crate::documents::{Documents, merged, whole, write};
 use crate::fault::Fault;
 use crate::files::tree::resolve;
 use crate::replica::body::{KIND_JSON, Span};
@@ -55,7 +56,7 @@ impl Documents {
         if entry.clock <= until && drafts.is_empty() {
             origin = entry.author.map(|author| (entry.clock, author));
             if !entry.is_gone() {
-                value = self.read_signed(cx, replica, path).ok()?.0.value(Path::root());
+                value = self.read_signed(cx, replica, path).ok()?.0.json(Path::root());
             }
         } else {
             let (mut document, hidden) = (blank(cx), self.hidden_changes(replica, path).ok()?);
@@ -64,7 +65,7 @@ impl Documents {
                 replay(replica, &hidden, &mut document, &change);
                 origin = origin.max(Some((change.clock, change.author)));
             }
-            value = document.value(Path::root());
+            value = document.json(Path::root());
         }
         for (_, draft) in drafts.into_iter().filter(|(_, draft)| draft.clock <= until) {
             if let Edit::Document { value: drafted, .. } = &draft.edit {
@@ -114,9 +115,9 @@ impl Documents {
             // signed.
             let shown = match &draft.edit {
                 Edit::Document { base, value: Some(value), .. } => {
-                    let merged = merged(base, &document.to_json(), value);
+                    let merged = merged(base, &whole(&document), value);
                     merged.and_then(|value| {
-                        write(&mut document, cx.unix_ms(), |tx| tx.merge(Path::root(), &value))
+                        write(&mut document, cx.unix_ms(), |tx| tx.merge_from(Path::root(), &value))
                     })
                 }
                 Edit::Document { value: None, .. } => {
@@ -124,7 +125,7 @@ impl Documents {
                 }
                 Edit::File(_) => continue,
             };
-            shown.map_err(|_| Fault::TooLarge)?;
+            shown?;
         }
         Ok((document, changes))
     }
@@ -197,8 +198,8 @@ impl Documents {
         replica: &Replica,
         path: &RelPath,
         version: &Version,
-    ) -> Result<Value, Fault> {
-        Ok(self.document_at(cx, replica, path, version)?.to_json())
+    ) -> Result<Json, Fault> {
+        Ok(whole(&self.document_at(cx, replica, path, version)?))
     }
 
     /// Returns a document as it was at a version, for reading.
@@ -258,17 +259,17 @@ impl Documents {
         replica: &Replica,
         path: &RelPath,
         since: &[OpId],
-        value: &Value,
+        value: &Json,
     ) -> bool {
         let Ok(changes) = self.document_changes(cx, replica, path) else { return false };
         let mut missing: BTreeSet<OpId> = since.iter().copied().collect();
         let mut document = Document::new([0; 32]);
         let Ok(hidden) = self.hidden_changes(replica, path) else { return false };
         changes.iter().enumerate().any(|(at, change)| {
-            replay(replica, &hidden, &mut document, change);
+            let is_whole = replay(replica, &hidden, &mut document, change);
             let is_later = missing.is_empty() && at + MAX_PAST >= changes.len();
             missing.remove(&change.id());
-            is_later && document.to_json() == *value
+            is_later && is_whole && whole(&document) == *value
         })
     }
 
@@ -278,13 +279,13 @@ impl Documents {
         cx: &Context,
         replica: &Replica,
         path: &RelPath,
-    ) -> Result<impl Iterator<Item = Value>, Fault> {
+    ) -> Result<impl Iterator<Item = Json>, Fault> {
         let changes = self.document_changes(cx, replica, path)?;
         let hidden = self.hidden_changes(replica, path)?;
         let (mut document, first) = (Document::new([0; 32]), changes.len().saturating_sub(MAX_PAST));
         Ok(changes.into_iter().enumerate().filter_map(move |(at, change)| {
-            replay(replica, &hidden, &mut document, &change);
-            (at >= first).then(|| document.to_json())
+            let is_whole = replay(replica, &hidden, &mut document, &change);
+            (at >= first && is_whole).then(|| whole(&document))
         }))
     }
 }
@@ -309,20 +310,21 @@ pub(super) fn past(changes: &[Signed<Operation>], mut seen: BTreeSet<OpId>) -> B
 }
 
 /// Applies a change to a document. A change that is in `hidden` does not affect the visible
-/// value.
+/// value. Returns `false` if its edit continues in another change.
 fn replay(
     replica: &Replica,
     hidden: &BTreeSet<OpId>,
     document: &mut Document,
     operation: &Signed<Operation>,
-) {
-    let Some(Body::Json { change, .. }) = replica.open_body(operation) else { return };
+) -> bool {
+    let Some(Body::Json { change, .. }) = replica.open_body(operation) else { return true };
     // A change that does not apply is a mistake of its author, and changes nothing else.
     let _ = match hidden.contains(&operation.id()) {
         false => document.apply(&change),
         // Later changes may depend on this one.
         true => document.apply_hidden(&change),
     };
+    !goes_on(operation.clock, &change)
 }
 
 /// Returns the last change of a document before the edit that `version` belongs to.
@@ -342,10 +344,10 @@ pub(crate) fn document_before(
 /// Returns the last change before the last edit. An edit may be several changes.
 pub(crate) fn before_last_edit(changes: &[(OpId, Body)]) -> Option<usize> {
     let spans: Vec<Option<Span>> = changes.iter().map(|(_, body)| body.span()).collect();
-    let goes_on = |pair: &[Option<Span>]| match pair {
+    let continues = |pair: &[Option<Span>]| match pair {
         [Some(before), Some(span)] => span.continues(before),
         _ => false,
     };
-    let parts = spans.windows(2).rev().take_while(|pair| goes_on(pair)).count();
+    let parts = spans.windows(2).rev().take_while(|pair| continues(pair)).count();
     changes.len().checked_sub(parts + 2)
 }

@@ -17,6 +17,7 @@
 //! | `snapshots`, `first_changes` | avoid most of that work |
 //! | `version` | names a version of a document |
 //! | `edits` | turns an edit into changes to sign |
+//! | `limits` | names the limit that a value is past |
 //! | `survival` | keeps a whole record that one device edits while another removes it |
 //! | `removed_records` | finds edits in list items that another device removed |
 //! | `sides` | shows documents as versions, and chooses a side of a conflict |
@@ -24,6 +25,7 @@
 mod edits;
 mod first_changes;
 mod history;
+pub(crate) mod limits;
 pub(crate) mod list;
 mod open;
 mod removed_records;
@@ -38,7 +40,7 @@ pub(crate) use removed_records::hidden_edits;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cs_crdt::Document;
+use cs_crdt::{Document, Json, Path};
 use cs_identity::control::DocumentId;
 use cs_identity::{NodeId, OpId, Signed};
 use cs_store::Operation;
@@ -57,6 +59,9 @@ use cs_folder::RelPath;
 /// closed.
 const MAX_OPEN: usize = 64;
 
+/// The work on this many bytes of JSON takes about 50 ms.
+const LARGE_BYTES: u64 = 512 << 10;
+
 /// The documents of a space.
 #[derive(Debug, Default)]
 pub(crate) struct Documents {
@@ -67,6 +72,8 @@ pub(crate) struct Documents {
     hidden: BTreeMap<DocumentId, BTreeSet<OpId>>,
     open: Vec<(RelPath, Box<Open>)>,
     firsts: FirstChanges,
+    /// The bytes of all changes, or of the longest JSON text that was read.
+    bytes: u64,
     /// Documents that may have changed since [`Documents::take_changed`].
     changed: BTreeSet<RelPath>,
     /// Documents with places for which two devices have chosen different values.
@@ -80,6 +87,7 @@ impl Documents {
     /// Takes a change. Everything that it names must be here already.
     pub(crate) fn add(&mut self, path: &RelPath, operation: &Signed<Operation>, change: &[u8]) {
         let superseded = resolve(&self.transparent, &operation.deps);
+        self.bytes += change.len() as u64;
         self.list.edit(path, |entry| {
             let entry = entry.get_or_insert_default();
             self.firsts.replace(path, entry.heads.is_empty().then_some(change));
@@ -105,6 +113,16 @@ impl Documents {
             // apply.
             self.open.remove(at);
         }
+    }
+
+    /// Notes the length of a JSON text that is about to be read.
+    pub(crate) fn note_text(&mut self, bytes: u64) {
+        self.bytes = self.bytes.max(bytes);
+    }
+
+    /// Whether the work on one document may take so long that people notice it.
+    pub(crate) fn may_be_large(&self) -> bool {
+        self.bytes >= LARGE_BYTES
     }
 
     /// Notes an operation that does not count. Only a new statement can change that.
@@ -209,6 +227,16 @@ impl Documents {
         Ok(&mut self.open[at].1.document)
     }
 
+    /// Returns the present value of a document. `None` if it has none.
+    pub(crate) fn value(
+        &mut self,
+        cx: &Context,
+        replica: &Replica,
+        path: &RelPath,
+    ) -> Result<Option<Json>, Fault> {
+        Ok(self.document(cx, replica, path)?.json(Path::root()))
+    }
+
     /// Trims the open documents that have had many changes, and stores their snapshots. No edit may
     /// be under way, since its document is ahead of the store.
     pub(crate) fn trim_documents(&mut self, cx: &mut Context, replica: &Replica) {
@@ -221,4 +249,9 @@ impl Documents {
         }
         self.open = all;
     }
+}
+
+/// Returns the value of a whole document. An empty one is `null`.
+pub(crate) fn whole(document: &Document) -> Json {
+    document.json(Path::root()).unwrap_or_default()
 }

@@ -5,16 +5,15 @@
 //! have it: with its own value in each such place, and with the records that it edited while
 //! others removed them.
 
-use cs_crdt::{Actor, Candidate, Conflict, Document, EditError, Explanation, Path, Transaction};
+use cs_crdt::{Actor, Candidate, Conflict, Document, EditError, Explanation, Json, Path, Transaction};
 use cs_identity::{NodeId, OpId, Signed};
 use cs_store::Operation;
-use serde_json::Value;
 
 use crate::commands::not_found;
 use crate::context::Context;
 use crate::documents::history::past;
 use crate::documents::removed_records::{Record, Removals, hidden_edits};
-use crate::documents::{Documents, version};
+use crate::documents::{Documents, version, whole};
 use crate::files::tree::Tree;
 use crate::json;
 use crate::merging::rules::Rule;
@@ -30,7 +29,7 @@ use cs_proto::api::{COMMON_VERSION, Problem, Version};
 pub(crate) struct Side {
     pub(crate) id: OpId,
     pub(crate) version: Version,
-    pub(crate) value: Value,
+    pub(crate) value: Json,
     /// For each place in conflict, the value of this side.
     chosen: Vec<(Path, Candidate)>,
     /// The edits of all sides in removed records.
@@ -47,15 +46,8 @@ impl Side {
         self.records.iter().try_for_each(|record| tx.insert(&record.list, record.index, record.value.clone()))
     }
 
-    fn add_record(&mut self, mut record: Record) {
-        if let Some(index) = record.insert(&mut self.value, json::from_document(&record.value)) {
-            record.index = index;
-            self.records.push(record);
-        }
-    }
-
     pub(crate) fn text(&self) -> Vec<u8> {
-        text::rewrite(&[], &self.value)
+        text::of_document(&[], &self.value)
     }
 }
 
@@ -102,9 +94,9 @@ impl Documents {
         }
         let mut sides: Vec<Side> = Vec::new();
         for author in authors {
-            let mut side = side(cx, replica, &changes, &document, &conflicts, author);
+            let records = removals.records_of(author);
+            let mut side = side(cx, replica, &changes, &document, (&conflicts, records), author);
             side.hidden = edits.iter().map(|edit| edit.path.clone()).collect();
-            removals.records_of(author).into_iter().for_each(|record| side.add_record(record));
             side.version.what = side.value.to_string();
             if sides.iter().all(|known| known.value != side.value) {
                 sides.push(side);
@@ -140,7 +132,7 @@ impl Documents {
             not_found(message, "`cosync log PATH` lists its versions.")
         };
         let value = match named {
-            None => self.read_document(cx, replica, path)?.0.to_json(),
+            None => whole(&self.read_document(cx, replica, path)?.0),
             Some(name) => {
                 let changes = self.document_version(cx, replica, path, name).ok_or_else(|| unknown(name))?;
                 self.value_at(cx, replica, path, &changes)?
@@ -149,7 +141,6 @@ impl Documents {
         let changes = self.document_changes(cx, replica, path)?;
         let is_named = |id: &OpId| named.is_none_or(|name| id.to_string().starts_with(name));
         let change = changes.iter().rev().find(|change| is_named(&change.id()));
-        let value = json::from_document(&value);
         let version = Version {
             id: change.map(|change| change.id().to_string()).unwrap_or_default(),
             author: change
@@ -160,7 +151,7 @@ impl Documents {
             unix_ms: change.map_or(0, |change| change.clock >> 16),
             what: value.to_string(),
         };
-        Ok((version, text::rewrite(&[], &value)))
+        Ok((version, text::of_document(&[], &value)))
     }
 
     /// Returns the document with each place in conflict set to its value from before the conflict.
@@ -169,22 +160,27 @@ impl Documents {
         let changes = self.document_changes(cx, replica, path).ok()?;
         let pasts = sides.iter().map(|side| past(&changes, [side.id].into()));
         let common = version::Version { heads: pasts.reduce(|a, b| &a & &b)?, ..Default::default() };
-        let before = json::from_document(&self.value_at(cx, replica, path, &common).ok()?);
-        let mut value = json::from_document(&self.read_document(cx, replica, path).ok()?.0.to_json());
-        for place in sides.first()?.chosen.iter().map(|(place, _)| place.to_string()) {
+        let places: Vec<String> = sides.first()?.chosen.iter().map(|(place, _)| place.to_string()).collect();
+        let at_places = |json: &Json| {
+            let tree = text::tree(json);
+            places.iter().map(|place| tree.pointer(place).cloned()).collect::<Vec<_>>()
+        };
+        let before = at_places(&self.value_at(cx, replica, path, &common).ok()?);
+        let of_sides: Vec<_> = sides.iter().map(|side| at_places(&side.value)).collect();
+        let now = whole(&self.read_document(cx, replica, path).ok()?.0);
+        let mut value = text::tree(&now);
+        for (at, (place, old)) in places.iter().zip(before).enumerate() {
             // If the base had the value of one side, a three-way merge would silently choose the
             // other side.
-            let old = before
-                .pointer(&place)
-                .filter(|old| sides.iter().all(|side| side.value.pointer(&place) != Some(old)));
-            if let Some(shown) = value.pointer_mut(&place) {
-                *shown = old.cloned().unwrap_or_else(|| "(in conflict)".into());
+            let old = old.filter(|old| of_sides.iter().all(|side| side[at].as_ref() != Some(old)));
+            if let Some(shown) = value.pointer_mut(place) {
+                *shown = old.unwrap_or_else(|| "(in conflict)".into());
             }
         }
         for record in sides.iter().flat_map(|side| &side.records) {
             record.insert(&mut value, "(in conflict)".into());
         }
-        Some(Side { value, ..sides.pop()? })
+        Some(Side { value: text::compact(&value).ok()?, ..sides.pop()? })
     }
 
     /// Returns the conflicts for which people have set a rule, each with the side to keep. Only the
@@ -214,10 +210,10 @@ fn side(
     replica: &Replica,
     changes: &[Signed<Operation>],
     document: &Document,
-    conflicts: &[(Vec<Explanation>, Path)],
+    (conflicts, mut records): (&[(Vec<Explanation>, Path)], Vec<Record>),
     author: Actor,
 ) -> Side {
-    let mut value = json::from_document(&document.to_json());
+    let mut value = text::tree(&whole(document));
     let mut chosen = Vec::new();
     let mut unix_ms = 0;
     for (values, place) in conflicts {
@@ -229,6 +225,10 @@ fn side(
         unix_ms = unix_ms.max(own.and_then(|own| own.unix_ms).unwrap_or(0));
         chosen.push((place.clone(), side.candidate.clone()));
     }
+    records.retain_mut(|it| {
+        it.insert(&mut value, json::from_document(&it.value)).map(|at| it.index = at).is_some()
+    });
+    let value = text::compact(&value).unwrap_or_default();
     let Actor(actor) = author;
     let is_theirs = |device: NodeId| author.is_of(Actor(*device.as_bytes()));
     let newest = changes.iter().rev().find(|change| is_theirs(replica.members.device_of(&change.author)));
@@ -242,7 +242,7 @@ fn side(
         what: String::new(),
     };
     let id = newest.map_or(OpId::from_bytes(actor), |change| change.id());
-    Side { id, version, value, chosen, hidden: Vec::new(), records: Vec::new() }
+    Side { id, version, value, chosen, hidden: Vec::new(), records }
 }
 
 /// Returns the side that a word such as `mine`, or the beginning of an ID, names.

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use cs_crdt::{Path, Value};
+use cs_crdt::{Json, Path};
 use cs_identity::OpId;
 
 use crate::context::Context;
@@ -41,13 +41,13 @@ impl Documents {
         path: &RelPath,
 
         places: Vec<Path>,
-    ) -> Result<Vec<(Path, Value)>, Fault> {
+    ) -> Result<Vec<(Path, Json)>, Fault> {
         let edits: BTreeSet<OpId> = self.entry(path).into_iter().flat_map(Entry::edits).collect();
         let at = |heads| self.document_at(cx, replica, path, &Version { heads, hidden: BTreeSet::new() });
         let sides = edits.iter().map(|edit| Ok((*edit, at([*edit].into())?)));
         let sides = sides.collect::<Result<Vec<_>, Fault>>()?;
         let mut together = Vec::new();
-        let mut whole: Vec<(Path, Value)> = Vec::new();
+        let mut whole: Vec<(Path, Json)> = Vec::new();
         for place in places {
             let having = sides.iter().filter(|(_, side)| side.kind(&place).is_some());
             let having: BTreeSet<OpId> = having.map(|(edit, _)| *edit).collect();
@@ -62,7 +62,7 @@ impl Documents {
                 together.push((having.clone(), at(having.clone())?));
             }
             let value =
-                together.iter().find(|(heads, _)| *heads == having).and_then(|(_, it)| it.value(&place));
+                together.iter().find(|(heads, _)| *heads == having).and_then(|(_, it)| it.json(&place));
             whole.extend(value.map(|value| (place, value)));
         }
         Ok(whole)

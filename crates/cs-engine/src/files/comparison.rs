@@ -14,7 +14,7 @@
 
 use std::time::Duration;
 
-use cs_crdt::Value;
+use cs_crdt::Json;
 
 use cs_identity::{OpId, SpaceId};
 
@@ -39,7 +39,7 @@ pub(crate) struct Joining {
     /// The changes that the first scan found. Only used while the user is asked.
     found: Vec<LocalChange>,
     /// The files that differ from a document, with their values. Only used while the user is asked.
-    pub(super) documents: Vec<(LocalChange, Option<Value>)>,
+    pub(super) documents: Vec<(LocalChange, Option<Json>)>,
     /// The user's choice after the folder has joined. It still applies to files of documents that
     /// the first scan found, and that are still being read.
     pub(super) ours_before: Option<Ours>,
@@ -99,11 +99,11 @@ impl Joining {
     }
 
     /// Keeps a file that differs from a document until the user has answered.
-    pub(crate) fn defer_document(&mut self, change: LocalChange, value: Option<Value>) {
+    pub(crate) fn defer_document(&mut self, change: LocalChange, value: Option<Json>) {
         self.documents.push((change, value));
     }
 
-    pub(crate) fn take_documents(&mut self) -> Vec<(LocalChange, Option<Value>)> {
+    pub(crate) fn take_documents(&mut self) -> Vec<(LocalChange, Option<Json>)> {
         std::mem::take(&mut self.documents)
     }
 

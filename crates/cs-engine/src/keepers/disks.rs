@@ -150,7 +150,7 @@ impl Disks {
                 let data = [false, true].into_iter().find_map(|is_checked| {
                     let pieces = info.pieces(&name)?.into_iter();
                     let parts = pieces.map(|piece| self.read_piece(&segment, info, piece, is_checked));
-                    secret.open(&key, chunk, &parts.collect::<Option<Vec<_>>>()?.concat()).ok()
+                    super::packing::open(&secret, &key, chunk, &parts.collect::<Option<Vec<_>>>()?.concat())
                 });
                 if data.is_some() {
                     return data;

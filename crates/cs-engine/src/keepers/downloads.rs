@@ -27,7 +27,7 @@ use crate::holders::{Holders, Need};
 use crate::keepers::client::{Client, Question, Task};
 use crate::keepers::flow::{Flow, Speed};
 use crate::keepers::sources::{Part, Source};
-use crate::keepers::{Action, View};
+use crate::keepers::{Action, View, packing};
 
 /// Maximum number of cached `SegmentInfo` values. Neighbouring chunks are mostly in the same
 /// segment.
@@ -453,6 +453,9 @@ impl Downloads {
     ) {
         match info_of(&segment, data).filter(|info| info.space == route.view.id) {
             Some(info) => {
+                if packing::has_packed(route.view.replica, &info) {
+                    packing::note_packed(cx, &info.space);
+                }
                 if self.infos.len() >= INFOS {
                     self.infos.clear();
                     let needed: BTreeSet<_> = self.chunks.values().flat_map(|it| it.places.keys()).collect();
@@ -479,7 +482,7 @@ impl Downloads {
         let Step::Pieces { place: (name, _), parts, .. } = &sought.step else { return };
         let open = || {
             let sealed = parts.iter().map(Part::bytes).collect::<Option<Vec<_>>>()?.concat();
-            sought.secrets.get(name)?.open(&route.view.replica.keys.storage()?.1, &chunk, &sealed).ok()
+            packing::open(sought.secrets.get(name)?, &route.view.replica.keys.storage()?.1, &chunk, &sealed)
         };
         if let Some(data) = open() {
             self.end_chunk(route, chunk, Some(data));

@@ -28,6 +28,7 @@
 //! | `reservations` | lets only one device send a chunk |
 //! | `duplicates` | frees segments whose chunks are all in better ones |
 //! | `answers` | chooses the segment that this device relies on for a chunk |
+//! | `packing` | compresses chunks before they are sealed |
 //! | `sender` | packs chunks into segments, and sends their shards |
 //! | `confirmed` | knows which versions the keepers have confirmed |
 //! | `sweep` | finds what is in use, and packs half-empty segments again |
@@ -57,6 +58,7 @@ mod flow;
 mod handover;
 mod history;
 mod lookup;
+mod packing;
 mod renewal;
 mod repacking;
 mod reservations;
@@ -81,6 +83,7 @@ pub(crate) use cs_keeper::is_keeper;
 pub(crate) use disks::KeeperDisk;
 pub(crate) use downloads::KEEPERS;
 pub(crate) use history::Items;
+pub(crate) use packing::outdated_problems;
 pub(crate) use terms::KeeperTerms;
 pub(crate) use vault::{OpenVault, ReadVault};
 pub(crate) use view::View;

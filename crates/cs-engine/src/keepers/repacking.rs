@@ -18,6 +18,7 @@ use crate::keepers::answers::is_sound;
 use crate::keepers::client::Client;
 use crate::keepers::flow::Flow;
 use crate::keepers::lookup::Lookup;
+use crate::keepers::packing::has_packed;
 use crate::keepers::sender::Sender;
 use crate::keepers::sources::Part;
 
@@ -175,7 +176,7 @@ impl Repacking {
                         .unwrap_or_default()
                         .concat();
                     self.until = cx.now + PATIENCE + time_to_send(2 * bytes.len());
-                    queue(sender, info, &bytes, &self.wanted);
+                    queue(sender, info, &bytes, &self.wanted, has_packed(view.replica, info));
                     sender.send_segments(cx, view, client);
                     Step::Sending { ask_at: cx.now + ASK_EVERY }
                 }
@@ -231,14 +232,20 @@ impl Repacking {
 }
 
 /// Queues a segment of the wanted chunks, with the redundancy of the old one.
-fn queue(sender: &mut Sender, info: &SegmentInfo, mut bytes: &[u8], wanted: &BTreeSet<[u8; 32]>) {
+fn queue(
+    sender: &mut Sender,
+    info: &SegmentInfo,
+    mut bytes: &[u8],
+    wanted: &BTreeSet<[u8; 32]>,
+    has_packed: bool,
+) {
     let coding = info.coding;
     let redundancy = (coding.locals() == 0).then_some((coding.data() as u16, coding.globals() as u16));
     sender.flush();
     for chunk in &info.chunks {
         let Some(sealed) = bytes.split_off(..chunk.length as usize) else { break };
         if wanted.contains(&chunk.name) {
-            sender.push(redundancy, &SealedChunk { name: chunk.name, bytes: sealed.to_vec() });
+            sender.push(redundancy, &SealedChunk { name: chunk.name, bytes: sealed.to_vec() }, has_packed);
         }
     }
     sender.flush();

@@ -22,6 +22,7 @@ use crate::context::Context;
 use crate::keepers::View;
 use crate::keepers::answers::note_sound;
 use crate::keepers::client::Client;
+use crate::keepers::packing::note_packed;
 use crate::members::Members;
 
 /// A segment is given up if its keepers answer nothing for this time, after [`time_to_send`].
@@ -58,6 +59,8 @@ pub(super) struct Sender {
 #[derive(Default)]
 struct Load {
     bytes: u64,
+    /// Whether a chunk may be packed.
+    has_packed: bool,
     /// The files whose last missing chunk is in this segment.
     files: Vec<(RelPath, OpId)>,
 }
@@ -76,9 +79,10 @@ struct Flight {
 }
 
 impl Sender {
-    pub(super) fn push(&mut self, wanted: Wanted, chunk: &SealedChunk) {
+    pub(super) fn push(&mut self, wanted: Wanted, chunk: &SealedChunk, is_packed: bool) {
         let (packer, load) = self.filling.entry(wanted).or_default();
         load.bytes += chunk.bytes.len() as u64 + CHUNK_OVERHEAD;
+        load.has_packed |= is_packed;
         // This cannot fail: a sealed chunk is never empty, and always fits into a segment.
         if let Ok(Some(segment)) = packer.push(chunk.name, &chunk.bytes) {
             self.full.push_back((wanted, Some(segment), std::mem::take(load)));
@@ -160,7 +164,11 @@ impl Sender {
         let code = code_for(view, client, wanted, load.bytes);
         let coding = Coding::new(code.data_shards(), code.local_shards(), code.global_shards());
         let coding = coding.expect("every code of cs-erasure is one of cs-store");
-        let label = Label { space: view.id, secret: secret.id(), maker: cx.me };
+        if load.has_packed {
+            note_packed(cx, &view.id);
+        }
+        let secret = if load.has_packed { secret.packed_id() } else { secret.id() };
+        let label = Label { space: view.id, secret, maker: cx.me };
         let coded = segment.encode(label, coding, |data, parity| code.encode(data, parity));
         let coded = coded.expect("the shards have the lengths that the code asks for");
         let info = Signed::sign(&cx.secret, coded.info.clone());

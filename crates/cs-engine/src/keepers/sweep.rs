@@ -20,13 +20,14 @@ use crate::context::Context;
 use crate::health::upkeep::Improved;
 use crate::keepers::View;
 use crate::keepers::client::{Client, Question, Task};
+use crate::keepers::packing::has_packed;
 use crate::keepers::uploads::Uploads;
 
 /// A search through all files.
 #[derive(Debug, Default)]
 pub(super) struct Sweep {
-    /// The segments in use, each with the number of its bytes that are in use.
-    in_use: BTreeMap<Segment, u64>,
+    /// The segments in use, each with the plain bytes and the number of its chunks that are in use.
+    in_use: BTreeMap<Segment, (u64, u64)>,
     /// A keeper that has the info of a segment.
     holders: BTreeMap<Segment, NodeId>,
     /// The segments whose chunks count as missing.
@@ -56,7 +57,9 @@ impl Sweep {
     /// Notes a chunk of a file, and the segment that has it.
     pub(super) fn note(&mut self, chunk: &ChunkRef, segment: Option<Segment>) {
         if let Some(segment) = segment {
-            *self.in_use.entry(segment).or_default() += u64::from(chunk.len) + CHUNK_OVERHEAD as u64;
+            let (bytes, chunks) = self.in_use.entry(segment).or_default();
+            *bytes += u64::from(chunk.len) + CHUNK_OVERHEAD as u64;
+            *chunks += 1;
         }
     }
 
@@ -68,7 +71,7 @@ impl Sweep {
     fn begin_weighing(&mut self) -> Vec<(Segment, NodeId)> {
         self.step = Step::Weighing { emptied: self.emptied.len() };
         // A segment with more bytes than this cannot be half empty.
-        let small = self.in_use.iter().filter(|(_, bytes)| **bytes < MAX_SEGMENT as u64 / 2);
+        let small = self.in_use.iter().filter(|(_, (bytes, _))| *bytes < MAX_SEGMENT as u64 / 2);
         let held = small.filter_map(|(segment, _)| Some((*segment, *self.holders.get(segment)?)));
         let questions: Vec<_> = held.filter(|(segment, _)| self.asked.insert(*segment)).collect();
         self.unweighed = questions.len();
@@ -137,8 +140,14 @@ impl Uploads {
         sweep.unweighed -= 1;
         if let Some(info) = info_of(&segment, info) {
             let all: u64 = info.chunks.iter().map(|chunk| u64::from(chunk.length)).sum();
-            if let Some(used) = sweep.in_use.get(&segment).filter(|used| **used * 2 < all) {
-                sweep.weights.insert(segment, (all, *used));
+            // The lengths of single packed chunks are not known here, so their mean stands for them.
+            let used =
+                sweep.in_use.get(&segment).map(|(bytes, chunks)| match has_packed(view.replica, &info) {
+                    true => (all * chunks / info.chunks.len() as u64).min(*bytes),
+                    false => *bytes,
+                });
+            if let Some(used) = used.filter(|used| used * 2 < all) {
+                sweep.weights.insert(segment, (all, used));
                 sweep.emptied.insert(segment);
             }
         }

@@ -26,6 +26,7 @@ use crate::keepers::batch::{Batch, File, Kind};
 use crate::keepers::client::{Client, Question, Task};
 use crate::keepers::confirmed::Confirmed;
 use crate::keepers::duplicates::Duplicates;
+use crate::keepers::packing::{Sealer, outdated_readers};
 use crate::keepers::reservations::{REPEAT_EVERY, Reserver};
 use crate::keepers::search::{self, SEARCH_AFTER, Search};
 use crate::keepers::sender::{Sender, possible_survival};
@@ -45,6 +46,7 @@ pub(super) struct Uploads {
     pub(super) confirmed: Confirmed,
     pub(super) duplicates: Duplicates,
     reserver: Reserver,
+    sealer: Sealer,
     batch: Option<Batch>,
     /// A batch of the search that waits between two pages, while more urgent ones go first.
     parked: Option<Batch>,
@@ -165,7 +167,11 @@ impl Uploads {
             self.sender.send_segments(cx, view, client);
         }
         self.reserver.keep_up(cx, view, client, !self.is_search_over() || !self.sender.is_idle());
-        if self.is_search_over() && self.sweep.is_none() {
+        // An outdated member stores plain chunks again. They are not duplicates of the packed ones.
+        if self.is_search_over()
+            && self.sweep.is_none()
+            && outdated_readers(cx, view.replica, view.seen).is_empty()
+        {
             self.duplicates.examine_more(cx, view, client);
         }
     }
@@ -213,6 +219,7 @@ impl Uploads {
 
     fn end_search(&mut self, cx: &mut Context, view: &View<'_>, client: &mut Client) {
         self.search.end(cx.now);
+        self.sealer.rest();
         let of = Of::Space(view.id);
         if cx.is_troubled(Trouble::Copies, of) && view.tree.iter().all(|(_, it)| !self.is_unconfirmed(&it)) {
             cx.healed(Trouble::Copies, of);
@@ -355,6 +362,7 @@ impl Uploads {
         }
         let to_send = self.choose_to_send(cx, view, client, &mut batch, needed);
         self.batch = Some(batch);
+        self.sealer.review(cx, view.replica, view.seen);
         self.reserve(cx, view, client, to_send);
     }
 
@@ -455,7 +463,8 @@ impl Uploads {
         match (data, &mut batch.list, view.replica.keys.storage()) {
             (Some(data), Some((_, parts)), _) => _ = parts.insert(id, data),
             (Some(data), None, Some((secret, key))) => {
-                self.sender.push(batch.wanted, &secret.seal(&key, &data));
+                let (sealed, is_packed) = self.sealer.seal(&secret, &key, &data);
+                self.sender.push(batch.wanted, &sealed, is_packed);
             }
             _ => {}
         }

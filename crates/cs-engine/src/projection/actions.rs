@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use cs_crdt::Value;
+use cs_crdt::Json;
 use cs_folder::{Access, Command, Content, LocalChange, RelPath};
 use cs_identity::OpId;
 
@@ -25,7 +25,7 @@ pub(crate) enum Action {
     /// Makes a version of the file that a command has changed, and answers the command.
     FinishWriting(CommandId, LocalChange),
     /// Holds back a file with this value until the user decides how the folder joins the space.
-    AskUser(LocalChange, Option<Value>),
+    AskUser(LocalChange, Option<Json>),
     Folder(Command),
     Place(Vec<ToPlace>),
     /// Accepts an edit. The folder knows the file by these IDs from now on.
@@ -53,15 +53,15 @@ pub(crate) enum Action {
 /// What a change of its file means for a document.
 #[derive(Debug)]
 pub(crate) enum Update {
-    Put(Arc<Value>),
+    Put(Arc<Json>),
     /// The user changed `base` into `value`, and had seen only the changes up to `since`.
     PutSince {
         since: BTreeSet<OpId>,
-        base: Value,
-        value: Arc<Value>,
+        base: Json,
+        value: Arc<Json>,
     },
     /// Deletes the document if it still has this value.
-    DeleteIf(Arc<Value>),
+    DeleteIf(Arc<Json>),
     /// Keeps the content as a file next to the document, named after this ID.
     KeepBeside(OpId, Content),
 }
@@ -70,12 +70,12 @@ pub(crate) enum Update {
 #[derive(Debug)]
 pub(crate) enum Then {
     /// Confirms that the edited file has this value.
-    ConfirmEdit(Arc<Value>),
+    ConfirmEdit(Arc<Json>),
     /// Confirms that a file which is new to its document has this value.
-    ConfirmImport(Arc<Value>),
+    ConfirmImport(Arc<Json>),
     /// Replaces the file with the text of the document.
     Replace,
     /// Confirms a renamed file with this value, and takes the change at its old path.
-    DeleteOld(LocalChange, Arc<Value>),
+    DeleteOld(LocalChange, Arc<Json>),
     EndDeletion,
 }

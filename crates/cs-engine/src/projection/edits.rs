@@ -9,10 +9,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cs_crdt::{Path, Value};
+use cs_crdt::Json;
 use cs_identity::OpId;
 
 use crate::context::Context;
+use crate::documents::limits::Limit;
 use crate::fault::Fault;
 use crate::merging::Reading;
 use crate::projection::actions::Then;
@@ -26,10 +27,6 @@ const MOVE_AFTER: Duration = Duration::from_secs(1);
 
 /// The longest wait for the other half of a rename.
 const MOVE_LIMIT: Duration = Duration::from_secs(30);
-
-/// Shown for an edit that no document can hold.
-const TOO_LARGE: &str =
-    "this edit stays here: a document has at most 16 MiB. Under another name it is a file, and may be larger";
 
 /// The longest file that is read as a document, in bytes. It is above the limit for a document,
 /// since most of such a file may be indentation.
@@ -79,7 +76,7 @@ impl Projection {
             Content::File { size: ..=MAX_TEXT, .. } => {
                 self.read_text(cx, view, &path, change.content.clone(), Some(change));
             }
-            Content::File { .. } => self.act(Action::Leave(path, TOO_LARGE.to_owned())),
+            Content::File { .. } => self.act(past_limit(path, Limit::Size)),
             Content::Deleted => self.delete_with_file(cx, view, change),
             Content::Dir | Content::Symlink { .. } => {
                 // The document is deleted. The directory or link becomes a version.
@@ -126,7 +123,7 @@ impl Projection {
 
     /// Returns the value of a document that was renamed: its old file was found missing before the
     /// new one was found.
-    fn take_left(&mut self, cx: &Context, view: &View<'_>, change: &LocalChange) -> Option<Value> {
+    fn take_left(&mut self, cx: &Context, view: &View<'_>, change: &LocalChange) -> Option<Json> {
         self.left.retain(|left| left.until > cx.now);
         let is_it = |left: &Left| left.content.same_bytes(&change.content);
         let at = self.left.iter().position(is_it).filter(|_| view.is_new(change))?;
@@ -156,6 +153,7 @@ impl Projection {
         content: Content,
         edit: Option<LocalChange>,
     ) {
+        view.documents.note_text(content.size());
         let reading = Reading::new(cx.now, vec![(OpId::from_bytes([0; 32]), content)]);
         self.actions.extend(reading.ids().map(|id| Action::Folder(Command::read(cx.me, id))));
         let is_complete = reading.is_complete();
@@ -171,28 +169,31 @@ impl Projection {
         if let Some(content) = reading.listed() {
             return self.read_text(cx, view, path, content, edit);
         }
-        let text = reading.is_complete().then(|| reading.contents().concat());
+        let text = reading.is_complete().then(|| reading.contents().swap_remove(0));
+        drop(reading);
         match (edit, text) {
             (None, old) => {
-                let text = self.make_text(cx, view, path, old.as_deref());
+                let text = self.make_text(cx, view, path, old);
                 self.act(Action::Place(Vec::from_iter(text)));
             }
-            (Some(edit), Some(text)) => self.take_edit(cx, view, edit, &text),
+            (Some(edit), Some(text)) => self.take_edit(cx, view, edit, text),
             (Some(_), None) => self.act(Action::ReadAgain(path.clone())),
         }
     }
 
-    fn take_edit(&mut self, cx: &mut Context, view: &mut View<'_>, change: LocalChange, text: &[u8]) {
+    fn take_edit(&mut self, cx: &mut Context, view: &mut View<'_>, change: LocalChange, text: Vec<u8>) {
         if let Some(shown) = shown_before_crash(cx, view, &change) {
             self.act(Action::Confirm(change.path.clone(), change.content, vec![shown.id]));
             self.note_shown(cx, view, &change.path, shown);
             self.due.insert(change.path);
             return;
         }
+        let value = text::read(&text);
+        drop(text);
         let Some(shown) = self.shown.get(&change.path).cloned() else {
-            return self.take_found_text(cx, view, change, text::read(text).ok());
+            return self.take_found_text(cx, view, change, value.ok());
         };
-        let value = match text::read(text) {
+        let value = match value {
             Ok(value) => Arc::new(value),
             Err(why) => {
                 let why = format!("{why}; until that is corrected, this edit stays here");
@@ -213,10 +214,10 @@ impl Projection {
         view: &mut View<'_>,
         path: &RelPath,
         shown: &Shown,
-        value: Arc<Value>,
+        value: Arc<Json>,
     ) -> Result<Update, Fault> {
         self.check_size(cx, view.replica, view.documents, path, "", &value)?;
-        let now = view.documents.document(cx, view.replica, path)?.value(Path::root());
+        let now = view.documents.value(cx, view.replica, path)?;
         Ok(match shown_value(cx, view, path, shown) {
             Some(base) if now.as_ref().is_some_and(|now| *now != base) => {
                 Update::PutSince { since: shown.seen().iter().copied().collect(), base, value }
@@ -291,10 +292,16 @@ impl Projection {
                 self.confirm_text(cx, view, &change.path, change.content, &value);
             }
             (Then::Replace, Ok(())) => self.replace_text(change),
-            (Then::ConfirmEdit(_), Err(Fault::TooLarge)) => {
-                self.act(Action::Leave(change.path, TOO_LARGE.to_owned()));
-            }
+            (Then::ConfirmEdit(_), Err(Fault::Limit(limit))) => self.act(past_limit(change.path, limit)),
             (_, Err(fault)) => self.act(Action::Withdraw(change, fault)),
         }
     }
+}
+
+/// Leaves an edit that no document can hold.
+fn past_limit(path: RelPath, limit: Limit) -> Action {
+    Action::Leave(
+        path,
+        format!("this edit stays here, since {limit}. Under another name it is a file, without that limit"),
+    )
 }

@@ -9,10 +9,10 @@ use serde_json::Value;
 
 use crate::commands::written;
 use crate::context::Context;
-use crate::documents::{merged, write};
+use crate::documents::limits::check_keys;
+use crate::documents::{merged, whole, write};
 use crate::fault::Fault;
 use crate::files::made::Made;
-use crate::json;
 use crate::ports::{CommandId, Output};
 use crate::projection::{Action, Job, PATIENCE, Projection, View, text};
 use crate::reports::show;
@@ -30,15 +30,15 @@ pub(crate) enum Ask {
     Change(Change),
 }
 
-/// How a command changes a JSON file.
+/// How a command changes a JSON value. The new value is text.
 #[derive(Debug)]
 pub(crate) enum Change {
-    Put(Value),
+    Put(String),
     /// Merges an edit into the present value. The fields are the version that the edit is based on,
     /// and the edited value.
-    Merge(String, Value),
+    Merge(String, String),
     /// Sets one place, which a JSON pointer names.
-    Set(String, Value),
+    Set(String, String),
 }
 
 /// A command that waits for the text of a file.
@@ -110,7 +110,7 @@ impl Projection {
             Ask::Change(change) => change,
         };
         let new = match change {
-            Change::Put(new) => new,
+            Change::Put(new) => text::tree_of_request(&new)?,
             Change::Merge(_, new) => merge(&path, texts, &value, &new)?,
             Change::Set(pointer, new) => set(&value, &pointer, &new)?,
         };
@@ -189,26 +189,20 @@ fn rewrite(path: &str, old: &[u8], value: &Value) -> Result<Vec<u8>, Problem> {
     })
 }
 
-fn merge(path: &str, texts: &[Vec<u8>], now: &Value, mine: &Value) -> Result<Value, Problem> {
+fn merge(path: &str, texts: &[Vec<u8>], now: &Value, mine: &str) -> Result<Value, Problem> {
     let base = read(path, texts.first().map_or(&[], Vec::as_slice))?;
-    let merged = merged(&document(&base)?, &document(now)?, &document(mine)?);
-    Ok(json::from_document(&merged.map_err(|_| Fault::TooLarge)?))
+    let versions = [text::compact(&base)?, text::compact(now)?, text::compact_request(mine)?];
+    versions.iter().try_for_each(|version| check_keys("", version))?;
+    let [base, now, mine] = &versions;
+    Ok(text::tree(&merged(base, now, mine).map_err(Fault::from)?))
 }
 
-fn set(value: &Value, pointer: &str, new: &Value) -> Result<Value, Problem> {
+fn set(value: &Value, pointer: &str, new: &str) -> Result<Value, Problem> {
     let mut scratch = Document::new([0; 32]);
-    let (value, new) = (document(value)?, document(new)?);
-    write(&mut scratch, 0, |tx| tx.merge(Path::root(), &value)).map_err(Fault::from)?;
+    let (value, new) = (text::compact(value)?, text::compact_request(new)?);
+    check_keys(pointer, &value).and_then(|()| check_keys(pointer, &new))?;
+    write(&mut scratch, 0, |tx| tx.merge_from(Path::root(), &value)).map_err(Fault::from)?;
     let place = scratch.pointer(pointer).map_err(Fault::from)?;
-    write(&mut scratch, 0, |tx| tx.merge(place, &new)).map_err(Fault::from)?;
-    Ok(json::from_document(&scratch.to_json()))
-}
-
-/// Returns a JSON value as documents hold it.
-pub(crate) fn document(value: &Value) -> Result<cs_crdt::Value, Problem> {
-    json::to_document(value).ok_or_else(|| {
-        let most = i64::MAX;
-        let what = format!("A whole number in this JSON is above {most}, which is the limit here.");
-        Problem::new(ProblemCode::Usage, what, "In quotes, a number keeps all digits.")
-    })
+    write(&mut scratch, 0, |tx| tx.merge_from(place, &new)).map_err(Fault::from)?;
+    Ok(text::tree(&whole(&scratch)))
 }

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use cs_crdt::{Path, Value};
+use cs_crdt::{Json, Value};
 use cs_identity::OpId;
 
 use crate::context::Context;
@@ -23,13 +23,9 @@ impl Projection {
         cx: &Context,
         view: &mut View<'_>,
         change: LocalChange,
-        value: Option<Value>,
+        value: Option<Json>,
     ) {
-        let now = view
-            .documents
-            .document(cx, view.replica, &change.path)
-            .ok()
-            .and_then(|document| document.value(Path::root()));
+        let now = view.documents.value(cx, view.replica, &change.path).ok().flatten();
         let is_old = || {
             value
                 .as_ref()
@@ -43,7 +39,7 @@ impl Projection {
             return self.act(Action::AskUser(change, value));
         }
         let is_chosen = now.is_none() || now == value || ours == Ours::Mine;
-        let with_news = |value: &Value| with_news(cx, view, &change.path, now.as_ref()?, value);
+        let with_news = |value: &Json| with_news(cx, view, &change.path, now.as_ref()?, value);
         let both = value.as_ref().filter(|_| !is_chosen && ours == Ours::Keep).and_then(with_news);
         let update = match (value, both) {
             (Some(value), _) if is_chosen => return self.import(change, value),
@@ -59,7 +55,7 @@ impl Projection {
     }
 
     /// Makes the value of a file that of its document.
-    pub(super) fn import(&mut self, change: LocalChange, value: Value) {
+    pub(super) fn import(&mut self, change: LocalChange, value: Json) {
         let value = Arc::new(value);
         self.update(Update::Put(Arc::clone(&value)), change, Then::ConfirmImport(value));
     }
@@ -107,15 +103,16 @@ fn add(value: &mut Value, place: &[&str], part: &Value) -> Option<()> {
 
 /// Returns the present value of a document, plus the values in `text` that the document never
 /// had. Returns `None` if such a new value would replace an existing one.
-fn with_news(cx: &Context, view: &View<'_>, path: &RelPath, now: &Value, text: &Value) -> Option<Value> {
-    let mut new = Vec::new();
-    parts(text, &mut Vec::new(), &mut new);
+fn with_news(cx: &Context, view: &View<'_>, path: &RelPath, now: &Json, text: &Json) -> Option<Json> {
+    let (text, mut new) = (text.to_value().ok()?, Vec::new());
+    parts(&text, &mut Vec::new(), &mut new);
     for then in view.documents.recent_values(cx, view.replica, path).ok()? {
+        let then = then.to_value().ok()?;
         new.retain(|(place, part)| part_at(&then, place) != Some(*part));
     }
-    let mut both = now.clone();
+    let mut both = now.to_value().ok()?;
     new.into_iter().try_for_each(|(place, part)| add(&mut both, &place, part))?;
-    Some(both)
+    Some(Json::from(&both))
 }
 
 #[cfg(test)]
@@ -123,7 +120,7 @@ mod tests {
     use super::*;
 
     fn value(text: &str) -> Value {
-        crate::projection::text::read(text.as_bytes()).unwrap()
+        Value::from_json(text).unwrap()
     }
 
     #[test]

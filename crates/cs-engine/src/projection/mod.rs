@@ -44,14 +44,14 @@ mod size;
 pub(crate) mod text;
 
 pub(crate) use actions::{Action, Update};
-pub(crate) use files::{Ask, Asked, Change, document};
+pub(crate) use files::{Ask, Asked, Change};
 pub(crate) use places::Places;
 pub(crate) use readers::with_readers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cs_crdt::{Path, Value};
+use cs_crdt::Json;
 use cs_identity::Rights;
 
 use crate::context::{Context, at_the_latest};
@@ -60,7 +60,6 @@ use crate::documents::list::Entry;
 use crate::files::made::{Made, ToPlace};
 use crate::files::tree::Tree;
 use crate::files::{Files, FolderState};
-use crate::json;
 use crate::merging::Reading;
 use crate::projection::files::Written;
 use crate::projection::shown::Shown;
@@ -130,11 +129,11 @@ impl View<'_> {
     /// Returns the value that belongs in the file of a document. Returns `None` if the document is
     /// deleted, or if only a part of an edit has arrived. Also `None` if there are both drafts and
     /// newer changes: the file then changes once the drafts are signed.
-    fn settled_value(&mut self, cx: &Context, path: &RelPath) -> Option<Value> {
+    fn settled_value(&mut self, cx: &Context, path: &RelPath) -> Option<Json> {
         if self.documents.unfinished.contains_key(path) {
             return None;
         }
-        let value = self.documents.document(cx, self.replica, path).ok()?.value(Path::root())?;
+        let value = self.documents.value(cx, self.replica, path).ok()??;
         let is_last = match self.replica.drafts.of(path).last().map(|(_, draft)| &draft.edit) {
             Some(Edit::Document { value: last, .. }) => last.as_ref() == Some(&value),
             _ => true,
@@ -175,7 +174,7 @@ impl Round {
 #[derive(Debug)]
 struct Left {
     content: Content,
-    value: Value,
+    value: Json,
     until: Duration,
 }
 
@@ -414,19 +413,21 @@ impl Projection {
         cx: &mut Context,
         view: &mut View<'_>,
         path: &RelPath,
-        old: Option<&[u8]>,
+        old: Option<Vec<u8>>,
     ) -> Option<ToPlace> {
         let value = view.settled_value(cx, path)?;
-        let text = text::rewrite(old.unwrap_or_default(), &json::from_document(&value));
+        let text = text::of_document(old.as_deref().unwrap_or_default(), &value);
+        let is_same = old.is_some_and(|old| old == text);
         let has_same_readers = !self.readers.changed.remove(path);
         let before = self.shown.get(path).map(|shown| &shown.content);
-        if let (Some(content), true) = (before.cloned(), has_same_readers && old == Some(text.as_slice())) {
+        if let (Some(content), true) = (before.cloned(), has_same_readers && is_same) {
             self.confirm_text(cx, view, path, content, &value);
             return None;
         }
         let exec = matches!(before, Some(Content::File { exec: true, .. }));
         let mtime_ns = view.documents.entry(path).map_or(0, Entry::mtime_ns);
         let made = Made::new(view.replica.keys.cutting()?, &text, exec, mtime_ns);
+        drop(text);
         let shown = self.describe(cx, view, path, (&value, true), made.content.clone());
         let versions = vec![shown.id];
         self.begin(path, Job::Placing { shown: Box::new(shown), until: cx.now + PATIENCE });
@@ -440,11 +441,10 @@ impl Projection {
         view: &mut View<'_>,
         path: &RelPath,
         content: Content,
-        value: &Value,
+        value: &Json,
     ) {
         self.share_readers(view, path);
-        let now =
-            view.documents.document(cx, view.replica, path).map(|document| document.value(Path::root()));
+        let now = view.documents.value(cx, view.replica, path);
         let is_current = now.as_ref().is_ok_and(|now| now.as_ref() == Some(value));
         let shown = self.describe(cx, view, path, (value, is_current), content.clone());
         self.act(Action::Confirm(path.clone(), content, vec![shown.id]));

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cs_crdt::Value;
+use cs_crdt::{Json, Value};
 
 use crate::context::Context;
 use crate::documents::Documents;
@@ -43,11 +43,11 @@ pub(crate) fn with_readers(
     documents: &mut Documents,
     path: &RelPath,
     access: Access,
-) -> Option<(RelPath, Value)> {
+) -> Option<(RelPath, Json)> {
     let (word, _) = WORDS.iter().find(|(_, it)| *it == access)?;
     let mut stated = stated(cx, replica, documents);
     stated.insert(show(path), Value::from(*word));
-    Some((document(), Value::Object(stated)))
+    Some((document(), Json::from(&Value::Object(stated))))
 }
 
 impl Projection {

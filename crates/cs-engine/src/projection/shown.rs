@@ -5,7 +5,7 @@
 //! that is placed or read gets an ID of its own. A row in the store records what the ID stands for.
 //! The row is on disk before the folder learns the ID.
 
-use cs_crdt::Value;
+use cs_crdt::Json;
 use cs_identity::{OpId, SpaceId};
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
@@ -29,7 +29,7 @@ pub(super) struct Shown {
     pub(super) heads: Box<[OpId]>,
     pub(super) hidden: Box<[OpId]>,
     /// The value of the file. `None` if it is the value of the document at this version.
-    pub(super) value: Option<Box<Value>>,
+    pub(super) value: Option<Box<Json>>,
     /// The ID of the text before this one. If a crash undid the last steps of the folder, the
     /// folder still knows the file by that ID.
     pub(super) before: Option<OpId>,
@@ -91,7 +91,7 @@ impl Shown {
             content: Content::decode(&mut row.content.as_slice()).ok()?,
             heads: ids(&row.heads),
             hidden: row.hidden.map(|hidden| ids(&hidden)).unwrap_or_default(),
-            value: row.value.and_then(|text| Value::from_json(&text).ok().map(Box::new)),
+            value: row.value.and_then(|text| Json::parse(&text).ok().map(Box::new)),
             before: row.before.and_then(|id| ids(&id).first().copied()),
         })
     }
@@ -110,7 +110,7 @@ impl Projection {
         cx: &mut Context,
         view: &View<'_>,
         path: &RelPath,
-        (value, is_current): (&Value, bool),
+        (value, is_current): (&Json, bool),
         content: Content,
     ) -> Shown {
         let (version, is_said) = (
@@ -201,15 +201,15 @@ pub(super) fn shown_before_crash(cx: &Context, view: &View<'_>, change: &LocalCh
 }
 
 /// Returns the value in the file of a document.
-pub(super) fn shown_value(cx: &Context, view: &mut View<'_>, path: &RelPath, shown: &Shown) -> Option<Value> {
+pub(super) fn shown_value(cx: &Context, view: &mut View<'_>, path: &RelPath, shown: &Shown) -> Option<Json> {
     if let Some(value) = &shown.value {
-        return Some(Value::clone(value));
+        return Some(Json::clone(value));
     }
     if view.replica.drafts.of(path).is_empty()
         && view.documents.entry(path).is_some()
         && shown.says(&view.documents.version_now(view.replica, path))
     {
-        return Some(view.documents.document(cx, view.replica, path).ok()?.to_json());
+        return Some(view.documents.value(cx, view.replica, path).ok()?.unwrap_or_default());
     }
     view.documents.value_at(cx, view.replica, path, &shown.version()).ok()
 }

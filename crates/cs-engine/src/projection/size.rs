@@ -1,9 +1,10 @@
-//! Keeps edits within the largest size of a document.
+//! Keeps edits within the limits of a document.
 
-use cs_crdt::{Path, Value};
+use cs_crdt::{Json, Path};
 
 use crate::context::Context;
 use crate::documents::Documents;
+use crate::documents::limits::{Limit, check_keys};
 use crate::fault::Fault;
 use crate::projection::Projection;
 use crate::replica::Replica;
@@ -14,7 +15,7 @@ use cs_proto::api::MAX_DOCUMENT;
 const SMALL_EDIT: usize = 4 << 10;
 
 impl Projection {
-    /// Fails if a document would be too large with `value` at the place that a JSON pointer names.
+    /// Fails if a document would be past a limit with `value` at the place that a JSON pointer names.
     /// A merge can make a document too large, so an edit that does not grow it is always allowed.
     pub(crate) fn check_size(
         &self,
@@ -23,10 +24,11 @@ impl Projection {
         documents: &mut Documents,
         path: &RelPath,
         pointer: &str,
-        value: &Value,
+        value: &Json,
     ) -> Result<(), Fault> {
-        let size = |value: Option<Value>| value.map_or(0, |value| value.to_string().len());
-        let new = value.to_string().len();
+        check_keys(pointer, value)?;
+        let size = |value: Option<Json>| value.map_or(0, |value| value.as_str().len());
+        let new = value.as_str().len();
         // Measuring a large document takes long. For a small edit, the length of its file will do,
         // although the file may lack the edits of the last moment.
         let file = self.shown.get(path).filter(|_| new <= SMALL_EDIT).map(|it| it.content.size());
@@ -35,8 +37,7 @@ impl Projection {
             return Ok(());
         }
         let document = documents.document(cx, replica, path)?;
-        let (all, old) =
-            (size(document.value(Path::root())), size(document.value(document.pointer(pointer)?)));
-        if new > old && all - old + new > MAX_DOCUMENT { Err(Fault::TooLarge) } else { Ok(()) }
+        let (all, old) = (size(document.json(Path::root())), size(document.json(document.pointer(pointer)?)));
+        if new > old && all - old + new > MAX_DOCUMENT { Err(Fault::Limit(Limit::Size)) } else { Ok(()) }
     }
 }

@@ -2,14 +2,64 @@
 
 use std::io;
 
-use cs_crdt::{JsonError, three_way};
+use cs_crdt::{Json, JsonError, three_way};
 use serde::Serialize;
 use serde_json::Value;
 use serde_json::ser::{CompactFormatter, Formatter, PrettyFormatter, Serializer};
 
+use crate::documents::limits::Limit;
+use crate::fault::Fault;
 use crate::json;
 use cs_folder::text::place;
 use cs_merge::Commented;
+use cs_proto::api::{Problem, ProblemCode};
+
+/// From this length on, a text is rewritten without a tree of its values, if that gives the same
+/// layout.
+const LARGE: usize = 256 << 10;
+
+/// Does the same as [`rewrite`] for the value of a document.
+pub(crate) fn of_document(old: &[u8], value: &Json) -> Vec<u8> {
+    let (style, longest) = (Style::of(old), old.len().max(value.as_str().len()));
+    let is_plain = || read(old).map_or(true, |said| style.write(&said) == old);
+    if old.is_empty() || longest > three_way::MAX_SIZE || longest > LARGE && is_plain() {
+        return style.write(value);
+    }
+    rewrite(old, &tree(value))
+}
+
+/// Returns the value of a document as a tree.
+pub(crate) fn tree(value: &Json) -> Value {
+    serde_json::to_value(value).expect("all keys are strings")
+}
+
+/// Returns a JSON value as documents hold it.
+pub(crate) fn compact(value: &Value) -> Result<Json, Problem> {
+    Json::parse(&value.to_string()).map_err(|error| match error {
+        JsonError::TooDeep(_) => Fault::Limit(Limit::Depth).into(),
+        _ => {
+            let what = format!("A whole number in this JSON is above {}, which is the limit here.", i64::MAX);
+            Problem::new(ProblemCode::Usage, what, "In quotes, a number keeps all digits.")
+        }
+    })
+}
+
+/// Returns the value in the text of a request, as documents hold it.
+pub(crate) fn compact_request(text: &str) -> Result<Json, Problem> {
+    match Json::parse(text) {
+        Ok(value) => Ok(value),
+        Err(JsonError::TooDeep(_)) => Err(Fault::Limit(Limit::Depth).into()),
+        // A request may repeat a key, and may have a large float without an exponent.
+        Err(_) => compact(&tree_of_request(text)?),
+    }
+}
+
+/// Returns the value in the text of a request as a tree.
+pub(crate) fn tree_of_request(text: &str) -> Result<Value, Problem> {
+    serde_json::from_str(text).map_err(|error| {
+        Problem::new(ProblemCode::Usage, format!("The value is not JSON: {error}."), "Nothing was changed.")
+    })
+}
 
 /// Returns a text for `value`. Everything that is the same in `old` keeps its layout: indentation,
 /// the order of keys, and how numbers are written. If `old` is empty, each level is indented by two
@@ -28,8 +78,10 @@ pub(crate) fn rewrite(old: &[u8], value: &Value) -> Vec<u8> {
 /// neither a document nor a JSON file.
 #[must_use]
 pub fn rewrite_json(old: &[u8], new: &[u8]) -> Option<Vec<u8>> {
-    let value = read(new).map(|value| json::from_document(&value)).or_else(|_| read_as_is(new));
-    Some(rewrite(old, &value.ok()?))
+    read(new)
+        .map(|value| of_document(old, &value))
+        .or_else(|_| read_as_is(new).map(|it| rewrite(old, &it)))
+        .ok()
 }
 
 /// Gives each number of `new` the form that it has in `old`, if only the form differs: `1.0` or `1`.
@@ -62,9 +114,9 @@ fn keep_numbers(old: &Value, new: &mut Value) {
 ///
 /// # Errors
 /// A description of the mistake, with its line and column.
-pub(crate) fn read(text: &[u8]) -> Result<cs_crdt::Value, String> {
+pub(crate) fn read(text: &[u8]) -> Result<Json, String> {
     let text = utf8(text)?;
-    cs_crdt::Value::from_json(text).map_err(|error| describe(text, &error))
+    Json::parse(text).map_err(|error| describe(text, &error))
 }
 
 fn utf8(text: &[u8]) -> Result<&str, String> {
@@ -81,7 +133,7 @@ fn utf8(text: &[u8]) -> Result<&str, String> {
 pub(crate) fn read_as_is(text: &[u8]) -> Result<Value, String> {
     let commented = Commented::read(text);
     let text = utf8(commented.as_ref().map_or(text, |text| text.plain().as_bytes()))?;
-    match cs_crdt::Value::from_json(text) {
+    match Json::parse(text) {
         Ok(_) | Err(JsonError::Number(_)) => {}
         Err(error) => return Err(describe(text, &error)),
     }
@@ -139,7 +191,7 @@ impl Style {
         Self::Line { has_spaces: text.windows(2).any(|pair| matches!(pair, b": " | b", ")) }
     }
 
-    fn write(&self, value: &Value) -> Vec<u8> {
+    fn write(&self, value: &impl Serialize) -> Vec<u8> {
         match self {
             Self::Lines { indent, end } => {
                 let text = write(value, PrettyFormatter::with_indent(indent));
@@ -154,7 +206,7 @@ impl Style {
     }
 }
 
-fn write(value: &Value, style: impl Formatter) -> String {
+fn write(value: &impl Serialize, style: impl Formatter) -> String {
     let mut text = Vec::new();
     value
         .serialize(&mut Serializer::with_formatter(&mut text, style))
@@ -229,7 +281,20 @@ mod tests {
         assert!(wrong(b"{\"a\": 1, \"a\": 2}").ends_with("repeats a key at line 1, column 10"));
         assert!(wrong(b"[1, 99999999999999999999]").ends_with("line 1, column 5"));
         assert!(wrong(b"[\"\xff\"]").starts_with("it is not UTF-8"));
-        assert_eq!(read("\u{feff}[]".as_bytes()), Ok(cs_crdt::Value::Array(Vec::new())));
+        assert_eq!(read("\u{feff}[]".as_bytes()), Ok(Json::parse("[]").unwrap()));
+    }
+
+    /// NODE-27.
+    #[test]
+    fn a_large_document_keeps_a_plain_layout_and_a_chosen_one() {
+        let long = "x".repeat(LARGE);
+        for layout in ["{\r\n\t\"a\": N,\r\n\t\"b\": \"S\"\r\n}\r\n", "{\"b\": \"S\",   \"a\": N}"] {
+            let [old, new] = ["1", "0.00002"].map(|number| layout.replace('N', number).replace('S', &long));
+            assert!(
+                of_document(old.as_bytes(), &read(new.as_bytes()).unwrap()) == new.as_bytes(),
+                "{layout}"
+            );
+        }
     }
 
     fn value() -> impl Strategy<Value = Value> {

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cs_crdt::Value;
+use cs_crdt::Json;
 use cs_folder::{FileVersion, RelPath};
 use cs_identity::{OpId, Rights, Signed, SpaceId};
 use cs_store::{MAX_LOCAL_VALUE, Operation};
@@ -14,7 +14,6 @@ use minicbor::{Decode, Encode};
 use crate::context::Context;
 use crate::fault::Fault;
 use crate::files::tree::Totals;
-use crate::json;
 use crate::replica::Replica;
 
 /// The key prefix in the store, followed by the IDs of the space and of the draft.
@@ -37,7 +36,7 @@ pub(crate) enum Edit {
     /// A document's value, and the value before the edit. The change is computed when the draft is
     /// signed. If it were computed earlier, it would erase edits that the device has forgotten. A
     /// `value` of `None` deletes the document.
-    Document { path: RelPath, base: Value, value: Option<Value> },
+    Document { path: RelPath, base: Json, value: Option<Json> },
 }
 
 impl Draft {
@@ -95,12 +94,13 @@ impl Draft {
     }
 }
 
-fn text(value: &Value) -> String {
-    json::from_document(value).to_string()
+/// The ID of a stored draft depends on how this writes numbers.
+fn text(value: &Json) -> String {
+    serde_json::to_string(value).expect("all keys are strings")
 }
 
-fn value(text: &str) -> Option<Value> {
-    json::to_document(&serde_json::from_str(text).ok()?)
+fn value(text: &str) -> Option<Json> {
+    Json::parse(text).ok()
 }
 
 /// A draft as the store holds it.

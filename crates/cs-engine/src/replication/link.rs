@@ -61,7 +61,7 @@ impl Summary {
 pub(crate) struct Link {
     pub(crate) session: SessionId,
     /// The abilities that the peer named in its hello, as `ABILITY_*` bits.
-    abilities: u64,
+    pub(crate) abilities: u64,
     /// The rights of the peer, as far as this node knows.
     pub(crate) rights: Rights,
     /// Whether the gossip machine uses this link.

@@ -13,7 +13,7 @@ use minicbor::{Decode, Encode};
 
 use crate::context::Context;
 use crate::replication::link::Summary;
-use cs_proto::wire::Holding;
+use cs_proto::wire::{ABILITY_SHORTENING, Holding};
 
 /// The key prefix in the store, followed by the IDs of the space and of the member.
 const SEEN: &[u8] = b"seen/";
@@ -49,12 +49,20 @@ pub(crate) struct Sighting {
     /// Whether the member's version supports a shortened history (NODE-44).
     #[n(8)]
     pub(crate) can_shorten: Option<bool>,
+    /// The abilities that the member named in its hello.
+    #[n(9)]
+    abilities: Option<u64>,
 }
 
 /// A member that sends a summary again within this time was not away.
 const ABSENCE_MS: u64 = 2 * 60 * 1000;
 
 impl Sighting {
+    /// Whether the member named all these abilities.
+    pub(crate) fn can(&self, abilities: u64) -> bool {
+        self.abilities.unwrap_or(0) & abilities == abilities
+    }
+
     pub(crate) fn usual_absence_ms(&self) -> u64 {
         self.usual_absence_ms.unwrap_or(0)
     }
@@ -85,7 +93,7 @@ impl Seen {
     }
 
     /// Notes the summary of a connected member.
-    pub(crate) fn note(&mut self, cx: &Context, member: NodeId, summary: Summary, can_shorten: bool) {
+    pub(crate) fn note(&mut self, cx: &Context, member: NodeId, summary: Summary, abilities: u64) {
         let Summary { control, operations, pending, scanning, holding } = summary;
         let unix_ms = cx.unix_ms();
         let before = self.members.get(&member);
@@ -108,7 +116,8 @@ impl Seen {
             holding,
             usual_absence_ms,
             has_until,
-            can_shorten: Some(can_shorten),
+            can_shorten: Some(abilities & ABILITY_SHORTENING != 0),
+            abilities: Some(abilities),
         };
         self.members.insert(member, sighting);
         self.unwritten.insert(member);

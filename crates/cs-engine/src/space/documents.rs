@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cs_crdt::{EditError, Path, Transaction, Value};
+use cs_crdt::{EditError, Json, Path, Transaction, Value};
 use cs_folder::{Content, FileVersion, RelPath};
 use cs_identity::{OpId, Rights};
 use cs_proto::api::{Arrival, Problem, ProblemCode};
@@ -15,7 +15,7 @@ use crate::fault::Fault;
 use crate::files::tree::PathNode;
 use crate::merging::beside::beside;
 use crate::merging::renamed::departed;
-use crate::projection::{document, text};
+use crate::projection::text;
 use crate::replica::Body;
 use crate::replica::body::KIND_JSON;
 use crate::replica::keys::document_id;
@@ -26,11 +26,11 @@ use crate::space::Space;
 impl Space {
     /// Changes the document at a path into `value` by the smallest edits. Returns `false` if it was
     /// equal.
-    pub(crate) fn put(&mut self, cx: &mut Context, path: &RelPath, value: &Value) -> Result<bool, Fault> {
-        self.edit(cx, path, "", |tx, root| match *value == Value::NULL && tx.value(&root).is_none() {
+    pub(crate) fn put(&mut self, cx: &mut Context, path: &RelPath, value: &Json) -> Result<bool, Fault> {
+        self.edit(cx, path, "", |tx, root| match value.is_null() && tx.value(&root).is_none() {
             // To `merge`, a document without a value is equal to `null`.
             true => tx.set(root, Value::NULL),
-            false => tx.merge(root, value),
+            false => tx.merge_from(root, value),
         })
     }
 
@@ -41,7 +41,7 @@ impl Space {
         cx: &mut Context,
         path: &RelPath,
         since: &BTreeSet<OpId>,
-        values: (&Value, &Value),
+        values: (&Json, &Json),
     ) -> Result<bool, Fault> {
         let may_sign = self.may_sign(cx);
         let unsigned = self.documents.edit_since(cx, &self.replica, may_sign, path, since, values)?;
@@ -103,7 +103,9 @@ impl Space {
             return Ok(());
         }
         let whole = self.documents.whole_values(cx, &self.replica, path, places)?;
-        self.edit(cx, path, "", |tx, _| whole.iter().try_for_each(|(place, value)| tx.merge(place, value)))?;
+        self.edit(cx, path, "", |tx, _| {
+            whole.iter().try_for_each(|(place, value)| tx.merge_from(place, value))
+        })?;
         // The records of lists in these places are new elements now, and have the edits of the old.
         let mut saved = hidden_edits(self.documents.document(cx, &self.replica, path)?);
         saved.retain(|edit| whole.iter().any(|(place, _)| edit.path.0.starts_with(&place.0)));
@@ -122,7 +124,7 @@ impl Space {
         let side = sides::choose(&sides, keep).ok_or_else(|| no_such_side(path, keep))?;
         self.may_decide(cx)?;
         for other in sides.iter().skip(1).filter(|_| keep == "both") {
-            self.put(cx, &beside(path, &other.id)?, &document(&other.value)?)?;
+            self.put(cx, &beside(path, &other.id)?, &other.value)?;
         }
         self.edit(cx, path, "", |tx, _| side.decide(tx))?;
         Ok(side.version.id.clone())
@@ -145,11 +147,12 @@ impl Space {
         if seen.is_some_and(|seen| seen != [self.documents.version_now(&self.replica, path).to_string()]) {
             return Err(refused("it has changed in the meantime"));
         }
+        self.projection.check_size(cx, &self.replica, &mut self.documents, path, "", &value)?;
         self.may_decide(cx)?;
         let shown = self.documents.sides(cx, &self.replica, path).into_iter().next();
         self.edit(cx, path, "", |tx, root| {
             shown.iter().try_for_each(|side| side.decide(tx))?;
-            tx.merge(root, &value)
+            tx.merge_from(root, &value)
         })?;
         self.settle(cx);
         Ok(())
@@ -182,9 +185,9 @@ impl Space {
         cx: &mut Context,
         path: &RelPath,
         since: &[OpId],
-        (base, value): (&Value, Option<&Value>),
+        (base, value): (&Json, Option<&Json>),
     ) -> Result<bool, Fault> {
-        let is_new = *base == Value::NULL;
+        let is_new = base.is_null();
         let is_gone = self.documents.entry(path).is_none();
         let has_had = |value| self.documents.has_had(cx, &self.replica, path, since, value);
         match value {
@@ -193,7 +196,7 @@ impl Space {
             Some(value) if (is_new || !since.is_empty()) && has_had(value) => Ok(false),
             Some(value) if is_gone => self.put(cx, path, value),
             Some(value) => self.put_since(cx, path, &since.iter().copied().collect(), (base, value)),
-            None if self.documents.document(cx, &self.replica, path)?.to_json() == *base => {
+            None if self.documents.value(cx, &self.replica, path)?.unwrap_or_default() == *base => {
                 self.delete_document(cx, path)
             }
             None => Ok(false),
@@ -281,7 +284,7 @@ impl Space {
 
     /// Gives a document another name, on all devices.
     fn rename_document(&mut self, cx: &mut Context, from: &RelPath, to: &RelPath) -> Result<(), Fault> {
-        let Some(value) = self.documents.document(cx, &self.replica, from)?.value(Path::root()) else {
+        let Some(value) = self.documents.value(cx, &self.replica, from)? else {
             return Ok(());
         };
         // The readers come first, so that no device shows a private document to everybody.

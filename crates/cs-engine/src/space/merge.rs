@@ -193,7 +193,7 @@ impl Space {
         };
         rules::set(&mut value, pattern, rule);
         let value = json::to_document(&value).ok_or(Fault::TooLarge)?;
-        let changed = self.put(cx, &path, &value)?;
+        let changed = self.put(cx, &path, &(&value).into())?;
         self.settle(cx);
         Ok(changed)
     }

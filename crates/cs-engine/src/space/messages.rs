@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use cs_identity::{BlindPath, NodeId, OpId, Rights};
-use cs_proto::wire::{ABILITY_INTEREST, ABILITY_SHORTENING, Message, Set};
+use cs_proto::wire::{ABILITY_INTEREST, Message, Set};
 use minicbor::bytes::ByteVec;
 
 use crate::context::Context;
@@ -190,7 +190,7 @@ impl Space {
     fn on_summary(&mut self, cx: &mut Context, peer: NodeId, summary: Summary) {
         if let Some(link) = self.links.get_mut(&peer) {
             if !link.rights.is_empty() {
-                self.seen.note(cx, peer, summary, link.can(ABILITY_SHORTENING));
+                self.seen.note(cx, peer, summary, link.abilities);
             }
             let before = link.theirs.replace(summary);
             if before.is_none() {

@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use cs_crdt::Path;
 use cs_folder::{Access, Command, Content, Event, FileVersion, LocalChange, RelPath};
 use cs_identity::OpId;
 use cs_proto::api::Problem;
@@ -158,7 +157,7 @@ impl Space {
                 self.put_since(cx, path, &since, (&base, &value)).map(drop)
             }
             Update::DeleteIf(seen) => {
-                let now = self.documents.document(cx, &self.replica, path)?.value(Path::root());
+                let now = self.documents.value(cx, &self.replica, path)?;
                 if now.as_ref() == Some(&*seen) { self.delete_document(cx, path).map(drop) } else { Ok(()) }
             }
             Update::KeepBeside(name, content) => self.keep_beside(cx, path, &name, content).map(drop),

@@ -18,6 +18,10 @@ pub enum Call {
     /// A request of the frozen set. A [`Response::Reply`] answers it.
     #[serde(skip)]
     Request(Request),
+    /// A request of the frozen set about one JSON value, which stays text. A [`Response::Text`] or a
+    /// [`Response::Reply`] answers it.
+    #[serde(skip)]
+    Text(super::WithText<Request>),
     /// Does the same as [`Request::Safe`], with more options. A [`Reply::Safe`] answers it.
     Copies(CopiesQuery),
     /// Begins to check the copies, and then does the same as [`Call::Copies`]. A [`Response::Check`]
@@ -51,6 +55,9 @@ pub enum Response {
     /// A reply of the frozen set.
     #[serde(skip)]
     Reply(Box<Reply>),
+    /// A reply of the frozen set, whose JSON value stays text.
+    #[serde(skip)]
+    Text(Box<super::WithText<Reply>>),
     /// How far a check is, and its report at the end.
     Check(CheckProgress),
     /// How far a handover is.

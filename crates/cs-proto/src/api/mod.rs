@@ -28,6 +28,7 @@ mod reply;
 mod request;
 mod revoking;
 mod status;
+mod text;
 mod versions;
 
 pub use absent::{Absent, AbsentEntry, Layout};
@@ -57,6 +58,7 @@ pub use reply::Reply;
 pub use request::Request;
 pub use revoking::{AccessQuery, AccessReport, Admitted, AdmittedKind, SpaceAccess};
 pub use status::{DeviceHolding, Keeps, PathProblem, Peer, Space, SpaceState, Status};
+pub use text::WithText;
 pub use versions::{COMMON_VERSION, Difference, DifferentPlace, FileContent};
 
 /// Version of requests and replies. It is raised if a field changes its meaning or is removed.

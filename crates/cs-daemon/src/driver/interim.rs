@@ -1,0 +1,122 @@
+//! Answers `status` while the core works on a large document, which can take seconds.
+//!
+//! Before such work, the driver takes the answers of the core. A client gets them if the work lasts.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cs_proto::api::{Call, Request, Response};
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
+
+/// How long the work may delay a client. It is also the longest time for which answers are reused.
+const PATIENCE: Duration = Duration::from_millis(80);
+
+/// The work on a longer value takes more than a few milliseconds.
+const LARGE_BYTES: usize = 64 << 10;
+
+type Answers = Arc<[(Call, Response)]>;
+
+/// When the work began, and the answers from before. `None` without such work.
+type Shared = Option<(Instant, Answers)>;
+
+/// The driver's end.
+#[derive(Debug, Default)]
+pub(crate) struct Interim {
+    shared: watch::Sender<Shared>,
+    /// The last answers, and when they were taken.
+    last: Shared,
+}
+
+/// The end of the clients.
+#[derive(Clone, Debug)]
+pub(crate) struct InterimAnswers(watch::Receiver<Shared>);
+
+impl Interim {
+    pub(crate) fn answers(&self) -> InterimAnswers {
+        InterimAnswers(self.shared.subscribe())
+    }
+
+    /// Notes that work begins which may take long, unless it has begun already.
+    pub(crate) fn begin(&mut self, take_answers: impl FnOnce() -> Vec<(Call, Response)>) {
+        if self.shared.borrow().is_none() {
+            let now = Instant::now();
+            self.last.take_if(|(taken_at, _)| *taken_at + PATIENCE <= now);
+            let (_, answers) = self.last.get_or_insert_with(|| (now, take_answers().into()));
+            self.shared.send_replace(Some((now, Arc::clone(answers))));
+        }
+    }
+
+    pub(crate) fn end(&self) {
+        self.shared.send_if_modified(|shared| shared.take().is_some());
+    }
+
+    /// Drops the last answers, since a command may have changed them.
+    pub(crate) fn forget(&mut self) {
+        self.last = None;
+    }
+}
+
+impl InterimAnswers {
+    /// Returns the earlier answer to a call, once some work has lasted too long. Otherwise it never
+    /// returns.
+    pub(crate) async fn to(mut self, call: Option<Call>) -> Response {
+        while let Some(call) = &call
+            && let Ok(Some((began_at, answers))) = self.0.wait_for(Option::is_some).await.map(|it| it.clone())
+            && let Some((_, answer)) = answers.iter().find(|(known, _)| known == call)
+        {
+            if timeout_at(began_at + PATIENCE, self.0.changed()).await.is_err() {
+                return answer.clone();
+            }
+        }
+        std::future::pending().await
+    }
+}
+
+/// Whether a call may bring so much JSON that the work on it takes long.
+pub(crate) fn may_be_large(call: &Call) -> bool {
+    match call {
+        Call::Text(asked) => asked.value.as_ref().is_some_and(|text| text.len() > LARGE_BYTES),
+        Call::Request(request) => matches!(
+            request,
+            Request::Put { .. }
+                | Request::PutEach { .. }
+                | Request::Merge { .. }
+                | Request::Set { .. }
+                | Request::Settle { .. }
+        ),
+        _ => false,
+    }
+}
+
+/// Runs work that may take long. Another thread runs the other tasks of this one meanwhile.
+pub(crate) fn make_way<T>(work: impl FnOnce() -> T) -> T {
+    match Handle::current().runtime_flavor() {
+        RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
+        _ => work(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cs_proto::api::Reply;
+    use tokio::time::timeout;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn earlier_answers_are_given_only_while_work_lasts() {
+        let (mut interim, status) = (Interim::default(), Call::from(Request::Status));
+        let answers = interim.answers();
+        let ask = |call: &Call| timeout(2 * PATIENCE, answers.clone().to(Some(call.clone())));
+        for message in ["first", "second"] {
+            let earlier = Response::from(Reply::Done { message: message.into() });
+            interim.begin(|| vec![(status.clone(), earlier.clone())]);
+            assert_eq!(ask(&status).await, Ok(earlier));
+            assert!(ask(&Request::Stop.into()).await.is_err());
+            interim.end();
+            assert!(ask(&status).await.is_err());
+        }
+    }
+}
