@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use crate::cosync::Cosync;
 use crate::inputs::Input;
 use crate::keepers::{Group, Upload, restic};
-use crate::pair::{Site, System, arrives, edit};
+use crate::pair::{Site, System, arrives, connect, edit};
 use crate::rows::{Failure, Metric};
 use crate::syncthing::Syncthing;
 use crate::{documents, hub, scale, sources, transfers};
@@ -223,8 +223,7 @@ impl Life {
 
 fn live_of(bench: &Bench, system: &dyn System, edits: u64) -> Result<Life, Failure> {
     let sites = Site::pair_in(&bench.fresh("work")?)?;
-    let pair = system.start(&sites)?;
-    edit(&sites, "notes.txt", "begun")?;
+    let pair = connect(system, &sites)?;
     let mut taken = Vec::new();
     for number in 0..edits {
         taken.push(edit(&sites, "notes.txt", &format!("edit {number}\n").repeat(100))?);

@@ -67,6 +67,15 @@ impl Pair {
     }
 }
 
+/// Starts two devices, and returns when they are connected and watch their folders.
+pub(crate) fn connect(system: &dyn System, sites: &[Site; 2]) -> Result<Pair, Failure> {
+    fs::write(sites[0].folder.join("first"), "first")?;
+    let pair = system.start(sites)?;
+    arrives(&sites[1].folder.join("first"), b"first")?;
+    edit(sites, "second", "second")?;
+    Ok(pair)
+}
+
 /// Writes a file on the first device. Returns the seconds until the second one has it.
 pub(crate) fn edit(sites: &[Site; 2], name: &str, text: &str) -> Result<f64, Failure> {
     let begun = Instant::now();

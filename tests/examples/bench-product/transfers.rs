@@ -14,7 +14,7 @@ use crate::cases::Bench;
 use crate::cosync::Cosync;
 use crate::inputs::{Input, files_below};
 use crate::keepers::{room, size};
-use crate::pair::{Pair, Site, System, edit};
+use crate::pair::{Pair, Site, System, connect, edit};
 use crate::rows::{Failure, Metric};
 
 /// A sync that takes longer counts as failed.
@@ -227,9 +227,7 @@ fn median(runs: &[Run], of: fn(&Run) -> f64) -> f64 {
 fn transfer(system: &dyn System, sites: &[Site; 2], from: &Path, is_slow: bool) -> Result<Run, Failure> {
     let [here, there] = sites.each_ref().map(|site| site.folder.join("content"));
     let mut missing: Vec<PathBuf> = files_below(from)?.iter().map(|file| there.join(file)).collect();
-    fs::write(sites[0].folder.join("first"), "first")?;
-    let pair = system.start(sites)?;
-    edit(sites, "first", "first")?;
+    let pair = connect(system, sites)?;
     std::thread::sleep(REST);
     let interface = if is_slow { "line:" } else { "wan:" };
     let (cpu_before, wire_before, begun) = (pair.cpu()?, wire_bytes(&pair, interface)?, Instant::now());
