@@ -49,9 +49,9 @@ impl fmt::Debug for Ticket {
 pub struct TicketWith {
     /// The invitation.
     pub ticket: Ticket,
-    /// Whether the devices of its space meet through the BitTorrent DHT (NODE-88).
+    /// Whether the devices of its space meet through the BitTorrent DHT.
     pub internet: bool,
-    /// Whether this is the line of a server, and leads to no space (NODE-91).
+    /// Whether this is the line of a server, and leads to no space.
     pub is_server: bool,
 }
 

@@ -53,6 +53,8 @@ impl Card {
 
 #[cfg(test)]
 mod tests {
+    //! TP-62.
+
     use super::*;
     use crate::wire::{Candidate, CandidateSource, MAX_CANDIDATES, NatHint};
 
