@@ -7,8 +7,8 @@ use cs_folder::{ChunkList, ChunkRef, Content, FileVersion, RelPath};
 use cs_identity::{OpId, Signed, SpaceId};
 use cs_proto::ticket::{RecoveryKey, RecoveryProof, Ticket};
 use cs_proto::wire::{
-    Bundle, Compressor, DeviceName, Fate, Frame, Freeing, HandOver, Keeping, Key32, Listed, Message,
-    PurgeNote, PurgeSays, PurgedSegments, Set, Storing,
+    Bundle, Compressor, DeviceName, Fate, Frame, Freeing, HandOver, Hold, Keeping, Key32, Listed, Message,
+    PurgeNote, PurgeSays, PurgedSegments, Set, Storing, Succession,
 };
 use data_encoding::BASE32_NOPAD;
 
@@ -214,6 +214,8 @@ pub fn message_seeds() -> Vec<Vec<u8>> {
         Frame::Storing { space, what },
         Frame::PurgedSegments { space, list: vec![16; 8].into() },
         Frame::HandOver { space, what: HandOver::Ask { number: 17, others: 2 } },
+        Frame::Succession { space, what: Succession::Announce(space) },
+        Frame::Hold { space, hold: Hold::default() },
     ];
     let chunk = Message::Chunk { space, id: space, data: Some(b"text ".repeat(40)), is_busy: None };
     let compressed = Compressor::default().compress(chunk.to_bytes());

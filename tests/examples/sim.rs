@@ -1,8 +1,9 @@
 //! Runs a random script in a simulated world, and repeats it exactly:
-//! `sim --seed N --nodes N --steps N [--restores | --rewinds | --backups | --renames] [--trace]`.
+//! `sim --seed N --nodes N --steps N [--restores | --rewinds | --backups | --renames |
+//! --successions] [--trace]`.
 //! `--seeds N` runs that many scripts, with one seed after the other.
 
-use cs_tests::sim::{Script, backups, renames, restores, rewinds, run, shrink, swarm};
+use cs_tests::sim::{Script, backups, renames, restores, rewinds, run, shrink, successions, swarm};
 use data_encoding::HEXLOWER;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -31,6 +32,7 @@ fn parse(mut args: impl Iterator<Item = String>) -> Option<Args> {
             "--nodes" => parsed.nodes = args.next()?.parse().ok()?,
             "--steps" => parsed.steps = args.next()?.parse().ok()?,
             "--restores" => parsed.kind = (restores, " --restores"),
+            "--successions" => parsed.kind = (successions, " --successions"),
             "--rewinds" => parsed.kind = (rewinds, " --rewinds"),
             "--backups" => parsed.kind = (backups, " --backups"),
             "--renames" => parsed.kind = (renames, " --renames"),
@@ -49,6 +51,7 @@ fn main() -> ExitCode {
     let Some(args) = parse(std::env::args().skip(1)) else {
         eprintln!(
             "usage: sim [--seed N] [--seeds N] [--nodes N] [--steps N] [--restores | --rewinds | --backups | \
+                 --successions | \
              --renames] [--trace] [--shrink]"
         );
         return ExitCode::from(2);

@@ -9,6 +9,7 @@ use cs_store::{OpenOptions, Store};
 use cs_tests::sim::World;
 
 use crate::stories::{file, invite, join, put, world_of};
+use crate::succession::succeed;
 
 const SECOND: Duration = Duration::from_secs(1);
 const WEEK: Duration = Duration::from_secs(7 * 24 * 60 * 60);
@@ -109,4 +110,6 @@ fn a_manager_is_warned_before_a_limit_and_told_the_way_on() {
     assert_eq!(set(1..warned_from), "");
     let warning = set(0..1);
     assert!(warning.contains("three quarters") && warning.contains("cosync succeed"), "{warning}");
+    succeed(&mut world, 0, &[]);
+    assert_eq!(world.spaces(0)[0].problems, []);
 }

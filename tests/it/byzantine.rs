@@ -82,7 +82,7 @@ pub(crate) fn secrets_of(
 }
 
 /// Returns the ID that every node gives the log of a file's path.
-fn document_of(path: &BlindPath) -> [u8; 16] {
+pub(crate) fn document_of(path: &BlindPath) -> [u8; 16] {
     let mut hasher = blake3::Hasher::new_derive_key("cosync 2026 document of a path");
     hasher.update(&[1]);
     for tag in path.tags() {

@@ -16,6 +16,7 @@ use crate::healing::finding;
 use crate::keeping::keep;
 use crate::rewinding::rewind;
 use crate::stories::{conflicts, file, invite, join, join_all, path, put, world_of};
+use crate::succession::{follow, succeed};
 
 const SECOND: Duration = Duration::from_secs(1);
 const LIMIT: Duration = Duration::from_secs(600);
@@ -424,4 +425,31 @@ fn a_rewind_to_a_removed_version_does_not_delete_the_file() {
     go_to_day(&mut world, 31);
     assert_eq!(rewind(&mut world, 0, at), [("note".into(), Obstacle::NoHistory)]);
     assert_eq!(file(&world, 0, "note").unwrap(), b"note 69");
+}
+
+/// NODE-75.
+#[test]
+fn versions_that_a_stolen_device_removed_return_with_the_succession() {
+    let (mut world, space) = world_of(5931, &[Access::Manage, Access::Write]);
+    wear(&mut world, 0, "note");
+    world.kill(1);
+    retain(&mut world, "30d", None);
+    go_to_day(&mut world, 31);
+    assert_eq!(versions(&mut world, 2, "note"), 1);
+    world.destroy(0);
+    world.expel(&space, 0);
+    world.start_after(1, SECOND);
+    world.run_for(5 * SECOND).unwrap();
+    assert_eq!(versions(&mut world, 1, "note"), 1);
+    let (name, value) = ("retention".into(), "forever".into());
+    world.ask(1, Request::SetPolicy { space: None, name, value, path: None }).unwrap().unwrap();
+    let code = succeed(&mut world, 1, &[0]);
+    follow(&mut world, 2, &code);
+    let new = world.add_machine();
+    world.skew_clock(new, 31 * DAY_MS);
+    world.run_for(3 * SECOND).unwrap();
+    let invited = invite(&mut world, 1, Access::Write);
+    world.ask(new, join(invited.invitation)).unwrap().unwrap();
+    world.converge(LIMIT).unwrap();
+    assert_eq!([1, 2, new].map(|node| versions(&mut world, node, "note")), [EDITS; 3]);
 }

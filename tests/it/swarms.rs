@@ -1,7 +1,7 @@
 //! Random worlds. A failure prints its seed, and `cargo xtask sim` repeats it.
 
 use cs_tests::sample_or_full;
-use cs_tests::sim::{Outcome, backups, renames, restores, rewinds, run, swarm};
+use cs_tests::sim::{Outcome, backups, renames, restores, rewinds, run, successions, swarm};
 use std::time::Duration;
 
 /// Time limit for all members to become equal after the last fault.
@@ -60,6 +60,16 @@ fn edits_that_follow_renames_among_random_faults_are_not_lost() {
             panic!(
                 "{violation}\nreplay: cargo xtask sim --seed {seed} --nodes 3 --steps 120 --renames --trace"
             );
+        }
+    }
+}
+
+#[test]
+fn members_keep_their_edits_through_successions_among_random_faults() {
+    for seed in 1..=sample_or_full(12, 100) {
+        if let Err(violation) = run(&successions(seed, 5, 60), LIMIT, false) {
+            let options = format!("--seed {seed} --nodes 5 --steps 60 --successions --trace");
+            panic!("{violation}\nreplay: cargo xtask sim {options}");
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::text::Output;
 use crate::{
     background, complete, copies, demo, each, habits, ignoring, invited, keeping, locate, lost, moving,
     overview, overwrites, parts, past, pausing, purging, recovery, request, resolving, restore, service,
-    settings, start, versions, watch, web, words,
+    settings, start, succession, versions, watch, web, words,
 };
 
 /// Runs the command that the arguments of this process name. Returns the exit code of
@@ -124,6 +124,8 @@ async fn dispatch(command: Command, client: &Client) -> Result<(), Problem> {
         Command::Leave { space, delete_files, .. } => {
             moving::leave(client, space.named.space, delete_files).await
         }
+        Command::Succeed(asked) => succession::succeed(client, asked).await,
+        Command::Follow(asked) => succession::follow(client, asked).await,
         Command::Keep(keep) => keeping::keep(client, keep).await,
         Command::Status { space: InSpace { space: Some(named) } } => moving::status(client, &named).await,
         Command::Ls { tree: true, .. } => parts::tree(client, command).await,

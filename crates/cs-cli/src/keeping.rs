@@ -1,19 +1,27 @@
 //! `cosync keep` and `cosync invite --keeper`.
 
-use cs_proto::api::{Problem, Reply, Request};
+use std::time::Duration;
+
+use cs_proto::api::{Call, KeepWith, Problem, Reply, Request};
+use cs_proto::build;
 
 use crate::args::Keep;
 use crate::client::{Client, Line};
 use crate::input;
 use crate::live::{self, Live};
-use crate::words::{safe as printable, size, when};
+use crate::words::{exact_span, safe as printable, size, when};
 use crate::{invited, place, start, words};
 
 pub(crate) async fn keep(client: &Client, keep: Keep) -> Result<(), Problem> {
     let ticket = input::ticket::alone(&keep.invitation, &keep.more)?;
     let dir = keep.dir.as_deref().map(|dir| place::to_join(&client.home, dir)).transpose()?;
-    let request =
-        Request::Keep { ticket, room: keep.room.0, dir, place: keep.place, limit_s: keep.search.limit_s() };
+    let (room, place, limit_s) = (keep.room.0, keep.place, keep.search.limit_s());
+    let request = match keep.hold {
+        None => Request::Keep { ticket, room, dir, place, limit_s }.into(),
+        hold_s => Call::KeepWith(build!(KeepWith { ticket, room, dir, place, hold_s, limit_s })),
+    };
+    let held = keep.hold.filter(|hold_s| *hold_s > 0).map(|hold_s| exact_span(Duration::from_secs(hold_s)));
+    let held = held.map(|span| format!(" It delays each removal by {span}.")).unwrap_or_default();
     start::with_node(
         client,
         &keep.search.node,
@@ -23,7 +31,7 @@ pub(crate) async fn keep(client: &Client, keep: Keep) -> Result<(), Problem> {
             let Reply::Joined { space, name } = &reply else { return client.out.reply(&reply) };
             let object = serde_json::json!({ "space": space, "name": name });
             let text = format!(
-                "This machine now stores the space as `{}`, up to {}. It cannot read it.\n",
+                "This machine now stores the space as `{}`, up to {}. It cannot read it.{held}\n",
                 printable(name),
                 size(keep.room.0)
             );
@@ -31,6 +39,15 @@ pub(crate) async fn keep(client: &Client, keep: Keep) -> Result<(), Problem> {
         },
     )
     .await
+}
+
+/// Reads the time of `--hold`, and returns its seconds.
+pub(crate) fn hold(typed: &str) -> Result<u64, String> {
+    if ["none", "0"].contains(&typed.trim().to_lowercase().as_str()) {
+        return Ok(0);
+    }
+    let seconds = Some(input::values::time(typed)?.as_secs()).filter(|it| *it <= KeepWith::MAX_HOLD_S);
+    seconds.ok_or_else(|| "a hold is at most a year".to_owned())
 }
 
 /// Runs `cosync invite --keeper`.
@@ -48,7 +65,8 @@ pub(crate) async fn invite(client: &Client, space: Option<String>, expires_s: u6
     };
     client.out.text(&format!(
         "To store `{}` on another machine, which cannot read it, run this there:\n\n  \
-         cosync keep {ticket} --room 100GB\n\nIt works once, and ends {}.{other}\n",
+         cosync keep {ticket} --room 100GB\n\nIt works once, and ends {}.{other}\n\n\
+         Add `--hold 14d`, and a stolen device cannot destroy the backup within 14 days.\n",
         printable(&invited.name),
         when(invited.expires_unix_ms, words::now_ms()),
     ))

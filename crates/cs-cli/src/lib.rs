@@ -45,6 +45,7 @@ mod settings;
 mod show;
 mod sides;
 mod start;
+mod succession;
 mod text;
 mod trace;
 mod versions;

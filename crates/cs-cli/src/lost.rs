@@ -9,9 +9,9 @@ use cs_proto::build;
 use crate::args::{EndAccess, Revoke};
 use crate::client::Client;
 use crate::copies::{Haste, check_copies};
-use crate::input;
 use crate::versions::other_version;
 use crate::words::{safe, short};
+use crate::{input, succession};
 
 /// Runs `cosync revoke`.
 pub(crate) async fn revoke(client: &Client, asked: Revoke) -> Result<(), Problem> {
@@ -110,7 +110,11 @@ impl Ending<'_> {
             }
         }
         for one in &report.spaces {
-            if !self.end(Some(one.space.clone()), &report.node).await && report.spaces.len() > 1 {
+            let has_ended = match one.is_root && one.is_managed_here {
+                true => self.take_over(&one.space, report).await,
+                false => self.end(Some(one.space.clone()), &report.node).await,
+            };
+            if !has_ended && report.spaces.len() > 1 {
                 let why = if one.is_managed_here { "" } else { ", which this device does not manage" };
                 self.said.push(format!("{} still has access to `{}`{why}.", report.name, one.space));
             }
@@ -131,6 +135,15 @@ impl Ending<'_> {
             }
         }
         true
+    }
+
+    /// Does the same for the root of a space, which only a succession shuts out.
+    async fn take_over(&mut self, space: &str, root: &AccessReport) -> bool {
+        let done =
+            succession::revoke_root(self.client, space, (&root.node, &root.name), self.haste.yes).await;
+        done.map(|lines| self.said.extend(lines))
+            .map_err(|problem| _ = self.failure.get_or_insert(problem))
+            .is_ok()
     }
 
     /// Prints the lines. A program gets them in the message of one reply.

@@ -10,7 +10,7 @@ cosync keeps folders and documents in sync between devices, with no server.
   Make room, and delete  free  fetch  mount  rm  purge
   Invite, name, remove   invite  invitations  name  trust  revoke  device
   Change a space         rename  move  pause  resume  leave
-  Keep it safe           safe  keep
+  Keep it safe           safe  keep  succeed  follow
   JSON documents         get  put  set
   Run cosync here        up  down  limit  service  config  id  completions
   Find a fault           doctor  health  logs  net  dht

@@ -7,7 +7,7 @@ use cs_proto::api::{Problem, ProblemCode, Purge, PurgeMember, Reply, Request};
 use crate::client::Client;
 use crate::input;
 use crate::live::Live;
-use crate::words::{count, now_ms, safe, short, table, when};
+use crate::words::{count, exact_span, now_ms, safe, short, table, when};
 
 /// How long the command waits for the connected devices and keepers to confirm.
 const WAIT: Duration = Duration::from_secs(60);
@@ -85,8 +85,11 @@ fn purge(purge: &Purge) -> String {
         purge.members.len()
     );
     let row = |member: &PurgeMember| {
+        let hold = exact_span(Duration::from_secs(member.hold_s.unwrap_or(0)));
+        let holding = format!("keeps the pieces for {hold} (`keep --hold`), and then removes them");
         let what = match (member.state.as_str(), member.connected) {
             ("confirmed", _) => "has removed it",
+            ("holding", _) => &holding,
             ("unable", _) => "cannot: its version of cosync is too old",
             ("partly", _) => "may still have pieces of old versions, until it frees them as unused",
             ("blocked", _) => {

@@ -80,6 +80,8 @@ pub(crate) fn of(command: Command) -> Result<Request, Problem> {
         | Command::Demo(_)
         | Command::Man { .. }
         | Command::Overwrites { .. }
+        | Command::Succeed(_)
+        | Command::Follow(_)
         | Command::Completions { .. } => unreachable!("these do more than ask, and are taken before"),
     })
 }

@@ -74,7 +74,7 @@ pub(crate) fn with_names(text: &str, status: &Status) -> String {
 pub(crate) fn notice(event: &Event) -> Option<String> {
     Some(match event {
         Event::MemberJoined { member, .. } => format!("{} joined.", member.short()),
-        Event::TooOldToJoin { .. } | Event::MassOverwrite { .. } => format!("The device {event}."),
+        Event::TooOldToJoin { .. } | Event::SuccessorAsks { .. } | Event::MassOverwrite { .. } => format!("The device {event}."),
         Event::CodeBurned { peer } => {
             format!(
                 "The device {} tried a wrong code, so the code no longer works. `cosync invite` makes another.",

@@ -20,6 +20,7 @@ type Bytes = Vec<u8>;
 
 use crate::fault::Fault;
 use crate::pruning::Versions;
+use crate::succession::dropped::Dropped;
 
 /// The most index repairs in one run of the node. If more are needed, the disk itself is failing.
 const MAX_REPAIRS: u32 = 3;
@@ -145,6 +146,8 @@ pub(crate) struct Archive {
     /// The operations that were removed from the history of each space (NODE-44). Until a compaction
     /// deletes them, they can be read only by their IDs.
     hidden: BTreeMap<SpaceId, Versions>,
+    /// The operations that belong to another era of each space (NODE-75). They are hidden too.
+    dropped: BTreeMap<SpaceId, Dropped>,
 }
 
 impl Archive {
@@ -156,12 +159,18 @@ impl Archive {
             author: Cell::new(None),
             reported: 0,
             hidden: BTreeMap::new(),
+            dropped: BTreeMap::new(),
         }
     }
 
     /// Sets the operations that were removed from the history of a space.
     pub(crate) fn hide(&mut self, space: SpaceId, removed: Versions) {
         self.hidden.insert(space, removed);
+    }
+
+    /// Sets the operations that belong to another era of a space.
+    pub(crate) fn drop_operations(&mut self, space: SpaceId, dropped: Dropped) {
+        self.dropped.insert(space, dropped);
     }
 
     /// Returns the first error while reading, if there was one. The node must stop then.
@@ -257,6 +266,7 @@ impl Archive {
 
     fn is_listed(&self, operation: &Signed<Operation>) -> bool {
         self.hidden.get(&operation.space).is_none_or(|hidden| !hidden.contains(&operation.id()))
+            && self.dropped.get(&operation.space).is_none_or(|dropped| !dropped.contains(&operation.id()))
     }
 
     /// Returns the store locations of a space's operations, ordered by document and then by clock.
@@ -266,7 +276,12 @@ impl Archive {
     }
 
     pub(crate) fn operation_at(&self, location: &Location) -> Option<Signed<Operation>> {
-        self.decode(&self.read(|store| store.operation_at(location))?).filter(|it| self.is_listed(it))
+        self.any_operation_at(location).filter(|it| self.is_listed(it))
+    }
+
+    /// Returns an operation, even if it is hidden.
+    pub(crate) fn any_operation_at(&self, location: &Location) -> Option<Signed<Operation>> {
+        self.decode(&self.read(|store| store.operation_at(location))?)
     }
 
     /// Returns the operations at and below a path, by clock.

@@ -8,7 +8,7 @@
 use crate::health::healing::{Of, Trouble};
 use crate::node::{COMMIT_RETRY, Node};
 use crate::ports::{Effect, Event, Output};
-use cs_proto::api::{Call, DhtAsk, Problem, ProblemCode, Request, WithText};
+use cs_proto::api::{Call, DhtAsk, Follow, Problem, ProblemCode, Request, Succeed, WithText};
 
 /// Whether a request changes nothing in the store, so that its answer need not wait for a write.
 pub(crate) fn is_question(call: &Call) -> bool {
@@ -19,6 +19,8 @@ pub(crate) fn is_question(call: &Call) -> bool {
         return matches!(
             call,
             Call::Access(_)
+                | Call::Follow(Follow { code: None, .. })
+                | Call::Succeed(Succeed { confirmed: false, .. })
                 | Call::Copies(_)
                 | Call::Check(_)
                 | Call::ContinueCheck(_)

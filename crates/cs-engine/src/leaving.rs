@@ -60,6 +60,10 @@ impl Node {
             let files = counted(space.only_here_at_goodbye, "file", "files");
             message += &format!(" The other devices may lack {files}: do not delete this folder yet.");
         }
+        let members = &space.replica.members;
+        if members.graph.root() == Some(self.cx.me) && members.other_devices().next().is_some() {
+            message += " Its key keeps all rights until you run `cosync succeed` on another device.";
+        }
         for command in space.leavers {
             self.cx.push(Output::Answer { id: command, result: done(message.clone()) });
         }

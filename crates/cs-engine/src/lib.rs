@@ -16,6 +16,7 @@ mod files;
 mod full_disk;
 mod guests;
 mod health;
+mod hold;
 mod holders;
 mod joining;
 mod keepers;
@@ -46,6 +47,7 @@ mod selective_sync;
 mod signer;
 mod space;
 mod spaces;
+mod succession;
 
 use cs_merge::json;
 

@@ -43,6 +43,7 @@ use crate::ports::{CommandId, Effect, Event, Input, Output};
 use crate::space::Space;
 use crate::space::settings;
 use crate::spaces::Spaces;
+use crate::succession::exchange::Exchange;
 use crate::{Config, PeerFault};
 use cs_folder::Event as FolderEvent;
 use cs_proto::api::{Call, Problem, ProblemCode};
@@ -63,6 +64,7 @@ pub(crate) struct Node {
     pub(crate) creating: BTreeMap<SpaceId, Creating>,
     pub(crate) joins: Vec<Joining>,
     pub(crate) recoveries: Vec<Recovery>,
+    pub(crate) exchange: Exchange,
     /// Joined spaces whose folder is being opened, with the command that waits for it.
     pub(crate) opening: BTreeMap<SpaceId, CommandId>,
     pub(crate) invitations: Invitations,
@@ -120,6 +122,7 @@ impl Node {
             creating: BTreeMap::new(),
             joins: Vec::new(),
             recoveries: Vec::new(),
+            exchange: Exchange::default(),
             opening: BTreeMap::new(),
             discovery,
             network: Network::default(),

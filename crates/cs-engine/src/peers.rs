@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use cs_identity::{NodeId, OpId, SpaceId};
+use cs_proto::api::Access;
 use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
 
@@ -26,12 +27,14 @@ use crate::network::serving::places;
 use crate::network::sparing::Need;
 use crate::node::Node;
 use crate::ports::{Event, Output, SessionId};
+use crate::replica::{Replica, tag_of};
 use crate::replication::credentials;
+use crate::succession::exchange;
 use cs_proto::wire::{
-    ABILITY_BUNDLES, ABILITY_COMPRESSION, ABILITY_FREEING, ABILITY_HANDOVER, ABILITY_HEALTH,
+    ABILITY_BUNDLES, ABILITY_COMPRESSION, ABILITY_FREEING, ABILITY_HANDOVER, ABILITY_HEALTH, ABILITY_HOLD,
     ABILITY_INTEREST, ABILITY_KEEPING, ABILITY_LOGS, ABILITY_PACKED_CHUNKS, ABILITY_PURGED_SEGMENTS,
-    ABILITY_PURGING, ABILITY_RECOVERY, ABILITY_SHORTENING, ABILITY_SPARE_KEYS, ABILITY_STORING_ONCE, Frame,
-    Key32, MAX_ADDRS, Message, Purpose, Refusal, VERSION,
+    ABILITY_PURGING, ABILITY_RECOVERY, ABILITY_SHORTENING, ABILITY_SPARE_KEYS, ABILITY_STORING_ONCE,
+    ABILITY_SUCCESSION, Frame, Hold, Key32, MAX_ADDRS, Message, Purpose, Refusal, Succession, VERSION,
 };
 
 /// A connected peer.
@@ -50,6 +53,13 @@ pub(crate) struct Peer {
     /// The bytes that it has sent since they were last counted for `health`.
     pub(crate) received: u64,
     pub(crate) need: Need,
+}
+
+impl Peer {
+    /// Whether its last hello has named a space, in the era that this device is in.
+    fn has_named(&self, replica: &Replica) -> bool {
+        replica.tag(&self.exporter).is_some_and(|tag| self.tags.contains(&tag))
+    }
 }
 
 /// The connected peers.
@@ -105,6 +115,7 @@ impl Node {
     }
 
     fn forget_links(&mut self, peer: NodeId) {
+        self.exchange.peer_gone(&peer);
         for space in self.spaces.values_mut() {
             space.link_down(&mut self.cx, peer);
         }
@@ -134,7 +145,13 @@ impl Node {
     /// the claims that detect a copied key (see `people::claims`), the time and this device's name.
     pub(crate) fn say_hello(&mut self, peer: NodeId) {
         let Some(Peer { session, exporter, need, .. }) = self.peers.get(&peer) else { return };
-        let tags = self.spaces.values().filter(|s| !s.paused).flat_map(|s| s.replica.tag(exporter)).collect();
+        let tags = self
+            .spaces
+            .values()
+            .filter(|s| !s.paused)
+            .filter_map(|s| s.replica.tag(exporter))
+            .flatten()
+            .collect();
         let addrs = self.discovery.addrs.iter().take(MAX_ADDRS).copied().collect();
         let is_member = self.spaces.values().any(|space| space.replica.members.is_member(&peer));
         let (claim, heard) = if is_member { self.claims.for_member(&peer) } else { (None, None) };
@@ -154,6 +171,8 @@ impl Node {
                 | ABILITY_RECOVERY
                 | ABILITY_PURGED_SEGMENTS
                 | ABILITY_HANDOVER
+                | ABILITY_SUCCESSION
+                | ABILITY_HOLD
                 | ABILITY_STORING_ONCE,
         );
         let name = self.cx.name.clone().filter(|_| is_member);
@@ -184,15 +203,26 @@ impl Node {
         }
     }
 
+    /// Closes the spaces that wait for a decision about a successor, and opens those that go on.
+    pub(crate) fn eras_changed(&mut self) {
+        for space in self.spaces.values_mut().filter(|it| it.replica.eras.halts(&it.replica.members.graph)) {
+            space.retain_links(&mut self.cx, |_| false);
+        }
+        self.statements_seen = usize::MAX;
+        self.spaces_changed();
+    }
+
     /// Opens the spaces that both sides named in their hellos.
     fn open_common(&mut self, peer: NodeId) {
-        let Some(Peer { session, exporter, tags, abilities, .. }) = self.peers.get(&peer) else { return };
+        let Some(known @ Peer { session, abilities, .. }) = self.peers.get(&peer) else { return };
         self.together.place_soon(self.cx.now);
         for space in self.spaces.values_mut().filter(|s| !s.paused) {
-            if space.links.contains_key(&peer) || !tags.contains(&space.replica.tag(exporter)) {
+            if space.links.contains_key(&peer) {
+                continue;
+            } else if !known.has_named(&space.replica) {
+                self.exchange.announce(&mut self.cx, space, peer, known);
                 continue;
             }
-
             space.link_up(&mut self.cx, peer, *session, *abilities);
             if space.replica.members.rights_of(&self.cx, &peer).is_empty() {
                 credentials::tell_revoked(&mut self.cx, &space.replica, &space.links, peer);
@@ -215,6 +245,11 @@ impl Node {
         }
         let taken = Frame::from_bytes(bytes).map(|frame| match frame {
             Frame::Message(message) => self.take_message(peer, message),
+            Frame::Succession { space, what } => self.on_succession(peer, space_of(space), what),
+            Frame::Hold { space, hold } => {
+                self.on_hold(peer, space_of(space), hold);
+                Ok(())
+            }
             later => self.take_space_frame(peer, later),
         });
         let mistake = match taken {
@@ -286,7 +321,7 @@ impl Node {
             Message::CodeProof { proof, purpose } => self.on_code_proof(peer, &proof, purpose),
             Message::Welcome { space, name, statements, proof, has_more } => {
                 let Some(join) = self.joins.iter_mut().find(|join| join.concerns(&peer)) else {
-                    return self.take_recovered(peer, space_of(space), &statements);
+                    return self.take_recovered(peer, space_of(space), statements, has_more == Some(true));
                 };
                 if let Some(all) = join.collect(peer, statements, has_more == Some(true))? {
                     self.on_welcome(peer, space_of(space), name, &all, &proof);
@@ -294,7 +329,8 @@ impl Node {
             }
             Message::Recover { space, proof } => recovery_keys::on_recover(
                 &mut self.cx,
-                &self.spaces,
+                &mut self.spaces,
+                &mut self.exchange,
                 &self.peers,
                 peer,
                 space.map(space_of),
@@ -333,6 +369,29 @@ impl Node {
         Ok(())
     }
 
+    fn on_succession(&mut self, peer: NodeId, id: SpaceId, what: Succession) -> Result<(), Fault> {
+        if what == Succession::Required {
+            for join in self.joins.extract_if(.., |join| join.concerns(&peer)) {
+                self.cx.push(Output::Answer { id: join.command, result: Err(Joining::still_root()) });
+            }
+        } else if let Some(space) = self.spaces.get_mut(&id)
+            && self.exchange.take(&mut self.cx, space, &self.peers, peer, what)?
+        {
+            self.eras_changed();
+        }
+        Ok(())
+    }
+
+    fn on_hold(&mut self, peer: NodeId, id: SpaceId, hold: Hold) {
+        if let Some(serves_s) = hold.serves_s {
+            self.recoveries.iter_mut().for_each(|recovery| recovery.note_served(id, peer, serves_s));
+        } else if let Some(space) =
+            self.spaces.get(&id).filter(|it| it.replica.members.all_keepers().contains(&peer))
+        {
+            space.replica.hold.note_of_keeper(&mut self.cx, &peer, hold.length_s);
+        }
+    }
+
     fn on_hello(&mut self, peer: NodeId, version: u16, addrs: &[SocketAddr], tags: &[u8]) {
         let Some(known) = self.peers.get_mut(&peer) else { return };
         if version < VERSION {
@@ -342,7 +401,7 @@ impl Node {
         }
         known.tags = tags.as_chunks::<16>().0.to_vec();
         for space in self.spaces.values_mut() {
-            let is_named = known.tags.contains(&space.replica.tag(&known.exporter));
+            let is_named = known.has_named(&space.replica);
             space.retain_links(&mut self.cx, |linked| *linked != peer || is_named);
         }
         self.discovery.learn(&mut self.cx, peer, addrs);
@@ -392,11 +451,11 @@ impl Node {
     /// Admits the device that showed a valid invitation or code.
     fn welcome(&mut self, peer: NodeId, invitation: Invitation, proof: Vec<u8>, purpose: Option<Purpose>) {
         let id = invitation.space();
-        let Some(&Peer { session, abilities, exporter, .. }) = self.peers.get(&peer) else { return };
+        let Some(known @ &Peer { session, abilities, exporter, .. }) = self.peers.get(&peer) else { return };
         let Some(space) = self.spaces.get_mut(&id) else { return self.refuse(peer, Refusal::Unknown) };
         let fits = purpose.is_none_or(|purpose| match purpose {
             Purpose::Keeper => invitation.access().is_none(),
-            Purpose::Space(tag) => tag == space.replica.tag(&exporter),
+            Purpose::Space(tag) => tag == tag_of(&id, &exporter),
         });
         if !fits {
             let refusal = Message::Refused { why: Refusal::Unknown, has_other_purpose: Some(true) };
@@ -410,7 +469,17 @@ impl Node {
         if invitation.is_used() && is_gone() {
             return self.refuse(peer, Refusal::Used);
         }
-        if space.replica.fates.gone() > 0 && abilities & ABILITY_SHORTENING == 0 {
+        let members = &space.replica.members;
+        if members.graph.root() == Some(peer)
+            && members.has_root_left()
+            && invitation.access() != Some(Access::Manage)
+        {
+            exchange::send(&mut self.cx, known, id, Succession::Required);
+            return self.refuse(peer, Refusal::Unknown);
+        }
+        if space.replica.fates.gone() > 0 && abilities & ABILITY_SHORTENING == 0
+            || members.graph.succession().is_some() && abilities & ABILITY_SUCCESSION == 0
+        {
             self.cx.event(Event::TooOldToJoin { peer });
             return self.refuse(peer, Refusal::Unknown);
         }
@@ -432,7 +501,7 @@ impl Node {
         // A keeper does not learn the name of the space.
         let name = invitation.access().map_or_else(String::new, |_| space.name.clone());
         self.invitations.use_up(&mut self.cx, invitation, peer);
-        credentials::welcome(&space.replica, &name, &proof)
+        credentials::welcome(&space.replica.members.graph, &name, &proof)
             .iter()
             .for_each(|part| self.cx.send(session, Lane::Control, part));
         // The hello to a member has more fields than the one to a stranger.

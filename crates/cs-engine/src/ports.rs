@@ -324,7 +324,14 @@ pub enum Event {
         /// The peer that guessed wrongly.
         peer: NodeId,
     },
-    /// A peer was not admitted, since its version cannot sync a shortened history.
+    /// A device asks to take over a space, and the user must decide (NODE-74).
+    SuccessorAsks {
+        /// The space.
+        space: SpaceId,
+        /// The device that would be its root.
+        by: NodeId,
+    },
+    /// A peer was not admitted, since its version cannot sync a shortened history or a successor.
     TooOldToJoin {
         /// The peer that showed a valid invitation.
         peer: NodeId,
@@ -416,6 +423,7 @@ impl Event {
         match self {
             Self::MemberJoined { space, .. }
             | Self::SpaceUnreadable { space }
+            | Self::SuccessorAsks { space, .. }
             | Self::DeletionsHeld { space, .. }
             | Self::KeeperStopped { space, .. }
             | Self::MassOverwrite { space, .. }
@@ -441,8 +449,15 @@ impl fmt::Display for Event {
             }
             Self::MemberJoined { member, .. } => write!(f, "{} joined", member.short()),
             Self::CodeBurned { peer } => write!(f, "a wrong guess by {} made a code void", peer.short()),
+            Self::SuccessorAsks { by, .. } => {
+                write!(f, "{} asks to take over a space, and `cosync follow` shows more", by.short())
+            }
             Self::TooOldToJoin { peer } => {
-                write!(f, "{} needs a newer cosync to join, since the history was shortened", peer.short())
+                write!(
+                    f,
+                    "{} needs a newer cosync to join, since the history was shortened or the space was taken over",
+                    peer.short()
+                )
             }
             Self::StoreBroken(error) => write!(f, "the store cannot be read, so cosync stops: {error}"),
             Self::StoreRepaired => {

@@ -34,6 +34,8 @@ pub trait Members {
     fn links(&self) -> &dyn Links;
     /// Whether a member may write, or had that right before a revocation.
     fn was_ever_writer(&self, member: &NodeId) -> bool;
+    /// Whether a member manages the space now.
+    fn manages(&self, member: &NodeId) -> bool;
     /// Returns the other keepers that are away, but not for so long that they count as lost.
     fn briefly_away(&self, unix_ms: u64) -> Vec<NodeId>;
 }

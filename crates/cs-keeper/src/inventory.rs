@@ -41,13 +41,20 @@ impl Row {
     /// The bit of the stored day that marks an unused segment.
     const UNUSED: u32 = 1 << 31;
 
-    fn to_bytes(self) -> Vec<u8> {
+    /// Describes these shards in the answer to a question for `name`.
+    pub(crate) fn found(self, name: [u8; 32], segment: Segment) -> FoundChunk {
+        let Self { shards, damaged, enough, total, .. } = self;
+        let (name, segment, damaged) = (name.into(), segment.into(), (damaged != 0).then_some(damaged));
+        FoundChunk { name, segment, shards, enough, total: Some(total), damaged }
+    }
+
+    pub(crate) fn to_bytes(self) -> Vec<u8> {
         let damaged = &self.damaged.to_le_bytes()[..if self.damaged == 0 { 0 } else { 8 }];
         let day = if self.is_unused { self.day | Self::UNUSED } else { self.day };
         [&self.shards.to_le_bytes()[..], &[self.enough, self.total], &day.to_le_bytes(), damaged].concat()
     }
 
-    fn from_bytes(bytes: &[u8]) -> Option<Self> {
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (shards, [enough, total, rest @ ..]) = bytes.split_first_chunk()? else { return None };
         let (day, damaged) = rest.split_first_chunk()?;
         let day = u32::from_le_bytes(*day);
@@ -69,7 +76,7 @@ pub(crate) struct Walk(Vec<u8>);
 
 /// Returns the segments that hold a chunk, the newest first. Some of them may lack shards.
 /// `name` is that of the sealed chunk.
-fn segments_of(cx: &Context, name: &[u8; 32]) -> Vec<Segment> {
+pub(crate) fn segments_of(cx: &Context, name: &[u8; 32]) -> Vec<Segment> {
     let segments = cx.records.get(&[CHUNK, cx.space.as_bytes(), name].concat()).unwrap_or_default();
     split_ids(&segments).collect()
 }
@@ -78,17 +85,7 @@ fn segments_of(cx: &Context, name: &[u8; 32]) -> Vec<Segment> {
 /// are here.
 pub(crate) fn find(cx: &Context, name: [u8; 32]) -> Vec<FoundChunk> {
     let segments = Some(segments_of(cx, &name)).filter(|segments| !segments.is_empty());
-    let found = |segment: Segment| {
-        let Row { shards, damaged, enough, total, .. } = shards_here(cx, &segment)?;
-        Some(FoundChunk {
-            name: name.into(),
-            segment: segment.into(),
-            shards,
-            enough,
-            total: Some(total),
-            damaged: (damaged != 0).then_some(damaged),
-        })
-    };
+    let found = |segment: Segment| Some(shards_here(cx, &segment)?.found(name, segment));
     segments.unwrap_or_else(|| vec![name]).into_iter().filter_map(found).collect()
 }
 
@@ -143,7 +140,10 @@ pub(crate) fn list_chunks(cx: &mut Context, segment: Segment, info: &SegmentInfo
         let mut segments = segments_of(cx, &chunk.name);
         segments.retain(|known| *known != segment);
         segments.insert(0, segment);
-        segments.truncate(SEGMENTS_OF_CHUNK);
+        if segments.len() > SEGMENTS_OF_CHUNK {
+            // The oldest stays. Otherwise a writer could hide a chunk behind segments that lack it.
+            segments.remove(SEGMENTS_OF_CHUNK - 1);
+        }
         cx.records.put(&[CHUNK, cx.space.as_bytes(), &chunk.name].concat(), &segments.concat());
     }
 }

@@ -5,6 +5,7 @@ mod audits;
 mod census;
 mod context;
 mod handover;
+mod hold;
 mod inspection;
 mod inventory;
 mod machine;

@@ -13,7 +13,7 @@ use crate::reads::{Read, Reads};
 use crate::repair::{Repairs, Site};
 use crate::scrub::Scrubber;
 use crate::storage::{Storage, is_purged};
-use crate::{AnyVault, Context, Event, Roster, Segment, inventory};
+use crate::{AnyVault, Context, Event, Roster, Segment, hold, inventory};
 
 /// The role of a keeper in one space. It does nothing until [`Self::open`] gives it a vault.
 #[derive(Default)]
@@ -53,6 +53,14 @@ impl ShardStore {
         self.compare_soon(cx.now);
         self.scrubber.patrol_soon(cx.now);
         self.storage.offer(cx);
+    }
+
+    /// Delays each removal that a member orders by `length`, until the vault is closed (NODE-77).
+    /// Call this again after a manager has lost its rights, since its orders are void then.
+    pub fn hold(&mut self, now: Duration, length: Duration) {
+        if self.is_open() {
+            (self.storage.hold.length, self.storage.hold.review_at) = (length, Some(now));
+        }
     }
 
     /// Releases the vault, so that it can be opened again with other settings.
@@ -99,7 +107,11 @@ impl ShardStore {
             }
             _ if !rights.contains(Rights::RELAY) => {}
             Keeping::Find { number, names, doubted } => {
-                let chunks = self.find(cx, &names, doubted.map(|segment| segment.0));
+                let mut chunks = self.find(cx, &names, doubted.map(|segment| segment.0));
+                if self.storage.hold.review_at.is_some() {
+                    chunks.extend(split_ids(&names).flat_map(|name| hold::find(cx, name, &from)));
+                    chunks.truncate(MAX_NAMES);
+                }
                 // Sends a pending offer first. The member needs an offer that is newer than
                 // everything in this answer, to learn of a loss, and to detect a restored backup later.
                 if self.storage.is_offer_due() {
@@ -124,7 +136,7 @@ impl ShardStore {
             }
             // The sender has already stored the chunks in use in new segments.
             Keeping::Purge { segments } if rights.contains(Rights::MANAGE) => {
-                self.storage.purge(cx, &segments)
+                self.storage.purge(cx, from, &segments)
             }
             _ => {}
         }
@@ -133,13 +145,13 @@ impl ShardStore {
 
     /// Removes a segment of which a manager has found all chunks in `better` ones. It stays if this
     /// keeper finds its own shards of those damaged.
-    pub fn discard(&mut self, cx: &mut Context, segment: &Segment, better: &[Segment]) {
+    pub fn discard(&mut self, cx: &mut Context, by: NodeId, segment: &Segment, better: &[Segment]) {
         let spoiled = self.scrubber.spoiled;
         if self.is_open() && inventory::shards_here(cx, segment).is_some() {
             self.scrubber.check_own_some(cx, &mut self.storage, better);
         }
         if self.is_open() && self.scrubber.spoiled == spoiled {
-            self.storage.discard(cx, segment, better);
+            self.storage.discard(cx, by, segment, better);
         }
     }
 
@@ -151,10 +163,10 @@ impl ShardStore {
     }
 
     /// Removes segments that a manager has purged, and refuses them from now on (NODE-51).
-    pub fn purge(&mut self, cx: &mut Context, segments: &[Segment]) {
+    pub fn purge(&mut self, cx: &mut Context, by: NodeId, segments: &[Segment]) {
         let is_done = |it: &Segment| is_purged(cx, it) && inventory::shards_here(cx, it).is_none();
         if self.is_open() && !segments.iter().all(is_done) {
-            self.storage.purge(cx, segments.as_flattened());
+            self.storage.purge(cx, by, segments.as_flattened());
         }
     }
 

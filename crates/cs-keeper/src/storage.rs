@@ -12,6 +12,7 @@ use cs_shard::Zone;
 use cs_store::segment::{BLOCK, MAX_SEGMENT, SegmentInfo, object_name, parse_name};
 use cs_store::vault::VaultError;
 
+use crate::hold::{self, Hold, Release};
 use crate::inventory::{self, Row, Walk};
 use crate::refusal::Refusal;
 use crate::segments::{code_of, info_name, shard_name};
@@ -51,6 +52,7 @@ pub(crate) struct Storage {
     /// When this keeper next reports its free room to members.
     offer_at: Option<Duration>,
     pub(crate) refusal: Option<Refusal>,
+    pub(crate) hold: Hold,
     /// A segment whose info was here when it was last read or written. If that info disappears, the
     /// vault is probably gone.
     pub(crate) witness: Option<Segment>,
@@ -86,6 +88,7 @@ impl Storage {
         for name in vault.names(None).filter(|name| matches!(parse_name(name), Some((_, None)))) {
             let segment = shard_name(&name, 0);
             if inventory::shards_here(cx, &segment).is_none()
+                && !hold::is_held(cx, &segment)
                 && let Some(info) = self.read_object(name, 0, 0).and_then(|it| accepted_info(cx, &name, &it))
             {
                 let held = (0..info.coding.total()).filter(|shard| self.has_files(&segment, 1 << shard));
@@ -140,7 +143,10 @@ impl Storage {
     }
 
     pub(crate) fn timeout(&self) -> Option<Duration> {
-        self.offer_at.into_iter().chain(self.refusal.map(|refusal| refusal.retry_at)).min()
+        [self.offer_at, self.refusal.map(|refusal| refusal.retry_at), self.hold.review_at]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Stores the size of the vault, so that the next start notices a change.
@@ -201,14 +207,31 @@ impl Storage {
             self.refusal = self.vault.as_mut().and_then(|vault| refusal.retry(cx.now, vault.as_mut()));
             self.offer_at = Some(cx.now);
         }
+        if self.hold.review_at.is_some_and(|at| at <= cx.now) {
+            self.review_held(cx);
+        }
         if self.offer_at.take_if(|at| *at <= cx.now).is_some() {
             self.offer(cx);
         }
     }
 
+    /// Removes the held segments whose time is over, and keeps those whose order is void.
+    fn review_held(&mut self, cx: &mut Context) {
+        let mut hold = std::mem::take(&mut self.hold);
+        hold.review(cx, |cx, segment, release| {
+            match release {
+                Release::Due => self.remove_segment(cx, &segment),
+                Release::Void => cx.records.remove(&purged_key(cx, &segment)),
+            }
+            self.offer_at.get_or_insert(cx.now + TELL_AFTER);
+        });
+        self.hold = hold;
+    }
+
     /// Takes the list of segments in use. After its last part, the others are marked as unused, and
-    /// removed if they were marked 30 days ago. The time since the last list does not count: a
-    /// conflict stops the lists for months, and a file may have been deleted only yesterday.
+    /// removed if they were marked 30 days ago, and the hold is over. The time since the last list
+    /// does not count: a conflict stops the lists for months, and a file may have been deleted only
+    /// yesterday.
     pub(crate) fn renew(&mut self, cx: &mut Context, segments: &[u8], is_last: bool) {
         let today = today(cx);
         for segment in split_ids(segments) {
@@ -221,6 +244,7 @@ impl Storage {
         if !is_last {
             return;
         }
+        let held_days = u32::try_from(self.hold.length.as_secs().div_ceil(24 * 60 * 60)).unwrap_or(u32::MAX);
         let mut walk = Walk::default();
         while let Some(segment) = inventory::next_segments(cx, &mut walk, 1).pop() {
             let Some(row) = inventory::shards_here(cx, &segment).filter(|row| row.day != today) else {
@@ -228,24 +252,24 @@ impl Storage {
             };
             if !row.is_unused || row.day > today {
                 inventory::note_shards(cx, &segment, Row { is_unused: true, day: today, ..row });
-            } else if row.day + RETENTION_DAYS < today {
+            } else if RETENTION_DAYS.max(held_days) < today - row.day {
                 self.remove_segment(cx, &segment);
             }
         }
         self.offer(cx);
     }
 
-    /// Removes segments at once, and refuses to store them again.
-    pub(crate) fn purge(&mut self, cx: &mut Context, segments: &[u8]) {
+    /// Removes segments on the order of a manager, and refuses to store them again.
+    pub(crate) fn purge(&mut self, cx: &mut Context, by: NodeId, segments: &[u8]) {
         for segment in split_ids(segments) {
-            cx.records.put(&[PURGED, cx.space.as_bytes(), &segment[..31]].concat(), &[]);
-            self.remove_segment(cx, &segment);
+            cx.records.put(&purged_key(cx, &segment), &[]);
+            self.remove_ordered(cx, by, &segment);
         }
         self.offer(cx);
     }
 
-    /// Removes a segment at once, since better ones have all its chunks. They count as in use.
-    pub(crate) fn discard(&mut self, cx: &mut Context, segment: &Segment, better: &[Segment]) {
+    /// Removes a segment, since better ones have all its chunks. They count as in use.
+    pub(crate) fn discard(&mut self, cx: &mut Context, by: NodeId, segment: &Segment, better: &[Segment]) {
         // An unused segment may be the half-empty one from which this one was repacked.
         let is_leaving = |it: &Segment| {
             is_purged(cx, it) || inventory::shards_here(cx, it).is_some_and(|row| row.is_unused)
@@ -255,8 +279,14 @@ impl Storage {
         }
         self.renew(cx, better.as_flattened(), false);
         if inventory::shards_here(cx, segment).is_some() {
-            self.remove_segment(cx, segment);
+            self.remove_ordered(cx, by, segment);
             self.offer_at.get_or_insert(cx.now + TELL_AFTER);
+        }
+    }
+
+    fn remove_ordered(&mut self, cx: &mut Context, by: NodeId, segment: &Segment) {
+        if !self.hold.delays(cx, segment, by) {
+            self.remove_segment(cx, segment);
         }
     }
 
@@ -392,7 +422,11 @@ fn accepted_info(cx: &Context, object: &[u8; 32], bytes: &[u8]) -> Option<Signed
 }
 
 pub(crate) fn is_purged(cx: &Context, object: &[u8; 32]) -> bool {
-    cx.records.get(&[PURGED, cx.space.as_bytes(), &object[..31]].concat()).is_some()
+    cx.records.get(&purged_key(cx, object)).is_some()
+}
+
+fn purged_key(cx: &Context, object: &[u8; 32]) -> Vec<u8> {
+    [PURGED, cx.space.as_bytes(), &object[..31]].concat()
 }
 
 /// Lists a segment and its chunks. If it is new, it has these shards here.

@@ -93,6 +93,10 @@ pub enum Action {
     Rewind { node: usize, space: usize, ago_ms: u64 },
     /// A manager revokes the rights of a device.
     Revoke { node: usize, space: usize, who: usize },
+    /// A device takes over a space, and may shut out another.
+    Succeed { node: usize, space: usize, without: Option<usize> },
+    /// A user follows the last device that has taken over a space.
+    Follow { node: usize, space: usize },
     /// A user pauses a space or resumes it.
     Pause { node: usize, space: usize, paused: bool },
     /// The process is killed, and starts again after a while.

@@ -51,6 +51,27 @@ pub fn rewinds(seed: u64, nodes: usize, actions: usize) -> Script {
     Script { seed, nodes, steps }
 }
 
+/// Returns the script of [`swarm`], or for an even seed that of [`backups`], in which devices take
+/// over the space now and then. Each user follows at a time of their own.
+#[must_use]
+pub fn successions(seed: u64, nodes: usize, actions: usize) -> Script {
+    let (mut chance, mut steps) = (Chance::new(seed, "successions"), Vec::new());
+    let kind = if seed.is_multiple_of(2) { backups } else { swarm };
+    for step in kind(seed, nodes, actions).steps {
+        let (node, space) = (chance.index(nodes), 0);
+        let added = match chance.below(20) {
+            0 => Some(Action::Succeed { node, space, without: None }),
+            1 => Some(Action::Succeed { node, space, without: Some(chance.index(2)) }),
+            2..6 => Some(Action::Follow { node, space }),
+            _ => None,
+        };
+        // The script needs the last root to know who is a member.
+        steps.extend(Some(step).filter(|step| !matches!(step.action, Action::Destroy { .. })));
+        steps.extend(added.map(|action| Step { after_ms: chance.below(2_000), action }));
+    }
+    Script { seed, nodes, steps }
+}
+
 fn action(chance: &mut Chance, nodes: usize, spaces: usize) -> Action {
     let (node, other) = (chance.index(nodes), chance.index(nodes));
     let space = chance.index(spaces);

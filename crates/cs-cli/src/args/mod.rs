@@ -8,6 +8,7 @@ mod past;
 mod people;
 mod space;
 mod start;
+mod succession;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -28,6 +29,7 @@ pub(crate) use past::Restore;
 pub(crate) use people::{DeviceCommand, EndAccess, Invite};
 pub(crate) use space::{InSpace, SpaceFirst};
 pub(crate) use start::{Join, Keep, Mount, Node, Recover, Share, Up};
+pub(crate) use succession::{Follow, Succeed};
 
 /// Keeps folders and documents in sync between devices, without a server.
 ///
@@ -410,6 +412,15 @@ pub(crate) enum Command {
     /// Lists the devices, guests and recovery keys that the device has admitted, and offers to end
     /// their access too.
     Revoke(Revoke),
+    /// Take over a space: when its creator is lost or has left, nobody manages it, or it is full
+    ///
+    /// This device becomes the root of the space, with new keys. Files, history, members and settings
+    /// stay. Each other device and keeper stops until its user runs `cosync follow`.
+    Succeed(Succeed),
+    /// Show which device asks to take over a space, and follow or decline it
+    ///
+    /// A thief can ask too. Follow only with the code that your own device has printed.
+    Follow(Follow),
     /// Stop syncing one space, or all, until `resume` or for some time
     Pause {
         #[command(flatten)]

@@ -3,7 +3,8 @@
 use clap::Args as ClapArgs;
 
 use super::{
-    Command, ConflictsCommand, DeletionsCommand, Invite, Mount, PolicyCommand, Restore, Revoke, Safe,
+    Command, ConflictsCommand, DeletionsCommand, Follow, Invite, Mount, PolicyCommand, Restore, Revoke, Safe,
+    Succeed,
 };
 use crate::complete;
 use crate::locate::Subject;
@@ -41,6 +42,7 @@ impl Command {
             Self::Status { .. }
                 | Self::Invitations { .. }
                 | Self::Trust { .. }
+                | Self::Follow(_)
                 | Self::Pause { .. }
                 | Self::Resume { .. }
         );
@@ -79,6 +81,8 @@ impl Command {
             | Self::Status { space }
             | Self::Trust { space, .. }
             | Self::Revoke(Revoke { space, .. })
+            | Self::Succeed(Succeed { space, .. })
+            | Self::Follow(Follow { space, .. })
             | Self::Pause { space, .. }
             | Self::Resume { space } => (space, Vec::new()),
             Self::Rename { space, .. } | Self::Move { space, .. } | Self::Leave { space, .. } => {

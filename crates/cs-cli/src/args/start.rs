@@ -97,6 +97,10 @@ pub(crate) struct Keep {
     /// [default: the network of its public address]
     #[arg(long, value_name = "NAME")]
     pub(crate) place: Option<String>,
+    /// Delay purges and other removals by this time, such as 14d, so that a stolen device cannot destroy
+    /// the backup. A revoked recovery key works here for that long too [default: none]
+    #[arg(long, value_name = "TIME", value_parser = crate::keeping::hold)]
+    pub(crate) hold: Option<u64>,
     #[command(flatten)]
     pub(crate) search: Search,
 }

@@ -18,6 +18,7 @@ mod policy;
 mod purging;
 mod revoking;
 pub(crate) mod sharing;
+mod succession;
 mod widening;
 
 pub(crate) use documents::written;
@@ -48,7 +49,8 @@ use crate::selective_sync::Parts;
 use crate::space::Space;
 use cs_folder::RelPath;
 use cs_proto::api::{
-    API_VERSION, Call, CopiesQuery, Ours, Problem, ProblemCode, RecoverWith, Reply, Request, Response, Status,
+    API_VERSION, Call, CopiesQuery, KeepWith, Ours, Problem, ProblemCode, RecoverWith, Reply, Request,
+    Response, Status,
 };
 use cs_proto::build;
 use cs_proto::ticket::{Ticket, TicketError};
@@ -81,6 +83,14 @@ impl Node {
             Call::Rewind(asked) => {
                 past::rewind(&mut self.cx, &mut self.spaces, &asked).map(Response::Rewound)
             }
+            Call::Succeed(asked) => {
+                succession::succeed(self, &asked).map(|it| Response::Successor(it.into()))
+            }
+            Call::Follow(asked) => succession::follow(self, &asked).map(Response::Successors),
+            Call::KeepWith(asked) => match self.keep(id, asked) {
+                Some(Err(problem)) => Err(problem),
+                _ => return,
+            },
             Call::RecoverWith(asked) => match self.recover_space(id, asked) {
                 Ok(()) => return,
                 Err(problem) => Err(problem),
@@ -110,8 +120,7 @@ impl Node {
                 self.join(id, &ticket, Some((folder, ours)), (only, listed), limit_s)
             }
             Request::Keep { ticket, room, dir, place, limit_s } => {
-                let (dir, place) = (dir.unwrap_or_default().into_bytes(), place.unwrap_or_default());
-                self.keep(id, &ticket, KeeperTerms { room, dir, place }, limit_s)
+                self.keep(id, build!(KeepWith { ticket, room, dir, place, limit_s }))
             }
             Request::Recover { key, space, folder, limit_s } => {
                 let asked = build!(RecoverWith { key, space, folder: Some(folder), limit_s });
@@ -325,6 +334,7 @@ impl Node {
         });
         let status = |space: &Space| {
             let mut status = space.report().status(&self.cx);
+            status.problems.extend(crate::succession::too_old(&self.cx, &self.peers, &space.replica.members));
             status.problems.extend(clocks::clock_problems(&self.cx, &self.peers, space));
             status.problems.extend(keepers::outdated_problems(&self.cx, &space.replica, &space.seen));
             status.problems.extend(guests::guest_problems(&self.spaces, space));
@@ -406,14 +416,15 @@ impl Node {
     }
 
     /// Joins a space to store it for its members.
-    fn keep(
-        &mut self,
-        command: CommandId,
-        ticket: &str,
-        keeps: KeeperTerms,
-        limit_s: Option<u64>,
-    ) -> Option<Answer> {
-        let means = match parse_means(ticket) {
+    fn keep(&mut self, command: CommandId, asked: KeepWith) -> Option<Answer> {
+        let KeepWith { ticket, room, dir, place, hold_s, limit_s, .. } = asked;
+        if hold_s > Some(KeepWith::MAX_HOLD_S) {
+            let what = "A hold is at most a year.";
+            return Some(Err(Problem::new(ProblemCode::Usage, what, "For example: `--hold 14d`.")));
+        }
+        let (dir, place) = (dir.unwrap_or_default().into_bytes(), place.unwrap_or_default());
+        let keeps = KeeperTerms { room, dir, place, hold_s };
+        let means = match parse_means(&ticket) {
             Ok(means) => means,
             Err(problem) => return Some(Err(problem)),
         };

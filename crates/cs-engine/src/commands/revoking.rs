@@ -29,7 +29,13 @@ pub(super) fn access(cx: &Context, spaces: &Spaces, query: &AccessQuery) -> Resu
         (members.is_member(&who)
             || members.has_void_grant(&who)
             || !members.recovery_keys_of(&who).is_empty())
-        .then(|| build!(SpaceAccess { space: space.name.clone(), is_managed_here }))
+        .then(|| {
+            build!(SpaceAccess {
+                space: space.name.clone(),
+                is_managed_here,
+                is_root: members.graph.root() == Some(who)
+            })
+        })
     };
     Ok(build!(AccessReport {
         node: who.to_string(),
@@ -93,6 +99,17 @@ fn check_not_me(cx: &Context, who: NodeId) -> Result<(), Problem> {
 
 /// Revokes a member together with the recovery keys that it made.
 fn end_access(cx: &mut Context, space: &mut Space, who: NodeId) -> Answer {
+    if space.replica.members.graph.root() == Some(who) {
+        return Err(Problem::new(
+            ProblemCode::Forbidden,
+            format!(
+                "{} created `{}`, or has taken it over, so no device can revoke it.",
+                cx.called(&who),
+                space.name
+            ),
+            "`cosync succeed --without DEVICE` lets this device take over, and shuts that one out.",
+        ));
+    }
     let loss = space.copies().last_copies_on(cx, who);
     space.revoke(cx, who)?;
     let mut message = format!(

@@ -16,6 +16,7 @@ use crate::pruning;
 use crate::spaces::Spaces;
 use cs_folder::text::size;
 use cs_proto::api::{Finding, Level};
+use cs_proto::wire::Listed;
 
 /// The key under which the store has the length of its log at the last check.
 const EXAMINED: &[u8] = b"upkeep/log";
@@ -79,9 +80,12 @@ pub(crate) fn keep_store_small(cx: &mut Context, spaces: &Spaces, is_disk_full: 
         .iter()
         .map(|(id, it)| (id, pruning::removed_in_use(&it.replica, &it.tree, &it.files.state)))
         .collect();
+    let held: BTreeMap<_, _> =
+        spaces.iter().map(|(id, it)| (id, it.replica.hold.spared(cx, &it.replica.members.graph))).collect();
     let is_obsolete = |space: &SpaceId, id: &OpId| {
         let in_use = in_use.get(space).and_then(Option::as_ref);
         in_use.is_some_and(|it| !it.contains(id) && spaces[space].replica.fates.removed.contains(id))
+            && !held[space].contains(&Listed::short(id))
     };
     if cx.store.live_bytes(&is_obsolete).is_some_and(|live| 2 * live < before) {
         cx.trouble(Trouble::Garbage, Of::Me);

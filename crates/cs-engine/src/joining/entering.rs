@@ -1,11 +1,14 @@
 //! Creates a space that this device was admitted to, and opens its folder.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
-use cs_identity::{Rights, SecretKey, SpaceId};
+use cs_identity::control::ControlGraph;
+use cs_identity::{NodeId, Rights, SecretKey, SpaceId};
 use minicbor::bytes::ByteVec;
 
 use crate::commands::folder_problem;
+use crate::context::Context;
 use crate::joining::FOR_A_DEVICE;
 use crate::keepers::{KeeperDisk, KeeperTerms, is_keeper};
 use crate::members::admission;
@@ -14,7 +17,9 @@ use crate::ports::{CommandId, Output};
 use crate::replica::keys::Keyring;
 use crate::selective_sync::Parts;
 use crate::space::settings;
-use crate::space::{Files, Space};
+use crate::space::{Files, Space, succession};
+use crate::succession::exchange::{era_in, verified};
+use crate::succession::{Eras, is_in_era};
 use cs_folder::RelPath;
 use cs_proto::api::{Ours, Problem, ProblemCode, Reply};
 
@@ -35,6 +40,8 @@ pub(crate) struct Entry {
     pub(crate) key: Option<SecretKey>,
     /// The directories of keepers from which it recovers the space.
     pub(crate) disks: Vec<KeeperDisk>,
+    /// The keepers that serve it only because of their hold, and for how long (NODE-78).
+    pub(crate) served: Vec<(NodeId, Duration)>,
 }
 
 impl Node {
@@ -54,7 +61,7 @@ impl Node {
     /// Creates the space, or updates it if it is here. Returns `true` if its folder is being
     /// opened.
     fn add_space(&mut self, id: SpaceId, statements: &[ByteVec], entry: Entry) -> Result<bool, Problem> {
-        let Entry { name, folder, keeps, parts, only, key, disks } = entry;
+        let Entry { name, folder, keeps, parts, only, key, disks, served } = entry;
         if self.spaces.get(&id).is_some_and(|space| space.ends_at.is_some()) {
             self.end_space(id);
         }
@@ -64,11 +71,18 @@ impl Node {
         let known = self.spaces.remove(&id);
         let is_new = known.is_none();
         let mut space = known.unwrap_or_else(|| Space::new(&mut self.cx, id, name, None, Keyring::default()));
-        let is_keeper = match self.check_welcome(&mut space, statements, key.as_ref(), keeps.is_some()) {
+        served
+            .iter()
+            .for_each(|(keeper, left)| space.replica.hold.begin_service(&mut self.cx, *keeper, *left));
+        let checked = take_era(&mut self.cx, &mut space, statements)
+            .and_then(|()| self.check_welcome(&mut space, statements, key.as_ref(), keeps.is_some()));
+        let is_keeper = match checked {
             Ok(is_keeper) => is_keeper,
             Err(problem) => {
                 if !is_new {
                     self.spaces.insert(id, space);
+                    // An inviter in another era answers the hello with its succession.
+                    self.spaces_changed();
                 }
                 return Err(problem);
             }
@@ -136,6 +150,10 @@ impl Node {
     ) -> Result<bool, Problem> {
         let (_, mut taken) = space.take_statements(&mut self.cx, statements);
         if let Some(key) = key {
+            if space.replica.hold.is_recovered(&self.cx) && !space.replica.keys.is_empty() {
+                // This device has admitted itself before, and now knows that the key is revoked.
+                return Ok(false);
+            }
             taken = taken.and_then(|()| {
                 let actions = admission::admit_by_recovery_key(&mut self.cx, &space.replica, key)?;
                 actions.into_iter().try_for_each(|action| space.state_by(&mut self.cx, key, action))
@@ -185,4 +203,27 @@ impl Node {
         };
         self.cx.push(Output::Answer { id: command, result });
     }
+}
+
+/// Lets a new space begin in the era of its welcome. A space that is here changes its era only by
+/// `cosync follow`, since its user may not know that the invitation is for it.
+fn take_era(cx: &mut Context, space: &mut Space, statements: &[ByteVec]) -> Result<(), Problem> {
+    let (era, own) = (era_in(statements), &space.replica.members.graph);
+    if own.is_empty() && space.replica.eras.followed().is_none() {
+        Eras::forget(cx, space.id);
+        if era.is_some() {
+            let graph = ControlGraph::in_era(space.id, era, verified(own, statements));
+            if is_in_era(&graph, era) {
+                succession::enter(space, cx, graph)?;
+            }
+        }
+    }
+    if era == space.replica.eras.followed() {
+        return Ok(());
+    }
+    Err(Problem::new(
+        ProblemCode::Forbidden,
+        "The space was taken over, and the two devices do not follow the same root.",
+        "`cosync follow` on each device shows who asks. Follow the right one there.",
+    ))
 }

@@ -49,8 +49,8 @@ const PROOFS_PER_PEER: usize = 2;
 const PROOFS_MAX: usize = 8;
 
 /// The most bytes of statements from one peer. This bounds the memory that a false inviter can
-/// take.
-const MAX_WELCOME: usize = 64 << 20;
+/// take. It has room for four full eras (NODE-82).
+pub(crate) const MAX_WELCOME: usize = 256 << 20;
 
 /// The invitation or code with which this device joins.
 pub(crate) enum Means {
@@ -189,6 +189,15 @@ impl Joining {
                 "Ask for a code made by `cosync invite --keeper`. This one was not used.",
             ),
         }
+    }
+
+    /// Returns why a root that has left cannot join with fewer rights.
+    pub(crate) fn still_root() -> Problem {
+        Problem::new(
+            ProblemCode::Forbidden,
+            "This device created the space, so it would have all rights again, and not those of the invitation.",
+            "Run `cosync succeed` on the inviting device, and join again: the invitation remains valid.",
+        )
     }
 
     /// Returns the rendezvous key of its code. `None` if it uses no code.

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use cs_dht::Contact;
 use cs_identity::control::{ControlGraph, Statement};
-use cs_identity::{BlindPath, NodeId, Rights, Signed, SpaceId, Unverified};
+use cs_identity::{BlindPath, NodeId, OpId, Rights, Signed, SpaceId};
 use cs_transport::wire::Lane;
 use minicbor::bytes::ByteVec;
 
@@ -32,6 +32,8 @@ use crate::node::Node;
 use crate::peers::Peer;
 use crate::ports::{CommandId, Output, SessionId};
 use crate::selective_sync::Parts;
+use crate::succession::exchange::verified;
+use crate::succession::{era_of, is_in_era, last_in};
 use cs_folder::RelPath;
 use cs_proto::api::{Ours, Problem, ProblemCode, RecoverWith, Recoverable, Reply};
 use cs_proto::build;
@@ -50,7 +52,13 @@ pub(crate) struct Recovery {
     wanted: Option<(SpaceId, Entry)>,
     /// The sessions in which the key was shown, with the bytes of statements received in each.
     asked: BTreeMap<SessionId, usize>,
+    /// The parts of welcomes that are not complete yet.
+    parts: BTreeMap<(SessionId, SpaceId), Vec<ByteVec>>,
     spaces: BTreeMap<SpaceId, Merged>,
+    /// The succession that this device follows in each of its spaces.
+    here: BTreeMap<SpaceId, Option<OpId>>,
+    /// For how long keepers serve the key although it or they were revoked (NODE-78).
+    served: BTreeMap<(SpaceId, NodeId), Duration>,
     /// Whether a keeper that the key names has refused it, or a disk does not know it.
     is_refused: bool,
     quiet_at: Duration,
@@ -63,6 +71,17 @@ struct Merged {
     senders: BTreeSet<NodeId>,
     /// Whether the user has named a directory that holds the space.
     is_on_disk: bool,
+    rank: Rank,
+}
+
+/// The reasons to take an era of a space, the strongest first (NODE-76).
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    is_followed_here: bool,
+    /// Whether a keeper that the key names is in it, or a disk that the user names.
+    is_vouched: bool,
+    has_made_key: bool,
+    eras: usize,
 }
 
 impl Recovery {
@@ -78,6 +97,19 @@ impl Recovery {
     pub(crate) fn waits_for(&self) -> String {
         let senders: BTreeSet<_> = self.spaces.values().flat_map(|space| &space.senders).collect();
         format!("looking for keepers ({} found)", senders.len())
+    }
+
+    /// Notes that a keeper serves the key only because of its hold.
+    pub(crate) fn note_served(&mut self, space: SpaceId, keeper: NodeId, seconds: u64) {
+        if self.wanted.as_ref().is_some_and(|(wanted, _)| *wanted == space) {
+            self.served.insert((space, keeper), Duration::from_secs(seconds));
+        }
+    }
+
+    /// Whether a statement is the grant by which the maker of the key has admitted it.
+    fn makes_key(&self, statement: &Statement) -> bool {
+        let is_for_key = statement.action.as_grant().is_some_and(|it| it.holder == self.key.secret.node_id());
+        is_for_key && self.key.maker.is_none_or(|maker| maker == statement.author)
     }
 
     fn names_keeper(&self, peer: &NodeId) -> bool {
@@ -120,27 +152,42 @@ impl Recovery {
 
     /// Merges the statements of a peer, or else of a disk. Returns whether any of them was new.
     fn merge(&mut self, from: Option<NodeId>, id: SpaceId, statements: &[ByteVec]) -> bool {
-        let empty = || Merged { graph: ControlGraph::new(id), senders: BTreeSet::new(), is_on_disk: false };
-        let Merged { mut graph, mut senders, is_on_disk } = self.spaces.remove(&id).unwrap_or_else(empty);
-        let before = graph.len();
-        for statement in statements.iter().filter_map(|bytes| Unverified::<Statement>::from_bytes(bytes).ok())
-        {
-            if graph.get(&statement.id()).is_none()
-                && let Ok(signed) = statement.verify()
-            {
-                // A wrong statement does not spoil those of other peers.
-                let _ = graph.insert(signed);
-            }
+        let mut merged = self.spaces.remove(&id).unwrap_or_else(|| Merged {
+            graph: ControlGraph::new(id),
+            senders: BTreeSet::new(),
+            is_on_disk: false,
+            rank: Rank::default(),
+        });
+        let before = (merged.graph.len(), era_of(&merged.graph));
+        let statements = verified(&merged.graph, statements);
+        let era = last_in(&statements);
+        let theirs = ControlGraph::in_era(id, era, statements.clone());
+        let rank = Rank {
+            is_followed_here: self.here.get(&id) == Some(&era),
+            is_vouched: from.is_none_or(|peer| self.names_keeper(&peer)),
+            has_made_key: self.key.maker.is_some() && theirs.statements_of_era().any(|it| self.makes_key(it)),
+            eras: theirs.eras().count(),
+        };
+        // Without a reason, this device would follow a succession that nobody has confirmed.
+        let has_reason = era.is_none() || rank.is_followed_here || rank.is_vouched || rank.has_made_key;
+        if era == before.1 {
+            merged.rank = merged.rank.max(rank);
+        } else if has_reason && rank > merged.rank && is_in_era(&theirs, era) {
+            merged = Merged { graph: theirs, senders: BTreeSet::new(), is_on_disk: false, rank };
         }
+        // A wrong statement does not spoil those of other peers.
+        statements.into_iter().for_each(|statement| _ = merged.graph.insert(statement));
         // A stranger can admit the key to a space of its own, to read what the user then puts
         // there.
-        let is_by_maker = graph.root().is_some_and(|root| Some(root) == self.key.maker);
+        let is_by_maker =
+            merged.graph.eras().next().is_some_and(|genesis| Some(genesis.author) == self.key.maker);
         if !is_by_maker && self.named_spaces().all(|named| named != id) {
             return false;
         }
-        let is_new = graph.len() > before;
-        senders.extend(from);
-        self.spaces.insert(id, Merged { graph, senders, is_on_disk: is_on_disk || from.is_none() });
+        let is_new = (merged.graph.len(), era_of(&merged.graph)) != before;
+        merged.senders.extend(from);
+        merged.is_on_disk |= from.is_none();
+        self.spaces.insert(id, merged);
         is_new
     }
 
@@ -166,12 +213,24 @@ impl Recovery {
 
     /// Whether the key manages a space, and a disk has it or one of its present members has answered.
     fn has_found(&self, cx: &Context, id: &SpaceId) -> bool {
-        self.spaces.get(id).is_some_and(|Merged { graph, senders, is_on_disk }| {
+        self.spaces.get(id).is_some_and(|Merged { graph, senders, is_on_disk, .. }| {
             let has =
                 |who: &NodeId, right| graph.rights(who, &BlindPath::root(), cx.unix_ms()).contains(right);
+            // A former root can admit the key to the era that it still rules.
+            let is_genuine =
+                self.named_spaces().all(|it| it != *id) || graph.statements().any(|it| self.makes_key(it));
+            let is_member = |who: &NodeId| has(who, Rights::RELAY) || self.is_served_by(graph, who);
             has(&self.key.secret.node_id(), Rights::MANAGE)
-                && (*is_on_disk || senders.iter().any(|who| has(who, Rights::RELAY)))
+                && is_genuine
+                && (*is_on_disk || senders.iter().any(is_member))
         })
+    }
+
+    /// Whether a peer that was admitted as a keeper serves the key because of its hold.
+    fn is_served_by(&self, graph: &ControlGraph, peer: &NodeId) -> bool {
+        let mut grants = graph.statements().filter_map(|it| it.action.as_grant());
+        self.served.contains_key(&(graph.space(), *peer))
+            && grants.any(|it| it.holder == *peer && is_keeper(it.rights))
     }
 
     fn is_complete(&self, cx: &Context) -> bool {
@@ -244,7 +303,10 @@ impl Node {
             key,
             wanted,
             asked: BTreeMap::new(),
+            parts: BTreeMap::new(),
             spaces: BTreeMap::new(),
+            here: self.spaces.values().map(|it| (it.id, it.replica.eras.followed())).collect(),
+            served: BTreeMap::new(),
             is_refused: false,
             quiet_at: self.cx.now,
             deadline: self.cx.now + time_limit(limit_s),
@@ -286,18 +348,23 @@ impl Node {
         &mut self,
         from: NodeId,
         id: SpaceId,
-        statements: &[ByteVec],
+        statements: Vec<ByteVec>,
+        has_more: bool,
     ) -> Result<(), Fault> {
         let Some(peer) = self.peers.get(&from) else { return Ok(()) };
         let mut has_news = false;
         for recovery in &mut self.recoveries {
             let Some(bytes) = recovery.asked.get_mut(&peer.session) else { continue };
-            *bytes += statements.iter().map(|statement| statement.len()).sum::<usize>();
+            *bytes += statements.iter().map(|it| size_of::<ByteVec>() + it.len()).sum::<usize>();
             if *bytes > MAX_WELCOME {
                 return Err(Fault::Flood);
             }
-            let is_wanted = recovery.wanted.as_ref().is_none_or(|(wanted, _)| *wanted == id);
-            if is_wanted && recovery.merge(Some(from), id, statements) {
+            if statements.is_empty() || recovery.wanted.as_ref().is_some_and(|(wanted, _)| *wanted != id) {
+                continue;
+            }
+            recovery.parts.entry((peer.session, id)).or_default().extend(statements.iter().cloned());
+            let whole = (!has_more).then(|| recovery.parts.remove(&(peer.session, id))).flatten();
+            if whole.is_none_or(|whole| recovery.merge(Some(from), id, &whole)) {
                 (recovery.quiet_at, has_news) = (self.cx.now + QUIET, true);
             }
         }
@@ -334,7 +401,11 @@ impl Node {
             Some((id, entry)) => {
                 let statements = recovery.spaces[&id].graph.statements();
                 let statements: Vec<ByteVec> = statements.map(|it| it.bytes().to_vec().into()).collect();
-                let entry = Entry { name: recovery.name_of(&id), key: Some(recovery.key.secret), ..entry };
+                let served = recovery.served.iter().map(|((_, keeper), left)| (*keeper, *left));
+                let served =
+                    served.filter(|(it, _)| recovery.is_served_by(&recovery.spaces[&id].graph, it)).collect();
+                let entry =
+                    Entry { name: recovery.name_of(&id), key: Some(recovery.key.secret), served, ..entry };
                 return self.enter(recovery.command, id, &statements, entry);
             }
             None => {

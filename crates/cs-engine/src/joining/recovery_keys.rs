@@ -7,20 +7,24 @@
 
 use std::collections::BTreeSet;
 
+use cs_identity::control::ControlGraph;
 use cs_identity::{NodeId, Rights, SecretKey, Signed, SpaceId};
 use cs_proto::api::{Problem, ProblemCode, Reply};
+use cs_proto::build;
 use cs_proto::ticket::{MAX_ADDRS, RecoveryKey, RecoveryProof};
-use cs_proto::wire::{Message, Refusal};
+use cs_proto::wire::{ABILITY_HOLD, ABILITY_SUCCESSION, Frame, Hold, Message, Refusal};
 use cs_transport::wire::Lane;
 
 use crate::commands::Answer;
 use crate::context::Context;
 use crate::network::discovery::Discovery;
 use crate::peers::{Peer, Peers};
+use crate::ports::Output;
 use crate::replica::Replica;
 use crate::replication::credentials;
 use crate::space::Space;
 use crate::spaces::Spaces;
+use crate::succession::exchange::Exchange;
 
 /// The store key for the ID of the newest recovery key. That recovery key is also admitted to
 /// spaces that this device creates later.
@@ -128,27 +132,48 @@ pub(crate) fn publish_for_recovery(cx: &Context, spaces: &Spaces, discovery: &mu
 }
 
 /// Handles a device that shows a recovery key. It gets the control statements of each space
-/// that the key manages, or only those of one.
+/// that the key manages, or did so within the hold of this keeper. `only` restricts that to one space.
 pub(crate) fn on_recover(
     cx: &mut Context,
-    spaces: &Spaces,
+    spaces: &mut Spaces,
+    exchange: &mut Exchange,
     peers: &Peers,
     peer: NodeId,
     only: Option<SpaceId>,
     proof: &[u8],
 ) {
-    let Some(Peer { exporter, session, .. }) = peers.get(&peer) else { return };
+    let Some(&Peer { exporter, session, abilities, .. }) = peers.get(&peer) else { return };
     let proof = Signed::<RecoveryProof>::from_bytes(proof).ok();
-    let key = proof.filter(|proof| proof.device == peer && proof.exporter == *exporter).map(|it| it.key);
-    let asked = spaces.values().filter(|space| only.is_none_or(|only| only == space.id));
-    let opened =
-        asked.filter(|space| key.is_some_and(|key| space.replica.members.managing_grant_of(&key).is_ok()));
-    let mut answer: Vec<Message> =
-        opened.flat_map(|space| credentials::welcome(&space.replica, "", &[])).collect();
-    if answer.is_empty() {
-        answer.push(Message::Refused { why: Refusal::Unknown, has_other_purpose: None });
+    let key = proof.filter(|proof| proof.device == peer && proof.exporter == exporter).map(|it| it.key);
+    let mut answer: Vec<Frame> = Vec::new();
+    for space in spaces.values_mut().filter(|space| only.is_none_or(|only| only == space.id)) {
+        let Replica { members, hold, .. } = &mut space.replica;
+        let Some(key) =
+            key.filter(|_| members.graph.succession().is_none() || abilities & ABILITY_SUCCESSION != 0)
+        else {
+            continue;
+        };
+        let welcome =
+            |graph: &ControlGraph| credentials::welcome(graph, "", &[]).into_iter().map(Frame::Message);
+        if abilities & ABILITY_HOLD != 0
+            && let Some((earlier, left)) = hold.serve(cx, members, peer, key)
+        {
+            answer.push(Frame::Hold {
+                space: space.id.into(),
+                hold: build!(Hold { serves_s: Some(left.as_secs()) }),
+            });
+            answer.extend(welcome(&earlier));
+        } else if members.managing_grant_of(&key).is_ok() {
+            exchange.note_recovering(peer, space.id);
+            answer.extend(welcome(&members.graph));
+        }
     }
-    answer.iter().for_each(|message| cx.send(*session, Lane::Control, message));
+    if answer.is_empty() {
+        answer.push(Frame::Message(Message::Refused { why: Refusal::Unknown, has_other_purpose: None }));
+    }
+    answer
+        .iter()
+        .for_each(|frame| cx.push(Output::Send { session, lane: Lane::Control, bytes: frame.to_bytes() }));
 }
 
 /// Returns why nobody could read what keepers store if this device were lost.

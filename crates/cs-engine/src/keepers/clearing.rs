@@ -38,8 +38,8 @@ const CHUNKS: &[u8] = b"purge/chunks/";
 /// The most chunks in a row.
 const ROW: usize = 16 << 10;
 
-/// The key prefix of keepers that have none of these chunks. The IDs of the space, the order and
-/// the keeper follow.
+/// The key prefix of the Unix time since which a keeper names none of these chunks. The IDs of the
+/// space, the order and the keeper follow.
 const CLEARED: &[u8] = b"purge/cleared/";
 
 /// The key prefix of the number of chunk lists that were not read. The IDs of the space and the order
@@ -174,11 +174,14 @@ impl Keepers {
     pub(crate) fn clearing_state(
         &self,
         cx: &Context,
-        space: &SpaceId,
+        replica: &Replica,
         order: &OpId,
         keeper: &NodeId,
     ) -> &'static str {
+        let (space, hold_ms) = (&replica.id, 1000 * replica.hold.of_keeper(cx, keeper));
+        let since_ms = cx.unix_ms().saturating_sub(cx.store.count(&cleared_key(space, order, keeper)));
         match is_cleared(cx, space, order, keeper) {
+            true if since_ms < hold_ms => "holding",
             true if cx.store.count(&unread_key(space, order)) > 0 => "partly",
             true => "confirmed",
             false if self.clearing.pauses.get(order).is_some_and(|pause| pause.is_blocked) => "blocked",
@@ -194,9 +197,9 @@ impl Keepers {
         from: NodeId,
         list: &[u8],
     ) -> Result<(), Fault> {
-        let purged = segments::take(cx, view.replica, view.links, from, list)?;
+        let Some(list) = segments::take(cx, view.replica, view.links, from, list)? else { return Ok(()) };
         self.stop_if_missing(cx, view);
-        self.client.run(cx, view, |cx, _| self.store.purge(cx, &purged));
+        self.client.run(cx, view, |cx, _| self.store.purge(cx, list.signer, &list.segments));
         Ok(())
     }
 }
@@ -308,7 +311,8 @@ impl Work<'_> {
         if lookup.found.is_empty() {
             if self.sender.is_idle() || cx.unix_ms().abs_diff(order.unix_ms()) > IN_FLIGHT_MS {
                 for keeper in lookup.keepers.iter().filter(|keeper| can_purge(view, keeper)) {
-                    cx.store.put_local(&cleared_key(&view.id, &order.id, keeper), &[]);
+                    cx.store
+                        .put_local(&cleared_key(&view.id, &order.id, keeper), &cx.unix_ms().to_le_bytes());
                 }
             }
             return Next::End { is_blocked: false };

@@ -109,7 +109,7 @@ impl Keepers {
             Storing::Discard { segment, better } if rights.contains(Rights::MANAGE) => {
                 self.stop_if_missing(cx, view);
                 let better: Vec<_> = split_ids(&better).collect();
-                self.client.run(cx, view, |cx, _| self.store.discard(cx, &segment.0, &better));
+                self.client.run(cx, view, |cx, _| self.store.discard(cx, from, &segment.0, &better));
             }
             _ => {}
         }

@@ -70,6 +70,7 @@ impl Keepers {
             Ok(vault) => {
                 self.vault.stop = None;
                 self.client.run(cx, view, |cx, _| self.store.open(cx, vault, &terms.place));
+                self.store.hold(cx.now, terms.hold());
                 dir.inspect(|_| self.review_history(cx, view));
             }
             Err(stop) => self.stop(cx, view, stop),

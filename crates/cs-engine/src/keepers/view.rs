@@ -74,6 +74,10 @@ impl cs_keeper::Members for View<'_> {
         self.replica.members.ever_had(member, Rights::WRITE)
     }
 
+    fn manages(&self, member: &NodeId) -> bool {
+        self.replica.members.depth_of(member).is_some()
+    }
+
     fn briefly_away(&self, unix_ms: u64) -> Vec<NodeId> {
         let members = &self.replica.members;
         let is_away = |id: &NodeId| *id != members.me && !self.links.contains_key(id);

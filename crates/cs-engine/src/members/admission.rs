@@ -35,7 +35,10 @@ pub(crate) fn admit_device(
     // A manager joins again to get a grant that can be passed on more often.
     let offered = replica.members.depth_of(&cx.me).and_then(|own| own.checked_sub(1));
     let is_renewal = access == Access::Manage && replica.members.depth_of(&who) < offered;
+    // A root that has left needs no grant, but only a grant shows that it is back.
+    let is_back = replica.members.graph.root() == Some(who) && replica.members.has_root_left();
     if !is_renewal
+        && !is_back
         && replica.members.rights_of(cx, &who).contains(access.rights())
         && replica.members.has_until(&who, access.rights(), until)
     {

@@ -44,6 +44,14 @@ impl Members {
         }
     }
 
+    /// Reads the members of another graph than that of the replica.
+    pub(crate) fn of(me: NodeId, graph: ControlGraph) -> Self {
+        let mut members = Self::new(graph.space(), me);
+        members.graph = graph;
+        members.review_spare_keys();
+        members
+    }
+
     /// Adds a verified statement to the graph.
     pub(crate) fn insert(&mut self, signed: Signed<Statement>) -> Result<(), Fault> {
         self.graph.insert(signed).map(drop).map_err(|_| Fault::Forbidden)

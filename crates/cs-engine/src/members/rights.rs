@@ -25,7 +25,7 @@ impl Members {
     /// Whether a member has these rights, or had them before a revocation.
     pub(crate) fn ever_had(&self, member: &NodeId, rights: Rights) -> bool {
         let mut grants = self.graph.statements().filter_map(|statement| statement.action.as_grant());
-        self.graph.root() == Some(*member)
+        self.graph.eras().any(|first| first.author == *member)
             || grants.any(|grant| grant.holder == *member && grant.rights.contains(rights))
     }
 
@@ -141,8 +141,7 @@ impl Members {
     /// an epoch, so the space may take no more edits.
     pub(crate) fn no_manager_notice(&self) -> Option<String> {
         let text = "All managers of this space were copied or set back, and can no longer manage it. New edits may \
-                    stay on their device. Run `cosync leave --keep-files` on all devices. Then share the folder \
-                    again, and join with the folders as they are.";
+                    stay on their device. Run `cosync succeed` on one device, and `cosync follow` on the others.";
         let can_manage = |(who, _): (NodeId, Rights)| self.managing_grant_of(&who).is_ok();
         (self.graph.forks().next().is_some() && !self.members_without_spare_keys().any(can_manage))
             .then(|| text.to_owned())

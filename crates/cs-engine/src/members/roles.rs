@@ -101,6 +101,15 @@ impl Members {
         self.graph.root() != Some(*who) && self.is_member(who) && self.departed().contains(who)
     }
 
+    /// Whether the root has left the space. Only a succession ends its rights.
+    pub(crate) fn has_root_left(&self) -> bool {
+        let last = self.graph.statements_of_era().filter(|it| Some(it.author) == self.graph.root()).last();
+        last.is_some_and(|last| {
+            matches!(last.action, Action::Extension { kind: LEFT, .. })
+                && self.departed().contains(&last.author)
+        })
+    }
+
     /// Returns the device that owns a signing key, which may be a spare key.
     pub(crate) fn device_of(&self, author: &NodeId) -> NodeId {
         self.spare_keys.get(author).copied().unwrap_or(*author)

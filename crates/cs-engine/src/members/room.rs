@@ -1,7 +1,9 @@
-//! The limits that a space can reach as it gets old (NODE-82). Statements are never removed, so the
-//! way on is a successor of the space.
+//! The limits that a space can reach as it gets old (NODE-82). They count the statements of one era,
+//! so the way on is a succession (NODE-72).
 
-use cs_identity::control::{Action, MAX_POLICIES_OF_A_PREFIX, MAX_STATEMENTS};
+use cs_identity::Signed;
+use cs_identity::control::{Action, MAX_POLICIES_OF_A_PREFIX, MAX_STATEMENTS, Statement};
+use cs_proto::wire::SHORTENING;
 
 use std::collections::BTreeMap;
 
@@ -44,8 +46,8 @@ impl Limit {
         let graph = &replica.members.graph;
         let (used, most) = match self {
             Self::Statements => return graph.used_percent(),
-            Self::Bytes => (graph.statements().map(|it| it.bytes().len()).sum(), MAX_BYTES),
-            Self::Removed => (replica.fates.gone(), MAX_REMOVED),
+            Self::Bytes => (graph.statements_of_era().map(|it| it.bytes().len()).sum(), MAX_BYTES),
+            Self::Removed => (graph.statements_of_era().map(listed).sum(), MAX_REMOVED),
             Self::Policies => (most_policies(replica), MAX_POLICIES_OF_A_PREFIX),
             Self::Endorsements => (endorsements(replica), MAX_ENDORSEMENTS),
         };
@@ -82,12 +84,20 @@ pub(crate) fn may_list_versions(replica: &Replica) -> bool {
 }
 
 pub(crate) fn endorsements(replica: &Replica) -> usize {
-    replica.members.graph.statements().filter(|it| matches!(it.action, Action::Endorse { .. })).count()
+    replica.members.graph.statements_of_era().filter(|it| matches!(it.action, Action::Endorse { .. })).count()
+}
+
+/// Returns the number of versions that a statement lists. Each takes 9 bytes.
+fn listed(statement: &Signed<Statement>) -> usize {
+    match &statement.action {
+        Action::Extension { kind: SHORTENING, body } => body.len() / 9,
+        _ => 0,
+    }
 }
 
 fn most_policies(replica: &Replica) -> usize {
     let mut counts = BTreeMap::new();
-    for statement in replica.members.graph.statements() {
+    for statement in replica.members.graph.statements_of_era() {
         if let Action::Policy { prefix, .. } = &statement.action {
             *counts.entry(prefix).or_default() += 1;
         }

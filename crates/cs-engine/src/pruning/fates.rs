@@ -6,6 +6,8 @@ use std::sync::Arc;
 use cs_identity::control::{Action, ControlGraph};
 use cs_identity::{NodeId, OpId, Rights};
 
+use crate::members::Members;
+use crate::succession::shut_out;
 use cs_proto::wire::{Fate, Listed, SHORTENING};
 
 /// A set of versions, with 8 bytes for each. Clones share their memory.
@@ -44,13 +46,17 @@ pub(crate) struct Lists(Vec<(OpId, bool)>);
 impl Lists {
     /// Finds the lists in a control graph, without decoding them. Only issuers (NODE-28) and
     /// managers can make them. They are the keys whose grants all allow further grants.
-    pub(crate) fn of(graph: &ControlGraph) -> Self {
+    pub(crate) fn of(members: &Members) -> Self {
+        let graph = &members.graph;
         let is_issuer = |key: &NodeId| {
             let grants = graph.statements().filter_map(|statement| statement.action.as_grant());
             grants.filter(|grant| grant.holder == *key).map(|grant| grant.depth).min() > Some(0)
         };
+        // A thief may have made any list of a device that a succession has shut out (NODE-75).
+        let lost: BTreeSet<&NodeId> = shut_out(graph).filter(|who| !members.is_member(who)).collect();
+        let valid = graph.extensions(SHORTENING, Rights::WRITE);
         let counting: BTreeSet<OpId> =
-            graph.extensions(SHORTENING, Rights::WRITE).map(|it| it.id()).collect();
+            valid.filter(|it| !lost.contains(&members.device_of(&it.author))).map(|it| it.id()).collect();
         let mut issuers = BTreeMap::new();
         let lists = graph.statements().filter(|statement| {
             matches!(statement.action, Action::Extension { kind: SHORTENING, .. })

@@ -97,7 +97,7 @@ impl Pruning {
         if replica.members.may_invite(cx).is_ok() && retention(replica).values().any(|days| *days > 0) {
             at_the_latest(&mut self.look_at, cx.now + SOON);
         }
-        let lists = Lists::of(&replica.members.graph);
+        let lists = Lists::of(&replica.members);
         if lists == self.lists {
             return false;
         }

@@ -132,6 +132,14 @@ impl Purging {
         self.look_at = Some(cx.now);
     }
 
+    /// Forgets the orders of devices that a succession has shut out (NODE-75).
+    pub(crate) fn forget_orders_of(&mut self, cx: &mut Context, space: &SpaceId, lost: &[NodeId]) {
+        for order in Vec::from_iter(self.orders().filter(|order| lost.contains(&order.by))) {
+            self.notes.remove(&order.id);
+            cx.store.remove_local(&[NOTE, space.as_bytes(), order.id.as_bytes()].concat());
+        }
+    }
+
     /// Returns the blinded path for a new order. `None` if an earlier one covers everything there.
     pub(crate) fn check_order(
         &self,
@@ -323,6 +331,7 @@ impl Purging {
                     is_keeper,
                     connected: link.is_some() || node == cx.me,
                     state: state.to_owned(),
+                    hold_s: Some(view.replica.hold.of_keeper(cx, &node)).filter(|hold_s| *hold_s > 0),
                 })
             };
             // Only the device that gave the order knows which keepers are cleared.

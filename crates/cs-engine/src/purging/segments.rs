@@ -20,23 +20,23 @@ pub(crate) fn announce(cx: &mut Context, replica: &Replica, links: &Links, segme
     keep(cx, links, &list, None);
 }
 
-/// Takes a list from a peer. Returns its segments, or none if no manager has signed it.
+/// Takes a list from a peer. Returns it if a manager has signed it.
 pub(crate) fn take(
     cx: &mut Context,
     replica: &Replica,
     links: &Links,
     from: NodeId,
     bytes: &[u8],
-) -> Result<Vec<[u8; 32]>, Fault> {
+) -> Result<Option<PurgedSegments>, Fault> {
     let list = Signed::<PurgedSegments>::from_bytes(bytes).map_err(|_| Fault::Malformed)?;
     if list.space != replica.id {
         return Err(Fault::OtherSpace);
     }
     if !replica.members.rights_of(cx, &list.signer).contains(Rights::MANAGE) {
-        return Ok(Vec::new());
+        return Ok(None);
     }
     keep(cx, links, &list, Some(from));
-    Ok(list.into_value().segments)
+    Ok(Some(list.into_value()))
 }
 
 /// Sends all lists to a peer that has connected.

@@ -46,7 +46,7 @@ impl EpochLog {
         let before = statement.heads.iter().chain(&statement.backlink).filter_map(|id| self.knew.get(id));
         let mut knew = before.cloned().reduce(|a, b| a.combine(&b, |a, b| a | b)).unwrap_or_default();
         match &statement.action {
-            Action::Genesis { .. } => _ = self.managers.insert(statement.author),
+            Action::Genesis { .. } | Action::Succeed { .. } => _ = self.managers.insert(statement.author),
             Action::Cut { grant, .. } => {
                 (knew, self.all_cuts) = (knew.with(self.cuts), self.all_cuts.with(self.cuts));
                 self.cuts += 1;

@@ -32,6 +32,7 @@ use cs_identity::{NodeId, OpId, SpaceId};
 pub(crate) use body::Body;
 
 use crate::files::orphans::Orphans;
+use crate::hold::Hold;
 use crate::members::Members;
 use crate::pruning::Fates;
 use crate::replica::drafts::Drafts;
@@ -40,6 +41,7 @@ use crate::replica::keys::Keyring;
 use crate::replica::logs::Logs;
 use crate::replica::scope::Scope;
 use crate::replica::waiting::Waiting;
+use crate::succession::Eras;
 
 /// The statements, keys and operations of one space.
 pub(crate) struct Replica {
@@ -63,6 +65,8 @@ pub(crate) struct Replica {
     pub(crate) scope: Scope,
     /// The versions that were removed from the history.
     pub(crate) fates: Fates,
+    pub(crate) eras: Eras,
+    pub(crate) hold: Hold,
 }
 
 impl Replica {
@@ -84,6 +88,8 @@ impl Replica {
             orphans: Orphans::new(),
             scope: Scope::default(),
             fates: Fates::default(),
+            eras: Eras::default(),
+            hold: Hold::new(id),
         }
     }
 }

@@ -10,13 +10,14 @@
 
 use std::collections::BTreeSet;
 
-use cs_identity::control::{Action, Statement};
+use cs_identity::control::{Action, ControlGraph, Statement};
 use cs_identity::{NodeId, OpId, Signed, Unverified};
 use cs_proto::wire::{BUNDLE, SHORTENING};
 
 use crate::context::Context;
 use crate::fault::Fault;
 use crate::replica::Replica;
+use crate::succession::dropped::Dropped;
 
 /// What statements can do to the verdicts on stored operations.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,12 +30,23 @@ pub(crate) enum Effect {
 
 impl Replica {
     /// Reads the statements from the store.
-    pub(crate) fn load_statements(&mut self, cx: &Context) {
-        for statement in cx.store.statements(&self.id) {
-            self.control.insert(*statement.id().as_bytes());
-            // The graph holds back statements that come too early. It accepted all of these before.
-            let _ = self.members.graph.insert(statement);
-        }
+    pub(crate) fn load_statements(&mut self, cx: &mut Context) {
+        self.members.graph = self.eras.load(cx, self.id);
+        self.control = self.members.graph.ids().map(|id| *id.as_bytes()).collect();
+    }
+
+    /// Replaces the statements by those of another era, which must be stored. The caller must note
+    /// all operations again.
+    pub(crate) fn enter_era(&mut self, cx: &mut Context, graph: ControlGraph, dropped: Dropped) {
+        self.eras.enter(cx, &self.members.graph, &graph, dropped);
+        self.control = graph.ids().map(|id| *id.as_bytes()).collect();
+        self.members.graph = graph;
+        self.members.review_spare_keys();
+        // A thief knows the keys in the dropped statements, so they must not be passed on.
+        (self.keys, self.epochs, self.waiting, self.early) = Default::default();
+        self.take_keys(cx);
+        self.hold.end_service(cx, u64::MAX);
+        self.clear_index();
     }
 
     /// Decodes and verifies a statement of a peer. `None` if it is known.

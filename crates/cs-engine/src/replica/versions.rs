@@ -2,7 +2,7 @@
 
 use cs_folder::{Content, RelPath};
 use cs_identity::control::Verdict;
-use cs_identity::{BlindPath, OpId, Signed};
+use cs_identity::{BlindPath, OpId, Signed, SpaceId};
 use cs_proto::wire::Fate;
 use cs_store::Operation;
 
@@ -162,7 +162,9 @@ impl Replica {
         }
     }
 
-    pub(crate) fn tag(&self, exporter: &[u8; 32]) -> [u8; 16] {
-        tag_of(&self.id, exporter)
+    /// Returns the tag of the space in its present era. `None` while it must not sync (NODE-74).
+    pub(crate) fn tag(&self, exporter: &[u8; 32]) -> Option<[u8; 16]> {
+        let era = self.eras.followed().map_or(self.id, SpaceId::from);
+        (!self.eras.halts(&self.members.graph)).then(|| tag_of(&era, exporter))
     }
 }

@@ -1,6 +1,6 @@
 //! Sends statements to peers that cannot reconcile yet, or no longer may.
 
-use cs_identity::control::{Action, Statement};
+use cs_identity::control::{Action, ControlGraph, Statement};
 use cs_identity::{NodeId, OpId, Signed};
 use cs_proto::wire::Message;
 use cs_transport::wire::Lane;
@@ -27,10 +27,10 @@ pub(crate) fn send_open(
 }
 
 /// Returns the messages that give a new device all statements, in causal order (NODE-7).
-pub(crate) fn welcome(replica: &Replica, name: &str, proof: &[u8]) -> Vec<Message> {
-    let parts = in_parts(replica.members.graph.statements());
+pub(crate) fn welcome(graph: &ControlGraph, name: &str, proof: &[u8]) -> Vec<Message> {
+    let parts = in_parts(graph.statements());
     let message = |(left, statements): (usize, Vec<ByteVec>)| Message::Welcome {
-        space: replica.id.into(),
+        space: graph.space().into(),
         name: name.to_owned(),
         statements,
         proof: proof.to_vec(),
@@ -59,7 +59,7 @@ pub(crate) fn tell_revoked(cx: &mut Context, replica: &Replica, links: &Links, w
 }
 
 /// Divides statements into lists that each fit into a message.
-fn in_parts<'a>(statements: impl IntoIterator<Item = &'a Signed<Statement>>) -> Vec<Vec<ByteVec>> {
+pub(crate) fn in_parts<'a>(statements: impl IntoIterator<Item = &'a Signed<Statement>>) -> Vec<Vec<ByteVec>> {
     /// Leaves room for the other fields of a message of 1 MiB.
     const MAX_BYTES: usize = 1000 << 10;
     /// The most bytes that CBOR adds to each statement.

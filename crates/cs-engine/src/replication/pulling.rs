@@ -228,7 +228,8 @@ fn batch(cx: &Context, replica: &Replica, peer: NodeId, set: Set, ids: &mut VecD
 
 fn readable_operation(cx: &Context, replica: &Replica, who: &NodeId, id: &OpId) -> Option<Vec<u8>> {
     let operation = replica.stored_operation(cx, id)?;
-    let rights = replica.members.graph.rights(who, &operation.path, cx.unix_ms());
+    let rights =
+        replica.members.graph.rights(who, &operation.path, cx.unix_ms()) | replica.hold.rights_of(cx, who);
     rights.contains(Rights::RELAY).then(|| operation.bytes().to_vec())
 }
 

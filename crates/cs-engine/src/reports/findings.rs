@@ -149,6 +149,8 @@ impl Report<'_> {
             findings.say(Level::Problem, notice, None);
         }
         let notices = [
+            self.replica.eras.notice(cx, &self.replica.members),
+            self.replica.hold.notice(cx),
             room::notice(cx, self.replica),
             self.copies.nowhere_notice(),
             self.signer.fork_notice(self.replica),

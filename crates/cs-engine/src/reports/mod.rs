@@ -163,7 +163,8 @@ impl Report<'_> {
             Some(_) if self.replica.members.has_void_grant(&cx.me) => VOID,
             Some(_) => REVOKED,
         };
-        (!self.replica.members.rights_of(cx, &cx.me).contains(needed)).then(why)
+        let has_access = self.replica.members.rights_of(cx, &cx.me).contains(needed);
+        (!has_access && !self.replica.hold.is_recovered(cx)).then(why)
     }
 
     fn state_now(&self, cx: &Context) -> SpaceState {
@@ -173,6 +174,7 @@ impl Report<'_> {
         match &self.files.state {
             _ if self.paused => SpaceState::Paused,
             FolderState::Failed(_) => SpaceState::Stopped,
+            _ if self.replica.eras.halts(&self.replica.members.graph) => SpaceState::Stopped,
             _ if self.lost_access(cx).is_some() || self.keepers.stop_notice().is_some() => {
                 SpaceState::Stopped
             }
@@ -192,6 +194,8 @@ impl Report<'_> {
             _ => None,
         };
         let notices = [
+            self.replica.eras.notice(cx, &self.replica.members),
+            self.replica.hold.notice(cx),
             locked_out,
             folder,
             self.files.notice.clone(),

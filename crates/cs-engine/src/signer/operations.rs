@@ -29,7 +29,7 @@ impl Signer {
         clock: u64,
     ) -> Result<(Signed<Operation>, Option<OpFacts>), Fault> {
         let (epoch, key) = replica.keys.writing().ok_or(Fault::NoKey)?;
-        let document = document_id(body.kind(), &path);
+        let (document, deps) = (document_id(body.kind(), &path), replica.eras.dropped.behind(deps));
         let secret = self.signing_key(cx, replica, document);
         let author = secret.node_id();
         let grant = replica

@@ -24,6 +24,7 @@ use crate::members::SPARE_KEY;
 use crate::replica::Replica;
 use crate::replication::Links;
 use crate::signer::Signer;
+use crate::succession::era_of;
 
 /// The key prefix in the store, followed by the IDs of the space and of the spare key.
 const KEPT: &[u8] = b"spare-key/";
@@ -196,8 +197,10 @@ pub(crate) fn derive_issuer(cx: &Context, replica: &Replica, number: u8) -> Secr
 }
 
 /// Drafts a statement that depends only on this device's last one and on its `grant`. It names
-/// no other statement, and has the time of the later of the two.
+/// no other statement, except a succession, and has the time of the later of the two.
 pub(crate) fn repeatable(cx: &Context, replica: &Replica, grant: Option<OpId>, action: Action) -> Draft {
     let granted = grant.and_then(|grant| replica.members.graph.get(&grant)).map_or(0, |grant| grant.unix_ms);
-    Draft { heads: Vec::from_iter(grant), ..replica.members.graph.next_draft(cx.me, action, granted) }
+    let draft = replica.members.graph.next_draft(cx.me, action, granted);
+    let era = era_of(&replica.members.graph).filter(|_| draft.backlink.is_none());
+    Draft { heads: grant.into_iter().chain(era).collect(), ..draft }
 }

@@ -1,9 +1,10 @@
 //! Connects a space with its [`Keepers`].
 
 use cs_folder::{ChunkId, Command};
-use cs_identity::{NodeId, OpId};
+use cs_identity::{NodeId, OpId, Unverified};
 use cs_proto::api::{Problem, ProblemCode};
 use cs_proto::wire::{Keeping, MAX_IDS};
+use cs_store::Operation;
 
 use crate::context::Context;
 use crate::copies::Risk;
@@ -106,6 +107,8 @@ impl Space {
     pub(crate) fn become_keeper(&mut self, cx: &mut Context, terms: KeeperTerms) -> Result<(), Problem> {
         self.keepers.set_terms(terms);
         self.with_keepers(cx, |keepers, cx, view, _| keepers.open_vault(cx, view, true));
+        self.keepers.review_hold(cx, &mut self.replica);
+        self.links.peers().into_iter().for_each(|peer| self.offer_to(cx, peer));
         let hint = "Run `cosync keep` again with another `--dir`.";
         self.keepers.stop_notice().map_or(Ok(()), |why| Err(Problem::new(ProblemCode::Folder, why, hint)))
     }
@@ -131,6 +134,13 @@ impl Space {
     fn take_history(&mut self, cx: &mut Context, Items { statements, mut operations }: Items) {
         // An item that is refused does not stop the others.
         let _ = self.take_statements(cx, &statements);
+        let graph = &self.replica.members.graph;
+        if graph.succession().is_some() {
+            // Operations of other eras would wait for ever.
+            let fits =
+                |it: Unverified<Operation>| it.value().control_heads.iter().all(|id| graph.get(id).is_some());
+            operations.retain(|bytes| cx.store.unverified(bytes).is_some_and(fits));
+        }
         // An operation has a higher clock than those that it names.
         operations.sort_by_cached_key(|bytes| cx.store.unverified(bytes).map(|it| it.value().clock));
         for some in operations.chunks(MAX_IDS) {

@@ -26,6 +26,9 @@ impl Space {
         peer: NodeId,
         message: Message,
     ) -> Result<(), Fault> {
+        let Some(message) = self.replica.hold.filter(cx, &self.replica.members, peer, message) else {
+            return Ok(());
+        };
         let to = Channels { replica: &self.replica, links: &self.links, files: &self.files };
         self.checks.take_message(cx, &to, peer, &message);
         match message {
@@ -97,7 +100,7 @@ impl Space {
 
     /// Updates a peer's rights, and with them whether gossip uses its link.
     pub(super) fn review_link(&mut self, cx: &mut Context, peer: NodeId) {
-        let rights = self.replica.members.rights_of(cx, &peer);
+        let rights = self.replica.members.rights_of(cx, &peer) | self.replica.hold.rights_of(cx, &peer);
         let Some(link) = self.links.get_mut(&peer) else { return };
         let before = std::mem::replace(&mut link.rights, rights);
         if rights.contains(Rights::RELAY) {

@@ -29,6 +29,7 @@ mod selective_sync;
 pub(crate) mod settings;
 mod signing;
 mod statements;
+pub(crate) mod succession;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -222,6 +223,7 @@ impl Space {
             self.leases.timeout(),
             self.moved.timeout(),
             self.purging.timeout(),
+            self.replica.hold.timeout(),
             self.pruning.timeout(),
             self.projection.timeout(),
         ]

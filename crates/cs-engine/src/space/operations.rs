@@ -36,6 +36,7 @@ impl Space {
         } else if self.signer.has_frozen() {
             self.signer.endorse_soon(cx, &self.replica);
         }
+        self.replica.eras.dropped.iter().for_each(|(id, behind)| self.tree.pass_over(*id, behind));
         self.replica.load_signed_drafts(cx);
         for draft in self.replica.stored_drafts(cx) {
             cx.observe(&self.replica.members.me, draft.clock);
@@ -256,6 +257,7 @@ impl Space {
         for operation in cx.store.locations(&self.id).iter().filter_map(|at| cx.store.operation_at(at)) {
             self.apply(&operation, self.replica.judge(&odd, &operation), None);
         }
+        self.replica.eras.dropped.iter().for_each(|(id, behind)| self.tree.pass_over(*id, behind));
         for (_, draft) in self.replica.drafts.take() {
             self.show_draft(draft);
         }

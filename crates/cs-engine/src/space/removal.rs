@@ -30,6 +30,12 @@ impl Space {
     }
 
     pub(crate) fn on_purging_timeout(&mut self, cx: &mut Context) {
+        if let Some(orders) = self.replica.hold.take_due(cx) {
+            let (me, (purging, view)) = (cx.me, self.purging());
+            // They were verified before they were held.
+            let _ = purging.take_notes(cx, &view, me, &orders);
+            self.links.peers().into_iter().for_each(|peer| self.review_link(cx, peer));
+        }
         if self.purging.timeout().is_none_or(|at| at > cx.now) {
             return;
         }
@@ -53,7 +59,8 @@ impl Space {
     /// Lists the orders to purge, with the state of each device and keeper.
     pub(crate) fn list_purges(&self, cx: &Context) -> Vec<api::Purge> {
         let view = purging::View { replica: &self.replica, tree: &self.tree, links: &self.links };
-        self.purging.list(cx, &view, |order, keeper| self.keepers.clearing_state(cx, &self.id, order, keeper))
+        self.purging
+            .list(cx, &view, |order, keeper| self.keepers.clearing_state(cx, &self.replica, order, keeper))
     }
 
     pub(crate) fn pruning_view(&self) -> pruning::View<'_> {

@@ -88,6 +88,8 @@ pub(crate) fn load_spaces(cx: &mut Context, spaces: &mut Spaces) {
         space.files.joining.load(cx, &space.id);
         space.files.deletions.load(cx, &space.id);
         space.keepers.load(cx, &space.replica);
+        space.replica.hold.load(cx);
+        space.keepers.review_hold(cx, &mut space.replica);
         space.leases.load(cx, &space.replica);
         space.checks.load(cx, &space.id);
         space.purging.load(cx, &space.id);

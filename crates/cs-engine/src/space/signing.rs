@@ -230,7 +230,7 @@ impl Space {
     }
 
     /// Reports to the folder which operations the drafts of these paths became.
-    fn confirm_signed(&mut self, cx: &mut Context, paths: BTreeSet<RelPath>) {
+    pub(super) fn confirm_signed(&mut self, cx: &mut Context, paths: BTreeSet<RelPath>) {
         let mut changes = Vec::new();
         for path in paths {
             let Some(node) = self.tree.node(&path) else { continue };

@@ -123,6 +123,7 @@ impl Space {
             self.note_all_stored(cx, |_, _, _| {});
             cx.examine_store();
         }
+        self.keepers.review_hold(cx, &mut self.replica);
         self.changed(cx.now);
         for peer in self.links.peers() {
             self.review_link(cx, peer);

@@ -195,7 +195,7 @@ impl ControlGraph {
     /// managers are accepted, and from 133 on none.
     pub fn used_percent(&self) -> usize {
         let percent = |used: usize, most: usize| used * 100 / (most / RESERVED * (RESERVED - 1));
-        percent(self.len(), MAX_STATEMENTS)
+        percent(self.len_of_era(), MAX_STATEMENTS)
             .max(percent(self.standing.history.past_entries(), MAX_PAST_ENTRIES))
     }
 

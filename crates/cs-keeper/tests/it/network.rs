@@ -146,6 +146,10 @@ impl Members for OthersThan {
         self.rights_of(member).contains(Rights::WRITE)
     }
 
+    fn manages(&self, _: &NodeId) -> bool {
+        true
+    }
+
     fn briefly_away(&self, _: u64) -> Vec<NodeId> {
         Vec::new()
     }

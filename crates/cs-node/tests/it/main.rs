@@ -22,4 +22,5 @@ mod recovery;
 mod service;
 mod session;
 mod settings;
+mod succession;
 mod typed;

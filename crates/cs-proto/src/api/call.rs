@@ -4,9 +4,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AccessQuery, AccessReport, CheckProgress, CheckQuery, CheckTicket, CopiesQuery, HandOverProgress,
-    HandOverQuery, LastCopies, LastCopiesQuery, MassOverwrites, OverwritesQuery, PastPage, PastQuery,
-    RecoverWith, Reply, Request, Rewind, Rewound,
+    AccessQuery, AccessReport, CheckProgress, CheckQuery, CheckTicket, CopiesQuery, Follow, HandOverProgress,
+    HandOverQuery, KeepWith, LastCopies, LastCopiesQuery, MassOverwrites, OverwritesQuery, PastPage,
+    PastQuery, RecoverWith, Reply, Request, Rewind, Rewound, Succeed, Successor, Successors,
 };
 
 /// Any request to a node. All of them use the same route, and name their kind in the field
@@ -44,6 +44,12 @@ pub enum Call {
     Overwrites(OverwritesQuery),
     /// Does the same as [`Request::Recover`], with more options. A [`Reply::Joined`] answers it.
     RecoverWith(RecoverWith),
+    /// Does the same as [`Request::Keep`], with more options. A [`Reply::Joined`] answers it.
+    KeepWith(KeepWith),
+    /// Makes this device the root of a space. A [`Response::Successor`] answers it.
+    Succeed(Succeed),
+    /// Lists successors, or decides about one. A [`Response::Successors`] answers it.
+    Follow(Follow),
 }
 
 /// The answer to a [`Call`]. [`Response::to_json`] and [`Response::from_json`] write and read all
@@ -72,4 +78,8 @@ pub enum Response {
     Rewound(Rewound),
     /// The mass overwrites whose old versions were kept when the call came.
     Overwrites(MassOverwrites),
+    /// The successor that this device has made, or would make.
+    Successor(Box<Successor>),
+    /// The successors that this device follows, or was asked to follow.
+    Successors(Successors),
 }

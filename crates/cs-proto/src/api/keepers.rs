@@ -159,3 +159,28 @@ pub struct Keeper {
     #[serde(default)]
     pub full: bool,
 }
+
+/// The options of [`Call::KeepWith`](crate::api::Call::KeepWith).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct KeepWith {
+    /// A code or an invitation for a keeper.
+    pub ticket: String,
+    /// The bytes that the space may take.
+    pub room: u64,
+    /// Where to store the space. The default is in the state directory.
+    pub dir: Option<String>,
+    /// The user's name for where this machine is.
+    pub place: Option<String>,
+    /// For how many seconds removals are delayed, at most [`Self::MAX_HOLD_S`]. Without it, a keeper
+    /// keeps the hold that it has.
+    pub hold_s: Option<u64>,
+    /// The seconds after which the search for the inviter fails.
+    pub limit_s: Option<u64>,
+}
+
+impl KeepWith {
+    /// The longest hold: 366 days. A stolen recovery key works for that long after its revocation.
+    pub const MAX_HOLD_S: u64 = 366 * 24 * 60 * 60;
+}

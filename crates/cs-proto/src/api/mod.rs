@@ -28,6 +28,7 @@ mod reply;
 mod request;
 mod revoking;
 mod status;
+mod succession;
 mod text;
 mod versions;
 
@@ -40,7 +41,7 @@ pub use events::Event;
 pub use finding::{Finding, Level};
 pub use health::{Health, HealthHour, Indicator, SpaceHealth};
 pub use joining::{Comparison, Ours, RecoverWith};
-pub use keepers::{CopiesQuery, FileSafety, Keeper, LastCopies, LastCopiesQuery, Safety};
+pub use keepers::{CopiesQuery, FileSafety, KeepWith, Keeper, LastCopies, LastCopiesQuery, Safety};
 pub use limits::DAY;
 pub use limits::{Direction, Limit, NoTimes, Times};
 pub use logs::{LogLine, Logs};
@@ -58,6 +59,7 @@ pub use reply::Reply;
 pub use request::Request;
 pub use revoking::{AccessQuery, AccessReport, Admitted, AdmittedKind, SpaceAccess};
 pub use status::{DeviceHolding, Keeps, PathProblem, Peer, Space, SpaceState, Status};
+pub use succession::{Follow, Succeed, Successor, SuccessorMember, SuccessorState, Successors};
 pub use text::WithText;
 pub use versions::{COMMON_VERSION, Difference, DifferentPlace, FileContent};
 

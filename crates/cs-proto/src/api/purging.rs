@@ -33,6 +33,9 @@ pub struct PurgeMember {
     pub connected: bool,
     /// `confirmed`, `waiting`, or `unable` for a version of cosync that cannot purge. A keeper can
     /// also be `blocked`, while other files in its pieces cannot be stored again, or `partly` done, if this
-    /// device no longer knew the pieces of all old versions.
+    /// device no longer knew the pieces of all old versions. It is `holding` until its hold is over.
     pub state: String,
+    /// For how many seconds a keeper delays removals, if it does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hold_s: Option<u64>,
 }

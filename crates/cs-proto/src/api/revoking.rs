@@ -40,6 +40,10 @@ pub struct SpaceAccess {
     pub space: String,
     /// Whether the device that answers manages the space.
     pub is_managed_here: bool,
+    /// Whether the device is the root of the space. Only [`Call::Succeed`](super::Call::Succeed)
+    /// ends its access then.
+    #[serde(default)]
+    pub is_root: bool,
 }
 
 /// A member that another device has admitted.

@@ -4,7 +4,7 @@ use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Decoder, Encode};
 
 use super::compression::decompress;
-use super::{DecodeError, HandOver, Key32, Message, Storing};
+use super::{DecodeError, HandOver, Hold, Key32, Message, Storing, Succession};
 
 /// The lowest number of a message that is not in the frozen set.
 const FIRST_LATER: u32 = 64;
@@ -50,6 +50,28 @@ pub enum Frame {
         #[n(1)]
         what: HandOver,
     },
+    /// Announces or transfers a succession (NODE-73). Only for nodes with
+    /// [`ABILITY_SUCCESSION`](super::ABILITY_SUCCESSION).
+    #[n(72)]
+    Succession {
+        /// The space, which need not be open.
+        #[n(0)]
+        space: Key32,
+        /// The message.
+        #[n(1)]
+        what: Succession,
+    },
+    /// Reports the hold of a keeper (NODE-77). Only for nodes with
+    /// [`ABILITY_HOLD`](super::ABILITY_HOLD).
+    #[n(73)]
+    Hold {
+        /// The space, which need not be open.
+        #[n(0)]
+        space: Key32,
+        /// The hold.
+        #[n(1)]
+        hold: Hold,
+    },
 }
 
 impl Frame {
@@ -57,6 +79,7 @@ impl Frame {
     pub fn space(&self) -> Option<Key32> {
         match self {
             Self::Message(message) => message.space(),
+            Self::Succession { .. } | Self::Hold { .. } => None,
             Self::Storing { space, .. }
             | Self::PurgedSegments { space, .. }
             | Self::HandOver { space, .. } => Some(*space),

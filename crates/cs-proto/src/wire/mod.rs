@@ -14,6 +14,7 @@ mod purging;
 mod retiring;
 mod shortening;
 mod storing;
+mod succession;
 #[cfg(test)]
 mod tests;
 
@@ -33,6 +34,7 @@ pub use purging::{MAX_NOTES, PurgeNote, PurgeSays};
 pub use retiring::{HandOver, PurgedSegments};
 pub use shortening::{Fate, Listed, MAX_LISTED, SHORTENING};
 pub use storing::Storing;
+pub use succession::{ABILITY_HOLD, ABILITY_SUCCESSION, Hold, Succession};
 
 /// Version of the messages. A node ends its session with a peer whose `Hello` names a lower one.
 pub const VERSION: u16 = 1;

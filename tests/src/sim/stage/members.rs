@@ -83,7 +83,8 @@ impl Stage {
         true
     }
 
-    pub(super) fn revoke(&mut self, node: usize, space: usize, who: usize) -> bool {
+    /// Whether a device can shut out a member, so that the script still knows what must remain.
+    pub(super) fn may_lose(&mut self, node: usize, space: usize, who: usize) -> bool {
         let Some(id) = self.space_of(node, space) else { return false };
         if node == who || self.roles.get(&(who, space)).is_none_or(|role| *role == Role::Former) {
             return false;
@@ -92,24 +93,30 @@ impl Stage {
         if self.world.spaces(node).iter().any(|s| s.id == id && s.files_wanted + s.conflicts > 0) {
             return false;
         }
-        let (named, member) = (Some(id.clone()), self.world.id(who).to_string());
-        let query = build!(LastCopiesQuery { space: named.clone(), node: member.clone() });
+        let query = build!(LastCopiesQuery { space: Some(id), node: self.world.id(who).to_string() });
         let last = self.world.call_now(node, Call::LastCopies(query));
         if !matches!(last, Some(Ok(Response::LastCopies(last))) if last.warning.is_none()) {
             return false;
         }
         // The change would wait for room, or be lost in a crash. Then the script could not know who
         // is a member.
-        if self.world.machines[node].disk_is_full {
+        !self.world.machines[node].disk_is_full
+    }
+
+    pub(super) fn revoke(&mut self, node: usize, space: usize, who: usize) -> bool {
+        // A device that has not followed yet could revoke the new root.
+        let is_root = self.successors.get(&space).is_some_and(|(root, _)| *root == who);
+        let Some(id) = self.space_of(node, space).filter(|_| !is_root && self.may_lose(node, space, who))
+        else {
             return false;
-        }
+        };
+        let (named, member) = (Some(id.clone()), self.world.id(who).to_string());
         let done =
             matches!(self.world.ask_now(node, Request::Revoke { space: named, node: member }), Some(Ok(_)));
         if done {
-            self.world.expel(&id, who);
+            self.note_gone(&id, space, who);
             // This machine's backup lacks the revocation, so it must not be restored.
             self.backups.remove(&node);
-            self.roles.insert((who, space), Role::Former);
         }
         done
     }

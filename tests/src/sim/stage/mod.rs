@@ -3,6 +3,7 @@
 mod backup;
 mod edits;
 mod members;
+mod succession;
 
 use crate::sim::check::Violation;
 use crate::sim::faults::Backup;
@@ -36,6 +37,8 @@ pub(crate) struct Stage {
     backups: BTreeMap<usize, Vec<Backup>>,
     /// The newest recovery key.
     paper_key: Option<String>,
+    /// For each space, the last machine that has taken it over, and its code.
+    successors: BTreeMap<usize, (usize, String)>,
     moments: Vec<Moment>,
     /// The paths that a user has asked to purge.
     purged: Vec<String>,
@@ -61,6 +64,7 @@ impl Stage {
             pending: Vec::new(),
             backups: BTreeMap::new(),
             paper_key: None,
+            successors: BTreeMap::new(),
             moments: Vec::new(),
             purged: Vec::new(),
             stamp: 0,
@@ -128,6 +132,10 @@ impl Stage {
             Action::Resolve { node, space, keep } => self.resolve(node % nodes, space, keep),
             Action::Rewind { node, space, ago_ms } => self.rewind(node % nodes, space, ago_ms)?,
             Action::Revoke { node, space, who } => self.revoke(node % nodes, space, who % nodes),
+            Action::Succeed { node, space, without } => {
+                self.succeed(node % nodes, space, without.map(|it| it % nodes))
+            }
+            Action::Follow { node, space } => self.follow_successor(node % nodes, space),
             Action::Pause { node, space, paused } => self.pause(node % nodes, space, paused),
             ref fault => {
                 self.fault(fault, nodes);
@@ -227,6 +235,7 @@ impl Stage {
     /// Ends the faults, and waits for all members to become equal. Returns how long that took.
     fn rest(&mut self) -> Result<Duration, Violation> {
         self.end_faults()?;
+        self.follow_everywhere()?;
         let mut converged = self.world.converge(self.limit);
         for _ in 0..ADVICE_ROUNDS {
             if matches!(converged, Err(Violation::Diverged(_))) && self.world.follow_advice() {
