@@ -10,7 +10,8 @@ use cs_proto::api::{Access, Reply, Request};
 use cs_tests::sim::{Chance, World};
 
 use crate::set_back::settled;
-use crate::stories::{conflicts, file, invite, join, path, put, share, world_of};
+use crate::stories::{conflicts, file, invite, join, path, put, world_of};
+use crate::succession::{follow, succeed};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -199,20 +200,14 @@ fn a_space_whose_managers_all_forked_says_so_and_its_way_out_works() {
     world.run_for(30 * SECOND).unwrap();
     for node in 0..3 {
         let said = notices(&mut world, node);
-        assert!(said.contains("`cosync leave --keep-files`"), "n{node}: {said}");
+        assert!(said.contains("`cosync succeed`"), "n{node}: {said}");
     }
     assert_eq!(only_here(&mut world, 1), ["f"]);
 
-    for node in 0..3 {
-        world.ask(node, Request::Leave { space: None }).unwrap().unwrap();
-    }
+    let code = succeed(&mut world, 1, &[]);
+    [0, 2].into_iter().for_each(|node| follow(&mut world, node, &code));
     world.run_for(30 * SECOND).unwrap();
-    share(&mut world, 1);
-    for node in [0, 2] {
-        let invited = invite(&mut world, 1, Access::Manage);
-        world.ask(node, join(invited.invitation)).unwrap().unwrap();
-    }
-    world.run_for(30 * SECOND).unwrap();
+    assert_eq!([0, 1, 2].map(|node| notices(&mut world, node)), [""; 3]);
     assert_eq!(file(&world, 0, "f").unwrap(), b"after");
 }
 

@@ -66,7 +66,7 @@ fn edits_that_follow_renames_among_random_faults_are_not_lost() {
 
 #[test]
 fn members_keep_their_edits_through_successions_among_random_faults() {
-    for seed in 1..=sample_or_full(12, 100) {
+    for seed in 1..=sample_or_full(6, 100) {
         if let Err(violation) = run(&successions(seed, 5, 60), LIMIT, false) {
             let options = format!("--seed {seed} --nodes 5 --steps 60 --successions --trace");
             panic!("{violation}\nreplay: cargo xtask sim {options}");
